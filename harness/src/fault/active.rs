@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 
 use super::about::About;
+use super::definition::cut_links;
 use super::recovery::Recovery;
 use super::targets::Resolved;
 use super::{Evidence, FaultError};
@@ -111,7 +112,7 @@ impl ActiveFaults {
 
     /// All links that partitions cut.
     pub(crate) fn cut_links(&self) -> Links {
-        self.iter().filter_map(|entry| entry.hit.links()).flatten().copied().collect()
+        cut_links(self.iter().map(|entry| &entry.hit))
     }
 
     /// Returns true if a fault keeps a node from having a process.

@@ -84,6 +84,10 @@ impl Definition for ClientFault {
         ClientFault { targets, trouble: weighted(&troubles, rng) }
     }
 
+    fn fmt_parameters(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, " {}", self.trouble)
+    }
+
     async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {
         let Some(pool) = &site.inner.clients else {
             return Injection::refused("the clients of this run are not processes of their own");
@@ -95,12 +99,6 @@ impl Definition for ClientFault {
             ClientTrouble::Die => Injection::partial(hits, receipt),
             ClientTrouble::Cut | ClientTrouble::Pause => Injection::whole(receipt.map(|receipt| (hits, receipt))),
         }
-    }
-}
-
-impl fmt::Display for ClientFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.targets, self.trouble)
     }
 }
 

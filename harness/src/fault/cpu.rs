@@ -88,18 +88,16 @@ impl Definition for CpuFault {
         Some(format!("{} already has a cpu fault", active.hit_already(CpuFault::ABOUT, hit)?))
     }
 
+    fn fmt_parameters(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, " limited to {} %", self.percent)
+    }
+
     async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {
         // The throttle would resume a node that has stopped itself at its failpoint.
         if site.inner.failpoints.are_armed() {
             return Injection::refused("cpu faults cannot be combined with an armed failpoint");
         }
         Injection::whole(throttle(site.inner, hit.nodes(), self.percent).await)
-    }
-}
-
-impl fmt::Display for CpuFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} limited to {} %", self.targets, self.percent)
     }
 }
 

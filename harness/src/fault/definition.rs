@@ -16,9 +16,7 @@ use crate::cluster::{Cluster, ClusterState};
 use crate::net::Links;
 
 /// A kind of fault: its parameters, and all that the rest of the harness does with it.
-///
-/// The words of `Display` follow the name of the fault: `leader slow by 20ms`.
-pub(crate) trait Definition: Clone + fmt::Display + Send + Sync + 'static {
+pub(crate) trait Definition: Clone + Send + Sync + 'static {
     /// Facts that do not depend on parameters.
     const ABOUT: &'static About;
 
@@ -35,6 +33,11 @@ pub(crate) trait Definition: Clone + fmt::Display + Send + Sync + 'static {
     /// Targets for random plans, with their weights.
     fn likely_targets() -> Vec<(u32, Self::Target)> {
         Self::Target::likely()
+    }
+
+    /// Writes its other parameters after the targets, with a space before: ` slow by 20ms`.
+    fn fmt_parameters(&self, _f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Ok(())
     }
 
     /// Checks its parameters.
@@ -168,8 +171,13 @@ impl OtherFaults<'_> {
 
     /// All links that partitions cut.
     pub(crate) fn cut_links(&self) -> Links {
-        self.active.iter().filter_map(|(_, hit)| hit.links()).flatten().copied().collect()
+        cut_links(self.active.iter().map(|(_, hit)| *hit))
     }
+}
+
+/// All links that these targets contain.
+pub(super) fn cut_links<'a>(hits: impl Iterator<Item = &'a Resolved>) -> Links {
+    hits.filter_map(Resolved::links).flatten().copied().collect()
 }
 
 /// The longest delay of a disk, a packet or a strobing clock.

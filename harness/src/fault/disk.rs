@@ -87,6 +87,10 @@ impl Definition for DiskFault {
         }
     }
 
+    fn fmt_parameters(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, " {}", self.trouble)
+    }
+
     async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {
         let nodes = hit.nodes().to_vec();
         if self.trouble == DiskDefect::Flip {
@@ -107,12 +111,6 @@ impl Definition for DiskFault {
             DiskDefect::ReadError => node.disk.read_error = true,
             DiskDefect::WriteError | DiskDefect::FsyncError | DiskDefect::Flip => {}
         }
-    }
-}
-
-impl fmt::Display for DiskFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.targets, self.trouble)
     }
 }
 

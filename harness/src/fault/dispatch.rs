@@ -262,8 +262,9 @@ macro_rules! faults {
 
         impl fmt::Display for Fault {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                write!(f, "{} {}", self.kind(), self.targets())?;
                 match self {
-                    $(Fault::$Kind(fault) => write!(f, "{} {fault}", self.kind()),)*
+                    $(Fault::$Kind(fault) => fault.fmt_parameters(f),)*
                 }
             }
         }

@@ -7,7 +7,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::active::ActiveEntry;
 use super::client::until_held;
-use super::definition::{Injection, OtherFaults, Site};
+use super::definition::{Injection, Site};
 use super::kill::start_again;
 use super::recovery::Recovery;
 use super::targets::{ClientTargets, ClusterView, one_of};
@@ -49,12 +49,8 @@ impl Cluster {
         let names = inner.names();
         let clients = inner.clients.as_ref().map(ClientPool::candidates).unwrap_or_default();
         let view = ClusterView { names: &names, leader, running: &inner.running(), clients };
-        let hit = fault.resolve(&view, rng).map_err(FaultError::Inapplicable)?;
         let others = inner.active.iter().map(|entry| (entry.about, &entry.hit)).collect();
-        if let Some(why) = fault.conflict(&hit, &OtherFaults { names: &names, active: others }) {
-            return Err(FaultError::Inapplicable(why));
-        }
-        let exact = fault.exactly(&hit, &names);
+        let (hit, exact) = fault.choose_targets(&view, others, rng).map_err(FaultError::Inapplicable)?;
         let id = inner.active.next_id();
         let Injection { fault: active, receipt } =
             fault.inject(&hit, &mut Site { cluster: self, inner: &mut *inner, rng, id }).await;

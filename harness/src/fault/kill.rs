@@ -1,7 +1,5 @@
 //! Kills: processes die by SIGKILL, and are later started again on the data that their disks hold.
 
-use std::fmt;
-
 use async_trait::async_trait;
 use futures::future::try_join_all;
 use grudge_nodes::replica::NodeId;
@@ -71,12 +69,6 @@ impl Definition for KillFault {
 
     fn affect_node(&self, node: &mut NodeFaults) {
         node.down = true;
-    }
-}
-
-impl fmt::Display for KillFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
     }
 }
 

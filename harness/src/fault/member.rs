@@ -3,7 +3,6 @@
 //! An operator replaces a machine in the same way. Only one node at a time: the other members decide both changes, and
 //! a new member gets the list of all members at its start.
 
-use std::fmt;
 use std::fs;
 use std::io;
 use std::net::SocketAddr;
@@ -83,12 +82,6 @@ impl Definition for MemberFault {
         }
         let node = hit.nodes()[0];
         Injection::partial(RemovedMember(node), remove(site.inner, node).await)
-    }
-}
-
-impl fmt::Display for MemberFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
     }
 }
 

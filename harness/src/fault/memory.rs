@@ -63,6 +63,10 @@ impl Definition for MemoryFault {
         MemoryFault { targets, headroom: rng.random_range(DRAWN_HEADROOM) }
     }
 
+    fn fmt_parameters(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, " limited to {} MiB more", self.headroom)
+    }
+
     async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {
         let (inner, nodes) = (&*site.inner, hit.nodes());
         for node in nodes {
@@ -72,12 +76,6 @@ impl Definition for MemoryFault {
         let seen = limit_all(inner, nodes, self.headroom, &mut limits);
         let receipt = seen.map(|seen| Receipt::new(inner.names_of(nodes), Evidence::Memory(seen)));
         Injection::partial(LimitedNodes { nodes: nodes.to_vec(), limits }, receipt)
-    }
-}
-
-impl fmt::Display for MemoryFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} limited to {} MiB more", self.targets, self.headroom)
     }
 }
 

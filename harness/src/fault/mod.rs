@@ -94,6 +94,28 @@ faults! {
     Client(ClientFault),
 }
 
+impl Fault {
+    /// Picks its targets of this moment. Returns them, and the fault that hits exactly these again.
+    ///
+    /// # Errors
+    /// It has no target at the moment, or cannot begin beside the active faults.
+    pub(crate) fn choose_targets(
+        &self,
+        view: &ClusterView<'_>,
+        active: Vec<(&'static About, &Resolved)>,
+        rng: &mut ChaCha8Rng,
+    ) -> Result<(Resolved, Fault), String> {
+        let hit = self.resolve(view, rng)?;
+        match self.conflict(&hit, &OtherFaults { names: view.names, active }) {
+            Some(why) => Err(why),
+            None => {
+                let exact = self.exactly(&hit, view.names);
+                Ok((hit, exact))
+            }
+        }
+    }
+}
+
 impl FaultKind {
     /// Its name in commands, test files and histories.
     #[must_use]

@@ -2,8 +2,6 @@
 //!
 //! A partition is measured from the inside: exactly the links that it cuts must be silent.
 
-use std::fmt;
-
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
@@ -85,12 +83,6 @@ impl Definition for PartitionFault {
 
     fn affect_links(&self, hit: &Resolved, _: &[String], links: &mut LinkFaults) {
         links.cut.extend(hit.links().into_iter().flatten());
-    }
-}
-
-impl fmt::Display for PartitionFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
     }
 }
 

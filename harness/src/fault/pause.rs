@@ -1,7 +1,5 @@
 //! Pauses: processes are stopped, and later resumed.
 
-use std::fmt;
-
 use async_trait::async_trait;
 use futures::future::try_join_all;
 use nix::sys::signal::Signal;
@@ -59,12 +57,6 @@ impl Definition for PauseFault {
 
     fn affect_node(&self, node: &mut NodeFaults) {
         node.paused = true;
-    }
-}
-
-impl fmt::Display for PauseFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
     }
 }
 

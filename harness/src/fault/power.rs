@@ -1,6 +1,5 @@
 //! Power failures: processes die, and their disks lose all writes that were not fsynced.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 
 use futures::future::try_join_all;
@@ -77,12 +76,6 @@ impl Definition for PowerFault {
 
     fn affect_node(&self, node: &mut NodeFaults) {
         node.down = true;
-    }
-}
-
-impl fmt::Display for PowerFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
     }
 }
 

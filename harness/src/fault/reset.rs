@@ -1,7 +1,5 @@
 //! Resets: the connections between nodes are destroyed at one moment; new ones can be made.
 
-use std::fmt;
-
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
@@ -43,12 +41,6 @@ impl Definition for ResetFault {
         let nodes = hit.nodes().to_vec();
         let reset = reset(site.inner, &nodes).await;
         Injection::whole(reset.map(|receipt| (ResetNodes(nodes), receipt)))
-    }
-}
-
-impl fmt::Display for ResetFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
     }
 }
 

@@ -92,17 +92,15 @@ impl Definition for RestartFault {
         }
     }
 
+    fn fmt_parameters(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.manner {
+            RestartPattern::Rolling => f.write_str(" one by one"),
+            RestartPattern::Storm(times) => write!(f, " {times} times"),
+        }
+    }
+
     async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {
         Injection::whole(begin(site.cluster, site.inner, hit.nodes(), self.manner).await)
-    }
-}
-
-impl fmt::Display for RestartFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.manner {
-            RestartPattern::Rolling => write!(f, "{} one by one", self.targets),
-            RestartPattern::Storm(times) => write!(f, "{} {times} times", self.targets),
-        }
     }
 }
 

@@ -3,7 +3,6 @@
 //! Each thread is stopped by a process of its own ([`crate::thread_stopper`]), whose end resumes it. The thread is drawn from those
 //! that have used the CPU lately, so that it is missed.
 
-use std::fmt;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -64,12 +63,6 @@ impl Definition for ThreadFault {
 
     async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {
         Injection::whole(stop_one_each(site.inner, hit.nodes(), site.rng).await)
-    }
-}
-
-impl fmt::Display for ThreadFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
     }
 }
 

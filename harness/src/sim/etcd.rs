@@ -14,7 +14,7 @@ use grudge_nodes::kv::api::{
 };
 use grudge_nodes::replica::Time;
 use grudge_workloads::client::etcd::{
-    Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Transaction, request_error,
+    Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Transaction, directory_range, last_name, request_error,
 };
 use grudge_workloads::client::{ClientSession, Effect, Reads, RequestError};
 
@@ -95,16 +95,13 @@ impl EtcdApi for EtcdSession {
     }
 
     async fn list(&mut self, directory: &str, reads: Reads) -> Result<(Vec<String>, Option<i64>), RequestError> {
-        // The character after the slash.
-        let span = KeySpan::Range(Bytes::from(format!("{directory}/")), Bytes::from(format!("{directory}0")));
+        let (first, end) = directory_range(directory);
+        let span = KeySpan::Range(Bytes::from(first), Bytes::from(end));
         let (consistency, projection) = (consistency(reads), Projection::KeysOnly);
         let request = KvRangeRequest { consistency, projection, ..KvRangeRequest::new(span) };
         let answer = self.request(Effect::None, KvRequest::Range(request)).await?;
         let KvResponse::Range(range) = answer.response else { return Err(self.bad_reply(Effect::None)) };
-        let names = range.kvs.iter().map(|pair| {
-            let key = String::from_utf8_lossy(&pair.key);
-            key.rsplit('/').next().unwrap_or_default().to_owned()
-        });
+        let names = range.kvs.iter().map(|pair| last_name(&pair.key));
         Ok((names.collect(), Some(answer.header.revision)))
     }
 

@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use super::protocol::SimReplica;
 use crate::fault::simulation::{LinkFaults, NodeFaults};
 use crate::fault::targets::{ClientCandidates, ClusterView, Resolved, arrow};
-use crate::fault::{BackendKind, Evidence, Fault, OtherFaults, Receipt};
+use crate::fault::{BackendKind, Evidence, Fault, Receipt};
 use crate::nemesis::{FailpointStop, StepId, target_rng};
 
 /// The active faults and the armed failpoint of a simulated cluster.
@@ -105,12 +105,8 @@ impl SimInjector {
         let running: Vec<usize> = (0..self.names.len()).filter(runs).collect();
         let leader = world.leader().map(index);
         let view = ClusterView { names: &self.names, leader, running: &running, clients: ClientCandidates::default() };
-        let hit = fault.resolve(&view, &mut self.rng)?;
         let others = self.active.iter().map(|other| (other.fault.kind().about(), &other.hit)).collect();
-        if let Some(why) = fault.conflict(&hit, &OtherFaults { names: &self.names, active: others }) {
-            return Err(why);
-        }
-        let exact = fault.exactly(&hit, &self.names);
+        let (hit, exact) = fault.choose_targets(&view, others, &mut self.rng)?;
         let receipt = self.receipt(fault.kind().about().simulated.unwrap_or_default(), &hit);
         self.active.push(SimFault { step, fault: exact.clone(), hit: hit.clone() });
         for node in hit.nodes().iter().copied() {

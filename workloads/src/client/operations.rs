@@ -3,6 +3,7 @@
 //! An operation is written once, for any session with the API. Real sessions speak over sockets; the simulator has
 //! sessions of its own.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -65,6 +66,17 @@ impl<S: RealSession> Clients<S> {
     /// Clients with the operations that `make` returns.
     pub(crate) fn new(make: impl Fn() -> Box<dyn Operations<S>> + Send + Sync + 'static) -> Clients<S> {
         Clients(Box::new(make))
+    }
+
+    /// Clients for a workload, with the operations that a protocol has for it; none if it has none.
+    pub(crate) fn of(
+        workload: &str,
+        operations: fn(&str) -> Option<Box<dyn Operations<S>>>,
+    ) -> Option<Arc<dyn Connect>> {
+        operations(workload)?;
+        let workload = workload.to_owned();
+        let make = move || operations(&workload).expect("a workload is supported always or never");
+        Some(Arc::new(Clients::new(make)))
     }
 }
 

@@ -183,6 +183,16 @@ impl Definition for ClockFault {
         Some(format!("the clock of {} already has a fault", active.hit_already(ClockFault::ABOUT, hit)?))
     }
 
+    fn fmt_parameters(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let clocks = match self.of {
+            Clocks::Usual => "",
+            Clocks::Wall => " (wall clock only)",
+            Clocks::Monotonic => " (monotonic clock only)",
+            Clocks::Both => " (wall and monotonic clock)",
+        };
+        write!(f, " {}{clocks}", self.change)
+    }
+
     async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {
         let mut clocks = ChangedClocks::new(hit.nodes().to_vec(), dial(self.change, self.of));
         let changed = clocks.begin(site.inner).await;
@@ -230,18 +240,6 @@ impl ClockFault {
             ClockChange::Strobe { .. } => Err("a monotonic clock cannot strobe: it never goes backwards".to_owned()),
             ClockChange::Jump(_) | ClockChange::Drift(_) => Ok(()),
         }
-    }
-}
-
-impl fmt::Display for ClockFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let clocks = match self.of {
-            Clocks::Usual => "",
-            Clocks::Wall => " (wall clock only)",
-            Clocks::Monotonic => " (monotonic clock only)",
-            Clocks::Both => " (wall and monotonic clock)",
-        };
-        write!(f, "{} {}{clocks}", self.targets, self.change)
     }
 }
 

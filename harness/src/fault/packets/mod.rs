@@ -246,27 +246,7 @@ impl Definition for PacketFault {
         links.is_subset(&active.cut_links()).then(|| "all of its links are partitioned at the moment".to_owned())
     }
 
-    async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {
-        let links = self.links(hit.nodes(), &site.inner.names());
-        let treated = TreatedLinks { links, treatment: self.treatment() };
-        let receipt = treated.begin(site.inner).await;
-        Injection::whole(receipt.map(|receipt| (treated, receipt)))
-    }
-
-    fn affect_links(&self, hit: &Resolved, names: &[String], links: &mut LinkFaults) {
-        let usual = Packets::calm();
-        let share = |percent: u8| f64::from(percent.min(100)) / 100.0;
-        let delay =
-            DurationRange { min: usual.delay.min + self.delay, max: usual.delay.max + self.delay + self.jitter };
-        let (late_probability, loss, duplicate) = (share(self.late), share(self.loss), share(self.duplicate));
-        let packets = Packets { delay, late_probability, loss, duplicate, ..usual };
-        links.packets.push((self.links(hit.nodes(), names), packets));
-    }
-}
-
-impl fmt::Display for PacketFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.targets)?;
+    fn fmt_parameters(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.peers.is_empty() {
             write!(f, " to and from {}", self.peers.join("+"))?;
         }
@@ -293,6 +273,23 @@ impl fmt::Display for PacketFault {
             (false, false) => write!(f, " delayed by {:?} to {:?}", self.delay, self.delay + self.jitter)?,
         }
         self.rate.map_or(Ok(()), |rate| write!(f, " at {rate} kbit/s"))
+    }
+
+    async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {
+        let links = self.links(hit.nodes(), &site.inner.names());
+        let treated = TreatedLinks { links, treatment: self.treatment() };
+        let receipt = treated.begin(site.inner).await;
+        Injection::whole(receipt.map(|receipt| (treated, receipt)))
+    }
+
+    fn affect_links(&self, hit: &Resolved, names: &[String], links: &mut LinkFaults) {
+        let usual = Packets::calm();
+        let share = |percent: u8| f64::from(percent.min(100)) / 100.0;
+        let delay =
+            DurationRange { min: usual.delay.min + self.delay, max: usual.delay.max + self.delay + self.jitter };
+        let (late_probability, loss, duplicate) = (share(self.late), share(self.loss), share(self.duplicate));
+        let packets = Packets { delay, late_probability, loss, duplicate, ..usual };
+        links.packets.push((self.links(hit.nodes(), names), packets));
     }
 }
 

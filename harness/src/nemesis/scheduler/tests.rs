@@ -265,17 +265,17 @@ fn a_fault_that_is_refused_is_over_at_once() {
     );
 }
 
+/// Faults of all kinds that a simulated ZAB cluster can have.
+fn random_faults(seed: u64) -> FaultScheduler {
+    let (zab, all) = (Some(ReplicaKind::Zab), FaultSelector::all(BackendKind::Simulation, Some(ReplicaKind::Zab)));
+    FaultScheduler::planned(FaultGenerator::new(seed, &all, zab, LeaderDiscovery::Known))
+}
+
 #[test]
 fn a_plan_goes_on_and_on_and_is_whole_again_at_the_end() {
     for seed in 0..20 {
-        let generator = FaultGenerator::new(
-            seed,
-            &FaultSelector::all(BackendKind::Simulation, Some(ReplicaKind::Zab)),
-            Some(ReplicaKind::Zab),
-            LeaderDiscovery::Known,
-        );
         let news: Vec<(u64, News)> = (0..200).map(|i| (i * 333, News::Reached("n2"))).collect();
-        let (log, schedule) = play(FaultScheduler::planned(generator), &news, 60_000, &["disk"]);
+        let (log, schedule) = play(random_faults(seed), &news, 60_000, &["disk"]);
         let count = |word: &str| log.lines().filter(|line| line[7..].starts_with(word)).count();
         assert!(count("start") > 8, "seed {seed}:\n{log}");
         assert_eq!(count("start"), count("stop"), "seed {seed}:\n{log}");
@@ -289,16 +289,10 @@ fn a_plan_goes_on_and_on_and_is_whole_again_at_the_end() {
 #[test]
 fn a_schedule_played_again_does_the_same() {
     for seed in 0..20 {
-        let generator = FaultGenerator::new(
-            seed,
-            &FaultSelector::all(BackendKind::Simulation, Some(ReplicaKind::Zab)),
-            Some(ReplicaKind::Zab),
-            LeaderDiscovery::Known,
-        );
         let mut news: Vec<(u64, News)> = (1..200).map(|i| (i * 333, News::Reached("n2"))).collect();
         news.extend((1..300).map(|i| (i * 200, News::Acknowledged(7))));
         news.extend((1..10).map(|i| (i * 6_007, News::Leader)));
-        let (_, schedule) = play(FaultScheduler::planned(generator), &news, 60_000, &[]);
+        let (_, schedule) = play(random_faults(seed), &news, 60_000, &[]);
         let in_force = |schedule: &Schedule| -> Vec<(f64, Fault)> {
             let faults = schedule.faults.iter().filter(|entry| entry.error.is_none());
             faults.map(|entry| (entry.start, entry.drawn.clone())).collect()

@@ -52,6 +52,18 @@ pub trait EtcdApi: ClientSession<Error = RequestError> {
     fn abandon(&mut self);
 }
 
+/// The keys below `directory/`: the first one, and the end of the range, which has the character after the slash.
+#[must_use]
+pub fn directory_range(directory: &str) -> (String, String) {
+    (format!("{directory}/"), format!("{directory}0"))
+}
+
+/// The last part of a key's path.
+#[must_use]
+pub fn last_name(key: &[u8]) -> String {
+    String::from_utf8_lossy(key).rsplit('/').next().unwrap_or_default().to_owned()
+}
+
 /// A key's value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyValue {

@@ -27,23 +27,18 @@ mod set;
 
 use std::sync::Arc;
 
-pub use api::{Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Transaction};
+pub use api::{Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Transaction, directory_range, last_name};
 pub use outcome::request_error;
 
+use super::Reads;
 use super::operations::{Clients, Operations};
 use super::protocol_info::ProtocolInfo;
-use super::{Connect, Reads};
 use session::Session;
 
 /// The protocol, for the list of protocols.
 pub(super) const PROTOCOL: ProtocolInfo = ProtocolInfo {
     name: "etcd",
-    clients: |workload| {
-        operations::<Session>(workload)?;
-        let workload = workload.to_owned();
-        let make = move || operations(&workload).expect("a workload is supported always or never");
-        Some(Arc::new(Clients::<Session>::new(make)) as Arc<dyn Connect>)
-    },
+    clients: |workload| Clients::of(workload, operations::<Session>),
     command_line: |_, all| format!("env ETCDCTL_API=3 etcdctl --endpoints {all} get '' --prefix"),
     membership: || Some(Arc::new(members::Members)),
 };

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use tokio::time::{sleep, timeout};
 use tonic::{Response, Status};
 
-use super::api::{Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Transaction};
+use super::api::{Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Transaction, directory_range, last_name};
 use super::link::EtcdConnection;
 use super::outcome::request_error;
 use super::proto::etcdserverpb::cluster_client::ClusterClient;
@@ -100,20 +100,17 @@ impl EtcdApi for Session {
     }
 
     async fn list(&mut self, directory: &str, reads: Reads) -> Result<(Vec<String>, Option<i64>), RequestError> {
+        let (key, end) = directory_range(directory);
         let request = RangeRequest {
-            key: format!("{directory}/").into_bytes(),
-            // The character after the slash.
-            range_end: format!("{directory}0").into_bytes(),
+            key: key.into_bytes(),
+            range_end: end.into_bytes(),
             keys_only: true,
             serializable: reads == Reads::Local,
             ..RangeRequest::default()
         };
         let mut kv = self.kv()?;
         let response = self.request(Effect::None, kv.range(request)).await?;
-        let names = response.kvs.iter().map(|pair| {
-            let key = String::from_utf8_lossy(&pair.key);
-            key.rsplit('/').next().unwrap_or_default().to_owned()
-        });
+        let names = response.kvs.iter().map(|pair| last_name(&pair.key));
         Ok((names.collect(), revision(response.header)))
     }
 

@@ -22,9 +22,6 @@ mod sentinel;
 mod session;
 mod set;
 
-use std::sync::Arc;
-
-use super::Connect;
 use super::operations::{Clients, Operations};
 use super::protocol_info::ProtocolInfo;
 use session::Session;
@@ -32,15 +29,17 @@ use session::Session;
 /// The protocol, for the list of protocols.
 pub(super) const PROTOCOL: ProtocolInfo = ProtocolInfo {
     name: "redis",
-    clients: |workload| {
-        let make: fn() -> Box<dyn Operations<Session>> = match workload {
-            "register" => || Box::new(register::RedisRegister),
-            "lock" | "lock-unfenced" => || Box::<lock::RedisLock>::default(),
-            "set" | "set-eventual" => || Box::new(set::RedisSet),
-            _ => return None,
-        };
-        Some(Arc::new(Clients::new(make)) as Arc<dyn Connect>)
-    },
+    clients: |workload| Clients::of(workload, operations),
     command_line: |one, _| format!("redis-cli -u redis://{one}"),
     membership: || None,
 };
+
+/// The operations of a workload; none if this protocol does not support it.
+fn operations(workload: &str) -> Option<Box<dyn Operations<Session>>> {
+    Some(match workload {
+        "register" => Box::new(register::RedisRegister),
+        "lock" | "lock-unfenced" => Box::<lock::RedisLock>::default(),
+        "set" | "set-eventual" => Box::new(set::RedisSet),
+        _ => return None,
+    })
+}

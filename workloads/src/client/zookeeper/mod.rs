@@ -24,14 +24,12 @@ mod session;
 mod set;
 pub(crate) mod wire;
 
-use std::sync::Arc;
-
 pub use api::{CreateMode, RoamingApi, Stat, ZnodeApi, ZooKeeperApi, reserve};
 pub use outcome::{ErrorCode, ZooKeeperError};
 
+use super::Reads;
 use super::operations::{Clients, Operations};
 use super::protocol_info::ProtocolInfo;
-use super::{Connect, Reads};
 use roaming::RoamingSession;
 use session::Session;
 
@@ -39,14 +37,8 @@ use session::Session;
 pub(super) const PROTOCOL: ProtocolInfo = ProtocolInfo {
     name: "zookeeper",
     clients: |workload| {
-        let name = workload.to_owned();
-        if operations::<Session>(workload).is_some() {
-            let make = move || operations(&name).expect("a workload is supported always or never");
-            return Some(Arc::new(Clients::<Session>::new(make)) as Arc<dyn Connect>);
-        }
-        roaming_operations::<RoamingSession>(workload)?;
-        let make = move || roaming_operations(&name).expect("a workload is supported always or never");
-        Some(Arc::new(Clients::<RoamingSession>::new(make)))
+        let roaming = || Clients::of(workload, roaming_operations::<RoamingSession>);
+        Clients::of(workload, operations::<Session>).or_else(roaming)
     },
     command_line: |one, _| format!("zkCli.sh -server {one}"),
     membership: || None,
