@@ -4,10 +4,9 @@ use std::fmt;
 use std::io::{self, Read, Write};
 use std::str::FromStr;
 
-use super::independent::{Independent, extract_key};
 use super::reading::Reading;
 use super::window::SourceWindow;
-use super::{Event, History, ReadError, Tape, csv, edn, foreign, json};
+use super::{Event, ReadError, Tape, csv, edn, foreign, json};
 
 /// A file format of histories.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -185,30 +184,6 @@ impl<R: Read> Reader<R> {
             Reader::Foreign(reader) => reader.refill(event),
         }
     }
-}
-
-/// Reads all events up to the end or the first error, and returns both.
-pub(super) fn read_whole<R: Read>(reader: Result<Reader<R>, ReadError>) -> (History, Option<ReadError>) {
-    let mut history = History::default();
-    let mut reader = match reader {
-        Ok(reader) => reader,
-        Err(error) => return (history, Some(error)),
-    };
-    let mut independent = Independent::default();
-    let damage = loop {
-        match reader.next() {
-            Some(Ok(event)) => {
-                independent.push(&event);
-                history.events.push(event);
-            }
-            Some(Err(error)) => break Some(error),
-            None => break None,
-        }
-    };
-    if independent.is_certain() && !reader.has_keys() {
-        history.events.iter_mut().for_each(extract_key);
-    }
-    (history, damage)
 }
 
 impl<R: Read> Iterator for Reader<R> {

@@ -27,6 +27,7 @@ mod spelling;
 mod tape;
 mod text;
 mod utf16;
+mod whole;
 mod window;
 mod written_values;
 

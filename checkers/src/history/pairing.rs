@@ -8,7 +8,10 @@ use super::{Event, Kind, Operation, Process};
 /// The pending calls of a history, and nothing else of it.
 #[derive(Debug, Default)]
 pub struct Pairing {
-    open: FxHashMap<Process, (usize, Event)>,
+    open: FxHashMap<Process, (usize, Box<Event>)>,
+    /// Calls that have completed, whose memory is used again.
+    #[allow(clippy::vec_box, reason = "the boxes move between here and `open`")]
+    spare: Vec<Box<Event>>,
     position: usize,
 }
 
@@ -24,7 +27,9 @@ impl Pairing {
             return Ok(());
         }
         if event.kind == Kind::Invoke {
-            return match self.open.insert(event.process, (position, event.clone())) {
+            let mut call = self.spare.pop().unwrap_or_else(|| Box::new(Event::empty()));
+            copy(event, &mut call);
+            return match self.open.insert(event.process, (position, call)) {
                 Some((_, open)) => Err(overlap(event, &open)),
                 None => Ok(()),
             };
@@ -34,6 +39,7 @@ impl Pairing {
             return Err(mismatch(event, &invoke));
         }
         done(&Operation { invoke: &invoke, completion: Some(event), call, ret: Some(position) });
+        self.spare.push(invoke);
         Ok(())
     }
 
@@ -45,10 +51,22 @@ impl Pairing {
 
     /// Passes the calls without a completion to `done`, in their order.
     pub fn finish(self, mut done: impl FnMut(&Operation<'_>)) {
-        let mut open: Vec<(usize, Event)> = self.open.into_values().collect();
+        let mut open: Vec<_> = self.open.into_values().collect();
         open.sort_unstable_by_key(|(call, _)| *call);
         for (call, invoke) in &open {
             done(&Operation { invoke, completion: None, call: *call, ret: None });
         }
     }
+}
+
+/// Copies an event into the memory of another, which a derived `clone_from` does not do.
+fn copy(from: &Event, to: &mut Event) {
+    let Event { index, time, process, kind, f, key, value, node, error, version, extra } = to;
+    (*index, *time, *process, *kind, *version) = (from.index, from.time, from.process, from.kind, from.version);
+    f.clone_from(&from.f);
+    key.clone_from(&from.key);
+    value.clone_from(&from.value);
+    node.clone_from(&from.node);
+    error.clone_from(&from.error);
+    extra.clone_from(&from.extra);
 }

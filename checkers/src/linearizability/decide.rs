@@ -2,7 +2,8 @@
 //! repeated with more time.
 
 use super::budget::{BudgetExhausted, SharedBudget};
-use super::key_history::{self, KeyHistory, KeyHistoryError, ModelCall};
+use super::expire::KeyHistoryError;
+use super::key_history::{self, KeyHistory, ModelCall};
 use super::registers::{self, RegisterResult};
 use super::search::{self, SearchResult};
 use super::violation::KeyViolation;

@@ -2,10 +2,9 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::budget::{Budget, BudgetExhausted};
-use super::{by_number, containers};
+use super::by_number;
 use crate::history::{Operation, Outcome, Process};
-use crate::models::{Data, Datum, Family, Meaning, Model};
+use crate::models::{Data, Family, Meaning, Model};
 
 /// The end of a call that never ends.
 pub(super) const NEVER: u32 = u32::MAX;
@@ -30,7 +29,7 @@ pub(super) struct ModelCall<Op> {
 pub(super) struct KeyHistory<M: Model> {
     pub(super) calls: Vec<ModelCall<M::Op>>,
     /// Calls that may have happened and cannot matter.
-    expired: Vec<ModelCall<M::Op>>,
+    pub(super) expired: Vec<ModelCall<M::Op>>,
     pub(super) init: M::State,
     pub(super) data: Data,
     /// Positions of the events of writes that certainly failed. An explanation mentions them if their value was
@@ -41,21 +40,7 @@ pub(super) struct KeyHistory<M: Model> {
     pub(super) versions: Vec<(u32, i64)>,
     processes: FxHashMap<Process, u32>,
     /// The error of the first operation that the model cannot read.
-    unreadable: Option<String>,
-}
-
-/// An error that prevents a result.
-#[derive(Debug)]
-pub(super) enum KeyHistoryError {
-    /// The model cannot read an operation; the text names its events.
-    Unreadable(String),
-    Exhausted(BudgetExhausted),
-}
-
-impl From<BudgetExhausted> for KeyHistoryError {
-    fn from(exhausted: BudgetExhausted) -> Self {
-        KeyHistoryError::Exhausted(exhausted)
-    }
+    pub(super) unreadable: Option<String>,
 }
 
 impl<M: Model> KeyHistory<M> {
@@ -105,21 +90,6 @@ impl<M: Model> KeyHistory<M> {
         self.calls.push(ModelCall { op, start, end, ret, process, must });
     }
 
-    /// Ends the input and removes calls that cannot matter.
-    ///
-    /// # Errors
-    /// An operation that the model cannot read, or an exhausted budget.
-    pub(super) fn close(&mut self, model: &M, budget: &mut Budget<'_>) -> Result<(), KeyHistoryError> {
-        if let Some(reason) = self.unreadable.take() {
-            return Err(KeyHistoryError::Unreadable(reason));
-        }
-        budget.check_clock()?;
-        by_number::sort(&mut self.calls, |call| call.start);
-        self.versions.sort_unstable();
-        self.expired = expire(model, &mut self.calls, budget)?;
-        Ok(())
-    }
-
     /// Some of the calls by themselves. Observations of products of calls outside are forgotten.
     pub(super) fn part(&self, model: &M, numbers: &[usize]) -> Vec<ModelCall<M::Op>> {
         let part = || numbers.iter().map(|&call| &self.calls[call].op);
@@ -143,103 +113,4 @@ pub(super) fn last_return<Op>(calls: &[ModelCall<Op>]) -> Option<u32> {
 
 fn position(position: usize) -> u32 {
     u32::try_from(position).expect("a history that fits into memory has fewer than 2^32 events")
-}
-
-/// Sets the end of each call that may not have happened, and removes those that cannot matter. Only for registers is it
-/// known when a product no longer matters.
-///
-/// Let X be such a call that a linearization places after the return of every certain call that observes its product.
-/// Take the last such X. Nothing after it observes its product: certain calls did so before, and an uncertain observer
-/// would itself be placed after its own end, later than the last. So X is followed by an operation that replaces the
-/// state whatever it was, or by nothing, and the order without X is legal as well. By induction no such call has to be
-/// placed after its end. An operation that observes its own product (a cas from v to v) leaves the state alone and does
-/// not count as its own observer.
-pub(super) fn expire<M: Model>(
-    model: &M,
-    calls: &mut Vec<ModelCall<M::Op>>,
-    budget: &mut Budget<'_>,
-) -> Result<Vec<ModelCall<M::Op>>, BudgetExhausted> {
-    if calls.iter().all(|call| call.must) {
-        return Ok(Vec::new());
-    }
-    if model.family().is_container() {
-        containers::expire(model, calls, budget)?;
-    }
-    if model.family() != Family::Register {
-        return Ok(Vec::new());
-    }
-    let mut expiring = UncertainProducts::default();
-    for (at, call) in calls.iter_mut().enumerate().filter(|(_, call)| !call.must) {
-        call.end = 0;
-        expiring.add(at as u32, model.produces(&call.op));
-        budget.count_steps(1)?;
-    }
-    for call in calls.iter().filter(|call| call.must) {
-        expiring.observe(model.observes(&call.op), call.end);
-        budget.count_steps(1)?;
-    }
-    expiring.set_ends(model, calls, budget)?;
-    Ok(calls.extract_if(.., |call| !call.must && call.end <= call.start).collect())
-}
-
-/// The products of calls that may have happened.
-#[derive(Default)]
-struct UncertainProducts {
-    slots: FxHashMap<Datum, u32>,
-    /// By slot: the return after which the product is no longer observed.
-    last: Vec<u32>,
-    /// Slots, each with a call that produced the value.
-    producers: Vec<(u32, u32)>,
-}
-
-impl UncertainProducts {
-    fn add(&mut self, call: u32, produced: Option<Datum>) {
-        let Some(produced) = produced else { return };
-        let next = self.last.len() as u32;
-        let slot = *self.slots.entry(produced).or_insert(next);
-        if slot == next {
-            self.last.push(0);
-        }
-        self.producers.push((slot, call));
-    }
-
-    fn observe(&mut self, observed: Option<Datum>, end: u32) {
-        if let Some(&slot) = observed.and_then(|datum| self.slots.get(&datum)) {
-            let last = &mut self.last[slot as usize];
-            *last = end.max(*last);
-        }
-    }
-
-    /// Sets the ends of the calls. Uncertain calls observe, too, until their own end. Slots are visited from the latest
-    /// end on down, so that the first end that reaches a product is its last.
-    fn set_ends<M: Model>(
-        mut self,
-        model: &M,
-        calls: &mut [ModelCall<M::Op>],
-        budget: &mut Budget<'_>,
-    ) -> Result<(), BudgetExhausted> {
-        self.producers.sort_unstable();
-        let mut by_end: Vec<(u32, u32)> = (0..).zip(&self.last).map(|(slot, &last)| (last, slot)).collect();
-        by_end.sort_unstable_by(|one, other| other.cmp(one));
-        let mut done = vec![false; self.last.len()];
-        for (last, slot) in by_end {
-            let mut reached = vec![slot];
-            while let Some(slot) = reached.pop() {
-                if std::mem::replace(&mut done[slot as usize], true) {
-                    continue;
-                }
-                let from = self.producers.partition_point(|producer| producer.0 < slot);
-                for &(_, at) in self.producers[from..].iter().take_while(|producer| producer.0 == slot) {
-                    budget.count_steps(1)?;
-                    let call = &mut calls[at as usize];
-                    call.end = last;
-                    // A call made after its end is never used, and observes nothing.
-                    if call.start < last {
-                        reached.extend(model.observes(&call.op).and_then(|datum| self.slots.get(&datum)));
-                    }
-                }
-            }
-        }
-        Ok(())
-    }
 }

@@ -12,6 +12,7 @@ mod containers;
 #[cfg(test)]
 mod deadline_polling;
 mod decide;
+mod expire;
 mod explain;
 mod key_history;
 mod localize;

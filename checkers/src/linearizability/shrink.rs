@@ -12,7 +12,8 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use super::budget::{BudgetExhausted, SharedBudget};
-use super::key_history::{KeyHistory, ModelCall, NEVER, expire};
+use super::expire::expire;
+use super::key_history::{KeyHistory, ModelCall, NEVER};
 use super::reads_from::dependents;
 use super::search::{SearchResult, search};
 use super::{locks, texts};

@@ -32,7 +32,7 @@ pub use writer::Writer;
 
 #[cfg(doc)]
 use super::Event;
-use super::format::{self, read_whole};
+use super::whole::read_whole;
 use super::{History, ReadError, Tape};
 
 /// The columns that every file must have.
@@ -40,7 +40,7 @@ const REQUIRED: [&str; 4] = ["process", "type", "f", "value"];
 
 /// Reads all events up to the end or the first error, and returns both.
 pub fn read<R: io::Read>(source: R) -> (History, Option<ReadError>) {
-    read_whole(Reader::new(source).map(Box::new).map(format::Reader::Csv))
+    read_whole(Reader::new(source), Reader::has_keys)
 }
 
 /// Writes a whole history, with the extra columns of all its events.

@@ -16,10 +16,10 @@ pub use writer::append;
 
 #[cfg(doc)]
 use super::Event;
-use super::format::{self, read_whole};
+use super::whole::read_whole;
 use super::{History, ReadError};
 
 /// Reads all events up to the end or the first error, and returns both.
 pub fn read<R: io::Read>(source: R) -> (History, Option<ReadError>) {
-    read_whole(Reader::new(source).map(format::Reader::JsonLines))
+    read_whole(Reader::new(source), Reader::has_keys)
 }
