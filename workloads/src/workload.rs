@@ -8,7 +8,7 @@ use grudge_checkers::judgement::Checking;
 use grudge_checkers::verdict::Verdict;
 
 use crate::client::{Connect, Protocol, Reads};
-use crate::generator::{Boxed, Build, Generator, Pace};
+use crate::generator::{Boxed, Build, Generator};
 use crate::operation::Invocation;
 
 /// Choices of a user about a workload.
@@ -105,7 +105,7 @@ impl Options {
     /// Limits operations to the chosen rate.
     pub(crate) fn paced(&self, operations: Boxed<Invocation>) -> Boxed<Invocation> {
         match self.rate {
-            Some(rate) => operations.paced(Pace::random_rate(rate, self.seed)).boxed(),
+            Some(rate) => operations.paced(rate, self.seed).boxed(),
             None => operations,
         }
     }

@@ -1,4 +1,4 @@
-//! Limits of work: by count, time or event.
+//! Limits of work: by count or time.
 
 use std::time::Duration;
 
@@ -67,31 +67,6 @@ impl<T, G: Generator<T>> Generator<T> for TimeLimit<G> {
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
-        self.inner.update(now, worker, event);
-    }
-}
-
-/// Nothing new after the first event that fits.
-pub struct Until<G, P> {
-    reached: bool,
-    event: P,
-    inner: G,
-}
-
-impl<G, P> Until<G, P> {
-    /// Operations of `inner` until `event` is true of an event.
-    pub fn new(event: P, inner: G) -> Self {
-        Until { reached: false, event, inner }
-    }
-}
-
-impl<T, G: Generator<T>, P: FnMut(&Event) -> bool + Send> Generator<T> for Until<G, P> {
-    fn next(&mut self, now: Duration, worker: Worker) -> Next<T> {
-        if self.reached { Next::Done } else { self.inner.next(now, worker) }
-    }
-
-    fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
-        self.reached = self.reached || (self.event)(event);
         self.inner.update(now, worker, event);
     }
 }

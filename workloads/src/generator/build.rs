@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use grudge_checkers::history::Event;
-
-use super::{Boxed, Chain, Generator, Limit, Map, Pace, Paced, Patient, TimeLimit, Until};
+use super::{Boxed, Generator, Limit, Paced, Patient, TimeLimit};
 
 /// Methods of every generator. The one called last is the outermost.
 pub trait Build<T: 'static>: Generator<T> + Sized + 'static {
@@ -18,14 +16,9 @@ pub trait Build<T: 'static>: Generator<T> + Sized + 'static {
         TimeLimit::new(length, self)
     }
 
-    /// Nothing new after the first event that fits.
-    fn until<P: FnMut(&Event) -> bool + Send>(self, event: P) -> Until<Self, P> {
-        Until::new(event, self)
-    }
-
-    /// No faster than this.
-    fn paced(self, pace: Pace) -> Paced<Self> {
-        Paced::new(pace, self)
+    /// At most so many operations a second on average, at random times.
+    fn paced(self, per_second: f64, seed: u64) -> Paced<Self> {
+        Paced::new(per_second, seed, self)
     }
 
     /// Makes a worker wait for this long after an operation that did not succeed.
@@ -33,17 +26,7 @@ pub trait Build<T: 'static>: Generator<T> + Sized + 'static {
         Patient::new(pause, self)
     }
 
-    /// Each operation changed.
-    fn map<U, F: FnMut(T) -> U + Send>(self, change: F) -> Map<T, Self, F> {
-        Map::new(change, self)
-    }
-
-    /// This, then that; each worker at its own speed.
-    fn then(self, next: impl Generator<T> + 'static) -> Chain<T> {
-        Chain::new([self.boxed(), next.boxed()])
-    }
-
-    /// Its kind forgotten.
+    /// The generator as a trait object.
     fn boxed(self) -> Boxed<T> {
         Box::new(self)
     }

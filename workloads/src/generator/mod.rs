@@ -10,26 +10,22 @@
 //!
 //! # Building blocks
 //!
-//! Sources: [`Repeat`], [`Sequence`], [`Draw`], [`Sleep`]. Pace: [`Paced`], [`Patient`]. Bounds: [`Limit`], [`TimeLimit`],
-//! [`Until`]. Composition: [`Mix`], [`Chain`], [`Phases`], [`Cycle`], [`PerWorker`], [`Map`]. They know nothing of
-//! `T`, so the same blocks make client operations and fault steps; [`Build`] strings them together. [`OnKey`] alone
-//! is for client operations.
+//! Sources: [`Sequence`], [`Draw`], [`PerWorker`]. Pace: [`Paced`], [`Patient`]. Bounds: [`Limit`], [`TimeLimit`].
+//! [`Build`] has the last four as methods.
 //!
 //! ```
 //! use std::time::Duration;
-//! use grudge_workloads::generator::{Build, Generator, Next, Pace, Repeat, Worker};
+//! use grudge_workloads::generator::{Build, Draw, Generator, Next, Worker};
 //!
-//! let mut work = Repeat("read").paced(Pace::rate(10.0)).limit(1);
+//! let mut work = Draw(|_| "read").paced(10.0, 1).limit(1);
 //! assert_eq!(work.next(Duration::ZERO, Worker(0)), Next::Op("read"));
 //! assert_eq!(work.next(Duration::ZERO, Worker(0)), Next::Done);
 //! ```
 
 mod bound;
 mod build;
-mod compose;
-mod mix;
-mod on_key;
 mod pace;
+mod per_worker;
 #[cfg(test)]
 pub(crate) mod simulate;
 mod source;
@@ -40,13 +36,11 @@ use std::time::Duration;
 
 use grudge_checkers::history::Event;
 
-pub use bound::{Limit, TimeLimit, Until};
+pub use bound::{Limit, TimeLimit};
 pub use build::Build;
-pub use compose::{Chain, Cycle, Map, PerWorker, Phases};
-pub use mix::Mix;
-pub use on_key::OnKey;
-pub use pace::{Pace, Paced, Patient, Sleep};
-pub use source::{Draw, Repeat, Sequence};
+pub use pace::{Paced, Patient};
+pub use per_worker::PerWorker;
+pub use source::{Draw, Sequence};
 
 /// A worker: one of the runner's concurrent tasks. It outlives the processes under which its operations are recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -7,18 +7,6 @@ use grudge_checkers::history::Event;
 
 use super::{Generator, Next, Worker};
 
-/// The same, for ever.
-#[derive(Clone, Debug)]
-pub struct Repeat<T>(pub T);
-
-impl<T: Clone + Send> Generator<T> for Repeat<T> {
-    fn next(&mut self, _: Duration, _: Worker) -> Next<T> {
-        Next::Op(self.0.clone())
-    }
-
-    fn update(&mut self, _: Duration, _: Option<Worker>, _: &Event) {}
-}
-
 /// These, once, in order, each to the first worker that asks. For each worker its own sequence, wrap it in
 /// [`super::PerWorker`].
 #[derive(Clone, Debug)]
