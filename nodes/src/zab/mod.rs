@@ -322,12 +322,6 @@ impl Zab {
         self.core.delivered()
     }
 
-    /// The last logged transaction.
-    #[must_use]
-    pub fn last_logged(&self) -> Zxid {
-        self.core.log.last()
-    }
-
     /// Number of delivered transactions after the snapshot. The state machine uses it to decide when to compact.
     #[must_use]
     pub fn log_len(&self) -> usize {

@@ -7,22 +7,40 @@ use std::path::Path;
 
 use cluster::Cluster;
 
-#[test]
-fn scripts_go_as_written_down() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/raft/tests/scripts");
-    let mut scripts: Vec<_> = folder
-        .read_dir()
-        .expect("the scripts are beside this file")
-        .map(|entry| entry.expect("the folder can be read").path())
-        .filter(|path| path.extension().is_some_and(|extension| extension == "script"))
-        .collect();
-    scripts.sort();
-    assert!(!scripts.is_empty(), "no scripts in {}", folder.display());
-    for path in scripts {
-        let script = std::fs::read_to_string(&path).expect("a script is text");
-        let name = path.file_stem().and_then(|stem| stem.to_str()).expect("scripts have plain names");
-        insta::assert_snapshot!(name, play(name, &script));
-    }
+/// One test for each script.
+macro_rules! scripts {
+    ($($name:ident,)+) => {
+        $(#[test]
+        fn $name() {
+            let name = stringify!($name);
+            insta::assert_snapshot!(name, play(name, include_str!(concat!("scripts/", stringify!($name), ".script"))));
+        })+
+
+        #[test]
+        fn every_script_has_a_test() {
+            let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/raft/tests/scripts");
+            assert_eq!(folder.read_dir().expect("the folder exists").count(), [$(stringify!($name)),+].len());
+        }
+    };
+}
+
+scripts! {
+    a_deposed_leader_serves_no_reads,
+    a_leader_without_a_majority_gives_up,
+    a_restart_keeps_promises,
+    bug_raft_no_fsync,
+    bug_raft_stale_read,
+    conflict,
+    election,
+    entries_of_older_terms_are_not_committed_by_counting,
+    lost_entries_are_sent_again,
+    pre_vote_protects_a_leader,
+    proposals_are_for_one_term,
+    reads_need_a_round,
+    replication,
+    snapshot,
+    the_leader_counts_itself_when_its_write_is_durable,
+    votes_wait_for_the_disk,
 }
 
 /// Runs a script. The transcript has each line and its output.
