@@ -31,3 +31,4 @@ pub mod store;
 pub mod suite;
 pub mod system;
 pub mod thread_stopper;
+pub mod trials;

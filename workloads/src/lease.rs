@@ -14,15 +14,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use grudge_checkers::history::{Event, History, Kind};
+use grudge_checkers::history::{Event, Kind};
 use grudge_checkers::lease;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use crate::check::Check;
 use crate::generator::{Boxed, Build, Generator, Next, PerWorker, Worker};
-use crate::judge::{informational, required, watch_nothing};
 use crate::operation::Invocation;
-use crate::workload::{Behaviour, Judgement, WorkloadInfo};
+use crate::workload::{Behaviour, WorkloadInfo};
 
 /// An ended lease may exist so much longer than twice its time to live: elections, and a busy machine.
 const GRACE: Duration = Duration::from_secs(5);
@@ -36,14 +36,14 @@ pub(crate) const LEASES: WorkloadInfo = WorkloadInfo {
         // Each has its own times, so that one is about to end at any moment.
         let leases = options.keys.unwrap_or(4);
         let main = options.timed(holders(options.seed, leases));
-        Behaviour { main, liveness: LeaseRecovery::default().boxed(), judge: check, watch: watch_nothing }
+        Behaviour { main, liveness: LeaseRecovery::default().boxed(), checks: checks() }
     },
 };
 
 /// No lease may end early; whether it ends in time is reported for information.
-fn check(history: &History) -> Vec<Judgement> {
-    let late = lease::outlived(history, GRACE);
-    vec![required("lease", lease::check(history)), informational("lease (ends)", late)]
+fn checks() -> Vec<Check> {
+    let late = Check::whole("lease (ends)", |history| lease::outlived(history, GRACE));
+    vec![Check::whole("lease", lease::check), late.informational()]
 }
 
 /// The shortest and the longest time to live that is asked for, in seconds.
@@ -263,6 +263,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::check::check_all;
     use crate::generator::simulate::{Answer, simulate};
     use crate::operation::Outcome;
 
@@ -332,7 +333,7 @@ mod tests {
     #[test]
     fn leases_that_live_their_time_are_valid() {
         for seed in 0..20 {
-            for judgement in check(&run(seed, LeaseBug::None)) {
+            for judgement in check_all(checks(), &run(seed, LeaseBug::None)) {
                 assert_eq!(judgement.verdict, Verdict::Valid, "seed {seed}, {}", judgement.checker);
             }
         }
@@ -348,7 +349,7 @@ mod tests {
         ];
         for (defect, judgement, words) in cases {
             for seed in 0..10 {
-                let verdict = check(&run(seed, defect)).remove(judgement).verdict;
+                let verdict = check_all(checks(), &run(seed, defect)).remove(judgement).verdict;
                 let Verdict::Invalid { witness } = verdict else { panic!("{defect:?}, seed {seed}: {verdict}") };
                 assert!(witness.reason.contains(words), "{defect:?}, seed {seed}: {witness}");
                 assert!(witness.events.len() <= 6, "{defect:?}, seed {seed}: {witness}");

@@ -1,16 +1,16 @@
 //! Workloads: generators, clients of each protocol, tables of outcomes, and the checks of the history.
 //!
 //! A [`workload::Workload`] is found by name in the [`registry`]. It brings a [generator](generator::Generator) for
-//! the main phase and one for the liveness phase, the [clients](client::Connect) of a protocol, and its judge.
+//! the main phase and one for the liveness phase, the [clients](client::Connect) of a protocol, and its [checks](check).
 
+pub mod check;
 pub mod client;
 pub mod client_binding;
+mod collection;
 #[doc(hidden)]
 pub mod fuzzing;
 pub mod generator;
-mod grow;
 pub mod holders;
-mod judge;
 mod keys;
 mod lease;
 mod lock;
@@ -18,5 +18,5 @@ pub mod operation;
 mod register;
 pub mod registry;
 mod session;
-mod spread;
+mod set_eventual;
 pub mod workload;

@@ -8,18 +8,19 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use grudge_checkers::history::{Event, History, Kind, Outcome};
+use grudge_checkers::history::{Event, Kind, Outcome};
 use grudge_checkers::holders;
+use grudge_checkers::linearizability::Limits;
 use grudge_checkers::model::{FencedMutex, Meaning, Model, Mutex as MutexModel, MutexOp, Retold};
 use grudge_checkers::online::Watch;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use crate::check::Check;
 use crate::generator::{Boxed, Build, Generator, Next, PerWorker, Worker};
-use crate::judge::{informational, linearizable, watch_linearizable, watch_nothing};
 use crate::keys::KeyPool;
 use crate::operation::Invocation;
-use crate::workload::{Behaviour, Judgement, Setup, WorkloadInfo};
+use crate::workload::{Behaviour, Setup, WorkloadInfo};
 
 pub(crate) const LOCK: WorkloadInfo = WorkloadInfo {
     name: "lock",
@@ -27,13 +28,8 @@ pub(crate) const LOCK: WorkloadInfo = WorkloadInfo {
     like: None,
     build: |setup| {
         let (main, liveness) = build(setup, FencingMode::Fenced);
-        let watch = || watch_linearizable(&FencedMutex, Watch::fenced_mutexes());
-        Behaviour {
-            main,
-            liveness,
-            judge: |history| vec![linearizable(history, &FencedMutex), overlaps(history)],
-            watch,
-        }
+        let fenced = Check::linearizable(FencedMutex, Limits::default()).watched_by(Watch::fenced_mutexes());
+        Behaviour { main, liveness, checks: vec![fenced, overlaps()] }
     },
 };
 
@@ -43,8 +39,7 @@ pub(crate) const UNFENCED: WorkloadInfo = WorkloadInfo {
     like: None,
     build: |setup| {
         let (main, liveness) = build(setup, FencingMode::Blind);
-        let judge = |history: &History| vec![linearizable(history, &STRICT), overlaps(history)];
-        Behaviour { main, liveness, judge, watch: watch_nothing }
+        Behaviour { main, liveness, checks: vec![Check::linearizable(STRICT, Limits::default()), overlaps()] }
     },
 };
 
@@ -57,8 +52,8 @@ fn build(setup: &Setup<'_>, trust: FencingMode) -> (Boxed<Invocation>, Boxed<Inv
 }
 
 /// Times in which two clients believed to hold the same lock, and their consequences.
-fn overlaps(history: &History) -> Judgement {
-    informational("holders", holders::check(history))
+fn overlaps() -> Check {
+    Check::whole("holders", holders::check).informational()
 }
 
 /// A mutex as its clients see it. A holder that learns from a proof, in its critical section or from a release that it has

@@ -16,20 +16,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use grudge_checkers::history::{Event, History, Kind};
+use grudge_checkers::linearizability::Limits;
 use grudge_checkers::model::{CasRegister, Meaning, Model, RegisterRules, Retold};
 use grudge_checkers::online::{self, Watch};
-use grudge_checkers::verdict::Verdict;
 use rand::seq::IteratorRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
+use crate::check::{Check, INFORMATIONAL};
 use crate::client::{Reads, http};
 use crate::generator::{Build, Generator, Next, Worker};
-use crate::judge::{linearizable, maybe_linearizable, watch_linearizable};
 use crate::keys::{KeyPool, OpenKey};
 use crate::operation::Invocation;
-use crate::workload::{Behaviour, Judgement, RETRY_PAUSE, Setup, Watched, WorkloadInfo};
+use crate::workload::{Behaviour, RETRY_PAUSE, Setup, WorkloadInfo};
 
 pub(crate) const REGISTER: WorkloadInfo = WorkloadInfo {
     name: "register",
@@ -68,49 +68,34 @@ fn behaviour(setup: &Setup<'_>, reads: Reads) -> Behaviour {
     let (main, liveness) = phases(options.seed, options.workers, keys);
     let main = main.changed_by(if setup.clients.can("cas") { UpdateKind::Both } else { UpdateKind::Writes });
     let (main, liveness) = (options.timed(main.boxed()), liveness.patient(RETRY_PAUSE).boxed());
-    match reads {
-        Reads::Linearizable => Behaviour { main, liveness, judge: check, watch },
-        Reads::Synced | Reads::Local => Behaviour { main, liveness, judge: check_updates, watch: watch_updates },
-    }
-}
-
-fn watch() -> Vec<Watched> {
-    watch_linearizable(&CasRegister::default(), Watch::registers(online::Reads::Judged))
-}
-
-fn watch_updates() -> Vec<Watched> {
-    watch_linearizable(&UPDATES, Watch::registers(online::Reads::Ignored))
-}
-
-/// All operations must be linearizable.
-fn check(history: &History) -> Vec<Judgement> {
-    let mut judgement = linearizable(history, &CasRegister::default());
-    if judgement.verdict == Verdict::Valid
-        && let Some(unknown) = unreadable_answers(history)
-    {
-        judgement.verdict = unknown;
-    }
-    vec![judgement]
+    let all = |limits| Check::linearizable(CasRegister::default(), limits);
+    let checks = match reads {
+        Reads::Linearizable => {
+            vec![
+                all(Limits::default())
+                    .unknown_if(unreadable_answers)
+                    .watched_by(Watch::registers(online::Reads::Judged)),
+            ]
+        }
+        Reads::Synced | Reads::Local => vec![
+            Check::linearizable(UPDATES, Limits::default()).watched_by(Watch::registers(online::Reads::Ignored)),
+            all(INFORMATIONAL).informational(),
+        ],
+    };
+    Behaviour { main, liveness, checks }
 }
 
 /// Reads answered by neither a value nor nothing: a lost write may hide behind them.
-fn unreadable_answers(history: &History) -> Option<Verdict> {
+fn unreadable_answers(history: &History) -> Option<String> {
     let unreadable = |event: &&Event| event.kind == Kind::Fail && event.error.as_deref() == Some(http::STRANGE);
     let mut unreadable = history.events.iter().filter(unreadable);
     let first = unreadable.next()?;
-    Some(Verdict::Unknown {
-        reason: format!(
-            "{} reads got an answer that is neither a value nor nothing, the first at event {}: a list `absent` or `failed` \
-             of the system's `read` can say what it means",
-            1 + unreadable.count(),
-            first.index
-        ),
-    })
-}
-
-/// Updates must be linearizable; whether the reads are is reported for information.
-fn check_updates(history: &History) -> Vec<Judgement> {
-    vec![linearizable(history, &UPDATES), maybe_linearizable(history, &CasRegister::default())]
+    Some(format!(
+        "{} reads got an answer that is neither a value nor nothing, the first at event {}: a list `absent` or `failed` \
+         of the system's `read` can say what it means",
+        1 + unreadable.count(),
+        first.index
+    ))
 }
 
 /// A compare-and-set register without its reads.

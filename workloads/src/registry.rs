@@ -5,8 +5,8 @@ use std::sync::Arc;
 pub use crate::client::Protocol;
 use crate::client::{Connect, http};
 use crate::client_binding::ClientBinding;
-use crate::workload::{Options, Setup, Workload, WorkloadInfo};
-use crate::{grow, lease, lock, register, session, spread};
+use crate::workload::{Behaviour, Options, Setup, Workload, WorkloadInfo};
+use crate::{collection, lease, lock, register, session, set_eventual};
 
 /// All workloads, in the order in which they are shown.
 const WORKLOADS: &[WorkloadInfo] = &[
@@ -16,9 +16,9 @@ const WORKLOADS: &[WorkloadInfo] = &[
     register::UNSYNCED,
     lock::LOCK,
     lock::UNFENCED,
-    grow::SETS,
-    spread::EVENTUAL_SETS,
-    grow::PAIRS,
+    collection::SETS,
+    set_eventual::EVENTUAL_SETS,
+    collection::PAIRS,
     session::SESSION,
     lease::LEASES,
 ];
@@ -68,15 +68,9 @@ pub fn find(name: &str, binding: impl Into<ClientBinding>, options: &Options) ->
         return Err(Unsupported::Options { name: info.name });
     }
     let connect = clients(info.name, &binding);
-    let behaviour = (info.build)(&Setup { options, clients: &*connect, reads: binding.reads() });
-    Ok(Workload {
-        name: info.name,
-        connect,
-        main: behaviour.main,
-        liveness: behaviour.liveness,
-        judge: behaviour.judge,
-        watch: behaviour.watch,
-    })
+    let Behaviour { main, liveness, checks } =
+        (info.build)(&Setup { options, clients: &*connect, reads: binding.reads() });
+    Ok(Workload { name: info.name, connect, main, liveness, checks })
 }
 
 /// The clients of a workload, without its generators and checks.
@@ -164,7 +158,7 @@ mod tests {
         for entry in list() {
             let protocol = entry.protocols().next().expect("a protocol supports it");
             let workload = find(entry.name, protocol, &options()).expect("it is in the list");
-            for judgement in (workload.judge)(&History::default()) {
+            for judgement in crate::check::check_all(workload.checks, &History::default()) {
                 assert!(matches!(judgement.verdict, Verdict::Unknown { .. }), "{judgement:?}");
             }
         }

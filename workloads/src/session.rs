@@ -12,18 +12,16 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use grudge_checkers::history::{Event, History, Kind};
+use grudge_checkers::history::{Event, Kind};
 use grudge_checkers::online::Watch;
 use grudge_checkers::session;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use crate::check::Check;
 use crate::generator::{Boxed, Build, Generator, Next, PerWorker, Worker};
-use crate::judge::required;
 use crate::operation::Invocation;
-use crate::workload::{Behaviour, Judgement, Watched, WorkloadInfo};
-
-const CHECKER: &str = "session guarantees";
+use crate::workload::{Behaviour, WorkloadInfo};
 
 pub(crate) const SESSION: WorkloadInfo = WorkloadInfo {
     name: "session",
@@ -36,15 +34,14 @@ pub(crate) const SESSION: WorkloadInfo = WorkloadInfo {
         Behaviour {
             main: options.timed(wanderers(options.seed, keys)),
             liveness: recovered(options.seed, keys),
-            judge: check,
-            watch: || vec![Watched { checker: CHECKER.to_owned(), check: Box::new(Watch::sessions()) }],
+            checks: checks(),
         }
     },
 };
 
 /// No session may see an older state after a newer one.
-fn check(history: &History) -> Vec<Judgement> {
-    vec![required(CHECKER, session::check(history))]
+fn checks() -> Vec<Check> {
+    vec![Check::whole("session guarantees", session::check).watched_by(Watch::sessions())]
 }
 
 /// Share of each operation, of twenty; the rest are reconnections to another server.
@@ -195,6 +192,7 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
+    use crate::check::check_all;
     use crate::generator::simulate::{Answer, simulate};
     use crate::operation::Outcome;
 
@@ -275,7 +273,7 @@ mod tests {
     #[test]
     fn servers_that_refuse_clients_from_the_future_are_valid() {
         for seed in 0..20 {
-            let judgement = check(&run(seed, false)).remove(0);
+            let judgement = check_all(checks(), &run(seed, false)).remove(0);
             assert_eq!(judgement.verdict, Verdict::Valid, "seed {seed}");
         }
     }
@@ -283,7 +281,7 @@ mod tests {
     #[test]
     fn a_server_that_receives_anybody_is_found() {
         for seed in 0..20 {
-            let verdict = check(&run(seed, true)).remove(0).verdict;
+            let verdict = check_all(checks(), &run(seed, true)).remove(0).verdict;
             let Verdict::Invalid { witness } = verdict else { panic!("seed {seed}: {verdict}") };
             assert!(witness.reason.contains("`hop`"), "seed {seed}: {witness}");
             assert!(witness.events.len() <= 6, "seed {seed}: {witness}");

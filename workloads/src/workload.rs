@@ -3,10 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use grudge_checkers::history::History;
-use grudge_checkers::judgement::Checking;
-use grudge_checkers::verdict::Verdict;
-
+use crate::check::Check;
 use crate::client::{Connect, Protocol, Reads};
 use crate::generator::{Boxed, Build, Generator};
 use crate::operation::Invocation;
@@ -27,25 +24,6 @@ pub struct Options {
     pub time: Duration,
 }
 
-/// One promise and whether it was kept.
-#[derive(Clone, Debug)]
-pub struct Judgement {
-    /// The checker's name, with its model: `linearizable cas-register`.
-    pub checker: String,
-    /// Its verdict.
-    pub verdict: Verdict,
-    /// A finding is reported beside the verdict and does not count into it.
-    pub finding: bool,
-}
-
-/// A promise that is watched while the system runs.
-pub struct Watched {
-    /// The checker's name, as in [`Judgement`].
-    pub checker: String,
-    /// Answers at the event that breaks the promise.
-    pub check: Box<dyn Checking>,
-}
-
 /// A workload, ready to run against one kind of client protocol.
 pub struct Workload {
     /// Its name on the command line.
@@ -57,10 +35,8 @@ pub struct Workload {
     /// The liveness phase, after everything was healed: the same operations until each worker has succeeded once;
     /// it answers [`crate::generator::Next::Done`] to a worker that has.
     pub liveness: Box<dyn Generator<Invocation>>,
-    /// Judges the whole history.
-    pub judge: fn(&History) -> Vec<Judgement>,
-    /// Of the promises that are judged, those that can be watched.
-    pub watch: fn() -> Vec<Watched>,
+    /// The checks of its history.
+    pub checks: Vec<Check>,
 }
 
 /// An entry in the list of workloads. Its file has all that belongs to it.
@@ -94,8 +70,7 @@ pub(crate) struct Setup<'a> {
 pub(crate) struct Behaviour {
     pub(crate) main: Boxed<Invocation>,
     pub(crate) liveness: Boxed<Invocation>,
-    pub(crate) judge: fn(&History) -> Vec<Judgement>,
-    pub(crate) watch: fn() -> Vec<Watched>,
+    pub(crate) checks: Vec<Check>,
 }
 
 /// Pause before a worker tries again in the liveness phase.

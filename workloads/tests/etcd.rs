@@ -85,7 +85,7 @@ async fn leases_live_their_time() {
     let mut workload = workload("lease", Protocol::Etcd, 3);
     let each = ["grant", "renew", "check"];
     let history = run(&mut workload, 4, &[target(server.address)], Enough { each: &each, times: 5 }).await;
-    let judgements = (workload.judge)(&history);
+    let judgements = grudge_workloads::check::check_all(workload.checks, &history);
     assert_eq!(judgements[0].verdict, Verdict::Valid, "{}", judgements[0].checker);
     let counts = counts(&history);
     for f in each {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::thread::available_parallelism;
 
 use anyhow::Context;
 use clap::{Args, ValueEnum};
@@ -84,7 +83,7 @@ pub(super) fn run(args: &HuntArgs) -> Result<Exit, Failure> {
         seed: args.seed.unwrap_or_else(fresh_seed),
         rounds: args.rounds,
         budget: args.budget.unsigned_abs(),
-        jobs: args.jobs.map_or_else(|| available_parallelism().map_or(1, usize::from), usize::from),
+        jobs: args.jobs.map_or_else(crate::trials::all_cores, usize::from),
     };
     interrupt::install_handlers().context("cannot install signal handlers")?;
     let status = StatusLine::new();

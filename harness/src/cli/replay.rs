@@ -1,6 +1,7 @@
 //! `grudge replay`: repeats the faults of a recorded run.
 
 use std::fmt::Write as _;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -20,6 +21,7 @@ use crate::sandbox::Network;
 use crate::sim as simulator;
 use crate::spec::TestSpec;
 use crate::store::RunFolder;
+use crate::trials::{self, Budget};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -121,17 +123,15 @@ fn play(
 fn simulate(
     args: &ReplayArgs,
     spec: &TestSpec,
-    judge: impl Fn(&Results, &Path) -> ReplayTry,
+    judge: impl Fn(&Results, &Path) -> ReplayTry + Sync,
 ) -> Result<Vec<ReplayTry>, Failure> {
-    let mut tries = Vec::new();
-    for number in 0..args.tries {
-        let spec = TestSpec { seed: spec.seed.saturating_add(u64::from(number)), ..spec.clone() };
+    trials::run(0..u64::from(args.tries), 1, Budget::UNLIMITED, |number| {
+        let spec = TestSpec { seed: spec.seed.saturating_add(number), ..spec.clone() };
         let started = Timestamp::now();
         let simulated = simulator::run(&spec)?;
         let (folder, results) = sim::save_run(&args.store, &spec, started, &simulated)?;
-        tries.push(judge(&results, folder.path()));
-    }
-    Ok(tries)
+        Ok(ControlFlow::Continue(judge(&results, folder.path())))
+    })
 }
 
 fn judged(results: &Results, run: &Path, signature: &VerdictSignature, left_out: &[String]) -> ReplayTry {

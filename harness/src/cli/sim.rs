@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 use std::io::IsTerminal;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -11,10 +11,8 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use clap::Args;
 use grudge_checkers::verdict::Verdict;
-use grudge_workloads::workload::Judgement;
 use indicatif::{ProgressBar, ProgressStyle};
 use jiff::Timestamp;
-use rayon::prelude::*;
 
 use super::spec_args::SpecArgs;
 use super::{heading, shrink};
@@ -26,6 +24,7 @@ use crate::shrink::FailureKind;
 use crate::sim::{self, SimulatedRun};
 use crate::spec::{self, TestSpec};
 use crate::store::{self, RunFolder};
+use crate::trials::{self, Budget};
 use crate::{interrupt, logging};
 
 /// Maximum number of run folders kept for failing seeds; the command that repeats a run is printed for all.
@@ -155,25 +154,17 @@ struct SeedResult {
 
 fn sweep(args: &SimArgs, spec: &TestSpec, seeds: Range<u64>) -> Result<Exit, Failure> {
     let begun = Instant::now();
-    let jobs = args.jobs.map_or(0, usize::from);
-    let pool = rayon::ThreadPoolBuilder::new()
-        .num_threads(jobs)
-        .build()
-        .context("cannot start threads: is there a limit on processes (ulimit -u)?")?;
+    let jobs = args.jobs.map_or_else(trials::all_cores, usize::from);
     interrupt::install_handlers().context("cannot install signal handlers")?;
     let wanted = seeds.end - seeds.start;
     let progress = SweepProgress::new(wanted);
-    let trials: Vec<SeedResult> = pool.install(|| {
-        seeds
-            .into_par_iter()
-            .filter(|_| !interrupt::requested())
-            .map(|seed| try_seed(args, &TestSpec { seed, ..spec.clone() }, &progress))
-            .collect::<Result<_, _>>()
+    let trials = trials::run(seeds, jobs, Budget::UNLIMITED, |seed| {
+        try_seed(args, &TestSpec { seed, ..spec.clone() }, &progress).map(ControlFlow::Continue)
     })?;
     drop(progress);
     terminal::print(&summary(spec, &trials, begun.elapsed()));
     if args.shrink {
-        pool.install(|| shrink_each_kind(args, spec, &trials))?;
+        shrink_each_kind(args, spec, &trials)?;
     }
     let mut worst = trials.iter().map(|trial| trial.verdict.clone()).fold(Verdict::Valid, Verdict::worst);
     if (trials.len() as u64) < wanted {
@@ -226,13 +217,12 @@ fn try_seed(args: &SimArgs, spec: &TestSpec, progress: &SweepProgress) -> Result
     }
     progress.count(&verdict, simulated.simulated);
     let (digest, operations) = (simulated.digest()?, simulated.operations());
-    let judged: Vec<CheckRecord> = simulated.judgements.into_iter().map(CheckRecord::from).collect();
-    let (seed, kind) = (spec.seed, FailureKind::of(&judged));
+    let (seed, kind) = (spec.seed, FailureKind::of(&simulated.judgements));
     Ok(SeedResult { seed, verdict, kind, folder: kept, operations, simulated: simulated.simulated, digest })
 }
 
 /// The message about a seed that is not valid, printed at once.
-fn failure_message(spec: &TestSpec, verdict: &Verdict, judgements: &[Judgement]) -> String {
+fn failure_message(spec: &TestSpec, verdict: &Verdict, judgements: &[CheckRecord]) -> String {
     let mut text = format!("seed {}: {}\n", spec.seed, verdict.name());
     for judgement in judgements.iter().filter(|judgement| !judgement.finding) {
         let Some(reason) = judgement.verdict.reason() else { continue };

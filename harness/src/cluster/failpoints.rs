@@ -17,7 +17,9 @@ use tokio::time::{Instant, sleep};
 
 use super::process::NodeProcess;
 use super::{Cluster, ClusterState, leader_changes};
-use crate::fault::{FaultError, ProcessState, processes};
+use crate::fault::evidence::ProcessState;
+use crate::fault::processes;
+use crate::fault::receipt::FaultError;
 use crate::names::value_name;
 use grudge_nodes::failpoint::Failpoint;
 

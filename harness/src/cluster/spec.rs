@@ -9,7 +9,7 @@ use grudge_nodes::bugs::Bug;
 use grudge_workloads::client::Connect;
 
 use super::ClusterError;
-use crate::fault::Preparation;
+use crate::fault::about::Preparation;
 use crate::system::System;
 
 /// The configuration of a cluster.

@@ -7,7 +7,6 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 
 use super::about::About;
-use super::definition::cut_links;
 use super::recovery::Recovery;
 use super::targets::Resolved;
 use super::{Evidence, FaultError};
@@ -119,4 +118,9 @@ impl ActiveFaults {
     pub(crate) fn keep_down(&self, node: usize) -> bool {
         self.iter().any(|entry| entry.about.keeps_down && entry.hit.nodes().contains(&node))
     }
+}
+
+/// All links that these targets contain.
+pub(super) fn cut_links<'a>(hits: impl Iterator<Item = &'a Resolved>) -> Links {
+    hits.filter_map(Resolved::links).flatten().copied().collect()
 }

@@ -8,7 +8,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::about::{About, BackendKind};
-use super::active::ActiveFault;
+use super::active::{ActiveFault, cut_links};
 use super::simulation::{LinkFaults, NodeFaults, SimulatedNodes};
 use super::targets::{Resolved, Selector};
 use super::{FaultError, Receipt};
@@ -173,11 +173,6 @@ impl OtherFaults<'_> {
     pub(crate) fn cut_links(&self) -> Links {
         cut_links(self.active.iter().map(|(_, hit)| *hit))
     }
-}
-
-/// All links that these targets contain.
-pub(super) fn cut_links<'a>(hits: impl Iterator<Item = &'a Resolved>) -> Links {
-    hits.filter_map(Resolved::links).flatten().copied().collect()
 }
 
 /// The longest delay of a disk, a packet or a strobing clock.

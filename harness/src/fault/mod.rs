@@ -8,8 +8,8 @@
 //! An injected fault counts only with a [`Receipt`], measured where the fault acts. It is undone by its
 //! [`active::ActiveFault`], with a receipt of its own.
 
-mod about;
-mod active;
+pub(crate) mod about;
+pub(crate) mod active;
 mod client;
 mod clock;
 mod cpu;
@@ -17,7 +17,7 @@ mod definition;
 mod disk;
 #[macro_use]
 mod dispatch;
-mod evidence;
+pub(crate) mod evidence;
 mod inject;
 mod kill;
 mod member;
@@ -27,7 +27,7 @@ mod partition;
 mod pause;
 mod power;
 pub(crate) mod processes;
-mod receipt;
+pub(crate) mod receipt;
 mod recovery;
 mod reset;
 mod restart;
@@ -46,7 +46,6 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use about::About;
 pub use about::{BackendKind, Preparation};
-pub(crate) use active::ActiveFaults;
 pub use client::{ClientFault, ClientTrouble};
 pub use clock::{ClockChange, ClockFault, Clocks};
 pub use cpu::CpuFault;

@@ -25,6 +25,7 @@ use crate::exit::Failure;
 use crate::fault::BackendKind;
 use crate::shrink::{ShrinkSearch, SimulationRunner};
 use crate::spec::TestSpec;
+use crate::trials::Budget;
 use crate::{interrupt, sim};
 use report::{BugRow, ControlRow, FalsePositive};
 use round::{Detection, HuntRound, SeedSweep};
@@ -66,7 +67,7 @@ impl Hunt {
             begins(round);
             let sweep = SeedSweep { first_seed: first_seed(&mut rng), jobs: self.jobs, limit: u64::MAX };
             let spec = |seed| scenario.sim.spec(Some(bug), bug, seed, BackendKind::Simulation);
-            let round = sweep.until_invalid(spec, self.end())?;
+            let round = sweep.until_invalid(spec, Budget::of(self.budget))?;
             // An interrupted round does not count as a miss.
             if round.found.is_some() || !interrupt::requested() {
                 rounds.push(round);
@@ -93,19 +94,16 @@ impl Hunt {
         let mut rng = self.rng(CONTROL_STREAM);
         for (bug, scenario) in scenarios {
             let sweep = SeedSweep { first_seed: first_seed(&mut rng), jobs: self.jobs, limit: share };
-            let HuntRound { found, runs, unknown, .. } =
-                sweep.until_invalid(|seed| scenario.sim.spec(None, *bug, seed, BackendKind::Simulation), self.end())?;
+            let HuntRound { found, runs, unknown, .. } = sweep.until_invalid(
+                |seed| scenario.sim.spec(None, *bug, seed, BackendKind::Simulation),
+                Budget::of(self.budget),
+            )?;
             control.runs += runs;
             control.unknown += unknown;
             control.invalid.extend(found.map(|find| FalsePositive { recipe: *bug, find }));
         }
         control.seconds = begun.elapsed().as_secs_f64();
         Ok(control)
-    }
-
-    /// The end of a round that begins now; `None` if it is beyond the range of the clock.
-    fn end(&self) -> Option<Instant> {
-        Instant::now().checked_add(self.budget)
     }
 
     fn rng(&self, stream: u64) -> ChaCha8Rng {

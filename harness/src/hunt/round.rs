@@ -1,17 +1,16 @@
 //! A round of a hunt: simulated runs, one seed after the other, on all cores, until one is invalid.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::ops::ControlFlow;
 use std::time::Instant;
 
 use grudge_checkers::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
 use crate::exit::Failure;
-use crate::interrupt;
 use crate::report::{CheckRecord, overall};
 use crate::shrink::{FailureKind, simulate};
 use crate::spec::TestSpec;
+use crate::trials::{self, Budget};
 
 /// The result of a round.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -62,70 +61,28 @@ pub struct SeedSweep {
     pub limit: u64,
 }
 
-/// The state that the threads of a sweep share.
-struct SweepState<S> {
-    spec: S,
-    next: AtomicU64,
-    unknown: AtomicU64,
-    /// The index of the first invalid run so far, and that run.
-    first: Mutex<(u64, Option<Result<Detection, Failure>>)>,
-}
-
 impl SeedSweep {
     /// Runs the tests of the seeds until one is invalid, the limit or the end is reached, or Ctrl-C is pressed. The
     /// seed found does not depend on the number of threads.
     ///
     /// # Errors
     /// The harness failed, or a test is invalid.
-    pub fn until_invalid(
-        &self,
-        spec: impl Fn(u64) -> TestSpec + Sync,
-        end: Option<Instant>,
-    ) -> Result<HuntRound, Failure> {
+    pub fn until_invalid(&self, spec: impl Fn(u64) -> TestSpec + Sync, budget: Budget) -> Result<HuntRound, Failure> {
         let begun = Instant::now();
-        let shared = SweepState {
-            spec,
-            next: AtomicU64::new(0),
-            unknown: AtomicU64::new(0),
-            first: Mutex::new((self.limit, None)),
-        };
-        std::thread::scope(|scope| {
-            for _ in 0..self.jobs {
-                scope.spawn(|| self.work(&shared, end));
-            }
-        });
-        let started = shared.next.into_inner();
-        let (index, first) = shared.first.into_inner().unwrap_or_else(PoisonError::into_inner);
-        let found = first.transpose()?;
-        let runs = if found.is_some() { index + 1 } else { started.min(self.limit) };
-        let unknown = shared.unknown.into_inner();
-        Ok(HuntRound { found, runs, unknown, seconds: begun.elapsed().as_secs_f64() })
-    }
-
-    fn work(&self, shared: &SweepState<impl Fn(u64) -> TestSpec + Sync>, end: Option<Instant>) {
-        while end.is_none_or(|end| Instant::now() < end) && !interrupt::requested() {
-            let index = shared.next.fetch_add(1, Ordering::Relaxed);
-            if index >= shared.first.lock().unwrap_or_else(PoisonError::into_inner).0 {
-                // An earlier run was invalid, or the limit is reached.
-                shared.next.fetch_sub(1, Ordering::Relaxed);
-                return;
-            }
+        let mut runs = trials::run(0..self.limit, self.jobs, budget, |index| {
             let seed = self.first_seed + index;
-            let outcome = simulate(&(shared.spec)(seed)).map(|mut judged| {
-                // Some faults of a scenario's script may not occur, with or without the bug: only what clients observed
-                // counts here.
-                judged.retain(|judged| judged.checker != "faults");
-                if matches!(overall(&judged), Verdict::Unknown { .. }) {
-                    shared.unknown.fetch_add(1, Ordering::Relaxed);
-                }
-                Detection::of(seed, &judged)
-            });
-            if let Some(outcome) = outcome.transpose() {
-                let mut first = shared.first.lock().unwrap_or_else(PoisonError::into_inner);
-                if index < first.0 {
-                    *first = (index, Some(outcome));
-                }
-            }
-        }
+            let mut judged = simulate(&spec(seed))?;
+            // Some faults of a scenario's script may not occur, with or without the bug: only what clients observed
+            // counts here.
+            judged.retain(|judged| judged.checker != "faults");
+            let unknown = matches!(overall(&judged), Verdict::Unknown { .. });
+            Ok(match Detection::of(seed, &judged) {
+                None => ControlFlow::Continue((unknown, None)),
+                found => ControlFlow::Break((unknown, found)),
+            })
+        })?;
+        let unknown = runs.iter().filter(|(unknown, _)| *unknown).count() as u64;
+        let found = runs.last_mut().and_then(|(_, found)| found.take());
+        Ok(HuntRound { found, runs: runs.len() as u64, unknown, seconds: begun.elapsed().as_secs_f64() })
     }
 }

@@ -1,7 +1,7 @@
 //! Tests of the hunt, with bugs that are found at once.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use grudge_nodes::bugs::Bug;
 
@@ -11,6 +11,7 @@ use super::round::{Detection, HuntRound, SeedSweep};
 use super::scenario::BugScenario;
 use super::table;
 use crate::fault::BackendKind;
+use crate::trials::Budget;
 
 const HUNT: Hunt = Hunt { seed: 7, rounds: 2, budget: Duration::from_secs(60), jobs: 2 };
 
@@ -40,7 +41,7 @@ fn a_bug_is_found_and_without_it_nothing_is() {
     assert!(!row.faults.is_empty() && row.seconds.is_some(), "{row:?}");
     let correct = SeedSweep { first_seed: 1, jobs: 2, limit: 6 };
     let spec = |seed| scenario.sim.spec(None, Bug::RaftStaleRead, seed, BackendKind::Simulation);
-    let round = correct.until_invalid(spec, None).expect("a sweep");
+    let round = correct.until_invalid(spec, Budget::UNLIMITED).expect("a sweep");
     assert_eq!((round.found, round.runs), (None, 6));
 }
 
@@ -52,7 +53,8 @@ fn the_first_seed_is_the_same_however_many_run_at_a_time() {
         let on = seed.is_multiple_of(3).then_some(Bug::ZabEpochBeforeLog);
         scenario.sim.spec(on, Bug::ZabEpochBeforeLog, seed, BackendKind::Simulation)
     };
-    let sweep = |jobs| SeedSweep { first_seed: 1, jobs, limit: 100 }.until_invalid(spec, None).expect("a sweep");
+    let sweep =
+        |jobs| SeedSweep { first_seed: 1, jobs, limit: 100 }.until_invalid(spec, Budget::UNLIMITED).expect("a sweep");
     let (alone, together) = (sweep(1), sweep(5));
     assert!(alone.found.as_ref().is_some_and(|find| find.seed % 3 == 0), "{alone:?}");
     assert_eq!((alone.found, alone.runs), (together.found, together.runs));
@@ -63,7 +65,7 @@ fn a_round_ends_when_its_time_is_over() {
     let scenario = BugScenario::of(Bug::ZabLogHole);
     let sweep = SeedSweep { first_seed: 1, jobs: 2, limit: u64::MAX };
     let spec = |seed| scenario.sim.spec(None, Bug::ZabLogHole, seed, BackendKind::Simulation);
-    let round = sweep.until_invalid(spec, Some(Instant::now())).expect("a sweep");
+    let round = sweep.until_invalid(spec, Budget::of(Duration::ZERO)).expect("a sweep");
     assert_eq!((round.found, round.runs), (None, 0));
 }
 

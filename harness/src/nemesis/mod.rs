@@ -18,7 +18,6 @@ use anyhow::{Result, anyhow};
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt, poll};
-use grudge_checkers::history::Kind;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
@@ -26,7 +25,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
-use crate::fault::{Fault, FaultError, InjectedFault, ProcessState, Receipt};
+use crate::fault::{Fault, FaultError, FaultKind, InjectedFault, ProcessState, Receipt};
 use crate::names::value_name;
 use crate::runner::stop::Stop;
 
@@ -45,7 +44,7 @@ pub use backend::Backend;
 pub use fault_set::{FaultSelector, FaultSet};
 pub(crate) use generator::FaultGenerator;
 pub use generator::LeaderDiscovery;
-pub(crate) use row::NemesisRow;
+pub(crate) use row::{NemesisEvent, NemesisRow};
 pub use schedule::Schedule;
 pub(crate) use scheduler::FaultPeriod;
 pub use scheduler::{Action, Decision, FaultScheduler, RunProgress, StepId, Wait};
@@ -123,7 +122,7 @@ enum FaultTaskResult {
     },
     Stopped {
         step: StepId,
-        kind: &'static str,
+        kind: FaultKind,
         outcome: Result<Receipt, FaultError>,
     },
 }
@@ -197,8 +196,7 @@ impl Nemesis {
                 state.watched.push(sight.map(move |node| (step, node)).boxed());
             }
             Action::Start { step, fault, held } => {
-                let f = format!("start-{}", fault.kind());
-                self.write(Kind::Invoke, &f, Value::String(fault.to_string()), None).await?;
+                self.write(NemesisEvent::invoke("start", &fault)).await?;
                 let stopped_node = state.stopped_node.clone().filter(|_| held.is_some());
                 let cluster = Arc::clone(&self.cluster);
                 // Each fault has its own generator: faults that begin together do not influence each other's draws.
@@ -212,9 +210,8 @@ impl Nemesis {
             Action::Stop { step } => {
                 let active = state.in_force.remove(&step);
                 let active = active.expect("the scheduler stops only what it was told is in force");
-                let kind = active.fault.kind().name();
-                self.write(Kind::Invoke, &format!("stop-{kind}"), Value::String(active.fault.to_string()), None)
-                    .await?;
+                let kind = active.fault.kind();
+                self.write(NemesisEvent::invoke("stop", &active.fault)).await?;
                 let cluster = Arc::clone(&self.cluster);
                 state
                     .begin(async move { FaultTaskResult::Stopped { step, kind, outcome: cluster.stop(active).await } })
@@ -229,9 +226,8 @@ impl Nemesis {
                 if self.requires_every_fault() {
                     state.report.unproven.push(format!("{fault}: {why}"));
                 }
-                let f = format!("start-{}", fault.kind());
-                self.write(Kind::Invoke, &f, Value::String(fault.to_string()), None).await?;
-                self.write(Kind::Fail, &f, numbered(Value::Null, self.scheduler.number(step)), Some(why)).await?;
+                self.write(NemesisEvent::invoke("start", &fault)).await?;
+                self.write(NemesisEvent::result("start", fault.kind(), self.scheduler.number(step), Err(why))).await?;
                 self.save()?;
             }
         }
@@ -289,15 +285,15 @@ impl Nemesis {
                 }
             }
             FaultTaskResult::Stopped { step, kind, outcome } => {
-                let (f, number) = (format!("stop-{kind}"), self.scheduler.number(step));
-                let time = match outcome {
-                    Ok(gone) => self.write(Kind::Ok, &f, numbered(receipt(&gone, None)?, number), None).await?,
+                let result = match outcome {
+                    Ok(gone) => Ok(receipt(&gone, None)?),
                     Err(error) => {
-                        tracing::warn!("{f}: {error}");
+                        tracing::warn!("stop-{kind}: {error}");
                         state.report.unproven.push(error.to_string());
-                        self.write(Kind::Fail, &f, numbered(Value::Null, number), Some(error.to_string())).await?
+                        Err(error.to_string())
                     }
                 };
+                let time = self.write(NemesisEvent::result("stop", kind, self.scheduler.number(step), result)).await?;
                 self.scheduler.stopped(step, time);
             }
         }
@@ -312,13 +308,13 @@ impl Nemesis {
         outcome: Result<Box<InjectedFault>, FaultError>,
         state: &mut NemesisState,
     ) -> Result<()> {
-        let (f, number) = (format!("start-{}", fault.kind()), self.scheduler.number(step));
+        let number = self.scheduler.number(step);
+        let row = |result| NemesisEvent::result("start", fault.kind(), number, result);
         match outcome {
             Ok(active) => {
                 tracing::info!("{fault}: injected");
                 state.report.in_force += 1;
-                let receipt = numbered(receipt(&active.receipt, stopped_node)?, number);
-                let time = self.write(Kind::Ok, &f, receipt, None).await?;
+                let time = self.write(row(Ok(receipt(&active.receipt, stopped_node)?))).await?;
                 self.scheduler.started(step, time, Ok(&active.fault));
                 state.in_force.insert(step, *active);
             }
@@ -331,7 +327,7 @@ impl Nemesis {
                     FaultError::Inapplicable(_) => {}
                     error => state.report.unproven.push(error.to_string()),
                 }
-                let time = self.write(Kind::Fail, &f, numbered(Value::Null, number), Some(error.to_string())).await?;
+                let time = self.write(row(Err(error.to_string()))).await?;
                 self.scheduler.started(step, time, Err(&error.to_string()));
             }
         }
@@ -349,18 +345,12 @@ impl Nemesis {
     }
 
     /// Has a row written, and returns its time.
-    async fn write(&self, kind: Kind, f: &str, value: Value, error: Option<String>) -> Result<Duration> {
+    async fn write(&self, event: NemesisEvent) -> Result<Duration> {
         let (written, time) = oneshot::channel();
         let gone = || anyhow!("the task that writes the history has ended");
-        self.rows.send(NemesisRow { kind, f: f.to_owned(), value, error, written }).map_err(|_| gone())?;
+        self.rows.send(NemesisRow { event, written }).map_err(|_| gone())?;
         time.await.map_err(|_| gone())
     }
-}
-
-/// The value of a row with the result of a fault, and the number of the fault, which tells overlapping ones apart.
-pub(crate) fn numbered(mut value: Value, fault: usize) -> Value {
-    value["fault"] = fault.into();
-    value
 }
 
 /// A receipt as the value of its row, with the process that was stopped at a failpoint when the fault was injected.

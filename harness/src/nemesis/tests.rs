@@ -81,7 +81,7 @@ async fn a_fault_that_takes_long_to_begin_keeps_no_other_from_ending() {
             let row: NemesisRow = row;
             // A nemesis that has ended needs no answer.
             let _ = row.written.send(start.elapsed());
-            history.push((row.kind, row.f, row.value["fault"].as_u64()));
+            history.push((row.event.kind, row.event.f, row.event.value["fault"].as_u64()));
         }
         history
     });

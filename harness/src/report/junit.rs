@@ -9,24 +9,24 @@ use super::Results;
 /// Renders `junit.xml`. An unknown verdict is an error, a violation a failure, and a failed informational check only a
 /// skipped case.
 pub(super) fn render(results: &Results) -> Result<String> {
-    let mut suite = TestSuite::new(results.test.as_str());
-    for judged in &results.judgements {
-        let (kind, message) = match &judged.verdict {
-            Verdict::Valid => (None, String::new()),
-            Verdict::Unknown { reason } => (Some(NonSuccessKind::Error), reason.clone()),
-            Verdict::Invalid { witness } => (Some(NonSuccessKind::Failure), witness.reason.clone()),
+    let cases = results.judgements.iter().map(|judged| {
+        let mut status = match &judged.verdict {
+            Verdict::Valid => TestCaseStatus::success(),
+            _ if judged.finding => TestCaseStatus::skipped(),
+            Verdict::Unknown { .. } => TestCaseStatus::non_success(NonSuccessKind::Error),
+            Verdict::Invalid { .. } => TestCaseStatus::non_success(NonSuccessKind::Failure),
         };
-        let mut status = match kind {
-            None => TestCaseStatus::success(),
-            Some(_) if judged.finding => TestCaseStatus::skipped(),
-            Some(kind) => TestCaseStatus::non_success(kind),
-        };
-        if !message.is_empty() {
-            status.set_message(message);
+        if let Some(reason) = judged.verdict.reason() {
+            status.set_message(reason);
         }
-        suite.add_test_case(TestCase::new(judged.checker.as_str(), status));
-    }
-    let mut report = Report::new("grudge");
-    report.add_test_suite(suite);
-    report.to_string().context("cannot write junit.xml")
+        TestCase::new(judged.checker.as_str(), status)
+    });
+    document(&results.test, cases)
+}
+
+/// The XML of the cases of a run or of a suite.
+pub(crate) fn document(title: &str, cases: impl Iterator<Item = TestCase>) -> Result<String> {
+    let mut suite = TestSuite::new(title);
+    suite.add_test_cases(cases);
+    Report::new("grudge").add_test_suite(suite).to_string().context("cannot write junit.xml")
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result};
 use grudge_checkers::history::History;
 use grudge_checkers::verdict::Verdict;
-use grudge_workloads::workload::Judgement;
+pub use grudge_workloads::check::{CheckRecord, overall};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ use crate::spec::TestSpec;
 use crate::store::{self, RunFolder};
 
 mod html;
-mod junit;
+pub(crate) mod junit;
 mod plot;
 pub mod summary;
 pub mod terminal;
@@ -62,31 +62,12 @@ pub struct Results {
     pub spec: TestSpec,
 }
 
-/// The result of one check: a [`Judgement`] in the form in which it is stored.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct CheckRecord {
-    /// The name of the check.
-    pub checker: String,
-    /// Its verdict.
-    #[serde(flatten)]
-    pub verdict: Verdict,
-    /// Set if the check is informational and does not affect the run's verdict.
-    pub finding: bool,
-}
-
-impl From<Judgement> for CheckRecord {
-    fn from(judgement: Judgement) -> CheckRecord {
-        CheckRecord { checker: judgement.checker, verdict: judgement.verdict, finding: judgement.finding }
-    }
-}
-
 impl Results {
     /// Summarises a finished run.
     ///
     /// # Errors
     /// Invocations and completions do not match, which cannot happen in the runner's histories.
-    pub fn new(spec: TestSpec, started: Timestamp, history: &History, judgements: Vec<Judgement>) -> Result<Results> {
-        let judgements: Vec<CheckRecord> = judgements.into_iter().map(CheckRecord::from).collect();
+    pub fn new(spec: TestSpec, started: Timestamp, history: &History, judgements: Vec<CheckRecord>) -> Result<Results> {
         Ok(Results {
             test: spec.name(),
             verdict: overall(&judgements),
@@ -131,13 +112,4 @@ impl Results {
     pub fn to_json(&self) -> Result<String> {
         Ok(serde_json::to_string_pretty(self).context("cannot write the results as JSON")? + "\n")
     }
-}
-
-/// The worst verdict of the checks that are not informational.
-#[must_use]
-pub fn overall(judgements: &[CheckRecord]) -> Verdict {
-    judgements
-        .iter()
-        .filter(|judged| !judged.finding)
-        .fold(Verdict::Valid, |worst, judged| worst.worst(judged.verdict.clone()))
 }

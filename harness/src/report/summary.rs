@@ -26,6 +26,16 @@ pub struct Operations {
     pub errors: BTreeMap<String, u64>,
 }
 
+impl Operations {
+    /// The four latencies as cells of a table, with this unit.
+    pub(super) fn latency_cells(&self, unit: &str) -> [String; 4] {
+        match self.latency {
+            None => std::array::from_fn(|_| "–".to_owned()),
+            Some(Latency { p50, p95, p99, max }) => [p50, p95, p99, max].map(|ms| format!("{ms:.1}{unit}")),
+        }
+    }
+}
+
 /// Latencies in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Latency {

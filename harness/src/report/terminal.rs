@@ -12,7 +12,7 @@ use owo_colors::OwoColorize;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{CheckRecord, FaultSpan, Latency, Results};
+use super::{CheckRecord, FaultSpan, Results};
 use crate::fault::Receipt;
 
 /// Maximum length of a receipt in characters; the history has all of it.
@@ -144,7 +144,7 @@ fn operations(results: &Results) -> Table {
     let mut table = table();
     table.set_header(["operation", "ok", "fail", "info", "p50 ms", "p95 ms", "p99 ms", "max ms", "errors"]);
     for (f, operations) in &results.operations {
-        let [p50, p95, p99, max] = latency(operations.latency);
+        let [p50, p95, p99, max] = operations.latency_cells("");
         let mut errors: Vec<(&String, &u64)> = operations.errors.iter().collect();
         errors.sort_by_key(|(token, count)| (std::cmp::Reverse(**count), *token));
         let errors: Vec<String> = errors.iter().take(3).map(|(token, count)| format!("{token} {count}")).collect();
@@ -166,13 +166,6 @@ fn operations(results: &Results) -> Table {
         }
     }
     table
-}
-
-fn latency(latency: Option<Latency>) -> [String; 4] {
-    match latency {
-        None => std::array::from_fn(|_| "–".to_owned()),
-        Some(Latency { p50, p95, p99, max }) => [p50, p95, p99, max].map(|ms| format!("{ms:.1}")),
-    }
 }
 
 fn faults(spans: &[FaultSpan]) -> Table {

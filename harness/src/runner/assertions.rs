@@ -12,7 +12,7 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use grudge_checkers::verdict::{Verdict, Witness};
-use grudge_workloads::workload::Judgement;
+use grudge_workloads::check::CheckRecord;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -37,7 +37,7 @@ pub(crate) fn is_file(path: &Path) -> bool {
 }
 
 /// Checks the properties that the nodes declare, given their names and folders; no results if they declare none.
-pub(super) fn judge(nodes: &[(String, PathBuf)]) -> Vec<Judgement> {
+pub(super) fn judge(nodes: &[(String, PathBuf)]) -> Vec<CheckRecord> {
     let mut properties = BTreeMap::new();
     for (node, folder) in nodes {
         if let Err(error) = read_folder(node, folder, &mut properties) {
@@ -69,8 +69,8 @@ pub(super) fn judge(nodes: &[(String, PathBuf)]) -> Vec<Judgement> {
     vec![judgement("assertions", kept, false), judgement("assertions-reached", met, true)]
 }
 
-fn judgement(checker: &str, verdict: Verdict, finding: bool) -> Judgement {
-    Judgement { checker: checker.to_owned(), verdict, finding }
+fn judgement(checker: &str, verdict: Verdict, finding: bool) -> CheckRecord {
+    CheckRecord { checker: checker.to_owned(), verdict, finding }
 }
 
 /// A property with the results of all nodes.

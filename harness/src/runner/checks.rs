@@ -9,7 +9,7 @@ use grudge_checkers::verdict::{Verdict, Witness};
 use grudge_nodes::agreement::ReplicaInvariants;
 use grudge_nodes::events;
 use grudge_nodes::replica::NodeId;
-use grudge_workloads::workload::Judgement;
+use grudge_workloads::check::CheckRecord;
 
 use super::core::UnrecoveredWorker;
 use super::evidence::{self, Require};
@@ -37,17 +37,19 @@ pub(crate) struct CheckOptions {
 }
 
 /// The results of all checks, in the order in which they are reported.
-pub(crate) fn harness(history: &History, outcome: &RunOutcome, options: CheckOptions) -> Vec<Judgement> {
-    let mut judgements = vec![judgement("processes", processes(&outcome.crashes))];
+pub(crate) fn harness(history: &History, outcome: &RunOutcome, options: CheckOptions) -> Vec<CheckRecord> {
+    let mut judgements = vec![CheckRecord::required("processes", processes(&outcome.crashes))];
     if let Some(unrecovered) = &outcome.unrecovered {
-        judgements.push(judgement("liveness", liveness(history, unrecovered, options.faults, options.recovery)));
+        judgements
+            .push(CheckRecord::required("liveness", liveness(history, unrecovered, options.faults, options.recovery)));
     }
     if options.faults {
         let interrupted = outcome.interrupted || outcome.violation.is_some();
-        judgements.push(judgement("faults", in_force(history, &outcome.nemesis, interrupted, options.any_of)));
+        judgements
+            .push(CheckRecord::required("faults", in_force(history, &outcome.nemesis, interrupted, options.any_of)));
     }
     if let Some(verdict) = completeness(history, outcome, options.require) {
-        judgements.push(judgement("completeness", verdict));
+        judgements.push(CheckRecord::required("completeness", verdict));
     }
     judgements
 }
@@ -57,7 +59,7 @@ pub(crate) fn harness(history: &History, outcome: &RunOutcome, options: CheckOpt
 ///
 /// The files are read one after the other: the order of events at different nodes is unknown, and no invariant needs
 /// it.
-pub(super) fn replicas(files: &[(NodeId, PathBuf)]) -> Option<Judgement> {
+pub(super) fn replicas(files: &[(NodeId, PathBuf)]) -> Option<CheckRecord> {
     if files.is_empty() {
         return None;
     }
@@ -68,7 +70,7 @@ pub(super) fn replicas(files: &[(NodeId, PathBuf)]) -> Option<Judgement> {
             Ok(events) => events,
             Err(error) => {
                 let reason = format!("cannot check the replicas: {error}");
-                return Some(judgement("replicas", unknown(reason)));
+                return Some(CheckRecord::required("replicas", unknown(reason)));
             }
         };
         let mut life = 0;
@@ -85,11 +87,7 @@ pub(super) fn replicas(files: &[(NodeId, PathBuf)]) -> Option<Judgement> {
         Some((first, [])) => invalid(first.clone(), Vec::new()),
         Some((first, others)) => invalid(format!("{first} ({} more)", others.len()), Vec::new()),
     };
-    Some(judgement("replicas", verdict))
-}
-
-fn judgement(checker: &str, verdict: Verdict) -> Judgement {
-    Judgement { checker: checker.to_owned(), verdict, finding: false }
+    Some(CheckRecord::required("replicas", verdict))
 }
 
 fn unknown(reason: String) -> Verdict {

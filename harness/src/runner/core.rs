@@ -14,6 +14,7 @@ use grudge_workloads::operation::{Invocation, Outcome};
 use serde_json::Value;
 
 use super::monitor::{DetectedViolation, ViolationMonitor};
+use crate::nemesis::NemesisEvent;
 
 /// The time that a workload's main phase may take beyond that of the nemesis, in which lock holders release their
 /// locks.
@@ -67,15 +68,6 @@ pub(crate) trait HistoryWriter {
     /// # Errors
     /// The history cannot be written, which is a failure of the harness.
     fn append(&mut self, entry: NewEvent) -> Result<&Event>;
-}
-
-/// An event of the nemesis.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct NemesisEvent {
-    pub(crate) kind: Kind,
-    pub(crate) f: String,
-    pub(crate) value: Value,
-    pub(crate) error: Option<String>,
 }
 
 /// The end of a worker's operation.

@@ -6,14 +6,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use grudge_checkers::history::{Event, History, Kind};
-use grudge_checkers::linearizability::{self, Limits};
+use grudge_checkers::history::{Event, Kind};
+use grudge_checkers::linearizability::Limits;
 use grudge_checkers::model::Register;
 use grudge_checkers::online::{Reads, Watch};
+use grudge_workloads::check::Check;
 use grudge_workloads::client::{Client, Connect, Role, Target};
 use grudge_workloads::generator::{Build, Generator, Next, Worker};
 use grudge_workloads::operation::{Invocation, Outcome};
-use grudge_workloads::workload::{Judgement, Watched, Workload};
+use grudge_workloads::workload::Workload;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
@@ -88,14 +89,9 @@ impl FakeRegister {
             connect: Arc::new(self.clone()),
             main: WriteAndRead { next: 0 }.time_limit(time).boxed(),
             liveness: Box::new(UntilOk { done: BTreeSet::new() }),
-            watch: || {
-                let check = Box::new(Watch::registers(Reads::Judged));
-                vec![Watched { checker: "linearizable register".to_owned(), check }]
-            },
-            judge: |history: &History| {
-                let verdict = linearizability::check(history, &Register::default(), &Limits::default());
-                vec![Judgement { checker: "linearizable register".to_owned(), verdict, finding: false }]
-            },
+            checks: vec![
+                Check::linearizable(Register::default(), Limits::default()).watched_by(Watch::registers(Reads::Judged)),
+            ],
         }
     }
 }

@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::core::{Completion, HistoryWriter, NemesisEvent, RunnerCore, UnrecoveredWorker};
+use super::core::{Completion, HistoryWriter, RunnerCore, UnrecoveredWorker};
 use super::history_file::HistoryFile;
 use super::monitor::{DetectedViolation, ViolationMonitor};
 use super::progress::ProgressLine;
@@ -211,13 +211,12 @@ impl Interpreter {
     }
 
     fn nemesis(&mut self, row: NemesisRow, generator: Option<&mut (dyn Generator<Invocation> + '_)>) -> Result<()> {
-        self.progress.nemesis(&row);
-        let NemesisRow { kind, f, value, error, written } = row;
-        let time = self.core.nemesis(NemesisEvent { kind, f, value, error }, generator)?;
+        self.progress.nemesis(&row.event);
+        let time = self.core.nemesis(row.event, generator)?;
         // The event must be on disk before the nemesis goes on.
         self.core.history_mut().flush()?;
         // A nemesis that has ended needs no answer.
-        let _ = written.send(time);
+        let _ = row.written.send(time);
         Ok(())
     }
 }

@@ -8,8 +8,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use grudge_checkers::history::History;
 use grudge_nodes::replica::NodeId;
+use grudge_workloads::check::{Check, CheckRecord, check_all};
 use grudge_workloads::client::Target;
-use grudge_workloads::workload::{Judgement, Workload};
+use grudge_workloads::workload::Workload;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -86,12 +87,12 @@ pub struct RunResult {
     /// All events of clients and nemesis.
     pub history: History,
     /// The results of the workload's checkers and the harness's own.
-    pub judgements: Vec<Judgement>,
+    pub judgements: Vec<CheckRecord>,
 }
 
 /// A run that is over and not checked yet.
 pub struct RecordedRun {
-    judge: fn(&History) -> Vec<Judgement>,
+    checks: Vec<Check>,
     history: PathBuf,
     events: Vec<(NodeId, PathBuf)>,
     folders: Vec<(String, PathBuf)>,
@@ -108,7 +109,7 @@ impl RecordedRun {
         // Checkers are busy for long, while the tasks of clients and cluster must go on.
         tokio::task::spawn_blocking(move || {
             let history = history_file::read(&self.history)?;
-            let mut judgements = (self.judge)(&history);
+            let mut judgements = check_all(self.checks, &history);
             judgements.extend(checks::replicas(&self.events));
             judgements.extend(assertions::judge(&self.folders));
             judgements.extend(checks::harness(&history, &self.outcome, self.options));
@@ -139,7 +140,7 @@ impl Run {
         let Run { workload, recovery, require, history, events, folders, .. } = self;
         let any_of = self.roaming.then_some(self.targets.len());
         let options = CheckOptions { faults, recovery, require, any_of };
-        Ok(RecordedRun { judge: workload.judge, history, events, folders, outcome, options })
+        Ok(RecordedRun { checks: workload.checks, history, events, folders, outcome, options })
     }
 
     async fn drive(&mut self, cluster: &Arc<dyn Backend>, stop: &mut Stop) -> Result<RunOutcome> {
@@ -163,8 +164,7 @@ impl Run {
         let mut tasks = JoinSet::new();
         tasks.spawn(run_nemesis(nemesis, Arc::clone(cluster), halt));
         let progress = ProgressLine::new(self.time);
-        let monitor =
-            if self.fail_fast { ViolationMonitor::new((self.workload.watch)()) } else { ViolationMonitor::default() };
+        let monitor = ViolationMonitor::new(&mut self.workload.checks, self.fail_fast);
         let watch = (monitor, cutter);
         let interpreter =
             Interpreter::new(history_file, watch, &self.targets, self.concurrency, &self.clients, inbox, progress);

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use grudge_checkers::history::Event;
-use grudge_workloads::workload::Watched;
+use grudge_checkers::judgement::Checking;
+use grudge_checkers::online::Watch;
+use grudge_workloads::check::Check;
 
 /// A violation that was detected during the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,21 +20,22 @@ pub(crate) struct DetectedViolation {
     pub(crate) time: Duration,
 }
 
-/// Streaming checkers of a run. The default one has none.
-#[derive(Default)]
+/// Streaming checkers of a run.
 pub(crate) struct ViolationMonitor {
-    watched: Vec<Watched>,
+    watched: Vec<(String, Watch)>,
     violation: Option<DetectedViolation>,
 }
 
 impl ViolationMonitor {
-    pub(crate) fn new(watched: Vec<Watched>) -> ViolationMonitor {
+    /// Watches those of the checks that can run beside the system, if the run is to end at its first violation.
+    pub(crate) fn new(checks: &mut [Check], fail_fast: bool) -> ViolationMonitor {
+        let watched = checks.iter_mut().filter(|_| fail_fast).filter_map(Check::take_watch).collect();
         ViolationMonitor { watched, violation: None }
     }
 
     /// Checks the next event.
     pub(crate) fn check(&mut self, event: &Event) {
-        for Watched { checker, check } in &mut self.watched {
+        for (checker, check) in &mut self.watched {
             if let Some(witness) = check.push(event) {
                 self.violation.get_or_insert_with(|| DetectedViolation {
                     checker: checker.clone(),

@@ -7,7 +7,7 @@ use grudge_checkers::history::Kind;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::logging;
-use crate::nemesis::NemesisRow;
+use crate::nemesis::NemesisEvent;
 
 /// The progress of a run: numbers of outcomes, and the last fault.
 pub(crate) struct ProgressLine {
@@ -55,7 +55,7 @@ impl ProgressLine {
         }
     }
 
-    pub(crate) fn nemesis(&mut self, row: &NemesisRow) {
+    pub(crate) fn nemesis(&mut self, row: &NemesisEvent) {
         match (row.kind, row.f.split_once('-')) {
             (Kind::Ok, Some(("start", fault))) => fault.clone_into(&mut self.fault),
             (Kind::Ok, Some(("stop", _))) => self.fault.clear(),

@@ -14,7 +14,7 @@ use super::{Run, RunResult, stop};
 use crate::client::Clients;
 use crate::fault::FaultKind;
 use crate::nemesis::{FaultGenerator, FaultScheduler, FaultSelector, LeaderDiscovery};
-use crate::report::{CheckRecord, overall};
+use crate::report::overall;
 
 fn run(register: &FakeRegister, folder: &TempDir, faults: &[FaultKind], time: Duration) -> Run {
     let target = |node: &str| Target {
@@ -64,7 +64,7 @@ fn verdict(ran: &RunResult, checker: &str) -> Verdict {
 }
 
 fn total(ran: &RunResult) -> Verdict {
-    overall(&ran.judgements.iter().cloned().map(CheckRecord::from).collect::<Vec<_>>())
+    overall(&ran.judgements)
 }
 
 const SHORT: Duration = Duration::from_millis(300);

@@ -29,7 +29,6 @@ mod tests;
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::time::{Duration, Instant};
 
 use grudge_checkers::verdict::Verdict;
 use jiff::SignedDuration;
@@ -56,21 +55,6 @@ pub trait CandidateRunner {
 
     /// Returns whether there is no time left for a test of that length.
     fn out_of_time(&self, length: SignedDuration) -> bool;
-}
-
-/// The time limit of a search; `None` if it is beyond the range of the clock. Ctrl-C ends the search, too, and keeps
-/// the smallest test so far.
-struct Deadline(Option<Instant>);
-
-impl Deadline {
-    fn after(budget: Duration) -> Deadline {
-        Deadline(Instant::now().checked_add(budget))
-    }
-
-    /// Returns whether an action of that length would end too late.
-    fn is_before(&self, length: Duration) -> bool {
-        interrupt::requested() || self.0.is_some_and(|end| end <= Instant::now() + length)
-    }
 }
 
 /// A search for a smaller test that fails as the first one did.

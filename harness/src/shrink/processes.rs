@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use jiff::SignedDuration;
 
-use super::{CandidateRunner, Deadline, FailureKind};
+use super::{CandidateRunner, FailureKind};
 use crate::exit::Failure;
 use crate::report::CheckRecord;
 use crate::spec::{self, TestSpec};
+use crate::trials::Budget;
 use crate::{interrupt, real};
 
 /// Runs each candidate until it fails, at most `tries` times: one failure proves that it can fail.
@@ -16,7 +17,7 @@ pub struct ProcessRunner {
     kind: FailureKind,
     tries: u64,
     store: PathBuf,
-    deadline: Deadline,
+    budget: Budget,
     runs: u64,
     failure: Vec<CheckRecord>,
 }
@@ -25,8 +26,8 @@ impl ProcessRunner {
     /// A runner that looks for this kind of failure. Run folders are created in `store`.
     #[must_use]
     pub fn new(kind: FailureKind, tries: u64, budget: Duration, store: &Path) -> ProcessRunner {
-        let deadline = Deadline::after(budget);
-        ProcessRunner { kind, tries, store: store.to_path_buf(), deadline, runs: 0, failure: Vec::new() }
+        let budget = Budget::of(budget);
+        ProcessRunner { kind, tries, store: store.to_path_buf(), budget, runs: 0, failure: Vec::new() }
     }
 
     /// The check results of the last candidate that failed.
@@ -54,6 +55,6 @@ impl CandidateRunner for ProcessRunner {
 
     /// Only the first run may start although it cannot end in time.
     fn out_of_time(&self, length: SignedDuration) -> bool {
-        interrupt::requested() || self.runs > 0 && self.deadline.is_before(spec::to_std(length))
+        interrupt::requested() || self.runs > 0 && !self.budget.fits(spec::to_std(length))
     }
 }

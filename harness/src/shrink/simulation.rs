@@ -1,16 +1,17 @@
 //! Runs candidates in simulation, exactly and on all cores.
 
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use jiff::SignedDuration;
-use rayon::prelude::*;
 use tracing::subscriber::NoSubscriber;
 
-use super::{CandidateRunner, Deadline, FailureKind};
+use super::{CandidateRunner, FailureKind};
 use crate::exit::Failure;
 use crate::report::CheckRecord;
 use crate::sim;
 use crate::spec::TestSpec;
+use crate::trials::{self, Budget};
 
 /// It suffices that a candidate fails with one in so many of its seeds.
 const ENOUGH: usize = 4;
@@ -27,14 +28,14 @@ pub struct SimulationRunner {
     seeds: u64,
     /// Number of seeds with which a candidate must fail.
     wanted: usize,
-    deadline: Deadline,
+    budget: Budget,
 }
 
 impl SimulationRunner {
     /// A runner that looks for this kind of failure, with so many seeds besides each candidate's own.
     #[must_use]
     pub fn new(kind: FailureKind, seeds: u64, budget: Duration) -> SimulationRunner {
-        SimulationRunner { kind, seeds, wanted: 1, deadline: Deadline::after(budget) }
+        SimulationRunner { kind, seeds, wanted: 1, budget: Budget::of(budget) }
     }
 
     /// The seeds with which a candidate fails, its own first. Stops as soon as they are enough, or cannot be enough any
@@ -49,10 +50,11 @@ impl SimulationRunner {
                 break;
             }
             left -= some.len();
-            let tried: Vec<Option<u64>> = some
-                .par_iter()
-                .map(|&seed| Ok(self.seed_fails(&TestSpec { seed, ..candidate.clone() })?.then_some(seed)))
-                .collect::<Result<_, Failure>>()?;
+            let tried = trials::run(0..some.len() as u64, trials::all_cores().min(some.len()), self.budget, |place| {
+                let seed = some[place as usize];
+                let kind = FailureKind::of(&simulate(&TestSpec { seed, ..candidate.clone() })?);
+                Ok(ControlFlow::Continue(self.kind.within(&kind).then_some(seed)))
+            })?;
             failing.extend(tried.into_iter().flatten());
         }
         Ok(failing)
@@ -60,13 +62,6 @@ impl SimulationRunner {
 
     fn enough(&self) -> usize {
         (usize::try_from(self.seeds).unwrap_or(usize::MAX) / ENOUGH).max(1)
-    }
-
-    fn seed_fails(&self, spec: &TestSpec) -> Result<bool, Failure> {
-        if self.deadline.is_before(Duration::ZERO) {
-            return Ok(false);
-        }
-        Ok(self.kind.within(&FailureKind::of(&simulate(spec)?)))
     }
 }
 
@@ -77,7 +72,7 @@ impl SimulationRunner {
 /// The test is not supported in simulation, or the harness failed.
 pub fn simulate(spec: &TestSpec) -> Result<Vec<CheckRecord>, Failure> {
     let simulated = tracing::subscriber::with_default(NoSubscriber::default(), || sim::run(spec))?;
-    Ok(simulated.judgements.into_iter().map(CheckRecord::from).collect())
+    Ok(simulated.judgements)
 }
 
 impl CandidateRunner for SimulationRunner {
@@ -92,6 +87,6 @@ impl CandidateRunner for SimulationRunner {
 
     /// The duration of a simulated run is negligible.
     fn out_of_time(&self, _: SignedDuration) -> bool {
-        self.deadline.is_before(Duration::ZERO)
+        !self.budget.fits(Duration::ZERO)
     }
 }

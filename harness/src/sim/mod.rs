@@ -42,7 +42,6 @@ use grudge_checkers::verdict::Verdict;
 use grudge_nodes::kind::ReplicaKind as Replicas;
 use grudge_nodes::sim::Violation;
 use grudge_nodes::{kv, znode};
-use grudge_workloads::workload::Judgement;
 use tracing::Level;
 use tracing::subscriber::{NoSubscriber, with_default};
 
@@ -59,7 +58,7 @@ pub struct SimulatedRun {
     /// All events of clients and nemesis.
     pub history: History,
     /// The results of the workload's checkers and the harness's own.
-    pub judgements: Vec<Judgement>,
+    pub judgements: Vec<CheckRecord>,
     /// The faults, for a replay.
     pub schedule: Schedule,
     /// Violated invariants of the replicas.
@@ -74,8 +73,7 @@ impl SimulatedRun {
     /// The worst verdict, without informational results.
     #[must_use]
     pub fn verdict(&self) -> Verdict {
-        let judged: Vec<CheckRecord> = self.judgements.iter().cloned().map(CheckRecord::from).collect();
-        overall(&judged)
+        overall(&self.judgements)
     }
 
     /// Number of invocations by clients.

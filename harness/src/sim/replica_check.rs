@@ -2,10 +2,10 @@
 
 use grudge_checkers::verdict::{Verdict, Witness};
 use grudge_nodes::sim::Violation;
-use grudge_workloads::workload::Judgement;
+use grudge_workloads::check::CheckRecord;
 
 /// The result for the invariants over all replicas, and each replica's own.
-pub(super) fn replicas(violations: &[Violation]) -> Judgement {
+pub(super) fn replicas(violations: &[Violation]) -> CheckRecord {
     let verdict = match violations {
         [] => Verdict::Valid,
         [first, others @ ..] => {
@@ -17,5 +17,5 @@ pub(super) fn replicas(violations: &[Violation]) -> Judgement {
             Verdict::Invalid { witness: Witness { key: None, reason, events: Vec::new() } }
         }
     };
-    Judgement { checker: "replicas".to_owned(), verdict, finding: false }
+    CheckRecord { checker: "replicas".to_owned(), verdict, finding: false }
 }

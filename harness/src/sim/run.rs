@@ -11,10 +11,10 @@ use grudge_checkers::history::Kind;
 use grudge_nodes::command::NodeArgs;
 use grudge_nodes::replica::{NodeId, ReplicaEvent, Time};
 use grudge_nodes::sim::{Death, SimOptions, World};
+use grudge_workloads::check::{Check, check_all};
 use grudge_workloads::generator::Generator;
 use grudge_workloads::operation::Invocation;
 use grudge_workloads::registry;
-use grudge_workloads::workload::Judgement;
 use serde_json::Value;
 
 use super::SimulatedRun;
@@ -28,9 +28,11 @@ use super::replica_check::replicas;
 use super::workers::Workers;
 use crate::exit::Failure;
 use crate::fault::Fault;
-use crate::nemesis::{Action, Decision, FaultScheduler, LeaderDiscovery, NemesisReport, RunProgress, Wait, numbered};
+use crate::nemesis::{
+    Action, Decision, FaultScheduler, LeaderDiscovery, NemesisEvent, NemesisReport, RunProgress, StepId, Wait,
+};
 use crate::runner::checks::{self, CheckOptions};
-use crate::runner::core::{NemesisEvent, RunnerCore, UnrecoveredWorker, WIND_DOWN};
+use crate::runner::core::{RunnerCore, UnrecoveredWorker, WIND_DOWN};
 use crate::runner::monitor::ViolationMonitor;
 use crate::runner::outcome::RunOutcome;
 use crate::spec::{self, TestSpec};
@@ -45,13 +47,13 @@ const PATIENCE: Duration = Duration::from_secs(30);
 pub(super) fn play<P: SimReplica>(spec: &TestSpec, node: &NodeArgs) -> Result<SimulatedRun, Failure> {
     let workload = registry::find(&spec.workload, P::CLIENTS, &spec.options())
         .map_err(|error| Failure::BadArguments(error.to_string()))?;
-    let (mut main, mut liveness) = (workload.main, workload.liveness);
-    let monitor = if spec.fail_fast { ViolationMonitor::new((workload.watch)()) } else { ViolationMonitor::default() };
+    let (mut main, mut liveness, mut checks) = (workload.main, workload.liveness, workload.checks);
+    let monitor = ViolationMonitor::new(&mut checks, spec.fail_fast);
     let mut run: SimRun<P> = SimRun::new(spec, node, workload.name, monitor);
     run.wait_until_ready();
     run.main(&mut *main, spec::to_std(spec.time))?;
     let unrecovered = run.liveness(&mut *liveness, spec::to_std(spec.recovery))?;
-    Ok(run.judge(spec, unrecovered, workload.judge))
+    Ok(run.judge(spec, unrecovered, checks))
 }
 
 struct SimRun<P: SimReplica> {
@@ -255,20 +257,16 @@ impl<P: SimReplica> SimRun<P> {
                 tracing::warn!("this trigger is not supported in simulation: {condition}")
             }
             Action::Start { step, fault, held } => {
-                let f = format!("start-{}", fault.kind());
-                let number = self.scheduler.number(step);
-                self.write(Kind::Invoke, &f, Value::String(fault.to_string()), None, generator)?;
+                self.core.nemesis(NemesisEvent::invoke("start", &fault), Some(generator))?;
                 match contain(|| self.injector.start(&mut self.world, step, &fault)) {
                     Ok((exact, receipt)) => {
                         self.report.in_force += 1;
-                        let receipt = numbered(serde_json::to_value(&receipt)?, number);
-                        let time = self.write(Kind::Ok, &f, receipt, None, generator)?;
+                        let time =
+                            self.record("start", step, &fault, Ok(serde_json::to_value(&receipt)?), generator)?;
                         self.scheduler.started(step, time, Ok(&exact));
                     }
                     Err(why) => {
-                        self.note_missed(&fault, &why);
-                        let time =
-                            self.write(Kind::Fail, &f, numbered(Value::Null, number), Some(why.clone()), generator)?;
+                        let time = self.record("start", step, &fault, Err(why.clone()), generator)?;
                         self.scheduler.started(step, time, Err(&why));
                     }
                 }
@@ -278,10 +276,8 @@ impl<P: SimReplica> SimRun<P> {
             }
             Action::Stop { step } => {
                 let (fault, receipt) = contain(|| self.injector.stop(&mut self.world, step));
-                let f = format!("stop-{}", fault.kind());
-                self.write(Kind::Invoke, &f, Value::String(fault.to_string()), None, generator)?;
-                let receipt = numbered(serde_json::to_value(&receipt)?, self.scheduler.number(step));
-                let time = self.write(Kind::Ok, &f, receipt, None, generator)?;
+                self.core.nemesis(NemesisEvent::invoke("stop", &fault), Some(generator))?;
+                let time = self.record("stop", step, &fault, Ok(serde_json::to_value(&receipt)?), generator)?;
                 self.scheduler.stopped(step, time);
             }
             Action::Disarm => contain(|| self.injector.disarm(&mut self.world)),
@@ -289,39 +285,31 @@ impl<P: SimReplica> SimRun<P> {
                 if armed {
                     contain(|| self.injector.disarm(&mut self.world));
                 }
-                self.note_missed(&fault, &why);
-                let f = format!("start-{}", fault.kind());
-                self.write(Kind::Invoke, &f, Value::String(fault.to_string()), None, generator)?;
-                self.write(Kind::Fail, &f, numbered(Value::Null, self.scheduler.number(step)), Some(why), generator)?;
+                self.core.nemesis(NemesisEvent::invoke("start", &fault), Some(generator))?;
+                self.record("start", step, &fault, Err(why), generator)?;
             }
         }
         Ok(())
     }
 
-    /// Notes a fault that was not injected. One of a script leaves something untested, unless the run was cut short.
-    fn note_missed(&mut self, fault: &Fault, why: &str) {
-        if self.scheduler.is_scripted() && self.core.violation().is_none() {
-            self.report.unproven.push(format!("{fault}: {why}"));
-        }
-    }
-
-    fn write(
+    /// Records the result of a step, and returns its time. A fault of a script that was not injected leaves something
+    /// untested, unless the run was cut short.
+    fn record(
         &mut self,
-        kind: Kind,
-        f: &str,
-        value: Value,
-        error: Option<String>,
+        verb: &str,
+        step: StepId,
+        fault: &Fault,
+        result: Result<Value, String>,
         generator: &mut dyn Generator<Invocation>,
     ) -> Result<Duration> {
-        self.core.nemesis(NemesisEvent { kind, f: f.to_owned(), value, error }, Some(generator))
+        if self.scheduler.is_scripted() && self.core.violation().is_none() {
+            self.report.unproven.extend(result.as_ref().err().map(|why| format!("{fault}: {why}")));
+        }
+        let event = NemesisEvent::result(verb, fault.kind(), self.scheduler.number(step), result);
+        self.core.nemesis(event, Some(generator))
     }
 
-    fn judge(
-        self,
-        spec: &TestSpec,
-        unrecovered: Option<Vec<UnrecoveredWorker>>,
-        checkers: fn(&grudge_checkers::history::History) -> Vec<Judgement>,
-    ) -> SimulatedRun {
+    fn judge(self, spec: &TestSpec, unrecovered: Option<Vec<UnrecoveredWorker>>, checks: Vec<Check>) -> SimulatedRun {
         let wanted = !self.scheduler.is_empty();
         let schedule = self.scheduler.schedule().clone();
         let simulated = self.world.now();
@@ -332,7 +320,7 @@ impl<P: SimReplica> SimRun<P> {
         let outcome = RunOutcome { nemesis: report, crashes: Vec::new(), unrecovered, interrupted: false, violation };
         let options =
             CheckOptions { faults: wanted, recovery: spec::to_std(spec.recovery), require: spec.require, any_of: None };
-        let mut judgements = checkers(&history);
+        let mut judgements = check_all(checks, &history);
         judgements.push(replicas(&violations));
         judgements.extend(checks::harness(&history, &outcome, options));
         SimulatedRun { history, judgements, schedule, violations, simulated, wall: Duration::ZERO }

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
-use quick_junit::{NonSuccessKind, Report as JUnit, TestCase, TestCaseStatus, TestSuite};
+use anyhow::Result;
+use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus};
 
 use super::outcome::TestStatus;
 use super::report::SuiteReport;
+use crate::report::junit;
 
 /// Renders `junit.xml`. An unexpected verdict of `valid` or `invalid` is a failure; an inconclusive test, or a failure
 /// of the harness, is an error.
@@ -14,8 +15,7 @@ use super::report::SuiteReport;
 /// # Errors
 /// None that a suite can cause.
 pub fn render(report: &SuiteReport) -> Result<String> {
-    let mut suite = TestSuite::new(report.title());
-    for row in &report.tests {
+    let cases = report.tests.iter().map(|row| {
         let mut status = match row.status() {
             TestStatus::AsExpected => TestCaseStatus::success(),
             TestStatus::Skipped => TestCaseStatus::skipped(),
@@ -32,11 +32,9 @@ pub fn render(report: &SuiteReport) -> Result<String> {
             case.set_system_out(format!("run: {}", run.display()));
         }
         case.set_time(row.seconds.map_or(Duration::ZERO, Duration::from_secs_f64));
-        suite.add_test_case(case);
-    }
-    let mut junit = JUnit::new("grudge");
-    junit.add_test_suite(suite);
-    junit.to_string().context("cannot write junit.xml")
+        case
+    });
+    junit::document(&report.title(), cases)
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@
 //! No test is omitted silently: the report also lists tests that did not fit into the budget, that lack a program on
 //! this machine, or that the file excludes.
 
-mod budget;
 pub mod child;
 pub mod coverage;
 pub mod file;

@@ -7,10 +7,10 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
 use super::SuiteTest;
-use super::budget::Budget;
 use super::outcome::TestOutcome;
 use super::report::TestRow;
 use crate::runner::stop::Stop;
+use crate::trials::Budget;
 
 /// The reason of a test that was not run, or not finished, because of Ctrl-C.
 pub(super) const INTERRUPTED: &str = "the suite was interrupted";
@@ -35,7 +35,7 @@ impl SuiteRunner {
         perform: impl Fn(SuiteTest) -> F,
         mut say: impl FnMut(&TestRow),
     ) -> Vec<TestRow> {
-        let budget = Budget::begin(self.budget);
+        let budget = self.budget.map_or(Budget::UNLIMITED, Budget::of);
         let mut rows: Vec<Option<TestRow>> = tests.iter().map(|_| None).collect();
         let mut waiting: Vec<usize> = (0..tests.len()).collect();
         let mut running = FuturesUnordered::new();
@@ -54,7 +54,9 @@ impl SuiteRunner {
             say(&row);
             rows[test] = Some(row);
         }
-        let reason = if stop.requested() { INTERRUPTED.to_owned() } else { budget.exhausted() };
+        let whole = jiff::SignedDuration::try_from(self.budget.unwrap_or_default()).unwrap_or_default();
+        let exhausted = format!("not enough time left of the suite's budget of {whole:#}");
+        let reason = if stop.requested() { INTERRUPTED.to_owned() } else { exhausted };
         let not_run = |test: &SuiteTest| TestRow::new(test, TestOutcome::NotRun { reason: reason.clone() }, None);
         rows.into_iter().zip(tests).map(|(row, test)| row.unwrap_or_else(|| not_run(test))).collect()
     }

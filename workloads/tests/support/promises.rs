@@ -31,7 +31,7 @@ pub async fn is_judged_valid(name: &str, protocol: Protocol, target: Target, eac
     for f in each {
         assert!(counts.get(&((*f).to_owned(), "ok")).is_some_and(|ok| *ok >= TIMES), "{f}: {counts:?}");
     }
-    for judgement in (workload.judge)(&history) {
+    for judgement in grudge_workloads::check::check_all(workload.checks, &history) {
         assert_eq!(judgement.verdict, Verdict::Valid, "{}", judgement.checker);
     }
 }

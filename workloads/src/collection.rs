@@ -14,6 +14,7 @@
 //! share of values, which keeps reads short; closed ones are still read.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use grudge_checkers::history::{Event, History, Kind};
@@ -23,44 +24,49 @@ use grudge_checkers::{pairs, set};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use crate::check::Check;
 use crate::generator::{Build, Generator, Next, Worker};
-use crate::judge::{informational, required, watch_nothing};
 use crate::keys::{KeyPool, OpenKey};
 use crate::operation::Invocation;
-use crate::workload::{Behaviour, Judgement, RETRY_PAUSE, Setup, WorkloadInfo};
+use crate::workload::{Behaviour, RETRY_PAUSE, Setup, WorkloadInfo};
 
 pub(crate) const SETS: WorkloadInfo = WorkloadInfo {
     name: "set",
     summary: "add unique elements and read whole sets; checked for lost and unexpected elements",
     like: None,
-    build: |setup| behaviour(setup, SET, check_sets),
+    build: |setup| behaviour(setup, SET, check_sets()),
 };
 
 pub(crate) const PAIRS: WorkloadInfo = WorkloadInfo {
     name: "multi",
     summary: "write two keys in one transaction and read both; checked for partial (fractured) reads",
     like: None,
-    build: |setup| behaviour(setup, MULTI, check_pairs),
+    build: |setup| behaviour(setup, MULTI, check_pairs()),
 };
 
-fn behaviour(setup: &Setup<'_>, shape: CollectionSpec, judge: fn(&History) -> Vec<Judgement>) -> Behaviour {
+fn behaviour(setup: &Setup<'_>, shape: CollectionSpec, checks: Vec<Check>) -> Behaviour {
     let options = setup.options;
     let (main, liveness) = phases(shape, options.seed, options.keys.unwrap_or(2));
     let liveness = liveness.patient(RETRY_PAUSE).boxed();
-    Behaviour { main: options.timed(main.boxed()), liveness, judge, watch: watch_nothing }
+    Behaviour { main: options.timed(main.boxed()), liveness, checks }
 }
 
 /// No read may see one half of a pair without the other.
-fn check_pairs(history: &History) -> Vec<Judgement> {
-    vec![required("read-atomic pairs", pairs::check(history))]
+fn check_pairs() -> Vec<Check> {
+    vec![Check::whole("read-atomic pairs", pairs::check)]
 }
 
 /// No element may be lost; whether local reads showed all of them is reported for information.
-fn check_sets(history: &History) -> Vec<Judgement> {
-    let local = set::check(history, LocalReads::AreJudged);
-    // What holds with local reads holds without them.
-    let without = if local == Verdict::Valid { local.clone() } else { set::check(history, LocalReads::MayBeStale) };
-    vec![required("set-full", without), informational("set-full (local reads too)", local)]
+fn check_sets() -> Vec<Check> {
+    let once = Arc::new(OnceLock::new());
+    let strict = move |history: &History| once.get_or_init(|| set::check(history, LocalReads::AreJudged)).clone();
+    let local = Check::whole("set-full (local reads too)", strict.clone()).informational();
+    let required = Check::whole("set-full", move |history| match strict(history) {
+        // What holds with local reads holds without them.
+        Verdict::Valid => Verdict::Valid,
+        _ => set::check(history, LocalReads::MayBeStale),
+    });
+    vec![required, local]
 }
 
 /// Share of operations that put something, of twenty; the others read.
@@ -89,7 +95,7 @@ pub(crate) struct CollectionSpec {
 pub(crate) const SET: CollectionSpec =
     CollectionSpec { put: "add", reads: &["read", "read-local"], share: 100, most_final_reads: 200 };
 
-/// Sets of which each node may be behind for a while; see [`spread`](crate::spread).
+/// Sets of which each node may be behind for a while; see [`set_eventual`](crate::set_eventual).
 pub(crate) const SPREAD: CollectionSpec = CollectionSpec { reads: &["read-local"], ..SET };
 
 /// See the module's text.
@@ -194,6 +200,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::check::check_all;
     use crate::generator::Build;
     use crate::generator::simulate::{Answer, simulate};
     use crate::operation::Outcome;
@@ -279,8 +286,8 @@ mod tests {
         history
     }
 
-    fn verdicts(judge: fn(&History) -> Vec<crate::workload::Judgement>, history: &History) -> Vec<Verdict> {
-        judge(history).into_iter().map(|judgement| judgement.verdict).collect()
+    fn verdicts(checks: fn() -> Vec<Check>, history: &History) -> Vec<Verdict> {
+        check_all(checks(), history).into_iter().map(|judgement| judgement.verdict).collect()
     }
 
     #[test]

@@ -12,12 +12,12 @@ use std::time::Duration;
 use grudge_checkers::history::{Event, History, Kind};
 use grudge_checkers::set;
 
+use crate::check::Check;
+use crate::collection::{AppendOnlyGenerator, LIVENESS_VALUES, SPREAD, phases as grown};
 use crate::generator::{Build, Generator, Next, Worker};
-use crate::grow::{AppendOnlyGenerator, LIVENESS_VALUES, SPREAD, phases as grown};
-use crate::judge::{required, watch_nothing};
 use crate::keys::KeyPool;
 use crate::operation::Invocation;
-use crate::workload::{Behaviour, Judgement, WorkloadInfo};
+use crate::workload::{Behaviour, WorkloadInfo};
 
 pub(crate) const EVENTUAL_SETS: WorkloadInfo = WorkloadInfo {
     name: "set-eventual",
@@ -26,13 +26,13 @@ pub(crate) const EVENTUAL_SETS: WorkloadInfo = WorkloadInfo {
     build: |setup| {
         let options = setup.options;
         let (main, liveness) = phases(options.seed, options.keys.unwrap_or(2));
-        Behaviour { main: options.timed(main.boxed()), liveness: liveness.boxed(), judge: check, watch: watch_nothing }
+        Behaviour { main: options.timed(main.boxed()), liveness: liveness.boxed(), checks: checks() }
     },
 };
 
 /// In the end every node must have every element.
-fn check(history: &History) -> Vec<Judgement> {
-    vec![required("set-eventual", set::converged(history, end(history)))]
+fn checks() -> Vec<Check> {
+    vec![Check::whole("set-eventual", |history| set::converged(history, end(history)))]
 }
 
 /// Sets that each worker reads at the end.
@@ -151,6 +151,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::check::check_all;
     use crate::generator::Build;
     use crate::generator::simulate::simulate;
     use crate::operation::Outcome;
@@ -187,7 +188,7 @@ mod tests {
                 event.node = Some(format!("n{}", process % 2 + 1));
             }
         }
-        check(&history).remove(0).verdict
+        check_all(checks(), &history).remove(0).verdict
     }
 
     #[test]
