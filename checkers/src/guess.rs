@@ -113,7 +113,7 @@ impl Additions {
 }
 
 /// Sets of names, each with the checker for operations that have only these names. Value hints may select another one.
-const BY_NAMES: [(&[&str], &str); 21] = [
+const BY_NAMES: [(&[&str], &str); 22] = [
     (&["read", "write"], "register"),
     (&["read", "write", "cas"], "cas-register"),
     (&["acquire", "release"], "mutex"),
@@ -133,6 +133,7 @@ const BY_NAMES: [(&[&str], &str); 21] = [
     (&["read", "write", "hop"], "session"),
     (&["read", "write", "read-init"], "causal-register"),
     (&["read", "transfer"], "bank"),
+    (&["audit", "read", "transfer"], "atomic-commit"),
     (&["send", "poll", "txn", "assign", "subscribe", "crash", "debug-topic-partitions"], "kafka"),
     (&["txn"], "rw-register"),
 ];

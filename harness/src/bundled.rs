@@ -27,10 +27,16 @@ const SCRIPTS: &[(&str, &str)] = files!["scripts":
     "etcdctl-lock.toml",
     "etcdctl.py",
     "rnacos-isolated-leader.toml",
+    "dead-coordinator.toml",
+    "split-commit.toml",
+    "cap.toml",
+    "eureka-client.toml",
+    "eureka_adapter.py",
 ];
 
 /// Suites of tests.
-const SUITES: &[(&str, &str)] = files!["suites": "small.toml", "locks.toml", "others.toml", "nightly.toml"];
+const SUITES: &[(&str, &str)] =
+    files!["suites": "small.toml", "locks.toml", "others.toml", "nightly.toml", "atlas.toml"];
 
 /// Kind of a bundled file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +65,8 @@ pub struct BundledFile {
 impl BundledFile {
     /// All files, sorted by kind.
     pub fn all() -> impl Iterator<Item = BundledFile> {
-        let systems = systems::FILES.iter().map(|&(name, text)| BundledFile { kind: BundledKind::System, name, text });
+        let systems = systems::names()
+            .filter_map(|name| Some(BundledFile { kind: BundledKind::System, name, text: systems::text(name)? }));
         let beside = |kind| {
             move |&(file, text): &(&'static str, &'static str)| match file.strip_suffix(".toml") {
                 Some(name) => BundledFile { kind, name, text },
@@ -207,7 +214,7 @@ mod tests {
             ("redsi", &["redis"]),
             ("etcd", &["etcd", "etcd-3.5.1", "etcdctl-lock", "etcdctl.py"]),
             ("holder", &["paused-holder"]),
-            ("paxos", &[]),
+            ("chubby", &[]),
         ];
         for (word, names) in table {
             assert_eq!(similar(word, BundledFile::all().map(|file| file.name)), names, "{word}");

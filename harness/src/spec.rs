@@ -41,8 +41,8 @@ const MOST_RATE: f64 = 1_000_000.0;
 pub struct TestSpec {
     /// The system under test.
     pub system: SystemRef,
-    /// The workload's name.
-    #[serde(default = "usual::workload")]
+    /// The workload's name; a file may leave it to the system.
+    #[serde(default)]
     pub workload: String,
     /// Faults from which the nemesis draws: kinds, or single forms as `kill:leader`; empty for a run without faults.
     #[serde(default)]
@@ -92,10 +92,6 @@ pub struct TestSpec {
 mod usual {
     use jiff::SignedDuration;
 
-    pub(super) fn workload() -> String {
-        super::TestSpec::USUAL_WORKLOAD.to_owned()
-    }
-
     pub(super) fn time() -> SignedDuration {
         SignedDuration::from_secs(30)
     }
@@ -119,9 +115,6 @@ fn usual_concurrency(nodes: usize) -> usize {
 }
 
 impl TestSpec {
-    /// The default workload.
-    pub const USUAL_WORKLOAD: &str = "register";
-
     /// The default test of a system, with the system's default number of nodes if `nodes` is absent.
     #[must_use]
     pub fn usual(system: SystemRef, nodes: Option<usize>, seed: u64, backend: BackendKind) -> TestSpec {
@@ -129,8 +122,8 @@ impl TestSpec {
         let nodes = nodes.unwrap_or_else(|| system.system().map(|system| system.nodes).unwrap_or_default().usual);
         TestSpec {
             faults: FaultSet::Usual.choices(backend, system.replica()),
+            workload: system.usual_workload(),
             system,
-            workload: usual::workload(),
             bugs: Vec::new(),
             nodes,
             concurrency: usual_concurrency(nodes),
@@ -209,6 +202,9 @@ impl TestSpec {
         let written: Sizes = toml::from_str(text).map_err(|error| invalid(&error))?;
         if written.nodes.is_none() {
             spec.nodes = spec.system.system()?.nodes.usual;
+        }
+        if spec.workload.is_empty() {
+            spec.workload = spec.system.usual_workload();
         }
         if written.concurrency.is_none() {
             spec.concurrency = usual_concurrency(spec.nodes);
@@ -338,6 +334,10 @@ impl TestSpec {
         let steps = self.script.iter().filter(|step| step.needs_leader()).map(ToString::to_string);
         match choices.chain(steps).next() {
             None => Ok(()),
+            Some(entry) if self.system.replica().is_some() => Err(Failure::BadArguments(format!(
+                "`{entry}` needs a leader, and `{}` has none: name other targets",
+                self.system
+            ))),
             Some(entry) => Err(Failure::BadArguments(format!(
                 "`{entry}` needs the leader, and grudge cannot ask `{}` for it: add a `[leader]` table to its file",
                 self.system
@@ -447,7 +447,7 @@ pub(crate) mod tests {
     #[test]
     fn a_test_holds_the_whole_of_a_system_that_a_file_describes() {
         let folder = tempfile::tempdir().expect("a folder for the test");
-        let (_, text) = systems::FILES.iter().find(|(name, _)| *name == "zookeeper").expect("built in");
+        let text = systems::text("zookeeper").expect("built in");
         let mine = text.replace("\"zookeeper\"\nabout", "\"mine\"\nabout");
         std::fs::write(folder.path().join("mine.toml"), mine).expect("a temporary file");
         let test = folder.path().join("test.toml");

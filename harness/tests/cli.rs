@@ -68,7 +68,7 @@ fn bad_arguments_are_refused_with_one_sentence() {
         (&["sim", "raft", "--nodes", "1", "--faults", "partition"], "one node cannot be partitioned"),
         (&["quake"], "unrecognized subcommand"),
         (&["test"], "SYSTEM|SCRIPT|FILE.toml"),
-        (&["test", "paxos"], "unknown system `paxos`; the built-in systems are raft, zab, etcd, etcd-3.5.1, zookeeper"),
+        (&["test", "chubby"], "unknown system `chubby`; the built-in systems are raft, zab, paxos"),
         (&["test", "zab", "--workload", "queue"], "unknown workload `queue`"),
         (&["test", "zab", "--bug", "gremlin"], "zab-skip-trunc"),
         (&["test", "zab", "--bug", "raft-stale-read"], "has no bug `raft-stale-read`"),
@@ -85,7 +85,7 @@ fn bad_arguments_are_refused_with_one_sentence() {
         (&["up", "no-such.toml"], "no-such.toml: No such file"),
         (&["test", "zab", "--system", "raft"], "`zab` is a system: name `raft` instead of it"),
         (&["test", "redis", "--nodes", "3"], "system `redis` has at most 1 node, not 3"),
-        (&["up", "paxos"], "unknown system `paxos`"),
+        (&["up", "chubby"], "unknown system `chubby`"),
         (&["report", "/"], "is not a run's folder"),
     ];
     for (arguments, sentence) in table {

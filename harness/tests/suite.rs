@@ -109,10 +109,10 @@ fn after_ctrl_c_what_ran_is_reported_and_the_rest_is_named() {
 fn a_bad_suite_is_refused_with_its_line() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let file = folder.path().join("bad.toml");
-    fs::write(&file, "seeds = 1\n[[test]]\nsystem = 'paxos'\n").expect("a file");
+    fs::write(&file, "seeds = 1\n[[test]]\nsystem = 'chubby'\n").expect("a file");
     let output = grudge(&["suite", path(&file)]);
     assert_eq!(output.status.code(), Some(254), "{}", told(&output));
-    assert!(text(&output.stderr).contains("line 2: paxos-register: unknown system `paxos`"), "{}", told(&output));
+    assert!(text(&output.stderr).contains("line 2: chubby-register: unknown system `chubby`"), "{}", told(&output));
     let shard = grudge(&["suite", &small(), "--shard", "3/2"]);
     assert_eq!(shard.status.code(), Some(254), "{}", told(&shard));
 }

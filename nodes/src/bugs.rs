@@ -87,31 +87,40 @@ pub enum Bug {
     /// disabled, too: the server does not wait for the leader's answer about the session, which comes in order behind
     /// its commits.
     ZabStaleConnect,
-}
-
-impl Bug {
-    /// The protocol that has this bug, by the name that `grudge node` uses.
-    #[must_use]
-    pub fn protocol(self) -> &'static str {
-        match self {
-            Bug::RaftStaleRead
-            | Bug::RaftNoFsync
-            | Bug::RaftVoteLost
-            | Bug::RaftCommitOldTerm
-            | Bug::RaftReadidReuse
-            | Bug::KvIndexEarly
-            | Bug::LeaseOldLeader
-            | Bug::LeaseNoExtend => "raft",
-            Bug::ZabSkipTrunc
-            | Bug::ZabEphemeralReplay
-            | Bug::ZabAckBeforeFsync
-            | Bug::ZabEpochBeforeLog
-            | Bug::ZabNewleaderAckEarly
-            | Bug::ZabSnapMemory
-            | Bug::ZabForgetAccepted
-            | Bug::ZabLogHole
-            | Bug::ZabMultiZxid
-            | Bug::ZabStaleConnect => "zab",
-        }
-    }
+    /// A proposer ignores the values that acceptors have accepted, and replaces a value that was chosen
+    ///
+    /// It breaks rule P2c of Lamport's "Paxos Made Simple".
+    PaxosOwnValue,
+    /// A follower takes its own vote for chosen once the leader has committed that slot, whatever the vote's ballot
+    ///
+    /// Raft may do so, because its logs match up to that point; logs with holes do not.
+    MultiPaxosOldVote,
+    /// Recovery ignores the votes of the fast round, and replaces a value that a fast quorum has chosen
+    ///
+    /// It breaks the coordinator's rule in Fig. 2 of Lamport's "Fast Paxos".
+    FastPaxosIgnoreVotes,
+    /// A participant that has voted yes aborts when it cannot learn the decision, while others commit
+    ///
+    /// XA calls this a heuristic rollback.
+    TwoPhaseHeuristicAbort,
+    /// A participant that has restarted decides by its own state, although the others have decided without it
+    ///
+    /// See Bernstein, Hadzilacos and Goodman, "Concurrency Control and Recovery in Database Systems", §7.5.
+    ThreePhaseRecoverAlone,
+    /// A backup answers reads itself, and shows writes that the primary does not show yet
+    PrimaryBackupLocalRead,
+    /// A write goes on without the copies that do not answer, which then serve old values
+    ///
+    /// "Write all available copies" is correct only if a copy that was left out stops serving.
+    WaroSkipSilent,
+    /// A writer takes the next version from its own copy; if that is behind, its write loses against older ones
+    QuorumLocalVersion,
+    /// A member refutes a suspicion without a new incarnation number, and stays dead for the others
+    SwimSameIncarnation,
+    /// Peers do not compare `lastDirtyTimestamp`: the registration that arrives last wins, another one at each peer
+    EurekaIgnoreDirty,
+    /// A server that knows no leader answers consistent reads from its own state
+    ConsulStaleFallback,
+    /// Servers do not compare checksums of ephemeral instances, so a change that one has missed never reaches it
+    NacosNoVerify,
 }

@@ -16,8 +16,10 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::bugs::Bug;
 use crate::driver::{self, Driver, Handle, StopReason};
-use crate::kind::ReplicaKind;
+use crate::kind::{ReplicaKind, ReplicaVisitor};
 use crate::replica::{NodeId, Replica};
+use crate::replicated_log::ReplicatedLog;
+use crate::service::{self, Launcher, ServiceConfig};
 use crate::{etcd, kv, zab, znode, zookeeper};
 
 /// Exit code of a replica that broke an invariant.
@@ -78,16 +80,24 @@ pub struct NodeArgs {
     /// Append the node's own events to this file: changes of leader, and every entry it applies
     #[arg(long, value_name = "FILE")]
     pub events: Option<PathBuf>,
-    /// Unit of all timeouts in milliseconds: Raft's heartbeat interval, ZooKeeper's tickTime [default: 40 for raft, 500
-    /// for zab]
+    /// Unit of all timeouts in milliseconds: the heartbeat interval of raft and multi-paxos, the tickTime of zab
+    /// [default: 40, for zab 500]
     #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(1..=60_000))]
     pub tick: Option<u64>,
-    /// Number of applied entries after which the node takes a snapshot [default: the protocol's own]
+    /// Number of applied entries after which raft, multi-paxos or zab takes a snapshot [default: the protocol's own]
     #[arg(long, value_name = "ENTRIES", value_parser = clap::value_parser!(u64).range(1..))]
     pub snapshot_after: Option<u64>,
+    /// A setting of the protocol, such as w=3 for a quorum (see docs/protocols.md); can be repeated
+    #[arg(long = "set", value_name = "NAME=VALUE", value_parser = parse_setting)]
+    pub settings: Vec<(String, String)>,
     /// Name of the cluster; connections from peers of another cluster are refused
     #[arg(long, default_value = "grudge")]
     pub cluster: String,
+}
+
+fn parse_setting(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE, for example w=3")?;
+    Ok((name.to_owned(), value.to_owned()))
 }
 
 /// Runs a replica until it receives SIGTERM or SIGINT. Does not return if the replica breaks an invariant: the process
@@ -103,32 +113,53 @@ pub fn run(args: &NodeArgs) -> anyhow::Result<()> {
         .enable_all()
         .build()
         .context("cannot start the runtime")?;
-    let stop = runtime.block_on(async {
-        match args.protocol {
-            ReplicaKind::Raft => {
-                let members = args.etcd_members();
-                replica::<kv::KvReplica, _, _>(args, id, args.kv_config(), |handle, listener| async {
-                    etcd::serve(handle, members, listener).await.context("the etcd front end failed")
-                })
-                .await
-            }
-            ReplicaKind::Zab => {
-                replica::<znode::ZkReplica, _, _>(args, id, args.znode_config(wall_ms()?), |handle, listener| async {
-                    // All clients of a test come from one address.
-                    let options = zookeeper::ConnectionLimits { max_connections: 0 };
-                    let served = zookeeper::serve(listener, handle, options).await;
-                    served.context("the ZooKeeper front end failed")
-                })
-                .await
-            }
-        }
-    })?;
+    let stop = args.protocol.visit(NodeProcess { args, id, runtime: &runtime })?;
     // Front ends may still wait for clients.
     runtime.shutdown_background();
     match stop {
         StopReason::Asked => Ok(()),
         StopReason::Broken(_) => std::process::exit(BROKEN),
         StopReason::Disk(error) => Err(error).context("the node stopped because it cannot write its log"),
+    }
+}
+
+/// Runs a replica behind the front end of its API.
+struct NodeProcess<'a> {
+    args: &'a NodeArgs,
+    id: NodeId,
+    runtime: &'a tokio::runtime::Runtime,
+}
+
+impl ReplicaVisitor for NodeProcess<'_> {
+    type Output = anyhow::Result<StopReason>;
+
+    fn etcd<L: ReplicatedLog>(self) -> Self::Output {
+        let NodeProcess { args, id, runtime } = self;
+        let members = args.etcd_members();
+        runtime.block_on(replica::<kv::KvReplica<L>, _, _>(args, id, args.kv_config(), |handle, listener| async {
+            etcd::serve(handle, members, listener).await.context("the etcd front end failed")
+        }))
+    }
+
+    fn zookeeper(self) -> Self::Output {
+        let NodeProcess { args, id, runtime } = self;
+        runtime.block_on(replica::<znode::ZkReplica, _, _>(
+            args,
+            id,
+            args.znode_config(wall_ms()?),
+            |handle, listener| async {
+                // All clients of a test come from one address.
+                let options = zookeeper::ConnectionLimits { max_connections: 0 };
+                zookeeper::serve(listener, handle, options).await.context("the ZooKeeper front end failed")
+            },
+        ))
+    }
+
+    fn http(self, launcher: Launcher) -> Self::Output {
+        let NodeProcess { args, id, runtime } = self;
+        let config = args.service_config(Duration::from_millis(wall_ms()?.unsigned_abs()));
+        launcher.check(&config).map_err(anyhow::Error::msg)?;
+        runtime.block_on(replica(args, id, (launcher, config), service::serve))
     }
 }
 
@@ -168,7 +199,10 @@ where
 
 impl NodeArgs {
     /// Checks the arguments against each other, which clap cannot do.
-    fn check(&self) -> anyhow::Result<NodeId> {
+    ///
+    /// # Errors
+    /// One sentence that says how to correct them.
+    pub fn check(&self) -> anyhow::Result<NodeId> {
         let id = NodeId(self.id);
         let peers = self.addresses();
         let known: BTreeSet<NodeId> = self.peers.iter().map(|member| member.id).collect();
@@ -187,6 +221,11 @@ impl NodeArgs {
         let protocol = self.protocol.name();
         if let Some(bug) = self.bugs.iter().find(|bug| bug.protocol() != protocol) {
             bail!("--bug {bug:?} exists in {}, not in {protocol}", bug.protocol());
+        }
+        let known: Vec<&str> = self.protocol.info().settings.iter().map(|(name, _)| *name).collect();
+        if let Some((name, _)) = self.settings.iter().find(|(name, _)| !known.contains(&name.as_str())) {
+            ensure!(!known.is_empty(), "--set {name}: {protocol} has no settings");
+            bail!("--set {name}: the settings of {protocol} are {}", known.join(", "));
         }
         Ok(id)
     }
@@ -221,6 +260,21 @@ impl NodeArgs {
         config
     }
 
+    /// The configuration of a service with an HTTP API; `wall` is the current time since 1970.
+    #[must_use]
+    pub fn service_config(&self, wall: Duration) -> ServiceConfig {
+        let defaults = self.protocol.info().settings.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()));
+        ServiceConfig {
+            protocol: self.protocol.name(),
+            id: NodeId(self.id),
+            members: self.addresses(),
+            seed: self.own_seed(),
+            wall,
+            bugs: self.bugs.clone(),
+            settings: defaults.chain(self.settings.clone()).collect(),
+        }
+    }
+
     fn etcd_members(&self) -> etcd::Members {
         let client = |id, peer: SocketAddr| match id {
             NodeId(id) if id == self.id => self.client,
@@ -251,15 +305,6 @@ impl NodeArgs {
 fn wall_ms() -> anyhow::Result<i64> {
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).context("the system clock is before 1970")?;
     i64::try_from(wall.as_millis()).context("the system clock is out of range")
-}
-
-impl ReplicaKind {
-    fn name(self) -> &'static str {
-        match self {
-            ReplicaKind::Raft => "raft",
-            ReplicaKind::Zab => "zab",
-        }
-    }
 }
 
 /// Logs to stderr. `GRUDGE_LOG` takes the filters of `tracing-subscriber`, for example `grudge_nodes=debug`.

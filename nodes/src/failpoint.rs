@@ -7,8 +7,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::kind::ReplicaKind;
-
 /// A failpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
@@ -43,28 +41,14 @@ pub enum Failpoint {
     ZabInStep,
     /// The node has replaced the beginning of its log by a snapshot of its own state
     ZabSnapshotTaken,
-}
-
-impl Failpoint {
-    /// The protocol that contains the failpoint.
-    #[must_use]
-    pub fn protocol(self) -> ReplicaKind {
-        match self {
-            Failpoint::RaftVoted
-            | Failpoint::RaftElected
-            | Failpoint::RaftEstablished
-            | Failpoint::RaftSnapshotTaken
-            | Failpoint::RaftSnapshotInstalled
-            | Failpoint::LeaseOver => ReplicaKind::Raft,
-            Failpoint::ZabEpochAccepted
-            | Failpoint::ZabPromised
-            | Failpoint::ZabTruncated
-            | Failpoint::ZabSnapInstalled
-            | Failpoint::ZabEpochCurrent
-            | Failpoint::ZabNewleaderAcked
-            | Failpoint::ZabEstablished
-            | Failpoint::ZabInStep
-            | Failpoint::ZabSnapshotTaken => ReplicaKind::Zab,
-        }
-    }
+    /// The node has the promises of a quorum, and has proposed nothing in its ballot
+    MultiPaxosElected,
+    /// The coordinator has a yes from every participant, and has not logged its decision
+    TwoPhaseVoted,
+    /// The coordinator's decision to commit is durable; no participant knows it
+    TwoPhaseDecided,
+    /// The coordinator has a yes from every participant, and has not sent PreCommit
+    ThreePhaseVoted,
+    /// Every participant has acknowledged PreCommit; the coordinator has not sent its decision
+    ThreePhasePrecommitted,
 }

@@ -1,9 +1,33 @@
 //! The built-in system definitions, `systems/*.toml`, as texts for the harness.
 
-macro_rules! files {
-    ($($name:literal),+ $(,)?) => { &[$(($name, include_str!(concat!("../systems/", $name, ".toml")))),+] };
+use clap::ValueEnum;
+use include_dir::{Dir, include_dir};
+
+use crate::kind::ReplicaKind;
+
+static FOLDER: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/systems");
+
+/// The systems of others. Each built-in replica names its own.
+const THIRD_PARTY: &[&str] = &["etcd", "etcd-3.5.1", "zookeeper", "redis", "redis-sentinel", "rnacos", "consul"];
+
+/// The names of all systems, in the order in which they are listed.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    ReplicaKind::value_variants().iter().flat_map(|kind| kind.info().systems).chain(THIRD_PARTY).copied()
 }
 
-/// The name and the text of each file, in the order in which they are listed.
-pub const FILES: &[(&str, &str)] =
-    files!["raft", "zab", "etcd", "etcd-3.5.1", "zookeeper", "redis", "redis-sentinel", "rnacos"];
+/// The text of a system's file.
+#[must_use]
+pub fn text(name: &str) -> Option<&'static str> {
+    FOLDER.get_file(format!("{name}.toml"))?.contents_utf8()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_file_is_listed() {
+        assert_eq!(names().find(|name| text(name).is_none()), None);
+        assert_eq!(names().count(), FOLDER.files().count());
+    }
+}

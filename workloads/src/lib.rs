@@ -3,10 +3,12 @@
 //! A [`workload::Workload`] is found by name in the [`registry`]. It brings a [generator](generator::Generator) for
 //! the main phase and one for the liveness phase, the [clients](client::Connect) of a protocol, and its [checks](check).
 
+mod bank;
 pub mod check;
 pub mod client;
 pub mod client_binding;
 mod collection;
+mod final_reads;
 #[doc(hidden)]
 pub mod fuzzing;
 pub mod generator;
@@ -14,8 +16,10 @@ pub mod holders;
 mod keys;
 mod lease;
 mod lock;
+mod members;
 pub mod operation;
 mod register;
+mod register_eventual;
 pub mod registry;
 mod session;
 mod set_eventual;

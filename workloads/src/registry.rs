@@ -6,7 +6,7 @@ pub use crate::client::Protocol;
 use crate::client::{Connect, http};
 use crate::client_binding::ClientBinding;
 use crate::workload::{Behaviour, Options, Setup, Workload, WorkloadInfo};
-use crate::{collection, lease, lock, register, session, set_eventual};
+use crate::{bank, collection, lease, lock, members, register, register_eventual, session, set_eventual};
 
 /// All workloads, in the order in which they are shown.
 const WORKLOADS: &[WorkloadInfo] = &[
@@ -14,6 +14,7 @@ const WORKLOADS: &[WorkloadInfo] = &[
     register::SYNCED,
     register::LOCAL,
     register::UNSYNCED,
+    register_eventual::EVENTUAL,
     lock::LOCK,
     lock::UNFENCED,
     collection::SETS,
@@ -21,6 +22,8 @@ const WORKLOADS: &[WorkloadInfo] = &[
     collection::PAIRS,
     session::SESSION,
     lease::LEASES,
+    bank::BANK,
+    members::MEMBERS,
 ];
 
 /// The reason why a workload cannot be built.

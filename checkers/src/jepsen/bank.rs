@@ -45,7 +45,8 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>], overdraft: Overdraft) -> R
             ("read" | "read-local", Some(completion)) if operation.outcome() == Outcome::Ok => {
                 reads.push(BalanceRead::new(*operation, &completion.value, overdraft)?);
             }
-            ("read" | "read-local", _) => {}
+            // Audits are for the check of atomic commit.
+            ("read" | "read-local" | "audit", _) => {}
             _ => return Err(unexpected(operation, "`transfer`, `read` or `read-local`")),
         }
     }

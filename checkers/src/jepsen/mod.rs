@@ -3,6 +3,7 @@
 //! A new workload needs one file and one entry in the list below.
 
 mod adya_g2;
+pub mod atomic_commit;
 mod bank;
 mod causal_register;
 mod causal_reverse;
@@ -29,7 +30,7 @@ struct WorkloadEntry {
     check: fn(&History) -> Verdict,
 }
 
-const ALL: [WorkloadEntry; 11] = [
+const ALL: &[WorkloadEntry] = &[
     WorkloadEntry {
         name: "bank",
         title: "bank",
@@ -61,6 +62,11 @@ const ALL: [WorkloadEntry; 11] = [
     WorkloadEntry { name: "pn-counter", title: "pn-counter", check: |history| each_key(history, pn_counter::judge) },
     WorkloadEntry { name: "eventual-set", title: "eventual set", check: eventual_set::judge },
     WorkloadEntry { name: "kafka", title: "log", check: |history| each_key(history, kafka::judge) },
+    WorkloadEntry {
+        name: "atomic-commit",
+        title: "atomic commit",
+        check: |history| each_key(history, atomic_commit::judge),
+    },
 ];
 
 /// Result of a check for the operations on one key.

@@ -49,7 +49,7 @@ enum ListKind {
     Workloads,
     /// Faults that can be injected
     Faults,
-    /// Points in the code of `raft` and `zab` at which a fault can be injected, as in kill@zab-established
+    /// Points in the code of the built-in replicas at which a fault can be injected, as in kill@zab-established
     Failpoints,
     /// Bugs that can be enabled in `raft` and `zab`, to see that tests find them
     Bugs,

@@ -99,7 +99,7 @@ enum Command {
     Up(up::UpArgs),
     /// Measure how fast the planted bugs are found, to test grudge itself
     Hunt(hunt::HuntArgs),
-    /// Run one node of the built-in systems `raft` and `zab`
+    /// Run one node of a built-in replica, such as `raft` or `zab`
     Node(Box<grudge_nodes::command::NodeArgs>),
     /// Print a script that completes commands and options in your shell
     Completions(completions::CompletionsArgs),

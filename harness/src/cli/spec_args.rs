@@ -29,7 +29,8 @@ pub(super) struct SpecArgs {
     /// Run the test file on this system instead of its own
     #[arg(long = "system", value_name = "SYSTEM|FILE.toml", help_heading = heading::SYSTEM)]
     another: Option<String>,
-    /// The operations that clients run, and how they are checked (see `grudge list workloads`) [default: register]
+    /// The operations that clients run, and how they are checked (see `grudge list workloads`) [default: the
+    /// system's own, mostly register]
     #[arg(long, value_name = "W", help_heading = heading::LOAD)]
     workload: Option<String>,
     /// The faults to draw from, separated by commas: a kind (`kill`), one form of it (`kill:leader`), one injected at a
@@ -55,7 +56,7 @@ pub(super) struct SpecArgs {
     /// Seed of all random choices: operations, faults and their times [default: random, printed with the result]
     #[arg(long, value_name = "S", allow_negative_numbers = true)]
     seed: Option<u64>,
-    /// Enable a planted bug in the nodes of `raft` or `zab` (see `grudge list bugs`); can be repeated
+    /// Enable a planted bug in the nodes of a built-in replica (see `grudge list bugs`); can be repeated
     #[arg(long = "bug", value_name = "B", hide_possible_values = true, help_heading = heading::SYSTEM)]
     bugs: Vec<Bug>,
     /// Timeout of an operation, which is then recorded as `info` (indeterminate) [default: 2s]

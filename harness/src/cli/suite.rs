@@ -19,6 +19,8 @@ use crate::exit::{Exit, Failure};
 use crate::report::terminal;
 use crate::runner::stop::{self, Stop};
 use crate::spec;
+use crate::suite::atlas::{self, Atlas};
+use crate::suite::outcome::TestOutcome;
 use crate::suite::report::{self, SuiteReport, TestRow};
 use crate::suite::run::SuiteRunner;
 use crate::suite::shard::Shard;
@@ -83,14 +85,42 @@ pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
     terminal::print_status(&format!("{}: {} tests, seed {}\n", suite.name, tests.len(), suite.seed));
     let rows = perform(args, &suite, &tests, &folder)?.into_iter().zip(&tests);
     let rows = rows.map(|(row, test)| row.with_run(&folder, test)).collect();
-    let report = SuiteReport::new(&suite, args.shard, started, begun.elapsed(), rows);
+    let mut report = SuiteReport::new(&suite, args.shard, started, begun.elapsed(), rows);
+    let runs = report
+        .tests
+        .iter()
+        .zip(&tests)
+        .filter(|(_, test)| test.in_atlas)
+        .filter_map(|(row, _)| Some(folder.join(row.run.as_ref()?)));
+    report.atlas = suite.atlas.as_ref().map(|settings| Atlas::measure(settings, runs));
     report.write(&folder)?;
+    write_atlas(args, &suite, &report, &folder)?;
     if let Some(summary) = &args.summary {
         append(summary, &markdown::page(&report))
             .with_context(|| format!("cannot write the summary {}", summary.display()))?;
     }
     terminal::print(&if args.json { report.to_json()? } else { table::text(&report, &folder) });
     Ok(report.exit())
+}
+
+/// Writes the atlas into the suite's folder, and to its own page if all tests have run and ended as expected.
+fn write_atlas(args: &SuiteArgs, suite: &Suite, report: &SuiteReport, folder: &Path) -> anyhow::Result<()> {
+    let (Some(settings), Some(atlas)) = (&suite.atlas, &report.atlas) else { return Ok(()) };
+    let command = format!("grudge suite {} --seed {} --jobs {}", args.file.display(), suite.seed, args.jobs);
+    let (day, machine) = (report.started.strftime("%Y-%m-%d"), atlas::hardware());
+    let origin = format!(
+        "Each row is one run on real processes, under the script `{}`.\nWritten by `{command}` on {day},\nwith {machine}.",
+        settings.script.display()
+    );
+    let note = |row: &TestRow| match &row.outcome {
+        TestOutcome::Valid => None,
+        TestOutcome::Invalid { check, .. } => Some(format!("`{}`: {} ({check})", row.name, row.verdict())),
+        _ => Some(format!("`{}`: {}", row.name, row.verdict())),
+    };
+    let notes: Vec<String> = report.tests.iter().filter_map(note).collect();
+    let whole = report.tests.len() == suite.tests.len() && report.exit() == Exit::Valid;
+    let pages = [Some(folder.join("atlas.md")), settings.page.clone().filter(|_| whole)];
+    pages.into_iter().flatten().try_for_each(|page| atlas.write(&page, &origin, &notes))
 }
 
 /// The tests that the arguments select.

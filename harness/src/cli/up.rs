@@ -32,7 +32,7 @@ pub(super) struct UpArgs {
     /// Number of nodes [default: the system's own]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=64))]
     nodes: Option<u8>,
-    /// Enable a planted bug in the nodes of `raft` or `zab` (see `grudge list bugs`); can be repeated
+    /// Enable a planted bug in the nodes of a built-in replica (see `grudge list bugs`); can be repeated
     #[arg(long = "bug", value_name = "B", hide_possible_values = true)]
     bugs: Vec<Bug>,
     /// Seed of the nodes' random timeouts

@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use grudge_nodes::bugs::Bug;
+use include_dir::{Dir, include_dir};
 use jiff::SignedDuration;
 use serde::Deserialize;
 
 use crate::fault::BackendKind;
+use crate::names::value_name;
 use crate::nemesis::{FaultSelector, FaultSet, Step};
 use crate::runner::evidence::Require;
 use crate::spec::TestSpec;
@@ -162,26 +164,9 @@ impl ScenarioTest {
 
 /// The text of a bug's scenario file.
 fn text(bug: Bug) -> &'static str {
-    match bug {
-        Bug::RaftStaleRead => include_str!("../../hunts/raft-stale-read.toml"),
-        Bug::RaftNoFsync => include_str!("../../hunts/raft-no-fsync.toml"),
-        Bug::RaftVoteLost => include_str!("../../hunts/raft-vote-lost.toml"),
-        Bug::RaftCommitOldTerm => include_str!("../../hunts/raft-commit-old-term.toml"),
-        Bug::RaftReadidReuse => include_str!("../../hunts/raft-readid-reuse.toml"),
-        Bug::KvIndexEarly => include_str!("../../hunts/kv-index-early.toml"),
-        Bug::LeaseOldLeader => include_str!("../../hunts/lease-old-leader.toml"),
-        Bug::LeaseNoExtend => include_str!("../../hunts/lease-no-extend.toml"),
-        Bug::ZabSkipTrunc => include_str!("../../hunts/zab-skip-trunc.toml"),
-        Bug::ZabEphemeralReplay => include_str!("../../hunts/zab-ephemeral-replay.toml"),
-        Bug::ZabAckBeforeFsync => include_str!("../../hunts/zab-ack-before-fsync.toml"),
-        Bug::ZabEpochBeforeLog => include_str!("../../hunts/zab-epoch-before-log.toml"),
-        Bug::ZabNewleaderAckEarly => include_str!("../../hunts/zab-newleader-ack-early.toml"),
-        Bug::ZabSnapMemory => include_str!("../../hunts/zab-snap-memory.toml"),
-        Bug::ZabForgetAccepted => include_str!("../../hunts/zab-forget-accepted.toml"),
-        Bug::ZabLogHole => include_str!("../../hunts/zab-log-hole.toml"),
-        Bug::ZabMultiZxid => include_str!("../../hunts/zab-multi-zxid.toml"),
-        Bug::ZabStaleConnect => include_str!("../../hunts/zab-stale-connect.toml"),
-    }
+    static FOLDER: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/hunts");
+    let file = FOLDER.get_file(format!("{}.toml", value_name(&bug)));
+    file.and_then(|file| file.contents_utf8()).expect("every bug has a file in harness/hunts")
 }
 
 #[cfg(test)]

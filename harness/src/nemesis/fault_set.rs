@@ -36,7 +36,8 @@ impl FaultSelector {
     pub fn all(backend: BackendKind, protocol: Option<ReplicaKind>) -> Vec<FaultSelector> {
         let needs_system = |kind: &FaultKind| kind.about().preparation == Some(Preparation::Membership);
         let kinds = || FaultKind::all(backend).filter(|kind| !needs_system(kind));
-        let at_failpoints = backend != BackendKind::Hosts && protocol.is_some();
+        let at_failpoints =
+            backend != BackendKind::Hosts && protocol.is_some_and(|protocol| !points(protocol).is_empty());
         let at_failpoints = kinds().filter(|kind| at_failpoints && kind.about().at_failpoints);
         let at_failpoints = at_failpoints.map(|kind| FaultSelector::AtFailpoint(kind, None));
         kinds().map(FaultSelector::Any).chain(at_failpoints).collect()
@@ -112,7 +113,10 @@ pub(super) fn check_failpoint(
         return Err(format!("`{entry}`: a failpoint {}", backend.lacks_it()));
     }
     match (protocol, point) {
-        (None, _) => Err(format!("`{entry}`: only the built-in systems `raft` and `zab` have failpoints")),
+        (None, _) => Err(format!("`{entry}`: only the built-in replicas have failpoints")),
+        (Some(protocol), _) if points(protocol).is_empty() => {
+            Err(format!("`{entry}`: {} has no failpoints", protocol.name()))
+        }
         (Some(protocol), Some(point)) if point.protocol() != protocol => Err(format!(
             "`{entry}`: {} is a failpoint of {}; those of {} are {}",
             value_name(&point),

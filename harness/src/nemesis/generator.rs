@@ -124,7 +124,7 @@ impl FaultGenerator {
         kinds.dedup();
         let point = point.unwrap_or_else(|| self.points[self.rng.random_range(0..self.points.len())]);
         let provoking = kinds[self.rng.random_range(0..kinds.len())];
-        let provoking = match is_common(point) {
+        let provoking = match is_common(point) && self.leaders == LeaderDiscovery::Known {
             true => provoking.on_leader(&mut self.rng),
             false => self.fault(&FaultSelector::Any(provoking)),
         };

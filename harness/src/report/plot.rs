@@ -96,6 +96,34 @@ fn rate(calls: &[Operation<'_>], faults: &[FaultSpan]) -> Result<String> {
         counts[line][second(call) as usize] += 1;
     }
     let top = f64::from(counts.iter().flatten().copied().max().unwrap_or(1).max(1)) * 1.1;
+    draw_linear((length as f64, top), faults, &|y| format!("{y:.0}/s"), |chart| {
+        for (line, colour) in counts.iter().zip([OK, FAIL, INFO]) {
+            let points = line.iter().enumerate().map(|(i, count)| (i as f64 + 0.5, f64::from(*count)));
+            chart.draw_series(LineSeries::new(points, colour.stroke_width(2)))?;
+        }
+        Ok(())
+    })
+}
+
+/// Waits, each with its end and its length in seconds, as ramps: the height is the time waited so far.
+pub(super) fn waits(waits: &[(f64, f64)], seconds: f64, faults: &[FaultSpan]) -> Result<String> {
+    let top = waits.iter().map(|wait| wait.1).fold(1.0, f64::max) * 1.1;
+    draw_linear((seconds, top), faults, &|y| format!("{y:.1} s"), |chart| {
+        let ramp = |&(end, length): &(f64, f64)| {
+            PathElement::new([(end - length, 0.0), (end, length), (end, 0.0)], INFO.stroke_width(2))
+        };
+        chart.draw_series(waits.iter().take(POINTS).map(ramp)).map(drop)
+    })
+}
+
+type LinearChart<'a, 'b> = ChartContext<'a, SVGBackend<'b>, Cartesian2d<RangedCoordf64, RangedCoordf64>>;
+
+fn draw_linear(
+    (length, top): (f64, f64),
+    faults: &[FaultSpan],
+    label: &dyn Fn(&f64) -> String,
+    draw: impl Fn(&mut LinearChart<'_, '_>) -> Result<(), DrawError>,
+) -> Result<String> {
     let mut svg = String::new();
     {
         let root = SVGBackend::with_string(&mut svg, SIZE).into_drawing_area();
@@ -103,9 +131,9 @@ fn rate(calls: &[Operation<'_>], faults: &[FaultSpan]) -> Result<String> {
             .margin(8)
             .x_label_area_size(28)
             .y_label_area_size(64)
-            .build_cartesian_2d(0.0..length as f64, 0.0..top)
+            .build_cartesian_2d(0.0..length, 0.0..top)
             .map_err(failed)?;
-        bands(&mut chart, faults, length as f64, (0.0, top)).map_err(failed)?;
+        bands(&mut chart, faults, length, (0.0, top)).map_err(failed)?;
         chart
             .configure_mesh()
             .light_line_style(TRANSPARENT)
@@ -113,13 +141,10 @@ fn rate(calls: &[Operation<'_>], faults: &[FaultSpan]) -> Result<String> {
             .axis_style(INK)
             .label_style(("sans-serif", 13).into_font().color(&INK))
             .x_label_formatter(&|x| format!("{x:.0} s"))
-            .y_label_formatter(&|y| format!("{y:.0}/s"))
+            .y_label_formatter(label)
             .draw()
             .map_err(failed)?;
-        for (line, colour) in counts.iter().zip([OK, FAIL, INFO]) {
-            let points = line.iter().enumerate().map(|(i, count)| (i as f64 + 0.5, f64::from(*count)));
-            chart.draw_series(LineSeries::new(points, colour.stroke_width(2))).map_err(failed)?;
-        }
+        draw(&mut chart).map_err(failed)?;
         root.present().map_err(failed)?;
     }
     Ok(svg)

@@ -75,7 +75,7 @@ impl HistoryWriter for HistoryFile {
 ///
 /// # Errors
 /// The file was changed.
-pub(super) fn read(path: &Path) -> Result<History> {
+pub(crate) fn read(path: &Path) -> Result<History> {
     let place = path.display();
     let file = File::open(path).with_context(|| format!("cannot read the history {place}"))?;
     match csv::read(file) {

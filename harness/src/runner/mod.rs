@@ -26,7 +26,7 @@ pub mod evidence;
 #[cfg(test)]
 mod fake_register;
 mod held_locks;
-mod history_file;
+pub(crate) mod history_file;
 pub(crate) mod interpreter;
 pub(crate) mod monitor;
 pub(crate) mod outcome;

@@ -12,64 +12,21 @@ use grudge_nodes::kv::api::{
     Consistency, KeySpan, KvDeleteRequest, KvPutRequest, KvRangeRequest, KvRequest, KvResponse, KvTxnRequest, Operand,
     Projection, Relation, ResponseWithHeader, TxnCondition, TxnOp,
 };
-use grudge_nodes::replica::Time;
+use grudge_nodes::replicated_log::ReplicatedLog;
 use grudge_workloads::client::etcd::{
     Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Transaction, directory_range, last_name, request_error,
 };
-use grudge_workloads::client::{ClientSession, Effect, Reads, RequestError};
+use grudge_workloads::client::{Effect, Reads, RequestError};
 
-use super::client_io::{ClientIo, ConnectionId, Received};
-use super::clients::{SimSession, TimeLimits};
+use super::client_io::Received;
+use super::session::RequestSession;
 
-/// A session on one connection, which ends when it is no longer certain what was sent.
-pub(super) struct EtcdSession {
-    io: ClientIo<KvReplica>,
-    connection: ConnectionId,
-    limits: TimeLimits,
-    deadline: Time,
-}
-
-impl ClientSession for EtcdSession {
-    type Error = RequestError;
-
-    async fn sleep(&mut self, time: Duration) {
-        self.io.sleep_until(self.io.now() + time).await;
-    }
-}
-
-impl SimSession<KvReplica> for EtcdSession {
-    /// Does not wait: the first request fails if the node is down.
-    async fn open(io: &ClientIo<KvReplica>, limits: TimeLimits) -> Result<EtcdSession, &'static str> {
-        let connection = io.open();
-        io.end_with(connection);
-        Ok(EtcdSession { io: io.clone(), connection, limits, deadline: Time::ZERO })
-    }
-
-    fn begin(&mut self) {
-        self.deadline = self.io.now() + self.limits.operation;
-    }
-
-    fn alive(&self) -> bool {
-        self.io.alive() && self.io.is_open(self.connection)
-    }
-}
-
-impl EtcdSession {
+impl<L: ReplicatedLog> RequestSession<KvReplica<L>> {
     /// Makes one request and waits for its answer.
     async fn request(&mut self, effect: Effect, request: KvRequest) -> Result<ResponseWithHeader, RequestError> {
-        if !self.alive() {
-            return Err(RequestError::NotSent);
-        }
-        self.io.send(self.connection, request);
-        let error = match self.io.receive(self.connection, self.deadline).await {
-            Received::Reply(Ok(answer)) => return Ok(answer),
-            Received::Reply(Err(error)) => request_error(effect, status(error)),
-            Received::Refused => {
-                self.io.end();
-                RequestError::Rejected("connection-refused".to_owned())
-            }
-            Received::Closed => RequestError::ConnectionLost(effect),
-            Received::Late => RequestError::Timeout(effect),
+        let error = match self.exchange(effect, request).await? {
+            Ok(answer) => return Ok(answer),
+            Err(error) => request_error(effect, status(error)),
         };
         if error.ends_client() {
             self.io.end();
@@ -84,7 +41,7 @@ impl EtcdSession {
     }
 }
 
-impl EtcdApi for EtcdSession {
+impl<L: ReplicatedLog> EtcdApi for RequestSession<KvReplica<L>> {
     async fn get(&mut self, key: &str, reads: Reads) -> Result<Option<KeyValue>, RequestError> {
         let span = KeySpan::Key(Bytes::copy_from_slice(key.as_bytes()));
         let request = KvRangeRequest { consistency: consistency(reads), ..KvRangeRequest::new(span) };

@@ -30,6 +30,7 @@ mod protocol;
 mod replica_check;
 mod roaming;
 mod run;
+mod session;
 #[cfg(test)]
 mod tests;
 mod workers;
@@ -39,9 +40,15 @@ use std::time::{Duration, Instant};
 
 use grudge_checkers::history::{History, Kind, Process, csv};
 use grudge_checkers::verdict::Verdict;
-use grudge_nodes::kind::ReplicaKind as Replicas;
+use grudge_nodes::command::NodeArgs;
+use grudge_nodes::kind::ReplicaVisitor;
+use grudge_nodes::replicated_log::ReplicatedLog;
+use grudge_nodes::service::{HttpReplica, Launcher};
 use grudge_nodes::sim::Violation;
 use grudge_nodes::{kv, znode};
+use grudge_workloads::client_binding::ClientBinding;
+use grudge_workloads::registry::{self, Protocol};
+use grudge_workloads::workload::Workload;
 use tracing::Level;
 use tracing::subscriber::{NoSubscriber, with_default};
 
@@ -51,6 +58,7 @@ use crate::exit::Failure;
 use crate::nemesis::Schedule;
 use crate::report::{CheckRecord, overall};
 use crate::spec::TestSpec;
+use crate::system::System;
 
 /// The history of a simulated run and the results of its checks.
 #[derive(Debug)]
@@ -109,11 +117,9 @@ impl SimulatedRun {
 /// The test is not supported in simulation, or the harness failed.
 pub fn run(spec: &TestSpec) -> Result<SimulatedRun, Failure> {
     let begun = Instant::now();
-    let node = protocol::node(spec)?;
-    let play = || match node.protocol {
-        Replicas::Raft => run::play::<kv::KvReplica>(spec, &node),
-        Replicas::Zab => run::play::<znode::ZkReplica>(spec, &node),
-    };
+    let system = spec.system.system()?;
+    let node = protocol::node(spec, &system)?;
+    let play = || node.protocol.visit(Simulation { spec, system: &system, node: &node });
     // Warnings of replicas are a consequence of the faults.
     let mut simulated = match tracing::enabled!(target: "grudge_nodes", Level::INFO) {
         true => play()?,
@@ -121,4 +127,48 @@ pub fn run(spec: &TestSpec) -> Result<SimulatedRun, Failure> {
     };
     simulated.wall = begun.elapsed();
     Ok(simulated)
+}
+
+/// Runs a test with the clients of its replicas' API.
+struct Simulation<'a> {
+    spec: &'a TestSpec,
+    system: &'a System,
+    node: &'a NodeArgs,
+}
+
+impl Simulation<'_> {
+    fn workload(&self, clients: impl Into<ClientBinding>) -> Result<Workload, Failure> {
+        registry::find(&self.spec.workload, clients, &self.spec.options())
+            .map_err(|error| Failure::BadArguments(error.to_string()))
+    }
+}
+
+impl ReplicaVisitor for Simulation<'_> {
+    type Output = Result<SimulatedRun, Failure>;
+
+    fn etcd<L: ReplicatedLog>(self) -> Self::Output {
+        run::play::<kv::KvReplica<L>>(self.spec, self.node, self.workload(Protocol::Etcd)?, |node, _| node.kv_config())
+    }
+
+    fn zookeeper(self) -> Self::Output {
+        // A simulated process has its own time, up to an hour, already when it starts. The replica adds that, so that no
+        // two processes start in the same millisecond: real ones do not either, because their start takes longer.
+        run::play::<znode::ZkReplica>(self.spec, self.node, self.workload(Protocol::ZooKeeper)?, |node, wall| {
+            node.znode_config(i64::try_from(wall.as_millis()).expect("a clock can be wrong by a day, not by ages"))
+        })
+    }
+
+    fn http(self, launcher: Launcher) -> Self::Output {
+        launcher.check(&self.node.service_config(Duration::ZERO)).map_err(Failure::BadArguments)?;
+        let workload = self.workload(self.system.client_binding())?;
+        if workload.connect.rest().is_none() {
+            return Err(Failure::BadArguments(format!(
+                "the clients of `{}` cannot be simulated; use `grudge test`",
+                self.system.name
+            )));
+        }
+        run::play::<HttpReplica>(self.spec, self.node, workload, move |node, wall| {
+            (launcher, node.service_config(wall))
+        })
+    }
 }

@@ -5,69 +5,62 @@ use std::path::Path;
 
 use clap::{Args, Command, FromArgMatches};
 use grudge_nodes::command::NodeArgs;
-use grudge_nodes::replica::{NodeId, Replica, Time};
+use grudge_nodes::replica::Replica;
+use grudge_nodes::replicated_log::ReplicatedLog;
+use grudge_nodes::service::HttpReplica;
 use grudge_nodes::{kv, znode};
+use grudge_workloads::client::rest::RestOperations;
 use grudge_workloads::client::{etcd, zookeeper};
-use grudge_workloads::registry;
 
 use super::client_io::{ClientIo, Task};
 use super::clients::{self, TimeLimits};
-use super::etcd::EtcdSession;
 use super::roaming::RoamingSession;
+use super::session::RequestSession;
 use super::zookeeper::ZooKeeperSession;
 use crate::exit::Failure;
 use crate::fault::BackendKind;
 use crate::spec::TestSpec;
-use crate::system::NodeContext;
+use crate::system::{NodeContext, System};
 
 /// A replica that can be simulated with its clients.
 pub(super) trait SimReplica: Replica<Request: Send, Reply: Send> {
-    /// The protocol of its clients.
-    const CLIENTS: registry::Protocol;
-
-    /// The configuration of a process, from the arguments of a real one and the machine's wall clock at its start.
-    fn config(node: &NodeArgs, id: NodeId, wall: Time) -> Self::Config;
-
-    /// The main task of a client with that workload, which the protocol supports.
-    fn client(workload: &str, io: ClientIo<Self>, limits: TimeLimits) -> Task;
+    /// The main task of a client of that workload, in a protocol that the replica speaks.
+    fn client(workload: &SimWorkload, io: ClientIo<Self>, limits: TimeLimits) -> Task;
 
     /// The last request of a front end when a client's connection ends, if it makes one.
-    fn goodbye() -> Option<Self::Request>;
-}
-
-const SUPPORTED: &str = "a workload that the protocol supports has operations in it";
-
-impl SimReplica for kv::KvReplica {
-    const CLIENTS: registry::Protocol = registry::Protocol::Etcd;
-
-    fn config(node: &NodeArgs, id: NodeId, _: Time) -> kv::KvConfig {
-        NodeArgs { id: id.0, ..node.clone() }.kv_config()
-    }
-
-    fn client(workload: &str, io: ClientIo<Self>, limits: TimeLimits) -> Task {
-        clients::run::<_, EtcdSession>(io, limits, etcd::operations(workload).expect(SUPPORTED))
-    }
-
     fn goodbye() -> Option<Self::Request> {
         None
     }
 }
 
-impl SimReplica for znode::ZkReplica {
-    const CLIENTS: registry::Protocol = registry::Protocol::ZooKeeper;
+/// The operations that clients perform.
+#[derive(Clone, Copy)]
+pub(super) struct SimWorkload {
+    pub name: &'static str,
+    /// The operations themselves, if the protocol consists of HTTP requests.
+    pub rest: Option<&'static dyn RestOperations>,
+}
 
-    fn config(node: &NodeArgs, id: NodeId, wall: Time) -> znode::ZkConfig {
-        // A simulated process has its own time, up to an hour, already when it starts. That is added here, so that no
-        // two processes start in the same millisecond: real ones do not either, because their start takes longer.
-        let wall = i64::try_from(wall.as_millis()).expect("a clock can be wrong by a day, not by ages");
-        NodeArgs { id: id.0, ..node.clone() }.znode_config(wall)
+const SUPPORTED: &str = "a workload that the protocol supports has operations in it";
+
+impl<L: ReplicatedLog> SimReplica for kv::KvReplica<L> {
+    fn client(workload: &SimWorkload, io: ClientIo<Self>, limits: TimeLimits) -> Task {
+        clients::run::<_, RequestSession<Self>>(io, limits, etcd::operations(workload.name).expect(SUPPORTED))
     }
+}
 
-    fn client(workload: &str, io: ClientIo<Self>, limits: TimeLimits) -> Task {
-        match zookeeper::operations(workload) {
+impl SimReplica for HttpReplica {
+    fn client(workload: &SimWorkload, io: ClientIo<Self>, limits: TimeLimits) -> Task {
+        clients::run::<_, RequestSession<Self>>(io, limits, Box::new(workload.rest.expect(SUPPORTED)))
+    }
+}
+
+impl SimReplica for znode::ZkReplica {
+    fn client(workload: &SimWorkload, io: ClientIo<Self>, limits: TimeLimits) -> Task {
+        match zookeeper::operations(workload.name) {
             Some(operations) => clients::run::<_, ZooKeeperSession>(io, limits, operations),
             None => {
-                let operations = zookeeper::roaming_operations(workload).expect(SUPPORTED);
+                let operations = zookeeper::roaming_operations(workload.name).expect(SUPPORTED);
                 clients::run::<_, RoamingSession>(io, limits, operations)
             }
         }
@@ -81,9 +74,8 @@ impl SimReplica for znode::ZkReplica {
 /// The arguments with which the spec's system starts node 1.
 ///
 /// # Errors
-/// There is no such system, or it is not a built-in one.
-pub(super) fn node(spec: &TestSpec) -> Result<NodeArgs, Failure> {
-    let system = spec.system.system()?;
+/// The system is not a built-in replica, or does not support the test.
+pub(super) fn node(spec: &TestSpec, system: &System) -> Result<NodeArgs, Failure> {
     system.check_nodes(spec.nodes)?;
     system.accept(&spec.bugs)?;
     spec.check_faults(BackendKind::Simulation, system.replica)?;
@@ -108,7 +100,7 @@ pub(super) fn node(spec: &TestSpec) -> Result<NodeArgs, Failure> {
     });
     let foreign = || {
         Failure::BadArguments(format!(
-            "system `{}` cannot be simulated: only the built-in systems `raft` and `zab` can; use `grudge test`",
+            "system `{}` cannot be simulated: only the built-in replicas can; use `grudge test`",
             spec.system
         ))
     };
@@ -118,5 +110,8 @@ pub(super) fn node(spec: &TestSpec) -> Result<NodeArgs, Failure> {
     }
     let command = NodeArgs::augment_args(Command::new("node").no_binary_name(true));
     let matches = command.try_get_matches_from(arguments).map_err(|_| foreign())?;
-    NodeArgs::from_arg_matches(&matches).map_err(|_| foreign())
+    let node = NodeArgs::from_arg_matches(&matches).map_err(|_| foreign())?;
+    node.check().map_err(|error| Failure::BadArguments(error.to_string()))?;
+    spec.check_leaders(system.leaders())?;
+    Ok(node)
 }

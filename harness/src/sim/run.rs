@@ -9,12 +9,13 @@ use std::time::Duration;
 use anyhow::Result;
 use grudge_checkers::history::Kind;
 use grudge_nodes::command::NodeArgs;
+use grudge_nodes::kind::ReplicaKind;
 use grudge_nodes::replica::{NodeId, ReplicaEvent, Time};
 use grudge_nodes::sim::{Death, SimOptions, World};
 use grudge_workloads::check::{Check, check_all};
 use grudge_workloads::generator::Generator;
 use grudge_workloads::operation::Invocation;
-use grudge_workloads::registry;
+use grudge_workloads::workload::Workload;
 use serde_json::Value;
 
 use super::SimulatedRun;
@@ -22,7 +23,7 @@ use super::clients::TimeLimits;
 use super::inject::SimInjector;
 use super::memory_history::MemoryHistory;
 use super::panics::contain;
-use super::protocol::SimReplica;
+use super::protocol::{SimReplica, SimWorkload};
 use super::replica_check::replicas;
 
 use super::workers::Workers;
@@ -40,17 +41,27 @@ use crate::spec::{self, TestSpec};
 /// Time limit for a cluster to become ready. Afterwards the run begins anyway, and the history shows the consequences.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Runs a test with replicas of one protocol.
+/// Runs a test with replicas of one protocol. `config` gets the arguments of a process, and its machine's wall clock
+/// at its start.
 ///
 /// # Errors
-/// The test is not supported in simulation, or the harness failed.
-pub(super) fn play<P: SimReplica>(spec: &TestSpec, node: &NodeArgs) -> Result<SimulatedRun, Failure> {
-    let workload = registry::find(&spec.workload, P::CLIENTS, &spec.options())
-        .map_err(|error| Failure::BadArguments(error.to_string()))?;
+/// The harness failed.
+pub(super) fn play<P: SimReplica>(
+    spec: &TestSpec,
+    node: &NodeArgs,
+    workload: Workload,
+    config: impl Fn(NodeArgs, Time) -> P::Config + 'static,
+) -> Result<SimulatedRun, Failure> {
+    let clients = SimWorkload { name: workload.name, rest: workload.connect.rest() };
+    let args = node.clone();
+    let configure = move |id: NodeId, _life: u64, wall: Time| config(NodeArgs { id: id.0, ..args.clone() }, wall);
+    let world = contain(|| World::with_wall_clocks(spec.seed, configure, SimOptions::fast(spec.nodes as u64)));
     let (mut main, mut liveness, mut checks) = (workload.main, workload.liveness, workload.checks);
     let monitor = ViolationMonitor::new(&mut checks, spec.fail_fast);
-    let mut run: SimRun<P> = SimRun::new(spec, node, workload.name, monitor);
-    run.wait_until_ready();
+    let mut run: SimRun<P> = SimRun::new(spec, node.protocol, world, clients, monitor);
+    if node.protocol.info().has_leader {
+        run.wait_until_ready();
+    }
     run.main(&mut *main, spec::to_std(spec.time))?;
     let unrecovered = run.liveness(&mut *liveness, spec::to_std(spec.recovery))?;
     Ok(run.judge(spec, unrecovered, checks))
@@ -75,16 +86,20 @@ struct SimRun<P: SimReplica> {
 }
 
 impl<P: SimReplica> SimRun<P> {
-    fn new(spec: &TestSpec, node: &NodeArgs, workload: &'static str, monitor: ViolationMonitor) -> Self {
+    fn new(
+        spec: &TestSpec,
+        kind: ReplicaKind,
+        world: World<P>,
+        workload: SimWorkload,
+        monitor: ViolationMonitor,
+    ) -> Self {
         let injector = SimInjector::new(spec.nodes, spec.seed);
-        let args = node.clone();
-        let configure = move |id: NodeId, _life: u64, wall: Time| P::config(&args, id, wall);
-        let world = contain(|| World::with_wall_clocks(spec.seed, configure, SimOptions::fast(spec.nodes as u64)));
+        let leaders = if kind.info().has_leader { LeaderDiscovery::Known } else { LeaderDiscovery::Unknown };
         let limits = TimeLimits { operation: spec::to_std(spec.timeout), ttl: spec::to_std(spec.ttl) };
         SimRun {
             core: RunnerCore::new(MemoryHistory::default(), monitor, injector.names(), spec.concurrency),
             workers: Workers::new(workload, limits, world.ids(), injector.names(), spec.concurrency),
-            scheduler: spec.scheduler(Some(node.protocol), LeaderDiscovery::Known),
+            scheduler: spec.scheduler(Some(kind), leaders),
             injector,
             wait: Wait::default(),
             has_event: true,

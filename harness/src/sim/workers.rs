@@ -11,12 +11,12 @@ use grudge_workloads::operation::{Invocation, Outcome};
 
 use super::client_io::{ClientAction, ClientNodes, ConnectionId, Received, SimClient};
 use super::clients::TimeLimits;
-use super::protocol::SimReplica;
+use super::protocol::{SimReplica, SimWorkload};
 use crate::runner::core::Completion;
 
 /// All workers.
 pub(super) struct Workers<P: SimReplica> {
-    workload: &'static str,
+    workload: SimWorkload,
     limits: TimeLimits,
     nodes: Vec<NodeId>,
     names: Arc<[String]>,
@@ -39,7 +39,7 @@ struct SimWorker<P: SimReplica> {
 impl<P: SimReplica> Workers<P> {
     /// Creates workers, the i-th bound to node i modulo their number.
     pub(super) fn new(
-        workload: &'static str,
+        workload: SimWorkload,
         limits: TimeLimits,
         nodes: Vec<NodeId>,
         names: &[String],
@@ -64,7 +64,7 @@ impl<P: SimReplica> Workers<P> {
         let (workload, limits) = (self.workload, self.limits);
         let state = &mut self.workers[worker.0];
         let nodes = || ClientNodes { home: state.home, names: Arc::clone(&self.names) };
-        let client = state.client.get_or_insert_with(|| SimClient::new(nodes(), |io| P::client(workload, io, limits)));
+        let client = state.client.get_or_insert_with(|| SimClient::new(nodes(), |io| P::client(&workload, io, limits)));
         state.calling = true;
         client.start(world.now(), invocation);
         self.settle(world, worker.0);

@@ -34,6 +34,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::Deserialize;
 use toml::Spanned;
 
+use super::atlas::AtlasSettings;
 use super::reproduce::{self, TestSource};
 use super::seeds::SeedSetting;
 use super::settings::Settings;
@@ -59,6 +60,7 @@ struct File {
     matrix: Vec<Spanned<Matrix>>,
     #[serde(default)]
     test: Vec<Spanned<Single>>,
+    atlas: Option<AtlasSettings>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -179,7 +181,15 @@ impl Suite {
         if tests.is_empty() {
             return Err(invalid(&"the suite has no tests: add a [[matrix]] or a [[test]] entry"));
         }
+        if file.atlas.is_some() && !tests.iter().any(|test| test.in_atlas) {
+            return Err(invalid(&"the atlas has no rows: no test has its `script` as `file`"));
+        }
+        // A bundled suite has no folder, and a copy of it may have none for the page.
+        let beside = |page: PathBuf| {
+            Some(path.parent()?.join(page)).filter(|page| path.is_file() && page.with_file_name(".").is_dir())
+        };
         Ok(Suite {
+            atlas: file.atlas.map(|atlas| AtlasSettings { page: atlas.page.and_then(beside), ..atlas }),
             name: path.file_stem().unwrap_or_default().to_string_lossy().into_owned(),
             seed,
             budget: file.budget.map(spec::to_std),
@@ -288,8 +298,8 @@ impl Reader<'_> {
             (Some(file), system) => (stem(file), self.scripted(file, system.as_deref(), workload.as_deref(), set)?),
             (None, Some(system)) => {
                 let menu = faults.clone().unwrap_or_else(Faults::usual);
-                let workload = workload.as_deref().unwrap_or(TestSpec::USUAL_WORKLOAD);
-                let usual = self.usual(system, workload, &menu, set)?;
+                let workload = workload.clone().unwrap_or(self.system_ref(system)?.1.usual_workload());
+                let usual = self.usual(system, &workload, &menu, set)?;
                 (usual.1.name(), usual)
             }
             (None, None) => return Err("a [[test]] needs `system` or `file`".to_owned()),
@@ -356,6 +366,7 @@ impl Reader<'_> {
         let sentence = |error: Failure| format!("{name}: {error}");
         spec.check().map_err(sentence)?;
         spec.resolve(BackendKind::Processes).map_err(sentence)?;
+        let in_atlas = matches!((&from, &self.file.atlas), (TestSource::File(file, _), Some(atlas)) if stem(file) == stem(&atlas.script));
         for (word, seed) in seeds.unwrap_or(&self.file.seeds).draw(&mut self.rng)? {
             let name = format!("{name}-{word}");
             if self.tests.iter().any(|test| test.name == name) {
@@ -363,7 +374,13 @@ impl Reader<'_> {
             }
             let spec = TestSpec { seed, ..spec.clone() };
             spec.check().map_err(|error| format!("{name}: {error}"))?;
-            self.tests.push(SuiteTest { again: reproduce::command(&from, &spec), name, spec, expect: expect.clone() });
+            self.tests.push(SuiteTest {
+                again: reproduce::command(&from, &spec),
+                name,
+                spec,
+                expect: expect.clone(),
+                in_atlas,
+            });
         }
         Ok(())
     }

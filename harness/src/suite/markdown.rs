@@ -37,6 +37,9 @@ pub fn page(report: &SuiteReport) -> String {
         let seconds = row.seconds.map(|seconds| format!("{seconds:.0}")).unwrap_or_default();
         let _ = writeln!(page, "| {} | {mark} {} | {seconds} |", row.name, row.verdict());
     }
+    if let Some(atlas) = &report.atlas {
+        let _ = write!(page, "\n![The atlas](atlas.svg)\n\n{}\n", atlas.table());
+    }
     let faults = report.faults();
     if !faults.is_empty() {
         let _ = write!(page, "\nOperations that ended during faults:\n\n{}", faults.table());

@@ -7,6 +7,7 @@
 //! No test is omitted silently: the report also lists tests that did not fit into the budget, that lack a program on
 //! this machine, or that the file excludes.
 
+pub mod atlas;
 pub mod child;
 pub mod coverage;
 pub mod file;
@@ -42,6 +43,8 @@ pub struct SuiteTest {
     pub expect: Expect,
     /// The command that runs it by itself.
     pub again: String,
+    /// Set if it is a row of the atlas.
+    pub in_atlas: bool,
 }
 
 impl SuiteTest {
@@ -67,6 +70,8 @@ pub struct Suite {
     pub tests: Vec<SuiteTest>,
     /// The combinations that the file excludes.
     pub left_out: Vec<ExcludedTests>,
+    /// The table that compares its systems, if it has one.
+    pub atlas: Option<atlas::AtlasSettings>,
 }
 
 /// The result of a test if its system is not installed.

@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use jiff::Timestamp;
 use serde::Serialize;
 
+use super::atlas::Atlas;
 use super::coverage::Coverage;
 use super::outcome::{Expect, TestOutcome, TestStatus};
 use super::shard::Shard;
@@ -34,6 +35,9 @@ pub struct SuiteReport {
     pub tests: Vec<TestRow>,
     /// The combinations that the file excludes.
     pub left_out: Vec<ExcludedTests>,
+    /// The table that compares its systems, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub atlas: Option<Atlas>,
 }
 
 /// One test and its result.
@@ -135,6 +139,7 @@ impl SuiteReport {
         tests: Vec<TestRow>,
     ) -> SuiteReport {
         SuiteReport {
+            atlas: None,
             suite: suite.name.clone(),
             started,
             seconds: took.as_secs_f64(),
@@ -238,6 +243,7 @@ pub(super) mod tests {
             |check: &str, reason: &str| TestOutcome::Invalid { check: because(check), reason: because(reason) };
         let witness = "linearizable mutex: process 3 acquired at n1 | (events 315 and 318)\n  although <it> is held";
         SuiteReport {
+            atlas: None,
             suite: "nightly".to_owned(),
             started: Timestamp::UNIX_EPOCH,
             seconds: 754.2,

@@ -33,6 +33,9 @@ pub fn text(report: &SuiteReport, folder: &Path) -> String {
     for left_out in &report.left_out {
         let _ = writeln!(text, "excluded: {}: {}", left_out.what, left_out.because);
     }
+    if let Some(atlas) = &report.atlas {
+        let _ = writeln!(text, "{}\n\natlas: {}", atlas.table(), folder.join("atlas.md").display());
+    }
     let _ = writeln!(text, "report: {}\n{}", folder.join("suite.md").display(), report.sentence());
     text
 }

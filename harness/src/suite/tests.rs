@@ -144,7 +144,7 @@ fn what_makes_no_sense_is_named_with_its_line() {
         ),
         (&format!("{zab}exclude = [{{ system = 'zab' }}]"), "because"),
         (&format!("{zab}seeds = [1, 1]"), "two tests are called `zab-lock-1`"),
-        ("[[matrix]]\nsystems = ['paxos']\nworkloads = ['lock']", "unknown system `paxos`"),
+        ("[[matrix]]\nsystems = ['chubby']\nworkloads = ['lock']", "unknown system `chubby`"),
         ("[[matrix]]\nsystems = ['no.toml']\nworkloads = ['lock']", "no.toml"),
         ("[[matrix]]\nsystems = ['zab']\nworkloads = ['lease']", "`lease` is not supported by the zookeeper protocol"),
         ("[[test]]\nsystem = 'zab'\nset = { bugs = ['raft-stale-read'] }", "has no bug `raft-stale-read`"),

@@ -35,7 +35,10 @@ impl System {
     #[must_use]
     pub fn asks(&self) -> Arc<dyn Connect> {
         match self.protocol {
-            Some(protocol) => registry::connect("register", protocol).expect("every protocol has registers"),
+            Some(protocol) => registry::list()
+                .iter()
+                .find_map(|workload| protocol.clients(workload.name))
+                .expect("every protocol has a workload"),
             None => Arc::new(Asks { leader: self.leader.clone() }),
         }
     }
@@ -45,6 +48,7 @@ impl System {
     pub fn leaders(&self) -> LeaderDiscovery {
         match (self.protocol, &self.leader) {
             (None, None) => LeaderDiscovery::Unknown,
+            _ if self.replica.is_some_and(|replica| !replica.info().has_leader) => LeaderDiscovery::Unknown,
             _ => LeaderDiscovery::Known,
         }
     }
@@ -74,8 +78,12 @@ impl System {
         if self.protocol.is_some() && self.leader.is_some() {
             return invalid("`leader` can only be used without a `protocol`, which can already ask for the leader");
         }
+        if self.replica.is_none() && !self.settings.is_empty() {
+            return invalid("`settings` can only be used with a built-in `replica`");
+        }
         let known: Vec<&str> = registry::list().iter().map(|entry| entry.name).collect();
-        if let Some(unknown) = self.workloads.iter().find(|name| !known.contains(&name.as_str())) {
+        if let Some(unknown) = self.workloads.iter().chain(&self.workload).find(|name| !known.contains(&name.as_str()))
+        {
             return Err(format!("unknown workload `{unknown}`; the workloads are {}", known.join(", ")));
         }
         self.http.as_ref().map_or(Ok(()), |api| api.check())?;

@@ -82,7 +82,7 @@ pub enum SystemError {
 /// The end of a sentence that names a system's planted bugs.
 fn bugs(known: &str) -> String {
     if known.is_empty() {
-        "; only the built-in systems `raft` and `zab` have planted bugs".to_owned()
+        "; only the built-in replicas have planted bugs".to_owned()
     } else {
         format!("; its bugs are {known}")
     }

@@ -17,10 +17,7 @@ impl System {
     /// All built-in systems.
     #[must_use]
     pub fn all() -> Vec<System> {
-        systems::FILES
-            .iter()
-            .map(|(_, text)| system(text).expect("nodes/systems/*.toml are read by a test, so they parse"))
-            .collect()
+        systems::names().flat_map(System::named).collect()
     }
 
     /// The built-in system of that name.
@@ -28,12 +25,12 @@ impl System {
     /// # Errors
     /// There is none; the error lists all built-in systems.
     pub fn named(name: &str) -> Result<System, SystemError> {
-        let names: Vec<&str> = systems::FILES.iter().map(|(name, _)| *name).collect();
-        System::all().into_iter().find(|system| system.name == name).ok_or_else(|| SystemError::Unknown {
+        let text = systems::text(name).ok_or_else(|| SystemError::Unknown {
             name: name.to_owned(),
-            meant: bundled::did_you_mean(&bundled::similar(name, names.iter().copied())),
-            known: names.join(", "),
-        })
+            meant: bundled::did_you_mean(&bundled::similar(name, systems::names())),
+            known: Vec::from_iter(systems::names()).join(", "),
+        })?;
+        Ok(system(text).expect("nodes/systems/*.toml are read by a test, so they parse"))
     }
 
     /// Reads the system that a file describes. Paths of files in grudge's repository work anywhere, since these files
@@ -114,9 +111,8 @@ pub(crate) fn read<T: DeserializeOwned>(
 
 /// The description of the built-in system of that name.
 fn base_table(name: &str) -> Result<DeTable<'static>, Error> {
-    let mut tables = systems::FILES.iter().filter_map(|(_, text)| DeTable::parse(text).ok()).map(Spanned::into_inner);
-    let is_it = |table: &DeTable<'_>| table.get("name").is_some_and(|it| it.get_ref().as_str() == Some(name));
-    let table = tables.find(|table| is_it(table) && !table.contains_key("like"));
+    let table = systems::text(name).and_then(|text| DeTable::parse(text).ok()).map(Spanned::into_inner);
+    let table = table.filter(|table| !table.contains_key("like"));
     table.ok_or_else(|| {
         Error::custom(format!("`like = \"{name}\"`: not a built-in system, or one that has `like` itself"))
     })
@@ -152,8 +148,8 @@ mod tests {
 
     #[test]
     fn an_unknown_system_is_answered_with_those_known() {
-        let error = System::named("paxos").expect_err("nobody knows it").to_string();
-        let wanted = "unknown system `paxos`; the built-in systems are raft, zab, etcd, etcd-3.5.1, zookeeper, redis, redis-sentinel, rnacos; ";
+        let error = System::named("chubby").expect_err("nobody knows it").to_string();
+        let wanted = "unknown system `chubby`; the built-in systems are raft, zab, paxos, ";
         assert!(error.starts_with(wanted), "{error}");
     }
 
@@ -169,8 +165,8 @@ mod tests {
         assert_eq!((mine.client_port, mine.command), (7, new.command));
         let error = System::parse(path, "like = 'etcd'\nname = 'x'\nclient-port = 'x'\n").expect_err("no port");
         assert!(error.to_string().contains("line 3, column 15"), "{error}");
-        let error = System::parse(path, "like = 'paxos'\nname = 'x'").expect_err("nobody knows it");
-        assert!(error.to_string().contains("`like = \"paxos\"`: not a built-in system"), "{error}");
+        let error = System::parse(path, "like = 'chubby'\nname = 'x'").expect_err("nobody knows it");
+        assert!(error.to_string().contains("`like = \"chubby\"`: not a built-in system"), "{error}");
     }
 
     #[test]

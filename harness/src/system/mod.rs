@@ -79,6 +79,9 @@ pub struct System {
     /// The workloads that this program supports; if absent, all of the protocol.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub workloads: Vec<String>,
+    /// The workload of a test that names none; `register` if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workload: Option<String>,
     /// The request or command that asks a node whether it is the leader, if its protocol cannot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<Leader>,
@@ -127,6 +130,9 @@ pub struct System {
     /// The built-in replica that it runs, if any: such a replica records events and has failpoints.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replica: Option<ReplicaKind>,
+    /// Settings of that replica's protocol, each as `NAME=VALUE`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub settings: Vec<String>,
     /// Secrets from its file, which are never written.
     #[serde(skip)]
     pub secrets: Secrets,

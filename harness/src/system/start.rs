@@ -13,7 +13,8 @@ impl System {
     /// The command line of one node: the program and its arguments.
     #[must_use]
     pub fn command_line(&self, node: &NodeContext<'_>) -> Vec<String> {
-        self.line(&self.command, node)
+        let settings = self.settings.iter().map(|setting| format!("--set={setting}"));
+        self.line(&self.command, node).into_iter().chain(settings).collect()
     }
 
     /// The command line of the node's second process; empty if it has none.

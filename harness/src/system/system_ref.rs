@@ -69,6 +69,12 @@ impl SystemRef {
     pub fn replica(&self) -> Option<ReplicaKind> {
         self.system().ok()?.replica
     }
+
+    /// The workload of a test that names none.
+    #[must_use]
+    pub fn usual_workload(&self) -> String {
+        self.system().ok().and_then(|system| system.workload).unwrap_or_else(|| "register".to_owned())
+    }
 }
 
 /// Returns whether a word is the path of a file rather than a name.

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::api::KvResponse;
-use super::command::RequestId;
 use crate::raft::RaftMessage;
+use crate::request_id::RequestId;
 
 /// A message between replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -34,8 +34,8 @@ mod state;
 mod tests;
 mod txn;
 
+pub use crate::request_id::RequestId;
 pub(crate) use command::Command;
-pub use command::RequestId;
 pub use config::{Compaction, CompactionTrigger, KvConfig, KvTimeouts};
 pub use message::{KvMessage, LeaseRequest, LeaseResponse};
 pub use replica::KvReplica;

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::api::{KvRangeRequest, KvTxnRequest};
-use super::command::RequestId;
 use super::message::LeaseRequest;
 use crate::replica::{ClientId, NodeId, Time};
 use crate::replicated_log::{Index, ReadId, Term};
+use crate::request_id::RequestId;
 
 /// A proposed change.
 #[derive(Debug)]

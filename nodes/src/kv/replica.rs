@@ -8,7 +8,7 @@ use super::api::Consistency;
 use super::api::{
     Error, KvHeader, KvRangeRequest, KvReply, KvRequest, KvResponse, KvStatus, MAX_REQUEST_BYTES, ResponseWithHeader,
 };
-use super::command::{Command, Operation, RequestId};
+use super::command::{Command, Operation};
 use super::lease::Countdown;
 use super::message::{KvMessage, LeaseRequest, LeaseResponse};
 use super::pending::{ForwardedRequest, PendingRead, PendingReads, Proposal, ReadRequest, Requester};
@@ -17,6 +17,7 @@ use crate::bugs::Bug;
 use crate::raft::Raft;
 use crate::replica::{self, ClientId, Input, NodeId, ReplicaEvent, Time};
 use crate::replicated_log::{Entry, Index, LogConfig, LogEffect, Position, ReplicatedLog, Snapshot, Term};
+use crate::request_id::RequestId;
 
 type KvOutput<L> = replica::Output<KvReplica<L>>;
 

@@ -7,10 +7,11 @@ use super::api::{
     Error, KeySpan, KvDeleteRequest, KvDeleteResponse, KvPutRequest, KvPutResponse, KvRangeRequest, KvRangeResponse,
     KvResponse, KvTxnRequest, KvTxnResponse, MAX_LEASE_TTL, OpResponse,
 };
-use super::command::{AppliedRequests, Command, Operation};
+use super::command::{Command, Operation};
 use super::lease::Leases;
 use super::mvcc::{Mvcc, WriteTxn};
 use super::txn::{self, TxnPlan, TxnStep};
+use crate::request_id::AppliedRequests;
 
 /// The replicated state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -48,6 +48,7 @@ use crate::replicated_log::{Index, LogConfig, LogTimeouts, NoLeader, Position, R
 
 mod disk;
 mod election;
+pub(crate) mod info;
 mod invariants;
 mod log;
 mod message;

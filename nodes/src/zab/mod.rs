@@ -51,6 +51,7 @@ mod core;
 mod discovery;
 mod election;
 mod follower;
+pub(crate) mod info;
 mod leader;
 mod link;
 mod log;

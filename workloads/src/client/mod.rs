@@ -13,6 +13,7 @@ mod operations;
 mod protocol;
 mod protocol_info;
 pub(crate) mod redis;
+pub mod rest;
 mod session;
 
 mod tasks;
@@ -127,6 +128,11 @@ pub trait Connect: Send + Sync {
     /// Timeout of a question for a node's role.
     fn patience(&self) -> Duration {
         ROLE_TIMEOUT
+    }
+
+    /// The operations of its clients if they are plain HTTP requests, which the simulator can make, too.
+    fn rest(&self) -> Option<&'static dyn rest::RestOperations> {
+        None
     }
 
     /// True if its clients support this operation of their workload.

@@ -1,4 +1,4 @@
-//! The client protocols, each a folder of its own and a line in the list below.
+//! The client protocols, each a module of its own and a line in the list below.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::protocol_info::ProtocolInfo;
-use super::{Connect, Membership, etcd, redis, zookeeper};
+use super::{Connect, Membership, etcd, redis, rest, zookeeper};
 
 macro_rules! protocols {
     ($($(#[$doc:meta])* $Protocol:ident = $info:expr),* $(,)?) => {
@@ -37,6 +37,25 @@ protocols! {
     Etcd = etcd::PROTOCOL,
     /// The protocol of Redis, of a server or of a sentinel.
     Redis = redis::PROTOCOL,
+    /// The key-value store of Consul's HTTP API.
+    Consul = rest::consul::PROTOCOL,
+    /// Eureka's REST API.
+    Eureka = rest::eureka::PROTOCOL,
+    /// Ephemeral instances in the HTTP API of Nacos.
+    #[serde(rename = "nacos-naming")]
+    NacosNaming = rest::nacos::NAMING,
+    /// Configuration in the HTTP API of Nacos.
+    #[serde(rename = "nacos-config")]
+    NacosConfig = rest::nacos::CONFIG,
+    /// The HTTP API of built-in replicas of registers.
+    Registers = rest::registers::WITH_CAS,
+    /// The same without compare-and-set.
+    #[serde(rename = "registers-rw")]
+    RegistersRw = rest::registers::WITHOUT_CAS,
+    /// The HTTP API of the built-in banks.
+    Bank = rest::bank::PROTOCOL,
+    /// The HTTP API of the built-in group membership.
+    Members = rest::members::PROTOCOL,
 }
 
 impl Protocol {

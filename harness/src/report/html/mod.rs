@@ -1,5 +1,6 @@
 //! `report.html`: one file that needs no network and no scripts.
 
+mod blocking;
 mod checks;
 mod faults;
 mod operations;
@@ -15,7 +16,8 @@ use super::Results;
 type Section = fn(&Results, &History) -> Result<Markup>;
 
 /// The sections in their order, a file each.
-const SECTIONS: &[Section] = &[checks::section, operations::section, plots::section, faults::section];
+const SECTIONS: &[Section] =
+    &[checks::section, operations::section, blocking::section, plots::section, faults::section];
 
 const STYLE: &str = include_str!("style.css");
 

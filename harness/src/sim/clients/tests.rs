@@ -8,7 +8,7 @@ use grudge_nodes::{kv, znode};
 use grudge_workloads::operation::Invocation;
 
 use super::super::client_io::{ClientAction, ClientNodes, Completed, ConnectionId, Received, SimClient};
-use super::super::protocol::SimReplica;
+use super::super::protocol::{SimReplica, SimWorkload};
 use super::*;
 
 const LIMITS: TimeLimits = TimeLimits { operation: Duration::from_secs(2), ttl: Duration::from_secs(4) };
@@ -16,7 +16,7 @@ const FIRST: ConnectionId = ConnectionId(0);
 
 fn client<P: SimReplica>() -> SimClient<P> {
     let nodes = ClientNodes { home: 1, names: Arc::new(["n1".to_owned(), "n2".to_owned()]) };
-    SimClient::new(nodes, |io| P::client("register", io, LIMITS))
+    SimClient::new(nodes, |io| P::client(&SimWorkload { name: "register", rest: None }, io, LIMITS))
 }
 
 fn etcd() -> SimClient<kv::KvReplica> {

@@ -4,8 +4,9 @@ use bytes::Bytes;
 
 use crate::kv::KvState;
 use crate::kv::api::*;
-use crate::kv::command::{Command, Operation, RequestId};
+use crate::kv::command::{Command, Operation};
 use crate::replica::NodeId;
+use crate::request_id::RequestId;
 
 fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())

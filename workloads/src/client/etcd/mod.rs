@@ -48,7 +48,7 @@ pub(super) const PROTOCOL: ProtocolInfo = ProtocolInfo {
 pub fn operations<S: EtcdApi>(workload: &str) -> Option<Box<dyn Operations<S>>> {
     Some(match workload {
         "register" => Box::new(register::EtcdRegister(Reads::Linearizable)),
-        "register-local" | "register-unsynced" => Box::new(register::EtcdRegister(Reads::Local)),
+        "register-local" | "register-eventual" | "register-unsynced" => Box::new(register::EtcdRegister(Reads::Local)),
         "lock" | "lock-unfenced" => Box::<lock::EtcdLock>::default(),
         "set" | "set-eventual" => Box::new(set::EtcdSet),
         "multi" => Box::new(multi::EtcdPairs),

@@ -73,7 +73,7 @@ pub(super) fn placeholders(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// A text as a path, a query or a form has it.
-pub(super) fn encoded(text: &str) -> String {
+pub(in crate::client) fn encoded(text: &str) -> String {
     utf8_percent_encode(text, PLAIN).to_string()
 }
 

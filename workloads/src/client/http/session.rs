@@ -79,7 +79,7 @@ impl HttpConnection {
 
 impl Session {
     /// Makes one request and waits for its answer, at another node if this one says so and that is to be followed.
-    pub(super) async fn step(
+    pub(in crate::client) async fn step(
         &mut self,
         effect: Effect,
         request: Request<String>,

@@ -37,7 +37,7 @@ pub(super) const PROTOCOL: ProtocolInfo = ProtocolInfo {
 /// The operations of a workload; none if this protocol does not support it.
 fn operations(workload: &str) -> Option<Box<dyn Operations<Session>>> {
     Some(match workload {
-        "register" => Box::new(register::RedisRegister),
+        "register" | "register-eventual" => Box::new(register::RedisRegister),
         "lock" | "lock-unfenced" => Box::<lock::RedisLock>::default(),
         "set" | "set-eventual" => Box::new(set::RedisSet),
         _ => return None,

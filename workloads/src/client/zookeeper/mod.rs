@@ -50,7 +50,9 @@ pub fn operations<S: ZooKeeperApi>(workload: &str) -> Option<Box<dyn Operations<
     Some(match workload {
         "register" => Box::new(register::ZooKeeperRegister::new(Reads::Linearizable)),
         "register-synced" => Box::new(register::ZooKeeperRegister::new(Reads::Synced)),
-        "register-local" | "register-unsynced" => Box::new(register::ZooKeeperRegister::new(Reads::Local)),
+        "register-local" | "register-eventual" | "register-unsynced" => {
+            Box::new(register::ZooKeeperRegister::new(Reads::Local))
+        }
         "lock" | "lock-unfenced" => Box::<lock::ZooKeeperLock>::default(),
         "set" | "set-eventual" => Box::<set::ZooKeeperSet>::default(),
         "multi" => Box::<multi::ZooKeeperPairs>::default(),

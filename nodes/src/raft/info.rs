@@ -1,0 +1,28 @@
+//! The entry of `raft` in the list of replicas.
+
+use crate::bugs::Bug;
+use crate::failpoint::Failpoint;
+use crate::replica_info::ReplicaInfo;
+
+pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
+    systems: &["raft"],
+    bugs: &[
+        Bug::RaftStaleRead,
+        Bug::RaftNoFsync,
+        Bug::RaftVoteLost,
+        Bug::RaftCommitOldTerm,
+        Bug::RaftReadidReuse,
+        Bug::KvIndexEarly,
+        Bug::LeaseOldLeader,
+        Bug::LeaseNoExtend,
+    ],
+    failpoints: &[
+        Failpoint::RaftVoted,
+        Failpoint::RaftElected,
+        Failpoint::RaftEstablished,
+        Failpoint::RaftSnapshotTaken,
+        Failpoint::RaftSnapshotInstalled,
+        Failpoint::LeaseOver,
+    ],
+    ..ReplicaInfo::WITH_LEADER
+};

@@ -1,0 +1,166 @@
+//! The expressions of `?filter=`, without `matches`: `Service.Port == 80 and not "old" in Service.Tags`.
+
+use serde_json::Value;
+
+use super::Refusable;
+use crate::service::{HttpRequest, HttpResponse};
+
+/// Maximum number of words in an expression, which also bounds its nesting.
+const MOST_WORDS: usize = 256;
+
+pub(super) enum Filter {
+    All(Vec<Filter>),
+    Any(Vec<Filter>),
+    Not(Box<Filter>),
+    /// A selector such as `Service.Tags`, a test, and whether that must hold or fail.
+    Field(String, FieldTest, bool),
+}
+
+pub(super) enum FieldTest {
+    Equals(String),
+    Contains(String),
+    IsEmpty,
+}
+
+impl Filter {
+    /// The filter of a request; without one, everything passes.
+    pub fn of(request: &HttpRequest) -> Refusable<Filter> {
+        let Some(text) = request.param("filter").filter(|text| !text.is_empty()) else {
+            return Ok(Filter::All(Vec::new()));
+        };
+        Filter::parse(text).ok_or_else(|| {
+            HttpResponse::bad_request(format!("the filter is invalid, or has more than {MOST_WORDS} words"))
+        })
+    }
+
+    fn parse(text: &str) -> Option<Filter> {
+        let words = words(text)?;
+        let mut rest = &words[..];
+        disjunction(&mut rest).filter(|_| rest.is_empty())
+    }
+
+    pub fn matches(&self, item: &Value) -> bool {
+        match self {
+            Filter::All(parts) => parts.iter().all(|part| part.matches(item)),
+            Filter::Any(parts) => parts.iter().any(|part| part.matches(item)),
+            Filter::Not(part) => !part.matches(item),
+            Filter::Field(selector, test, wanted) => {
+                select(item, selector).into_iter().any(|field| test.holds(field) == *wanted)
+            }
+        }
+    }
+}
+
+/// The values of a selector: one for each element of the lists on its way.
+fn select<'a>(item: &'a Value, selector: &str) -> Vec<&'a Value> {
+    selector.split('.').fold(vec![item], |values, name| {
+        let elements =
+            values.into_iter().flat_map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice));
+        elements.map(|element| &element[name]).collect()
+    })
+}
+
+impl FieldTest {
+    fn holds(&self, field: &Value) -> bool {
+        let equals =
+            |value: &Value, text: &str| value == text || text.parse::<Value>().is_ok_and(|parsed| parsed == *value);
+        match (self, field) {
+            (FieldTest::Equals(text), _) => equals(field, text),
+            (FieldTest::Contains(text), Value::Array(items)) => items.iter().any(|item| equals(item, text)),
+            (FieldTest::Contains(text), Value::String(whole)) => whole.contains(text),
+            (FieldTest::Contains(key), _) => field.get(key).is_some(),
+            (FieldTest::IsEmpty, Value::Array(items)) => items.is_empty(),
+            (FieldTest::IsEmpty, Value::Object(members)) => members.is_empty(),
+            (FieldTest::IsEmpty, _) => field.is_null() || field == "",
+        }
+    }
+}
+
+/// Splits an expression. Texts keep their quotes, so that they are not taken for keywords.
+fn words(mut text: &str) -> Option<Vec<&str>> {
+    let mut words = Vec::new();
+    while words.len() <= MOST_WORDS {
+        text = text.trim_start();
+        let length = match text.chars().next() {
+            None => return Some(words),
+            Some('(' | ')') => 1,
+            Some('=' | '!') => 2,
+            Some(quote @ ('"' | '`')) => text[1..].find(quote)? + 2,
+            Some(_) => text.find(|c: char| c.is_whitespace() || "()=!\"`".contains(c)).unwrap_or(text.len()),
+        };
+        let (word, rest) = text.split_at_checked(length)?;
+        words.push(word);
+        text = rest;
+    }
+    None
+}
+
+fn take(words: &mut &[&str], word: &str) -> bool {
+    words.first() == Some(&word) && words.split_off_first().is_some()
+}
+
+fn separated(words: &mut &[&str], separator: &str, part: fn(&mut &[&str]) -> Option<Filter>) -> Option<Vec<Filter>> {
+    let mut parts = vec![part(words)?];
+    while take(words, separator) {
+        parts.push(part(words)?);
+    }
+    Some(parts)
+}
+
+fn disjunction(words: &mut &[&str]) -> Option<Filter> {
+    separated(words, "or", |words| separated(words, "and", term).map(Filter::All)).map(Filter::Any)
+}
+
+fn term(words: &mut &[&str]) -> Option<Filter> {
+    if take(words, "not") {
+        return Some(Filter::Not(Box::new(term(words)?)));
+    }
+    if take(words, "(") {
+        return disjunction(words).filter(|_| take(words, ")"));
+    }
+    let text = |word: &str| if word.starts_with(['"', '`']) { &word[1..word.len() - 1] } else { word }.to_owned();
+    let (length, selector, test, wanted) = match **words {
+        [selector, sign @ ("==" | "!="), value, ..] => (3, selector, FieldTest::Equals(text(value)), sign == "=="),
+        [value, "in", selector, ..] | [selector, "contains", value, ..] => {
+            (3, selector, FieldTest::Contains(text(value)), true)
+        }
+        [value, "not", "in", selector, ..] | [selector, "not", "contains", value, ..] => {
+            (4, selector, FieldTest::Contains(text(value)), false)
+        }
+        [selector, "is", "empty", ..] => (3, selector, FieldTest::IsEmpty, true),
+        [selector, "is", "not", "empty", ..] => (4, selector, FieldTest::IsEmpty, false),
+        _ => return None,
+    };
+    *words = &words[length..];
+    Some(Filter::Field(selector.to_owned(), test, wanted))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn expressions_select_items() {
+        let item = json!({ "S": { "Port": 80, "Tags": ["or"], "Meta": {} }, "Checks": [{ "Status": "a" }, { "Status": "b" }] });
+        for (text, expected) in [
+            ("S.Port==80", true),
+            ("S.Port != 80", false),
+            ("\"or\" in S.Tags and S.Meta is empty", true),
+            ("`or` not in S.Tags", false),
+            ("S.Port == 80 or S.Port == 1 and S.Port == 2", true),
+            ("(S.Port == 80 or S.Port == 1) and not S.Tags is not empty", false),
+            ("Checks.Status != a", true),
+        ] {
+            assert_eq!(Filter::parse(text).map(|filter| filter.matches(&item)), Some(expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn invalid_and_long_expressions_are_refused() {
+        for text in ["a ==", "a == \"b", "(a == b", "a == b c", "a =é", &"(".repeat(100_000)] {
+            assert!(Filter::parse(text).is_none(), "{text:.20}");
+        }
+    }
+}

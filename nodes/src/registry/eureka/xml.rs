@@ -1,0 +1,56 @@
+//! Eureka's XML, from its JSON: `@name` is an attribute, `$` the text, and an array a repeated element.
+
+use quick_xml::escape::escape;
+use serde_json::Value;
+
+pub(super) fn document(root: &str, value: &Value) -> String {
+    let mut xml = String::new();
+    element(&mut xml, root, value);
+    xml
+}
+
+/// Names come from clients. One that XML cannot have, or that would declare a namespace, is left out: it would spoil the
+/// document for all others.
+fn is_name(name: &str) -> bool {
+    let plain = name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
+    plain && name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') && name != "xmlns"
+}
+
+fn text(value: &Value) -> String {
+    let mut text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    text.retain(|c| matches!(c, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..));
+    escape(text).into_owned()
+}
+
+fn element(xml: &mut String, name: &str, value: &Value) {
+    match value {
+        _ if value.is_null() || !is_name(name) => {}
+        Value::Array(items) => items.iter().for_each(|item| element(xml, name, item)),
+        Value::Object(members) => {
+            xml.extend(["<", name]);
+            for (key, value) in members {
+                if let Some(attribute) = key.strip_prefix('@').filter(|attribute| is_name(attribute)) {
+                    xml.extend([" ", attribute, "=\"", &text(value), "\""]);
+                }
+            }
+            xml.push('>');
+            xml.extend(members.get("$").map(text));
+            members.iter().for_each(|(key, value)| element(xml, key, value));
+            xml.extend(["</", name, ">"]);
+        }
+        scalar => xml.extend(["<", name, ">", &text(scalar), "</", name, ">"]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_clients_text_stays_text() {
+        let value = json!({ "@a": "\"", "@xmlns": "x", "$": "<b>\u{1}", "c><d": 1, "e": [1, null, "&"] });
+        assert_eq!(document("m", &value), r#"<m a="&quot;">&lt;b&gt;<e>1</e><e>&amp;</e></m>"#);
+    }
+}

@@ -1,0 +1,75 @@
+//! Replicas with an HTTP API: all that they share, so that a protocol is only its rules.
+//!
+//! A protocol implements [`Service`]: it handles requests, messages and timers, and acts through an [`Io`]. An
+//! [`HttpReplica`] makes a [`Replica`](crate::replica::Replica) of it, for the driver and the simulator alike. HTTP
+//! requests are values, so the simulator runs the code that parses and answers them, too.
+
+mod config;
+mod host;
+mod http;
+mod io;
+mod json;
+mod probe;
+pub(crate) mod registers;
+mod server;
+#[cfg(test)]
+mod tests;
+
+use std::fmt::Debug;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+pub use self::config::ServiceConfig;
+pub use self::host::{HttpReplica, Launcher};
+pub use self::http::{HttpRequest, HttpResponse};
+pub(crate) use self::io::{Io, encode};
+pub(crate) use self::json::Json;
+pub(crate) use self::probe::Probe;
+pub(crate) use self::server::serve;
+use crate::replica::{NodeId, Time};
+use crate::request_id::RequestId;
+
+/// The result of handling a request: its response, or none if [`Io::reply`] will give it later. Errors are responses,
+/// too, so that `?` can return them.
+pub(crate) type Handled = Result<Option<HttpResponse>, HttpResponse>;
+
+/// One node of a protocol, without I/O.
+pub(crate) trait Service: Debug + Send + Sized + 'static {
+    /// A message between nodes. The network may lose, repeat, delay and reorder it.
+    type Message: Clone + Debug + Send + Serialize + DeserializeOwned;
+    /// A record of the write-ahead log.
+    type Record: Serialize + DeserializeOwned;
+    /// The purpose of a timer. Timers cannot be cancelled: one that no longer matters is ignored.
+    type Timer: Debug + Send;
+
+    /// Starts a node from the durable records of its earlier lives, oldest first.
+    ///
+    /// # Errors
+    /// A sentence about a setting that is invalid.
+    fn recover(io: &mut Io<Self>, records: Vec<Self::Record>) -> Result<Self, String>;
+
+    /// Handles a request of a client, or one that another node has forwarded.
+    fn request(&mut self, io: &mut Io<Self>, id: RequestId, request: &HttpRequest) -> Handled;
+
+    /// Handles a message, which may be from this node itself.
+    fn receive(&mut self, io: &mut Io<Self>, from: NodeId, message: Self::Message);
+
+    /// Handles a timer that was set by [`Io::after`].
+    fn timer(&mut self, io: &mut Io<Self>, timer: Self::Timer);
+
+    /// Records that can replace the whole log; none if the service compacts its log itself, or writes none.
+    fn checkpoint(&self) -> Option<Vec<Self::Record>> {
+        None
+    }
+
+    /// Runs after each input, for parts with a clock of their own. Returns the latest time for the next call.
+    fn settle(&mut self, _io: &mut Io<Self>) -> Time {
+        Time::MAX
+    }
+
+    /// The health checks that the process shall make over the network.
+    fn probes(&self, _io: &Io<Self>) -> Vec<Probe> {
+        Vec::new()
+    }
+}

@@ -1,0 +1,74 @@
+//! HTTP/1.1 in front of a service.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::{CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
+use http::{Request, Response};
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use tokio::net::{TcpListener, TcpStream};
+
+use super::{HttpReplica, HttpRequest, HttpResponse, probe};
+use crate::driver::Handle;
+
+/// Maximum size of a request's body in bytes, which is Consul's for a value; a larger one gets 413.
+const LONGEST_BODY: usize = 512 << 10;
+/// Pause after a connection could not be accepted, as when all file descriptors are in use.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Serves clients until the process ends.
+pub(crate) async fn serve(handle: Handle<HttpReplica>, listener: TcpListener) -> anyhow::Result<()> {
+    tokio::spawn(probe::run(handle.clone()));
+    loop {
+        match listener.accept().await {
+            Ok((stream, _)) => drop(tokio::spawn(connection(handle.clone(), stream))),
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept a client");
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}
+
+async fn connection(handle: Handle<HttpReplica>, stream: TcpStream) {
+    // Without it the connection is only slower.
+    let _ = stream.set_nodelay(true);
+    let service = service_fn(|request| async { to_wire(answer(&handle, request).await) });
+    if let Err(error) =
+        http1::Builder::new().title_case_headers(true).serve_connection(TokioIo::new(stream), service).await
+    {
+        tracing::debug!(%error, "a client's connection ended");
+    }
+}
+
+async fn answer(handle: &Handle<HttpReplica>, request: Request<Incoming>) -> HttpResponse {
+    let (head, body) = request.into_parts();
+    let body = match Limited::new(body, LONGEST_BODY).collect().await {
+        Ok(body) => body.to_bytes(),
+        Err(error) if error.is::<LengthLimitError>() => {
+            return HttpResponse::text(413, format!("the body is too large: at most {LONGEST_BODY} bytes are allowed"));
+        }
+        Err(error) => return HttpResponse::bad_request(format!("cannot read the body: {error}")),
+    };
+    let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
+    let mut request = HttpRequest::new(head.method.as_str(), target, body);
+    request.headers.extend(
+        head.headers.iter().filter_map(|(name, value)| Some((name.to_string(), value.to_str().ok()?.to_owned()))),
+    );
+    handle.ask(request).await.unwrap_or_else(|stopped| HttpResponse::text(500, stopped.to_string()))
+}
+
+fn to_wire(response: HttpResponse) -> http::Result<Response<Full<Bytes>>> {
+    // Bodies contain clients' text, which a browser must not take for a page.
+    let mut head = Response::builder().status(response.status).header(X_CONTENT_TYPE_OPTIONS, "nosniff");
+    for (name, value) in response.headers {
+        head = head.header(name, value);
+    }
+    let mut wire = head.body(Full::new(response.body))?;
+    wire.headers_mut().entry(CONTENT_TYPE).or_insert(HeaderValue::from_static("text/plain; charset=utf-8"));
+    Ok(wire)
+}

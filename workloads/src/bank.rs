@@ -1,0 +1,122 @@
+//! Transfers between accounts on different nodes, for protocols of atomic commit.
+//!
+//! `transfer` moves an amount, `read` returns all balances, and `audit` returns the decisions that the worker's node
+//! has made since the worker's last audit; [`atomic_commit`] has the forms.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use grudge_checkers::checker::Checker;
+use grudge_checkers::history::{Event, History, Kind};
+use grudge_checkers::jepsen::atomic_commit;
+use grudge_checkers::linearizability::Limits;
+use grudge_checkers::verdict::{Verdict, Witness};
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use serde_json::json;
+
+use crate::check::Check;
+use crate::generator::{Build, Generator, Next, Worker};
+use crate::operation::Invocation;
+use crate::workload::{Behaviour, RETRY_PAUSE, Setup, WorkloadInfo};
+
+pub(crate) const BANK: WorkloadInfo = WorkloadInfo {
+    name: "bank",
+    summary: "transfers between accounts on different nodes; each must commit at all of them or at none",
+    like: None,
+    build,
+};
+
+const ACCOUNTS: usize = 32;
+/// A participant counts as blocked if it waits longer for a decision.
+const BLOCKED: Duration = Duration::from_secs(2);
+/// The operations of each worker after the last fault. The read succeeds only when no transfer is in doubt.
+const FINAL: [&str; 3] = ["transfer", "read", "audit"];
+
+fn build(setup: &Setup<'_>) -> Behaviour {
+    let options = setup.options;
+    let accounts = options.keys.unwrap_or(ACCOUNTS).clamp(2, ACCOUNTS);
+    let state =
+        BankState { rng: ChaCha8Rng::seed_from_u64(options.seed), accounts, transfers: 0, audited: BTreeMap::new() };
+    let main = BankGenerator { state: Arc::new(Mutex::new(state)), finished: None };
+    let last = BankGenerator { state: Arc::clone(&main.state), finished: Some(BTreeMap::new()) };
+    let named = |name: &str| {
+        let checker: Checker = name.parse().expect("the checkers have this name");
+        Check::whole(&checker.title(), move |history| checker.check(history, &Limits::default()))
+    };
+    let checks =
+        vec![named("atomic-commit"), named("bank"), Check::whole("non-blocking", non_blocking).informational()];
+    Behaviour { main: options.timed(main.boxed()), liveness: last.patient(RETRY_PAUSE).boxed(), checks }
+}
+
+fn non_blocking(history: &History) -> Verdict {
+    if !history.events.iter().any(|event| event.f == "audit" && event.kind == Kind::Ok) {
+        return Verdict::Unknown { reason: "no audit succeeded, so there was nothing to check".to_owned() };
+    }
+    let windows = atomic_commit::blocking_windows(&history.operations().unwrap_or_default());
+    windows.first().filter(|longest| Duration::from_nanos(longest.length()) > BLOCKED).map_or(
+        Verdict::Valid,
+        |longest| {
+            let (node, seconds) = (longest.first.node().unwrap_or("a participant"), longest.length() as f64 / 1e9);
+            let reason = format!(
+                "{node} waited at least {seconds:.1} s for the decision about transfer {}, with an account locked",
+                longest.transfer
+            );
+            Verdict::Invalid { witness: Witness::of(None, reason, [longest.first, longest.last]) }
+        },
+    )
+}
+
+/// The state that both phases share.
+struct BankState {
+    rng: ChaCha8Rng,
+    accounts: usize,
+    transfers: u64,
+    /// The number of decisions that each worker has seen.
+    audited: BTreeMap<Worker, u64>,
+}
+
+struct BankGenerator {
+    state: Arc<Mutex<BankState>>,
+    /// In the last phase: how many of [`FINAL`] each worker has finished.
+    finished: Option<BTreeMap<Worker, usize>>,
+}
+
+impl BankGenerator {
+    fn state(&self) -> MutexGuard<'_, BankState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Generator<Invocation> for BankGenerator {
+    fn next(&mut self, _: Duration, worker: Worker) -> Next<Invocation> {
+        let BankState { rng, accounts, transfers, audited } = &mut *self.state();
+        let f = match &self.finished {
+            Some(finished) => FINAL.get(finished.get(&worker).copied().unwrap_or(0)).copied(),
+            None => Some(["transfer", "transfer", "transfer", "audit", "audit", "read"][rng.random_range(0..6)]),
+        };
+        match f {
+            None => Next::Done,
+            Some(f @ "audit") => Next::Op(Invocation::new(f).with(audited.get(&worker).copied().unwrap_or(0))),
+            Some(f @ "transfer") => {
+                *transfers += 1;
+                let from = rng.random_range(0..*accounts);
+                let to = (from + rng.random_range(1..*accounts)) % *accounts;
+                Next::Op(
+                    Invocation::new(f)
+                        .with(json!({ "id": transfers, "from": from, "to": to, "amount": rng.random_range(1..=20) })),
+                )
+            }
+            Some(f) => Next::Op(Invocation::new(f)),
+        }
+    }
+
+    fn update(&mut self, _: Duration, worker: Option<Worker>, event: &Event) {
+        let (Some(worker), Kind::Ok) = (worker, event.kind) else { return };
+        self.state().audited.extend(event.value["next"].as_u64().map(|next| (worker, next)));
+        if let Some(finished) = self.finished.as_mut().filter(|_| event.value["complete"] != false) {
+            *finished.entry(worker).or_default() += 1;
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! The API of the built-in banks, whose bodies are the values of the history.
+
+use async_trait::async_trait;
+
+use super::connect::clients;
+use super::{RestApi, RestOperations, done};
+use crate::client::RequestError;
+use crate::client::protocol_info::ProtocolInfo;
+use crate::operation::{Invocation, Outcome};
+
+pub(in crate::client) const PROTOCOL: ProtocolInfo = ProtocolInfo {
+    name: "bank",
+    clients: |workload| (workload == "bank").then(|| clients(&RestBank)),
+    command_line: |one, _| format!("curl http://{one}/accounts"),
+    membership: || None,
+};
+
+struct RestBank;
+
+#[async_trait]
+impl RestOperations for RestBank {
+    async fn perform(&self, api: &mut dyn RestApi, invocation: &Invocation) -> Result<Outcome, RequestError> {
+        match invocation.f {
+            "transfer" => {
+                api.update("POST", "/transfers", invocation.value.to_string()).await.map(|_| done(invocation))
+            }
+            "read" => Ok(Outcome::ok(api.get_json("/accounts").await?, None)),
+            "audit" => Ok(Outcome::ok(api.get_json(&format!("/audit?after={}", invocation.value)).await?, None)),
+            _ => Ok(Outcome::fail("unsupported")),
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Clients that make the requests over sockets.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use http::Request;
+use http::header::HOST;
+
+use super::{HEADERS, RestApi, RestOperations, RestResponse};
+use crate::client::http::session::Session;
+use crate::client::operations::{Clients, RealSession};
+use crate::client::{Client, Connect, Effect, RequestError, Role, Target};
+
+/// Clients with these operations.
+pub(super) fn clients(operations: &'static dyn RestOperations) -> Arc<dyn Connect> {
+    Arc::new(RestClients(operations))
+}
+
+struct RestClients(&'static dyn RestOperations);
+
+#[async_trait]
+impl Connect for RestClients {
+    async fn connect(&self, target: &Target) -> Result<Box<dyn Client>, String> {
+        let operations = self.0;
+        Clients::<Session>::new(move || Box::new(operations)).connect(target).await
+    }
+
+    async fn role(&self, target: &Target) -> Result<Role, String> {
+        self.0.role(&mut Session::open(target).await?).await.map_err(RequestError::token)
+    }
+
+    fn rest(&self) -> Option<&'static dyn RestOperations> {
+        Some(self.0)
+    }
+
+    fn can(&self, f: &str) -> bool {
+        f != "cas" || self.0.has_cas()
+    }
+}
+
+#[async_trait]
+impl RestApi for Session {
+    async fn call(
+        &mut self,
+        effect: Effect,
+        method: &str,
+        target: &str,
+        body: String,
+    ) -> Result<RestResponse, RequestError> {
+        let head = Request::builder().method(method).uri(target).header(HOST, self.target().address.to_string());
+        let request = HEADERS.into_iter().fold(head, |head, (name, value)| head.header(name, value)).body(body);
+        let response =
+            self.step(effect, request.map_err(|_| RequestError::Rejected("bad-request".to_owned()))?, false).await?;
+        Ok((response.status, response.body))
+    }
+}

@@ -1,0 +1,52 @@
+//! Registers in Eureka: a key is an instance of one application, and its value is in the instance's metadata.
+//!
+//! A read first renews the lease, as the instance itself would: renewals are how Eureka's peers repair each other.
+
+use async_trait::async_trait;
+use serde_json::json;
+
+use super::connect::clients;
+use super::{RestApi, RestOperations, done, found, key};
+use crate::client::protocol_info::ProtocolInfo;
+use crate::client::{Effect, RequestError, Role};
+use crate::operation::{Invocation, Outcome};
+
+pub(in crate::client) const PROTOCOL: ProtocolInfo = ProtocolInfo {
+    name: "eureka",
+    clients: |workload| matches!(workload, "register" | "register-eventual").then(|| clients(&EurekaRegister)),
+    command_line: |one, _| format!("curl http://{one}/eureka/apps"),
+    membership: || None,
+};
+
+const APP: &str = "/eureka/apps/GRUDGE";
+/// So long that no register is evicted during a run.
+const LEASE_SECONDS: u32 = 1_000_000;
+
+struct EurekaRegister;
+
+#[async_trait]
+impl RestOperations for EurekaRegister {
+    async fn perform(&self, api: &mut dyn RestApi, invocation: &Invocation) -> Result<Outcome, RequestError> {
+        match invocation.f {
+            "read" => {
+                let target = format!("{APP}/{}", key(invocation));
+                api.call(Effect::None, "PUT", &target, String::new()).await?;
+                Ok(found(api.get_json(&target).await?["instance"]["metadata"]["value"].as_str()))
+            }
+            "write" => {
+                let body = json!({ "instance": {
+                    "instanceId": invocation.key, "app": "GRUDGE", "hostName": "localhost", "ipAddr": "127.0.0.1",
+                    "dataCenterInfo": { "@class": "com.netflix.appinfo.MyDataCenterInfo", "name": "MyOwn" },
+                    "leaseInfo": { "durationInSecs": LEASE_SECONDS },
+                    "metadata": { "value": invocation.value.to_string() },
+                } });
+                api.update("POST", APP, body.to_string()).await.map(|_| done(invocation))
+            }
+            _ => Ok(Outcome::fail("unsupported")),
+        }
+    }
+
+    async fn role(&self, api: &mut dyn RestApi) -> Result<Role, RequestError> {
+        api.get(APP).await.map(|_| Role::Equal)
+    }
+}

@@ -1,0 +1,28 @@
+//! The API of the built-in group membership.
+
+use async_trait::async_trait;
+
+use super::connect::clients;
+use super::{RestApi, RestOperations};
+use crate::client::RequestError;
+use crate::client::protocol_info::ProtocolInfo;
+use crate::operation::{Invocation, Outcome};
+
+pub(in crate::client) const PROTOCOL: ProtocolInfo = ProtocolInfo {
+    name: "members",
+    clients: |workload| (workload == "members").then(|| clients(&RestMembers)),
+    command_line: |one, _| format!("curl http://{one}/members"),
+    membership: || None,
+};
+
+struct RestMembers;
+
+#[async_trait]
+impl RestOperations for RestMembers {
+    async fn perform(&self, api: &mut dyn RestApi, invocation: &Invocation) -> Result<Outcome, RequestError> {
+        match invocation.f {
+            "members" => Ok(Outcome::ok(api.get_json("/members").await?, None)),
+            _ => Ok(Outcome::fail("unsupported")),
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! The registers of the built-in replicas: `/registers/KEY` holds the value as JSON, and is empty at first.
+
+use async_trait::async_trait;
+
+use super::connect::clients;
+use super::{RestApi, RestOperations, done, found, key};
+use crate::client::protocol_info::ProtocolInfo;
+use crate::client::{RequestError, http};
+use crate::operation::{Invocation, Outcome};
+
+pub(in crate::client) const WITH_CAS: ProtocolInfo = ProtocolInfo {
+    name: "registers",
+    clients: |workload| {
+        matches!(workload, "register" | "register-eventual").then(|| clients(&RestRegister { cas: true }))
+    },
+    command_line: |one, _| format!("curl http://{one}/registers/a -X PUT -d 1"),
+    membership: || None,
+};
+
+pub(in crate::client) const WITHOUT_CAS: ProtocolInfo = ProtocolInfo {
+    name: "registers-rw",
+    clients: |workload| {
+        matches!(workload, "register" | "register-eventual").then(|| clients(&RestRegister { cas: false }))
+    },
+    ..WITH_CAS
+};
+
+struct RestRegister {
+    cas: bool,
+}
+
+#[async_trait]
+impl RestOperations for RestRegister {
+    async fn perform(&self, api: &mut dyn RestApi, invocation: &Invocation) -> Result<Outcome, RequestError> {
+        let (target, value) = (format!("/registers/{}", key(invocation)), &invocation.value);
+        match invocation.f {
+            "read" => api.get(&target).await.map(found),
+            "write" => api.update("PUT", &target, value.to_string()).await.map(|_| done(invocation)),
+            "cas" => {
+                let old = if value[0].is_null() { String::new() } else { http::encoded(&value[0].to_string()) };
+                api.update("PUT", &format!("{target}?expect={old}"), value[1].to_string())
+                    .await
+                    .map(|_| done(invocation))
+            }
+            _ => Ok(Outcome::fail("unsupported")),
+        }
+    }
+
+    fn has_cas(&self) -> bool {
+        self.cas
+    }
+}

@@ -1,0 +1,83 @@
+//! The last phase for systems that agree only eventually: all workers read, round after round, until they agree.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use grudge_checkers::history::{Event, History, Kind};
+use grudge_checkers::verdict::Verdict;
+use serde_json::Value;
+
+use crate::check::Check;
+use crate::generator::{Generator, Next, Worker};
+use crate::operation::Invocation;
+
+/// Time for which rounds are repeated after the first; it is half of the default time for recovery.
+const PATIENCE: Duration = Duration::from_secs(15);
+const PAUSE: Duration = Duration::from_millis(200);
+
+pub(crate) struct FinalReads {
+    /// Gives the reads of the first round, which depend on the main phase.
+    plan: Option<Box<dyn FnOnce() -> Vec<Invocation> + Send>>,
+    agree: fn(&[Value]) -> bool,
+    workers: usize,
+    /// The reads of this round, each with its results so far.
+    reads: Vec<(Invocation, Vec<Value>)>,
+    /// The number of them that each worker has finished.
+    finished: BTreeMap<Worker, usize>,
+    round_begins: Duration,
+    /// The time after which no round begins.
+    end: Option<Duration>,
+    concluded: Arc<AtomicBool>,
+}
+
+impl FinalReads {
+    pub(crate) fn new(
+        workers: usize,
+        plan: impl FnOnce() -> Vec<Invocation> + Send + 'static,
+        agree: fn(&[Value]) -> bool,
+    ) -> FinalReads {
+        let (reads, finished, round_begins, end, concluded) = Default::default();
+        FinalReads { plan: Some(Box::new(plan)), agree, workers, reads, finished, round_begins, end, concluded }
+    }
+
+    /// A check of the last reads. They prove nothing if the run ended before the nodes had their time to agree.
+    pub(crate) fn check(&self, name: &str, check: fn(&History) -> Verdict) -> Check {
+        let concluded = Arc::clone(&self.concluded);
+        Check::whole(name, move |history| match concluded.load(Ordering::Relaxed) {
+            true => check(history),
+            false => {
+                Verdict::Unknown { reason: "the run ended before every worker had made its final reads".to_owned() }
+            }
+        })
+    }
+}
+
+impl Generator<Invocation> for FinalReads {
+    fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
+        if let Some(plan) = self.plan.take() {
+            self.reads = plan().into_iter().map(|read| (read, Vec::new())).collect();
+        }
+        match self.reads.get(self.finished.get(&worker).copied().unwrap_or(0)) {
+            Some(_) if now < self.round_begins => Next::At(self.round_begins),
+            Some((read, _)) => Next::Op(read.clone()),
+            None if self.reads.is_empty() => Next::Done,
+            None => Next::Wait,
+        }
+    }
+
+    fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
+        let (Some(worker), Kind::Ok) = (worker, event.kind) else { return };
+        let finished = self.finished.entry(worker).or_default();
+        let Some((_, results)) = self.reads.get_mut(*finished) else { return };
+        results.push(event.value.clone());
+        *finished += 1;
+        if self.reads.last().is_some_and(|(_, results)| results.len() == self.workers) {
+            let in_time = now < *self.end.get_or_insert(now + PATIENCE);
+            self.reads.retain_mut(|(_, results)| in_time && !(self.agree)(&std::mem::take(results)));
+            (self.finished, self.round_begins) = (BTreeMap::new(), now + PAUSE);
+            self.concluded.store(self.reads.is_empty(), Ordering::Relaxed);
+        }
+    }
+}
