@@ -96,6 +96,18 @@ jobs:
         include:
           - { system: zab, workloads: register lock set multi session }
           - { system: raft, workloads: register lock set multi lease }
+          - { system: multi-paxos, workloads: register lock set multi lease }
+          - { system: paxos, workloads: register }
+          - { system: fast-paxos, workloads: register }
+          - { system: 2pc, workloads: bank }
+          - { system: primary-backup, workloads: register }
+          - { system: waro, workloads: register }
+          - { system: quorum, workloads: register }
+          - { system: swim, workloads: members }
+          - { system: eureka-like, workloads: register-eventual }
+          - { system: consul-like, workloads: register }
+          - { system: nacos-like, workloads: register-eventual }
+          - { system: nacos-like-config, workloads: register }
     steps:
       - uses: actions/download-artifact@v8
         with:

@@ -1,0 +1,158 @@
+//! A cluster for scripts: each message takes one millisecond, and each write is durable at once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use jiff::SignedDuration;
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+
+use crate::command::NodeArgs;
+use crate::replica::{ClientId, Input, NodeId, Output, Replica, ReplicaEvent, Time};
+use crate::service::encode;
+
+const STEP: Duration = Duration::from_millis(1);
+
+/// The texts of a replica's requests, replies and messages in a script.
+pub(super) trait Scripted: Replica {
+    fn request(method: &str, target: &str, body: &str) -> Self::Request;
+    fn show_reply(reply: &Self::Reply) -> String;
+    fn show_message(&self, message: &Self::Message) -> String;
+}
+
+pub(super) struct Lockstep<R: Scripted> {
+    args: NodeArgs,
+    config: Box<dyn Fn(NodeArgs, Time) -> R::Config>,
+    now: Time,
+    /// The nodes that are up, each with the number of its writes.
+    up: BTreeMap<NodeId, (R, u64)>,
+    disks: BTreeMap<NodeId, Vec<R::Record>>,
+    in_flight: Vec<(NodeId, NodeId, R::Message)>,
+    cut: BTreeSet<(NodeId, NodeId)>,
+    /// Messages are shown if they contain one of these words.
+    traced: Vec<String>,
+    /// Each request with its time, until it is answered.
+    requests: Vec<Option<(String, Time)>>,
+    /// If present, damages a byte of some messages.
+    pub damage: Option<ChaCha8Rng>,
+    pub printed: Vec<String>,
+}
+
+fn node(word: &str) -> NodeId {
+    NodeId(word.strip_prefix('n').and_then(|id| id.parse().ok()).unwrap_or_else(|| panic!("`{word}` is no node")))
+}
+
+impl<R: Scripted> Lockstep<R> {
+    pub fn new(args: NodeArgs, config: impl Fn(NodeArgs, Time) -> R::Config + 'static) -> Self {
+        let (now, up, disks, in_flight, cut, traced, requests, damage, printed) = Default::default();
+        let mut cluster = Lockstep {
+            args,
+            config: Box::new(config),
+            now,
+            up,
+            disks,
+            in_flight,
+            cut,
+            traced,
+            requests,
+            damage,
+            printed,
+        };
+        cluster.args.peers.clone().iter().for_each(|member| cluster.start(member.id));
+        cluster
+    }
+
+    fn start(&mut self, id: NodeId) {
+        let config = (self.config)(NodeArgs { id: id.0, ..self.args.clone() }, self.now);
+        self.up.insert(id, (R::recover(config, self.now, self.disks.entry(id).or_default().clone()), 0));
+    }
+
+    /// Performs a line of a script.
+    pub fn command(&mut self, line: &str) {
+        match &line.split(' ').collect::<Vec<_>>()[..] {
+            ["run", time] => {
+                let end = self.now + time.parse::<SignedDuration>().expect("a duration").unsigned_abs();
+                while self.now < end {
+                    self.advance();
+                }
+            }
+            ["trace", words @ ..] => self.traced = words.iter().map(ToString::to_string).collect(),
+            ["kill", nodes @ ..] => nodes.iter().for_each(|word| drop(self.up.remove(&node(word)))),
+            ["start", nodes @ ..] => nodes.iter().for_each(|word| self.start(node(word))),
+            ["cut", one, others @ ..] => {
+                self.cut.extend(others.iter().flat_map(|other| [(node(one), node(other)), (node(other), node(one))]))
+            }
+            ["heal"] => self.cut.clear(),
+            ["send", request @ ..] => self.request(request),
+            request => {
+                self.request(request);
+                let end = self.now + Duration::from_secs(10);
+                while self.requests.last().is_some_and(Option::is_some) && self.now < end {
+                    self.advance();
+                }
+            }
+        }
+    }
+
+    fn request(&mut self, words: &[&str]) {
+        let [at, method, target, body @ ..] = words else { panic!("unknown command {words:?}") };
+        let client = ClientId(self.requests.len() as u64);
+        self.requests.push(Some((format!("{at} {method}"), self.now)));
+        self.step(node(at), Input::Request { client, request: R::request(method, target, &body.join(" ")) });
+    }
+
+    fn advance(&mut self) {
+        self.now += STEP;
+        for (from, to, mut message) in std::mem::take(&mut self.in_flight) {
+            if let Some(rng) = self.damage.as_mut()
+                && rng.random_ratio(1, 8)
+            {
+                let mut bytes = encode(&message).to_vec();
+                let place = rng.random_range(0..bytes.len());
+                bytes[place] = [0, 1, 2, 127, rng.random()][rng.random_range(0..5)];
+                message = postcard::from_bytes(&bytes).unwrap_or(message);
+            }
+            if !self.cut.contains(&(from, to)) {
+                self.step(to, Input::Message { from, message });
+            }
+        }
+        let due = self.up.iter().filter(|(_, (replica, _))| replica.wake() <= self.now);
+        Vec::from_iter(due.map(|(id, _)| *id)).into_iter().for_each(|id| self.step(id, Input::Tick));
+    }
+
+    fn step(&mut self, id: NodeId, input: Input<R>) {
+        let (Some((replica, writes)), Some(disk)) = (self.up.get_mut(&id), self.disks.get_mut(&id)) else { return };
+        let (mut outputs, before) = (Vec::new(), *writes);
+        replica.step(self.now, input, &mut outputs);
+        assert_eq!(replica.check(), Ok(()));
+        for output in outputs {
+            match output {
+                Output::Send { to, message } => {
+                    if self.traced.iter().any(|word| word == "all" || replica.show_message(&message).contains(word)) {
+                        self.printed.push(format!("{id} → {to}  {}", replica.show_message(&message)));
+                    }
+                    self.in_flight.push((id, to, message));
+                }
+                Output::Reply { client, reply } => {
+                    let (request, since) = self.requests[client.0 as usize].take().expect("one reply to a request");
+                    self.printed.push(format!(
+                        "{request} after {} ms: {}",
+                        (self.now - since).as_millis(),
+                        R::show_reply(&reply)
+                    ));
+                }
+                Output::Persist(records) => {
+                    disk.extend(records);
+                    *writes += 1;
+                }
+                Output::Rewrite(records) => (*disk, *writes) = (records, *writes + 1),
+                Output::Event(ReplicaEvent::Leading { epoch }) => self.printed.push(format!("{id} leads in {epoch}")),
+                Output::Event(_) => {}
+            }
+        }
+        let durable = *writes;
+        if durable > before {
+            self.step(id, Input::Persisted(durable));
+        }
+    }
+}
