@@ -42,7 +42,7 @@ pub struct TestSpec {
     /// The system under test.
     pub system: SystemRef,
     /// The workload's name; a file may leave it to the system.
-    #[serde(default)]
+    #[serde(default = "SystemRef::common_workload")]
     pub workload: String,
     /// Faults from which the nemesis draws: kinds, or single forms as `kill:leader`; empty for a run without faults.
     #[serde(default)]
@@ -199,11 +199,11 @@ impl TestSpec {
         if let Some(folder) = folder {
             spec.system = spec.system.described(folder).map_err(|error| invalid(&error))?;
         }
-        let written: Sizes = toml::from_str(text).map_err(|error| invalid(&error))?;
+        let written: SystemDefaults = toml::from_str(text).map_err(|error| invalid(&error))?;
         if written.nodes.is_none() {
             spec.nodes = spec.system.system()?.nodes.usual;
         }
-        if spec.workload.is_empty() {
+        if written.workload.is_none() {
             spec.workload = spec.system.usual_workload();
         }
         if written.concurrency.is_none() {
@@ -334,10 +334,12 @@ impl TestSpec {
         let steps = self.script.iter().filter(|step| step.needs_leader()).map(ToString::to_string);
         match choices.chain(steps).next() {
             None => Ok(()),
-            Some(entry) if self.system.replica().is_some() => Err(Failure::BadArguments(format!(
-                "`{entry}` needs a leader, and `{}` has none: name other targets",
-                self.system
-            ))),
+            Some(entry) if self.system.replica().is_some_and(|replica| !replica.info().has_leader) => {
+                Err(Failure::BadArguments(format!(
+                    "`{entry}` needs a leader, and `{}` has none: name other targets",
+                    self.system
+                )))
+            }
             Some(entry) => Err(Failure::BadArguments(format!(
                 "`{entry}` needs the leader, and grudge cannot ask `{}` for it: add a `[leader]` table to its file",
                 self.system
@@ -358,9 +360,10 @@ impl TestSpec {
     }
 }
 
-/// The sizes that a test file may omit.
+/// The keys that a test file may leave to its system.
 #[derive(Deserialize)]
-struct Sizes {
+struct SystemDefaults {
+    workload: Option<String>,
     nodes: Option<usize>,
     concurrency: Option<usize>,
 }

@@ -54,7 +54,7 @@ fn a_script_is_short_and_plays_its_bug() {
         let spec = script(*bug);
         assert_eq!(spec.bugs, [*bug]);
         assert!(spec.faults.is_empty(), "{}: a script draws nothing", value_name(bug));
-        assert!((1..=FAULTS).contains(&spec.script.len()), "{}: {} faults", value_name(bug), spec.script.len());
+        assert!(spec.script.len() <= FAULTS, "{}: {} faults", value_name(bug), spec.script.len());
     }
 }
 

@@ -45,7 +45,7 @@ pub enum Failpoint {
     MultiPaxosElected,
     /// The coordinator has a yes from every participant, and has not logged its decision
     TwoPhaseVoted,
-    /// The coordinator's decision to commit is durable; no participant knows it
+    /// The coordinator's decision to commit is durable; no other node knows it
     TwoPhaseDecided,
     /// The coordinator has a yes from every participant, and has not sent PreCommit
     ThreePhaseVoted,

@@ -138,7 +138,7 @@ mod tests {
         let error = find("queue", Protocol::Etcd, &options()).err().expect("there is no queue");
         assert_eq!(
             error.to_string(),
-            "unknown workload `queue`; the workloads are register, register-synced, register-local, register-unsynced, lock, lock-unfenced, set, set-eventual, multi, session, lease"
+            "unknown workload `queue`; the workloads are register, register-synced, register-local, register-unsynced, register-eventual, lock, lock-unfenced, set, set-eventual, multi, session, lease, bank, members"
         );
     }
 

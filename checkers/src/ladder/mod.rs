@@ -40,13 +40,14 @@
 //! weaker is reported as broken ([`guarantees`]). This requires values that were written once; reads of other values
 //! are left out, and guarantees without a violation are then unknown. Finding a sequential order is NP-complete
 //! (Gibbons and Korach, "Testing shared memories", 1997), even if values were written once: it is searched for, within
-//! bounds ([`mod@sequential`]).
+//! bounds ([`mod@sequential`]), and beyond them inferred from dependencies ([`as_transactions`]).
 //!
 //! # Implications
 //!
 //! A linearizable history satisfies all other levels, a sequential one satisfies the session guarantees. So a stronger
 //! level that holds decides the weaker ones. Tests assert this for random histories, and each level by its definition.
 
+mod as_transactions;
 mod convergence;
 mod guarantees;
 mod record;
@@ -305,7 +306,15 @@ fn sequential_without_failed(record: &RegisterRecord<'_>, guarantees: &Guarantee
             let reason = format!("not even {}: {}", level.words(), witness.reason);
             Verdict::Invalid { witness: Witness { reason, ..witness.clone() } }
         }
-        None => sequential::search(record, limits),
+        None => {
+            let since = Instant::now();
+            match sequential::search(record, limits) {
+                open @ Verdict::Unknown { .. } if since.elapsed() < limits.time => {
+                    as_transactions::sequential(record, &remaining(limits, since)).unwrap_or(open)
+                }
+                verdict => verdict,
+            }
+        }
     }
 }
 

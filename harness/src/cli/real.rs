@@ -8,6 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context, anyhow};
 use futures::TryFutureExt as _;
 use grudge_workloads::client::{Peer, Target};
+use grudge_workloads::registry::Protocol;
 use grudge_workloads::workload::Workload;
 use jiff::Timestamp;
 
@@ -97,8 +98,9 @@ impl PreparedRun {
             workload,
             clients,
             targets,
-            // A client program gets the addresses of all nodes and may look for the leader.
-            roaming: !system.client.is_empty(),
+            // A client program gets the addresses of all nodes and may look for the leader, as a client of a Redis
+            // sentinel does.
+            roaming: !system.client.is_empty() || system.protocol == Some(Protocol::Redis),
             concurrency: spec.concurrency,
             scheduler,
             seed: spec.seed,

@@ -19,6 +19,7 @@ use super::session::RequestSession;
 use super::zookeeper::ZooKeeperSession;
 use crate::exit::Failure;
 use crate::fault::BackendKind;
+use crate::nemesis::LeaderDiscovery;
 use crate::spec::TestSpec;
 use crate::system::{NodeContext, System};
 
@@ -112,6 +113,8 @@ pub(super) fn node(spec: &TestSpec, system: &System) -> Result<NodeArgs, Failure
     let matches = command.try_get_matches_from(arguments).map_err(|_| foreign())?;
     let node = NodeArgs::from_arg_matches(&matches).map_err(|_| foreign())?;
     node.check().map_err(|error| Failure::BadArguments(error.to_string()))?;
-    spec.check_leaders(system.leaders())?;
+    if !node.protocol.info().has_leader {
+        spec.check_leaders(LeaderDiscovery::Unknown)?;
+    }
     Ok(node)
 }

@@ -96,6 +96,8 @@ pub enum Expect {
     Valid,
     /// A check finds a known violation, which shows that the test can find one. The check may be named.
     Invalid(Option<String>),
+    /// All checks pass, or this one finds a known violation that depends on timing.
+    Either(String),
 }
 
 impl Expect {
@@ -105,7 +107,7 @@ impl Expect {
         match self {
             Expect::Valid => false,
             Expect::Invalid(None) => check != "processes",
-            Expect::Invalid(Some(known)) => check == known,
+            Expect::Invalid(Some(known)) | Expect::Either(known) => check == known,
         }
     }
 }
@@ -114,6 +116,9 @@ impl TryFrom<String> for Expect {
     type Error = String;
 
     fn try_from(text: String) -> Result<Expect, String> {
+        if let Some(check) = text.strip_prefix("valid or invalid: ") {
+            return Ok(Expect::Either(check.to_owned()));
+        }
         match (text.as_str(), text.strip_prefix("invalid: ")) {
             ("valid", _) => Ok(Expect::Valid),
             ("invalid", _) => Ok(Expect::Invalid(None)),
@@ -131,6 +136,7 @@ impl From<Expect> for String {
             Expect::Valid => "valid".to_owned(),
             Expect::Invalid(None) => "invalid".to_owned(),
             Expect::Invalid(Some(check)) => format!("invalid: {check}"),
+            Expect::Either(check) => format!("valid or invalid: {check}"),
         }
     }
 }
@@ -155,7 +161,7 @@ impl TestStatus {
     #[must_use]
     pub fn of(outcome: &TestOutcome, expect: &Expect) -> TestStatus {
         match (outcome, expect) {
-            (TestOutcome::Valid, Expect::Valid) => TestStatus::AsExpected,
+            (TestOutcome::Valid, Expect::Valid | Expect::Either(_)) => TestStatus::AsExpected,
             (TestOutcome::Invalid { check, .. }, expect) if expect.expects_failure_of(check) => TestStatus::AsExpected,
             (TestOutcome::Valid | TestOutcome::Invalid { .. }, _) => TestStatus::Unexpected,
             (TestOutcome::Unknown { .. } | TestOutcome::NotRun { .. }, _) => TestStatus::Inconclusive,
@@ -184,6 +190,15 @@ impl TestStatus {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_violation_that_depends_on_timing_may_be_absent() {
+        let either = Expect::try_from("valid or invalid: bank".to_owned()).expect("it is an expectation");
+        let failed = |check: &str| TestOutcome::Invalid { check: check.to_owned(), reason: String::new() };
+        let statuses =
+            [TestOutcome::Valid, failed("bank"), failed("liveness")].map(|outcome| TestStatus::of(&outcome, &either));
+        assert_eq!(statuses, [TestStatus::AsExpected, TestStatus::AsExpected, TestStatus::Unexpected]);
+    }
 
     #[test]
     fn the_worst_decides_and_nothing_hides_a_broken_promise() {

@@ -114,6 +114,9 @@ impl TestRow {
             (expect @ Expect::Invalid(_), TestStatus::Unexpected) => {
                 format!("{name}, expected {}", String::from(expect.clone()))
             }
+            (Expect::Either(_), TestStatus::AsExpected) if self.outcome != TestOutcome::Valid => {
+                format!("{name}, as known")
+            }
             _ => name.to_owned(),
         }
     }

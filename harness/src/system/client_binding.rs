@@ -113,7 +113,7 @@ mod tests {
         let table = [
             ("protocol = 'etcd'", true, all),
             (HTTP, false, 1),
-            (&format!("{HTTP}http.reads = 'local'"), false, 3),
+            (&format!("{HTTP}http.reads = 'local'"), false, 4),
             (&format!("{HTTP}leader = {{ request = 'GET /', is = 'yes' }}"), true, 1),
             ("client = ['./c']\nworkloads = ['lock', 'set']", false, 3),
             ("client = ['./c']\nworkloads = ['lock']\nleader = { request = 'GET /', is = 'yes' }", true, 1),

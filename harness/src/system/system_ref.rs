@@ -73,7 +73,12 @@ impl SystemRef {
     /// The workload of a test that names none.
     #[must_use]
     pub fn usual_workload(&self) -> String {
-        self.system().ok().and_then(|system| system.workload).unwrap_or_else(|| "register".to_owned())
+        self.system().ok().and_then(|system| system.workload).unwrap_or_else(SystemRef::common_workload)
+    }
+
+    /// The workload of a system that names none.
+    pub(crate) fn common_workload() -> String {
+        "register".to_owned()
     }
 }
 

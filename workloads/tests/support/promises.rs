@@ -129,13 +129,13 @@ pub async fn a_lock_has_one_holder_and_goes_with_its_client(protocol: Protocol, 
         assert_eq!(second.invoke(&acquire).await, Outcome::fail("taken"));
     }
     assert_eq!(second.invoke(&prove).await, Outcome::fail("not-held"));
-    let outcome = match protocol {
-        Protocol::Etcd | Protocol::Redis => {
+    let outcome = match protocol == Protocol::ZooKeeper {
+        false => {
             first.close().await;
             second.invoke(&acquire).await
         }
         // The second waits for the deletion of the first's znode and for nothing else, and gets its turn.
-        Protocol::ZooKeeper => {
+        true => {
             let waiting = tokio::spawn(async move {
                 let outcome = second.invoke(&acquire).await;
                 (second, outcome)

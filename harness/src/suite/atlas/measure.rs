@@ -57,10 +57,12 @@ fn median_ms(calls: &[&Operation<'_>], until: f64) -> Option<f64> {
 }
 
 impl AtlasRow {
-    pub fn of(results: &Results, history: &History) -> Option<AtlasRow> {
+    pub fn of(results: &Results, mut history: History) -> Option<AtlasRow> {
+        // Only some systems report versions: all are judged by their values alone.
+        history.events.iter_mut().for_each(|event| event.version = None);
         let calls = history.operations().ok()?;
         let kinds = KINDS.map(|names| Vec::from_iter(calls.iter().filter(|call| names.contains(&call.f()))));
-        let ladder = results.operations.contains_key("write").then(|| Ladder::of(history, &LIMITS));
+        let ladder = results.operations.contains_key("write").then(|| Ladder::of(&history, &LIMITS));
         let worst = |ladder: &Ladder, levels: &[Level]| {
             levels.iter().map(|level| ladder.verdict(*level).clone()).fold(Verdict::Valid, Verdict::worst).name()
         };
@@ -95,7 +97,7 @@ mod tests {
         spec.workload = spec.system.usual_workload();
         let run = crate::sim::run(&spec).expect("it can be simulated");
         let results = Results::new(spec, jiff::Timestamp::UNIX_EPOCH, &run.history, run.judgements).expect("it pairs");
-        AtlasRow::of(&results, &run.history).expect("it pairs")
+        AtlasRow::of(&results, run.history).expect("it pairs")
     }
 
     #[test]

@@ -40,7 +40,7 @@ impl Atlas {
     pub fn measure(settings: &AtlasSettings, runs: impl Iterator<Item = PathBuf>) -> Atlas {
         let row = |run: PathBuf| {
             let folder = RunFolder::open(&run).ok()?;
-            AtlasRow::of(&Results::read(&folder).ok()?, &history_file::read(&folder.history()).ok()?)
+            AtlasRow::of(&Results::read(&folder).ok()?, history_file::read(&folder.history()).ok()?)
         };
         Atlas { columns: settings.columns.clone(), rows: runs.filter_map(row).collect() }
     }

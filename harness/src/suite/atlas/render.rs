@@ -20,7 +20,7 @@ const KEY: &str = "\
   showed no violation. *Strong* is linearizable. *Session* is monotonic reads with read-your-writes. *Monotonic* is
   monotonic reads. *Eventual* is agreement of all nodes in the end. A client stays at one node, which makes the two
   session levels easy to keep.
-- **Under a fault**, `3 / 0` says that 3 nodes served reads and none served writes in its second half.
+- **Under a fault**, `3 / 0` says that in its second half the clients of 3 nodes could read, and those of none write.
 - **Latency** is the median of reads / writes before the first fault.
 - `–` marks what the workload does not have.";
 

@@ -27,10 +27,13 @@ pub(super) struct Lockstep<R: Scripted> {
     /// The nodes that are up, each with the number of its writes.
     up: BTreeMap<NodeId, (R, u64)>,
     disks: BTreeMap<NodeId, Vec<R::Record>>,
-    in_flight: Vec<(NodeId, NodeId, R::Message)>,
+    /// Each message with the time of its arrival.
+    in_flight: Vec<(Time, NodeId, NodeId, R::Message)>,
     cut: BTreeSet<(NodeId, NodeId)>,
     /// Messages are shown if they contain one of these words.
     traced: Vec<String>,
+    /// Messages with this word take four times as long.
+    slow: Option<String>,
     /// Each request with its time, until it is answered.
     requests: Vec<Option<(String, Time)>>,
     /// If present, damages a byte of some messages.
@@ -44,7 +47,7 @@ fn node(word: &str) -> NodeId {
 
 impl<R: Scripted> Lockstep<R> {
     pub fn new(args: NodeArgs, config: impl Fn(NodeArgs, Time) -> R::Config + 'static) -> Self {
-        let (now, up, disks, in_flight, cut, traced, requests, damage, printed) = Default::default();
+        let (now, up, disks, in_flight, cut, traced, slow, requests, damage, printed) = Default::default();
         let mut cluster = Lockstep {
             args,
             config: Box::new(config),
@@ -54,6 +57,7 @@ impl<R: Scripted> Lockstep<R> {
             in_flight,
             cut,
             traced,
+            slow,
             requests,
             damage,
             printed,
@@ -82,6 +86,7 @@ impl<R: Scripted> Lockstep<R> {
             ["cut", one, others @ ..] => {
                 self.cut.extend(others.iter().flat_map(|other| [(node(one), node(other)), (node(other), node(one))]))
             }
+            ["slow", word] => self.slow = Some(word.to_string()),
             ["heal"] => self.cut.clear(),
             ["send", request @ ..] => self.request(request),
             request => {
@@ -103,7 +108,7 @@ impl<R: Scripted> Lockstep<R> {
 
     fn advance(&mut self) {
         self.now += STEP;
-        for (from, to, mut message) in std::mem::take(&mut self.in_flight) {
+        for (_, from, to, mut message) in Vec::from_iter(self.in_flight.extract_if(.., |sent| sent.0 <= self.now)) {
             if let Some(rng) = self.damage.as_mut()
                 && rng.random_ratio(1, 8)
             {
@@ -131,7 +136,8 @@ impl<R: Scripted> Lockstep<R> {
                     if self.traced.iter().any(|word| word == "all" || replica.show_message(&message).contains(word)) {
                         self.printed.push(format!("{id} → {to}  {}", replica.show_message(&message)));
                     }
-                    self.in_flight.push((id, to, message));
+                    let slow = self.slow.as_ref().is_some_and(|word| replica.show_message(&message).contains(word));
+                    self.in_flight.push((self.now + if slow { 4 * STEP } else { STEP }, id, to, message));
                 }
                 Output::Reply { client, reply } => {
                     let (request, since) = self.requests[client.0 as usize].take().expect("one reply to a request");

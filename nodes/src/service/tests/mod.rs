@@ -7,6 +7,7 @@
 //! | `send n1 …` | the same without waiting |
 //! | `run 5ms` | lets time pass |
 //! | `trace WORD…` | shows the messages that contain one of these words, or `all` |
+//! | `slow WORD` | messages that contain this word take 4 ms instead of 1 |
 //! | `cut n1 n2 n3`, `heal` | cuts the first node off from the others; restores all links |
 //! | `kill n1`, `start n1` | stops nodes; starts them from their logs |
 
@@ -31,7 +32,8 @@ macro_rules! scripts {
     ($($name:ident,)+) => {
         $(#[test]
         fn $name() {
-            insta::assert_snapshot!(play(include_str!(concat!("scripts/", stringify!($name), ".script")), None));
+            let transcript = play(include_str!(concat!("scripts/", stringify!($name), ".script")), None);
+            insta::with_settings!({ prepend_module_to_snapshot => false }, { insta::assert_snapshot!(transcript) });
         })+
 
         const SCRIPTS: &[&str] = &[$(include_str!(concat!("scripts/", stringify!($name), ".script"))),+];

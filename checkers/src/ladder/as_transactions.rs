@@ -1,0 +1,91 @@
+//! Sequential consistency as an isolation level, for histories that are too wide for the search.
+//!
+//! With each operation as a transaction, a sequential order is a serial order that keeps the order of each session. If
+//! values are written once, the checker of [transactions](crate::transactions) infers most of it instead of trying it.
+
+use rustc_hash::FxHashMap;
+use serde_json::json;
+
+use super::record::RegisterRecord;
+use crate::history::{Event, History, Kind, Process};
+use crate::judgement::judge_all;
+use crate::linearizability::Limits;
+use crate::transactions::{self, Isolation, Promise};
+use crate::verdict::Verdict;
+
+/// Decides sequential consistency; none if the translation would change the question, or it stays open.
+pub(super) fn sequential(record: &RegisterRecord<'_>, limits: &Limits) -> Option<Verdict> {
+    let mut numbers = FxHashMap::default();
+    let mut value = |datum| {
+        let next = numbers.len();
+        (datum != record.initial).then(|| *numbers.entry(datum).or_insert(next))
+    };
+    let (mut history, mut ended) = (History::default(), vec![false; record.sessions]);
+    for (place, call) in record.calls.iter().enumerate() {
+        let (read, written) = (call.access.observes(), call.access.produces());
+        // A transaction of unknown outcome has no known reads, and is the last of its session.
+        let follows_unknown = std::mem::replace(&mut ended[call.session], !call.happened);
+        if follows_unknown || !call.happened && read.is_some() || written == Some(record.initial) {
+            return None;
+        }
+        let steps = [("r", read), ("w", written)]
+            .into_iter()
+            .filter_map(|(f, datum)| Some(json!([f, call.key, value(datum?)])));
+        let (index, process) = (2 * place as u64, Process::Client(call.session as u64));
+        let invoke = Event { index, process, f: "txn".to_owned(), value: steps.collect(), ..Event::empty() };
+        let kind = if call.happened { Kind::Ok } else { Kind::Info };
+        history.events.extend([invoke.clone(), Event { index: index + 1, kind, ..invoke }]);
+    }
+    let promise = Promise { level: Isolation::StrongSessionSerializable, ..Promise::RW_REGISTER };
+    match judge_all(transactions::begin_within(promise, limits), &history).0.verdict {
+        Verdict::Valid => Some(Verdict::Valid),
+        Verdict::Unknown { .. } => None,
+        Verdict::Invalid { witness } => {
+            let reason = "no order of these operations is legal and keeps the order of each process".to_owned();
+            let calls = witness.events.iter().map(|event| event.index as usize / 2);
+            Some(Verdict::Invalid { witness: record.witness(reason, calls) })
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{RngExt, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+    use serde_json::Value;
+
+    use super::*;
+    use crate::ladder::sequential::search;
+    use crate::models::RegisterRules;
+
+    /// Operations that observe any earlier value of their key.
+    fn history(seed: u64) -> History {
+        let (mut rng, mut history) = (ChaCha8Rng::seed_from_u64(seed), History::default());
+        let mut values = [vec![Value::Null], vec![Value::Null]];
+        for new in 0..9 {
+            let key = rng.random_range(0..2);
+            let old = values[key][rng.random_range(0..values[key].len())].clone();
+            let (f, value) =
+                [("cas", json!([old, new])), ("write", json!(new)), ("read", old)][rng.random_range(1..6) / 2].clone();
+            values[key].extend((f != "read").then(|| json!(new)));
+            let (process, key) = (Process::Client(rng.random_range(0..4)), Some(key.to_string()));
+            let invoke = Event { index: 2 * new, process, f: f.to_owned(), key, value, ..Event::empty() };
+            let kind = if rng.random_ratio(1, 10) { Kind::Info } else { Kind::Ok };
+            history.events.extend([invoke.clone(), Event { index: 2 * new + 1, kind, ..invoke }]);
+        }
+        history
+    }
+
+    #[test]
+    fn it_agrees_with_the_search() {
+        let mut decided = [0, 0];
+        for seed in 0..3000 {
+            let history = history(seed);
+            let record = RegisterRecord::read(&history, &RegisterRules::usual()).expect("it is well formed");
+            let Some(verdict) = sequential(&record, &Limits::default()) else { continue };
+            assert_eq!(verdict.name(), search(&record, &Limits::default()).name(), "seed {seed}");
+            decided[usize::from(verdict == Verdict::Valid)] += 1;
+        }
+        assert!(decided.iter().all(|count| *count > 300), "{decided:?}");
+    }
+}
