@@ -10,7 +10,7 @@ use super::format::{Format, Reader};
 use super::independent::{Independent, extract_key};
 use super::reading::Reading;
 use super::written_values::WrittenValues;
-use super::{Event, Kind, ReadError, Tape, rules};
+use super::{Event, Kind, ReadError, Tape, foreign, rules};
 
 /// A history of any format that can be opened repeatedly, so that it is not kept in memory.
 ///
@@ -20,6 +20,8 @@ pub struct Recording<F> {
     format: Format,
     reading: Reading,
     conventions: Conventions,
+    /// The file of another tester can only be read as a whole, which is done once.
+    foreign: Option<foreign::Reader>,
 }
 
 /// The properties of a file that depend on all of its events.
@@ -49,8 +51,9 @@ impl<R: Read, F: Fn() -> io::Result<R>> Recording<F> {
     pub fn with(open: F, format: Option<Format>, reading: Reading) -> Result<Self, ReadError> {
         let reader = begin(&open, format, &reading)?;
         let format = reader.format();
+        let foreign = if let Reader::Foreign(reader) = &reader { reader.again() } else { None };
         let conventions = detect(reader, &reading);
-        Ok(Recording { open, format, reading, conventions })
+        Ok(Recording { open, format, reading, conventions, foreign })
     }
 
     /// The format of the file.
@@ -90,7 +93,10 @@ impl<R: Read, F: Fn() -> io::Result<R>> Recording<F> {
     }
 
     fn begin(&self) -> Result<Reader<R>, ReadError> {
-        begin(&self.open, Some(self.format), &self.reading)
+        match self.foreign.as_ref().and_then(foreign::Reader::again) {
+            Some(reader) => Ok(Reader::Foreign(reader)),
+            None => begin(&self.open, Some(self.format), &self.reading),
+        }
     }
 
     fn apply_conventions(&self, event: &mut Event, position: usize) {

@@ -15,6 +15,9 @@ mod plume;
 mod sessions;
 
 use std::io::{BufRead, BufReader, Read};
+use std::sync::Arc;
+
+use serde_json::Value;
 
 use super::window::SourceWindow;
 use super::{Event, Format, ReadError};
@@ -45,10 +48,10 @@ struct ForeignHistory {
     error: Option<ReadError>,
 }
 
-/// The events that were not passed on yet.
+/// The events, in the form that takes least memory.
 #[derive(Debug)]
 enum ForeignEvents {
-    Listed(std::vec::IntoIter<Event>),
+    Listed(Vec<Event>),
     Sessions(sessions::SessionEvents),
 }
 
@@ -63,7 +66,10 @@ pub use ForeignReader as Reader;
 /// A stream of events from the file of another tester. It ends at the end of the file or after the first error.
 #[derive(Debug)]
 pub struct ForeignReader {
-    history: ForeignHistory,
+    events: Arc<ForeignEvents>,
+    position: usize,
+    spare: Vec<Value>,
+    error: Option<ReadError>,
     format: Format,
 }
 
@@ -73,24 +79,29 @@ impl ForeignReader {
         // An error of the source is reported by the next reader.
         while window.rest().len() < RECOGNIZABLE && matches!(window.more(), Ok(true)) {}
         let format = FORMATS.iter().find(|format| (format.recognizes)(window.rest()))?;
-        Some(ForeignReader { history: (format.read)(&mut BufReader::new(window)), format: format.format })
+        let ForeignHistory { events, error } = (format.read)(&mut BufReader::new(window));
+        Some(ForeignReader::of(Arc::new(events), error, format.format))
     }
 
     pub(super) fn format(&self) -> Format {
         self.format
     }
 
+    /// A reader of the same events from their beginning, without the file; none if the file is damaged.
+    pub(super) fn again(&self) -> Option<ForeignReader> {
+        self.error.is_none().then(|| ForeignReader::of(Arc::clone(&self.events), None, self.format))
+    }
+
+    fn of(events: Arc<ForeignEvents>, error: Option<ReadError>, format: Format) -> ForeignReader {
+        ForeignReader { events, position: 0, spare: Vec::new(), error, format }
+    }
+
     pub(super) fn refill(&mut self, event: &mut Event) -> Result<bool, ReadError> {
-        let next = match &mut self.history.events {
-            ForeignEvents::Listed(events) => events.next(),
-            ForeignEvents::Sessions(sessions) => sessions.next(),
+        let more = match &*self.events {
+            ForeignEvents::Listed(events) => events.get(self.position).map(|next| event.clone_from(next)).is_some(),
+            ForeignEvents::Sessions(sessions) => sessions.fill(self.position, event, &mut self.spare),
         };
-        match next {
-            Some(next) => {
-                *event = next;
-                Ok(true)
-            }
-            None => self.history.error.take().map_or(Ok(false), Err),
-        }
+        self.position += 1;
+        if more { Ok(true) } else { self.error.take().map_or(Ok(false), Err) }
     }
 }

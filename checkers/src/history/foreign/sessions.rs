@@ -1,7 +1,5 @@
 //! Transactions on registers without times: only the order within each session is known.
 
-use std::collections::VecDeque;
-
 use indexmap::IndexSet;
 use rustc_hash::{FxBuildHasher, FxHashSet};
 use serde_json::{Value, json};
@@ -70,51 +68,49 @@ impl SessionHistory {
             }
         }
         self.transactions.retain(|transaction| !transaction.steps.is_empty());
-        SessionEvents { keys: self.keys, transactions: self.transactions.into_iter(), ready: VecDeque::new(), next: 0 }
+        SessionEvents(self)
     }
 }
 
-/// The events of the transactions, which run one after another.
+/// The events of the transactions, which run one after another: a call and a completion for each.
 #[derive(Debug)]
-pub(super) struct SessionEvents {
-    keys: IndexSet<Value, FxBuildHasher>,
-    transactions: std::vec::IntoIter<SessionTransaction>,
-    ready: VecDeque<Event>,
-    /// The index of the next event.
-    next: u64,
-}
+pub(super) struct SessionEvents(SessionHistory);
 
 impl SessionEvents {
-    fn value(&self, steps: &[ForeignStep], is_answer: bool) -> Value {
-        let step = |step: &ForeignStep| {
-            let value = step.value.filter(|_| step.is_write || is_answer);
-            json!([if step.is_write { "w" } else { "r" }, self.keys[step.key as usize], value])
+    /// Writes the event at this position into the memory of another; false if there is none. `spare` keeps
+    /// the memory of micro-operations between calls.
+    pub(super) fn fill(&self, position: usize, event: &mut Event, spare: &mut Vec<Value>) -> bool {
+        let Some(SessionTransaction { session, committed, steps }) = self.0.transactions.get(position / 2) else {
+            return false;
         };
-        steps.iter().map(step).collect()
-    }
-}
-
-impl Iterator for SessionEvents {
-    type Item = Event;
-
-    fn next(&mut self) -> Option<Event> {
-        if self.ready.is_empty() {
-            let SessionTransaction { session, committed, steps } = self.transactions.next()?;
-            let event = |kind, index, value| {
-                let (process, f) = (Process::Client(session), "txn".to_owned());
-                Event { index, process, kind, f, value, ..Event::empty() }
-            };
-            let mut call = event(Kind::Invoke, self.next, self.value(&steps, false));
-            if self.next == 0 {
-                rules::declare(rules::SESSIONS, &mut call);
+        let kind = if position.is_multiple_of(2) {
+            Kind::Invoke
+        } else if *committed {
+            Kind::Ok
+        } else {
+            Kind::Fail
+        };
+        let mut micros = if let Value::Array(micros) = event.value.take() { micros } else { Vec::new() };
+        spare.extend(micros.drain(steps.len().min(micros.len())..));
+        micros.resize_with(steps.len(), || spare.pop().unwrap_or_default());
+        for (micro, step) in micros.iter_mut().zip(steps) {
+            let (name, key) = (if step.is_write { "w" } else { "r" }, self.0.keys[step.key as usize].clone());
+            let value = Value::from(step.value.filter(|_| step.is_write || kind == Kind::Ok));
+            match micro.as_array_mut().map(Vec::as_mut_slice) {
+                Some([Value::String(old_name), old_key, old_value]) => {
+                    name.clone_into(old_name);
+                    (*old_key, *old_value) = (key, value);
+                }
+                _ => *micro = json!([name, key, value]),
             }
-            let completion = match committed {
-                true => event(Kind::Ok, self.next + 1, self.value(&steps, true)),
-                false => event(Kind::Fail, self.next + 1, Value::Null),
-            };
-            self.next += 2;
-            self.ready.extend([call, completion]);
         }
-        self.ready.pop_front()
+        let mut f = std::mem::take(&mut event.f);
+        "txn".clone_into(&mut f);
+        let value = if kind == Kind::Fail { Value::Null } else { Value::Array(micros) };
+        *event = Event { index: position as u64, process: Process::Client(*session), kind, f, value, ..Event::empty() };
+        if position == 0 {
+            rules::declare(rules::SESSIONS, event);
+        }
+        true
     }
 }

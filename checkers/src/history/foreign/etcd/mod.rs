@@ -40,7 +40,7 @@ pub(super) fn read(source: &mut dyn BufRead) -> ForeignHistory {
         && let Some(problem) = missing(&records)
     {
         return ForeignHistory {
-            events: ForeignEvents::Listed(Vec::new().into_iter()),
+            events: ForeignEvents::Listed(Vec::new()),
             error: Some(ReadError::new(1, None, problem)),
         };
     }
@@ -48,7 +48,7 @@ pub(super) fn read(source: &mut dyn BufRead) -> ForeignHistory {
     if read_error.is_some() {
         keep_calls(&mut events);
     }
-    ForeignHistory { events: ForeignEvents::Listed(events.into_iter()), error: read_error }
+    ForeignHistory { events: ForeignEvents::Listed(events), error: read_error }
 }
 
 /// The error for missing requests of other clients, which follows from the store's revision: that is 1 at first, and rises by
