@@ -19,7 +19,8 @@
 //! log refuses to open.
 //!
 //! A failed write or fsync is final: the contents of the disk are unknown from then on, so every further call fails and
-//! nothing more is acknowledged ("fsyncgate").
+//! nothing more is acknowledged ("fsyncgate"). The kernel keeps the pages of a failed fsync, marked as clean (Rebello et
+//! al., "Can applications recover from fsync failures?", ATC 2020), so the next process writes them again.
 //!
 //! # Not supported
 //!
@@ -55,7 +56,7 @@ pub enum WalError {
         holder: String,
     },
     /// The file is not a log, or has another version.
-    #[error("{path} is not a write-ahead log of this version ({what}): move it away to start with an empty replica")]
+    #[error("{path} is not a write-ahead log of this version ({what}): check the data directory")]
     Foreign {
         /// The file.
         path: PathBuf,
@@ -65,7 +66,8 @@ pub enum WalError {
     /// Records that were durable are damaged.
     #[error(
         "{path} is damaged at byte {offset} ({what}), and these bytes were durable once: \
-         restore the file, or move it away to let the replica learn everything from its peers"
+         leave this replica stopped, and copy the data from the others into a new cluster. With an empty or older log \
+         it would forget its votes, and the cluster could lose acknowledged writes"
     )]
     Corrupt {
         /// The file.
@@ -137,10 +139,11 @@ impl<T: Serialize + DeserializeOwned> Wal<T> {
         let mut file = OpenOptions::new().read(true).write(true).open(&path).map_err(io_error("open", &path))?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).map_err(io_error("read", &path))?;
-        let (records, end) = parse(&path, &bytes)?;
+        let LogFile { records, durable, end } = parse(&path, &bytes)?;
         let torn = bytes.len() as u64 - end;
         file.set_len(end).map_err(io_error("truncate the incomplete end of", &path))?;
-        // The previous process may have been killed between a write and its fsync; returned records must be durable.
+        // Returned records must be durable, also if the last fsync of the previous process failed or never came.
+        file.write_all_at(&bytes[durable as usize..end as usize], durable).map_err(io_error("write to", &path))?;
         file.sync_all().map_err(io_error("fsync", &path))?;
         let wal = Wal {
             dir: dir.to_owned(),
@@ -271,8 +274,17 @@ pub(crate) fn encode_file<T: Serialize>(records: &[T]) -> Result<Vec<u8>, WalErr
     Ok(bytes)
 }
 
-/// Decodes a log file. Returns the records, and the length of the file without its torn tail.
-pub(crate) fn parse<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<(Vec<T>, u64), WalError> {
+/// A decoded log file.
+pub(crate) struct LogFile<T> {
+    pub(crate) records: Vec<T>,
+    /// The length of the part that is known to be durable; at most `end`.
+    durable: u64,
+    /// The length without the torn tail.
+    pub(crate) end: u64,
+}
+
+/// Decodes a log file.
+pub(crate) fn parse<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<LogFile<T>, WalError> {
     let initial_length =
         frame::parse_file_header(bytes).map_err(|what| WalError::Foreign { path: path.to_owned(), what })?;
     let corrupt = |offset: usize, what: &str| WalError::Corrupt {
@@ -281,10 +293,11 @@ pub(crate) fn parse<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<(V
         what: what.to_owned(),
     };
     let mut records = Vec::new();
-    let mut at = FILE_HEADER;
+    let (mut at, mut durable) = (FILE_HEADER, initial_length);
     while at < bytes.len() {
         match frame::parse(bytes, at) {
-            Parsed::Frame { payload, .. } => {
+            Parsed::Frame { payload, watermark } => {
+                durable = durable.max(watermark.min(at as u64));
                 let record = postcard::from_bytes(payload).map_err(|error| {
                     corrupt(at, &format!("a record has a correct checksum, but cannot be decoded: {error}"))
                 })?;
@@ -298,7 +311,7 @@ pub(crate) fn parse<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<(V
     if (at as u64) < initial_length {
         return Err(corrupt(at, &format!("the file took its place with {initial_length} bytes")));
     }
-    Ok((records, at as u64))
+    Ok(LogFile { records, durable, end: at as u64 })
 }
 
 /// True if a valid frame after the invalid one at `bad` has a watermark beyond `bad`, so that the invalid one was

@@ -220,10 +220,11 @@ pub fn peer_frames(bytes: &[u8]) {
 pub fn log_file(bytes: &[u8]) {
     fn read<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &[u8]) {
         let path = Path::new("wal");
-        if let Ok((records, end)) = wal::parse::<T>(path, bytes) {
+        if let Ok(wal::LogFile { records, end, .. }) = wal::parse::<T>(path, bytes) {
             assert!(end <= bytes.len() as u64, "there is no more of it");
             let again = wal::encode_file(&records).expect("they were short enough");
-            assert_eq!(wal::parse::<T>(path, &again).expect("it was just written"), (records, again.len() as u64));
+            let parsed = wal::parse::<T>(path, &again).expect("it was just written");
+            assert_eq!((parsed.records, parsed.end), (records, again.len() as u64));
         }
     }
     read::<raft::RaftRecord>(bytes);

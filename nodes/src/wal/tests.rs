@@ -45,6 +45,18 @@ fn records_come_back_in_order_over_lives() {
 }
 
 #[test]
+fn the_last_batch_is_not_known_to_be_durable() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (mut wal, _) = open(dir.path());
+    let sizes = [1, 2].map(|number| {
+        wal.append(&[record(number), record(number)]).and_then(|()| wal.sync()).expect("room on the disk");
+        wal.size()
+    });
+    let file = parse::<Vec<u8>>(&wal.path, &std::fs::read(&wal.path).expect("a log")).expect("a whole log");
+    assert_eq!([file.durable, file.end], sizes);
+}
+
+#[test]
 fn a_file_cut_anywhere_loses_only_its_tail() {
     let dir = tempfile::tempdir().expect("a directory");
     let (records, ends) = three_batches(dir.path());
