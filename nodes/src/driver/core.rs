@@ -89,13 +89,17 @@ impl<R: Replica> ReplicaThread<R> {
             let wake = wanted.max(ticked + SHORTEST_TICK);
             match self.next(&mut inbox, wake).await {
                 WakeReason::Input(input) => {
-                    if matches!(input, Input::Tick) {
+                    let is_tick = matches!(input, Input::Tick);
+                    self.step(&mut replica, input)?;
+                    if is_tick {
                         ticked = Instant::now();
                     }
-                    self.step(&mut replica, input)?;
                 }
                 WakeReason::Client(FromClient::Connect { client, replies }) => {
-                    self.clients.insert(client, replies);
+                    // The end of a short session can arrive before its beginning.
+                    if !replies.is_closed() {
+                        self.clients.insert(client, replies);
+                    }
                 }
                 WakeReason::Client(FromClient::Request { client, request }) => {
                     self.step(&mut replica, Input::Request { client, request })?;
@@ -122,6 +126,8 @@ impl<R: Replica> ReplicaThread<R> {
             biased;
             _ = &mut inbox.asked => WakeReason::Asked,
             Some(synced) = inbox.synced.recv() => WakeReason::Synced(synced),
+            // A timer fires only when the runtime gets a turn, which may be after 128 more inputs.
+            () = std::future::ready(()), if Instant::now() >= wake => WakeReason::Input(Input::Tick),
             () = sleep_until(wake) => WakeReason::Input(Input::Tick),
             Some(client) = inbox.clients.gone.recv() => WakeReason::Gone(client),
             Some((from, message)) = inbox.messages.recv(), if room => WakeReason::Input(Input::Message { from, message }),

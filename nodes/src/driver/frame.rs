@@ -11,6 +11,8 @@ use crate::replica::NodeId;
 
 /// Maximum length of a frame in bytes.
 const LONGEST: usize = 64 << 20;
+/// Maximum length of the first frame, whose sender is not known yet.
+const LONGEST_HANDSHAKE: usize = 4 << 10;
 const MAGIC: [u8; 8] = *b"grudge/1";
 
 /// The first frame of a connection.
@@ -27,6 +29,11 @@ pub(crate) struct Handshake {
 impl Handshake {
     pub(crate) fn new(cluster: String, from: NodeId, to: NodeId, boot: u64) -> Self {
         Handshake { magic: MAGIC, cluster, from, to, boot }
+    }
+
+    /// Reads the first frame; `None` at the end of the stream.
+    pub(crate) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Self>> {
+        get_at_most(stream, LONGEST_HANDSHAKE).await
     }
 
     /// Checks that the connection is meant for this replica.
@@ -65,14 +72,21 @@ pub(crate) fn put<T: Serialize>(bytes: &mut BytesMut, value: &T) -> Result<(), S
 
 /// Reads a frame; `None` at the end of the stream.
 pub(crate) async fn get<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<T>> {
+    get_at_most(stream, LONGEST).await
+}
+
+async fn get_at_most<T: DeserializeOwned>(
+    stream: &mut (impl AsyncRead + Unpin),
+    longest: usize,
+) -> io::Result<Option<T>> {
     let bad = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
     let length = match stream.read_u32_le().await {
         Ok(length) => length as usize,
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
         Err(error) => return Err(error),
     };
-    if length > LONGEST {
-        return Err(bad(format!("a frame of {length} bytes is too long: at most {LONGEST} are allowed")));
+    if length > longest {
+        return Err(bad(format!("a frame of {length} bytes is too long: at most {longest} are allowed")));
     }
     // Memory is allocated for received bytes, not for the announced length.
     let mut body = Vec::new();

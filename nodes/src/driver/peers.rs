@@ -238,13 +238,12 @@ where
 
 async fn read_frames<M: DeserializeOwned>(
     state: &PeerListener,
-    stream: TcpStream,
+    mut stream: TcpStream,
     abort_handle: AbortHandle,
     messages: mpsc::Sender<(NodeId, M)>,
 ) -> io::Result<()> {
     let bad = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
-    let mut stream = BufReader::with_capacity(WRITE_SIZE, stream);
-    let hello = timeout(HANDSHAKE_TIMEOUT, frame::get::<Handshake>(&mut stream)).await;
+    let hello = timeout(HANDSHAKE_TIMEOUT, Handshake::read(&mut stream)).await;
     let Some(hello) = hello.map_err(|_| bad("it sent no handshake in time".to_owned()))?? else { return Ok(()) };
     hello.check(&state.cluster, state.id).map_err(bad)?;
     if !state.known.contains(&hello.from) {
@@ -262,6 +261,7 @@ async fn read_frames<M: DeserializeOwned>(
         }
         None => tracing::debug!(peer = %hello.from, "peer connected"),
     }
+    let mut stream = BufReader::with_capacity(WRITE_SIZE, stream);
     while let Some(message) = frame::get(&mut stream).await? {
         if messages.send((hello.from, message)).await.is_err() {
             return Ok(());

@@ -46,6 +46,8 @@ enum Ask {
     Flood(usize),
     /// Write this number, reach a failpoint, write the next number, reply.
     Point(u64),
+    /// Work until the next tick is overdue, and reply with its time in microseconds.
+    Work,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -97,6 +99,10 @@ impl Replica for Toy {
                     out.push(Output::Persist(vec![number + 1]));
                     out.push(Output::Event(ReplicaEvent::Looking));
                     out.push(Output::Reply { client, reply: self.durable.clone() });
+                }
+                Ask::Work => {
+                    std::thread::sleep(self.wake.saturating_sub(now) + Duration::from_millis(2));
+                    out.push(Output::Reply { client, reply: vec![self.wake.as_micros() as u64] });
                 }
                 Ask::Flood(count) => out.extend((0..count).map(|_| Output::Reply { client, reply: Vec::new() })),
             },
@@ -227,6 +233,21 @@ async fn bytes_of_strangers_do_no_harm() {
     let speaker = toy(1, dir.path(), one, &peers).expect("a toy starts");
     ask(&speaker, Ask::Add(7)).await;
     assert_eq!(ask(&hearer, Ask::Hear(7)).await, [7]);
+}
+
+#[tokio::test]
+async fn a_long_handshake_is_refused_by_its_length() {
+    let refused = Handshake::read(&mut &65_536_u32.to_le_bytes()[..]).await.expect_err("too long");
+    assert_eq!(refused.to_string(), "a frame of 65536 bytes is too long: at most 4096 are allowed");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tick_that_is_due_comes_before_requests() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let driver = alone(dir.path()).await;
+    let mut ticks = futures::future::join_all((0..20).map(|_| ask(&driver, Ask::Work))).await;
+    ticks.dedup();
+    assert_eq!(ticks.len(), 20);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -207,7 +207,7 @@ pub fn zab_peer(bytes: &[u8]) {
 pub fn peer_frames(bytes: &[u8]) {
     fn read<M: DeserializeOwned>(mut bytes: &[u8]) {
         let stream = &mut bytes;
-        if let Some(Ok(Some(hello))) = frame::get::<Handshake>(stream).now_or_never() {
+        if let Some(Ok(Some(hello))) = Handshake::read(stream).now_or_never() {
             let _refused = hello.check("grudge", VICTIM);
         }
         while let Some(Ok(Some(_))) = frame::get::<M>(stream).now_or_never() {}
