@@ -33,6 +33,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod txn;
+mod write_set;
 
 pub use crate::request_id::RequestId;
 pub(crate) use command::Command;

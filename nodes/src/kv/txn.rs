@@ -1,7 +1,5 @@
 //! Transactions: validation, and the choice of the operations to execute.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 
 use super::api::{
@@ -9,41 +7,7 @@ use super::api::{
     Relation, TxnCondition, TxnOp,
 };
 use super::mvcc::Mvcc;
-
-/// The keys that a list of operations writes, to detect duplicates.
-#[derive(Debug, Default)]
-struct WriteSet {
-    puts: BTreeSet<Bytes>,
-    deletes: Vec<KeySpan>,
-}
-
-impl WriteSet {
-    fn put(&mut self, key: &Bytes) -> Result<(), Error> {
-        let fresh = self.puts.insert(key.clone()) && !self.deletes.iter().any(|span| span.contains(key));
-        if fresh { Ok(()) } else { Err(Error::DuplicateKey) }
-    }
-
-    fn delete(&mut self, span: &KeySpan) -> Result<(), Error> {
-        if self.puts.iter().any(|key| span.contains(key)) {
-            return Err(Error::DuplicateKey);
-        }
-        self.deletes.push(span.clone());
-        Ok(())
-    }
-
-    /// Adds the two branches of a nested transaction. They may write the same keys, since only one is executed, but no
-    /// key of this list.
-    fn merge_branches(&mut self, one: WriteSet, other: WriteSet) -> Result<(), Error> {
-        let deletes: Vec<KeySpan> = one.deletes.into_iter().chain(other.deletes).collect();
-        let puts: BTreeSet<Bytes> = one.puts.into_iter().chain(other.puts).collect();
-        if deletes.iter().any(|span| self.puts.iter().any(|key| span.contains(key))) {
-            return Err(Error::DuplicateKey);
-        }
-        puts.iter().try_for_each(|key| self.put(key))?;
-        self.deletes.extend(deletes);
-        Ok(())
-    }
-}
+use super::write_set::WriteSet;
 
 /// Checks all that does not depend on the state.
 pub(crate) fn validate(txn: &KvTxnRequest) -> Result<(), Error> {
@@ -73,7 +37,7 @@ fn write_set(ops: &[TxnOp]) -> Result<WriteSet, Error> {
             }
             TxnOp::Txn(inner) => {
                 let (success, failure) = branch_write_sets(inner)?;
-                all.merge_branches(success, failure)?;
+                all.merge_branches(&success, &failure)?;
             }
         }
     }
