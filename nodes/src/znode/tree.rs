@@ -4,6 +4,7 @@
 //! server. A change that fails with an [`ErrorCode`] has no effect. Access control lists are stored, not enforced.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::replace;
 
 use serde::{Deserialize, Serialize};
 
@@ -115,8 +116,22 @@ fn count(n: usize) -> i32 {
     i32::try_from(n).unwrap_or(i32::MAX)
 }
 
+/// Returns the value before.
+fn increment(counter: &mut i32) -> i32 {
+    replace(counter, counter.wrapping_add(1))
+}
+
 fn check_version(expected: i32, actual: i32) -> Result<(), ErrorCode> {
     if expected == -1 || expected == actual { Ok(()) } else { Err(ErrorCode::BadVersion) }
+}
+
+/// The fields of a node before a change. They are moved here, so a multi costs the same below a node of any size.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Undo {
+    Node(Option<Znode>),
+    Children { creates: i32, pzxid: i64 },
+    Data { data: Option<Vec<u8>>, version: i32, mzxid: i64, mtime: i64 },
+    Acl { acl: Vec<Acl>, aversion: i32 },
 }
 
 /// All znodes.
@@ -127,7 +142,7 @@ pub struct Tree {
     ephemerals: BTreeMap<SessionId, BTreeSet<String>>,
     /// The former values of nodes changed by a multi in progress, newest last.
     #[serde(skip)]
-    undo: Option<Vec<(String, Option<Znode>)>>,
+    undo: Option<Vec<(String, Undo)>>,
 }
 
 impl Default for Tree {
@@ -142,11 +157,7 @@ impl Tree {
     pub fn new() -> Tree {
         let mut tree = Tree { nodes: BTreeMap::new(), ephemerals: BTreeMap::new(), undo: None };
         for path in ["/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"] {
-            tree.nodes.insert(path.to_owned(), Znode::new(0, 0, None, Acl::open(), None));
-            if let Some((parent, name)) = path::split(path) {
-                let parent = tree.nodes.get_mut(parent).expect("parents come first in the list above");
-                parent.children.insert(name.to_owned());
-            }
+            tree.put(path, Some(Znode::new(0, 0, None, Acl::open(), None)));
         }
         tree
     }
@@ -180,11 +191,9 @@ impl Tree {
         if parent.owner.is_some() {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
-        let (_, name) = path::split(&full).expect("a path under a parent has a name");
-        self.change(parent_path, |parent| {
-            parent.creates = parent.creates.wrapping_add(1);
-            parent.pzxid = zxid;
-            parent.children.insert(name.to_owned());
+        self.change(parent_path, |parent| Undo::Children {
+            creates: increment(&mut parent.creates),
+            pzxid: replace(&mut parent.pzxid, zxid),
         });
         let owner = create.mode.is_ephemeral().then_some(session);
         let node = Znode::new(zxid, time, create.data.clone(), create.acl.clone(), owner);
@@ -199,15 +208,15 @@ impl Tree {
     /// It is missing, has another version or children, or is the root.
     pub fn delete(&mut self, zxid: i64, path: &str, version: i32) -> Result<(), ErrorCode> {
         path::validate(path)?;
-        let (parent, name) = path::split(path).ok_or(ErrorCode::BadArguments)?;
+        let (parent, _) = path::split(path).ok_or(ErrorCode::BadArguments)?;
         let node = self.nodes.get(path).ok_or(ErrorCode::NoNode)?;
         check_version(version, node.version)?;
         if !node.children.is_empty() {
             return Err(ErrorCode::NotEmpty);
         }
-        self.change(parent, |parent| {
-            parent.pzxid = zxid;
-            parent.children.remove(name);
+        self.change(parent, |parent| Undo::Children {
+            creates: parent.creates,
+            pzxid: replace(&mut parent.pzxid, zxid),
         });
         self.put(path, None);
         Ok(())
@@ -227,12 +236,11 @@ impl Tree {
     ) -> Result<Stat, ErrorCode> {
         path::validate(path)?;
         self.check(path, version)?;
-        Ok(self.change(path, |node| {
-            node.data = data;
-            node.version = node.version.wrapping_add(1);
-            node.mzxid = zxid;
-            node.mtime = time;
-            node.stat()
+        Ok(self.change(path, |node| Undo::Data {
+            data: replace(&mut node.data, data),
+            version: increment(&mut node.version),
+            mzxid: replace(&mut node.mzxid, zxid),
+            mtime: replace(&mut node.mtime, time),
         }))
     }
 
@@ -247,10 +255,9 @@ impl Tree {
         }
         let node = self.nodes.get(path).ok_or(ErrorCode::NoNode)?;
         check_version(version, node.aversion)?;
-        Ok(self.change(path, |node| {
-            node.acl = acl;
-            node.aversion = node.aversion.wrapping_add(1);
-            node.stat()
+        Ok(self.change(path, |node| Undo::Acl {
+            acl: replace(&mut node.acl, acl),
+            aversion: increment(&mut node.aversion),
         }))
     }
 
@@ -281,7 +288,7 @@ impl Tree {
         let undo = self.undo.take().unwrap_or_default();
         if result.is_err() {
             for (path, before) in undo.into_iter().rev() {
-                self.put(&path, before);
+                self.restore(&path, before);
             }
         }
         result
@@ -348,17 +355,48 @@ impl Tree {
         self.nodes.is_empty()
     }
 
-    /// Changes an existing node.
-    fn change<T>(&mut self, path: &str, change: impl FnOnce(&mut Znode) -> T) -> T {
-        let node = self.nodes.get_mut(path).expect("the caller has seen that the node is there");
-        if let Some(undo) = &mut self.undo {
-            undo.push((path.to_owned(), Some(node.clone())));
-        }
-        change(node)
+    fn existing(&mut self, path: &str) -> &mut Znode {
+        self.nodes.get_mut(path).expect("the caller has seen that the node is there")
     }
 
-    /// Inserts or removes the node at a path and updates the index of ephemeral nodes.
+    /// Changes an existing node, and returns its new stat.
+    fn change(&mut self, path: &str, change: impl FnOnce(&mut Znode) -> Undo) -> Stat {
+        let node = self.existing(path);
+        let (before, stat) = (change(node), node.stat());
+        if let Some(undo) = &mut self.undo {
+            undo.push((path.to_owned(), before));
+        }
+        stat
+    }
+
+    fn restore(&mut self, path: &str, before: Undo) {
+        match before {
+            Undo::Node(node) => self.put(path, node),
+            Undo::Children { creates, pzxid } => {
+                let node = self.existing(path);
+                (node.creates, node.pzxid) = (creates, pzxid);
+            }
+            Undo::Data { data, version, mzxid, mtime } => {
+                let node = self.existing(path);
+                (node.data, node.version, node.mzxid, node.mtime) = (data, version, mzxid, mtime);
+            }
+            Undo::Acl { acl, aversion } => {
+                let node = self.existing(path);
+                (node.acl, node.aversion) = (acl, aversion);
+            }
+        }
+    }
+
+    /// Inserts or removes the node at a path, also among the children of its parent and the ephemeral nodes.
     fn put(&mut self, path: &str, node: Option<Znode>) {
+        if let Some((parent, name)) = path::split(path) {
+            let children = &mut self.existing(parent).children;
+            if node.is_some() {
+                children.insert(name.to_owned());
+            } else {
+                children.remove(name);
+            }
+        }
         let owner = node.as_ref().and_then(|node| node.owner);
         let before = match node {
             Some(node) => self.nodes.insert(path.to_owned(), node),
@@ -376,7 +414,50 @@ impl Tree {
             self.ephemerals.entry(session).or_default().insert(path.to_owned());
         }
         if let Some(undo) = &mut self.undo {
-            undo.push((path.to_owned(), before));
+            undo.push((path.to_owned(), Undo::Node(before)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::znode::op::{CreateAnswer, CreateMode};
+
+    /// Tries changes, each given as its kind and its path.
+    fn try_all(tree: &mut Tree, zxid: i64, changes: &[(u8, String)]) {
+        for (kind, path) in changes {
+            let data = Some(zxid.to_be_bytes().to_vec());
+            let create = |mode| Create {
+                path: path.clone(),
+                data: data.clone(),
+                acl: Acl::open(),
+                mode,
+                answer: CreateAnswer::Path,
+            };
+            let _refused = match kind {
+                0 | 1 => tree.create(zxid, zxid, SessionId(1), &create(CreateMode::Persistent)).err(),
+                2 => tree.create(zxid, zxid, SessionId(zxid), &create(CreateMode::Ephemeral)).err(),
+                3 => tree.delete(zxid, path, -1).err(),
+                4 => tree.set_data(zxid, zxid, path, data, -1).err(),
+                _ => tree.set_acl(path, vec![Acl { perms: zxid as i32, ..Acl::open().remove(0) }], -1).err(),
+            };
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_failed_multi_changes_nothing(changes in prop::collection::vec((0..6_u8, "(/[ab]){1,2}"), 40)) {
+            let mut tree = Tree::new();
+            try_all(&mut tree, 1, &changes[..20]);
+            let before = tree.clone();
+            let failed = tree.atomically(|tree| {
+                try_all(tree, 2, &changes[20..]);
+                Err::<(), ()>(())
+            });
+            prop_assert_eq!((failed, tree), (Err(()), before));
         }
     }
 }
