@@ -13,6 +13,7 @@ pub mod failpoint;
 pub mod fuzzing;
 pub mod kind;
 pub mod kv;
+mod log_growth;
 mod outbox;
 mod paxos;
 pub mod raft;

@@ -52,9 +52,6 @@ pub trait ReplicatedLog: Debug + Send + Sized + 'static {
     /// The newest snapshot, from which the service starts after [`ReplicatedLog::recover`].
     fn snapshot(&self) -> Option<&Snapshot>;
 
-    /// Approximate size in bytes of the entries that a restart would have to replay.
-    fn log_bytes(&self) -> usize;
-
     /// Proposes an entry, here or by forwarding it to the leader. It is lost if that leader's term ends before it is
     /// committed.
     ///

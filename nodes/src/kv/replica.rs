@@ -14,6 +14,7 @@ use super::message::{KvMessage, LeaseRequest, LeaseResponse};
 use super::pending::{ForwardedRequest, PendingRead, PendingReads, Proposal, ReadRequest, Requester};
 use super::{CompactionTrigger, KvConfig, KvState, txn};
 use crate::bugs::Bug;
+use crate::log_growth::LogGrowth;
 use crate::raft::Raft;
 use crate::replica::{self, ClientId, Input, NodeId, ReplicaEvent, Time};
 use crate::replicated_log::{Entry, Index, LogConfig, LogEffect, Position, ReplicatedLog, Snapshot, Term};
@@ -29,6 +30,7 @@ pub struct KvReplica<L: ReplicatedLog = Raft> {
     state: KvState,
     /// The last entry of the log that the state contains.
     applied: Position,
+    growth: LogGrowth,
     /// The number of requests numbered in this incarnation.
     requests: u64,
     proposals: BTreeMap<u64, Proposal>,
@@ -222,6 +224,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
             self.fail_proposals_before(entry.at.term, Error::LeaderChanged, out);
         }
         self.applied = entry.at;
+        self.growth.add(&entry.data);
         // Kv-index-early (etcd issue 13766): takes a snapshot between updating the index and applying the entry.
         if self.has_bug(Bug::KvIndexEarly) {
             self.compact();
@@ -247,6 +250,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
         let (last, state) = self.received_snapshot.take().expect("a snapshot is decoded before the consensus sees it");
         assert_eq!(last, snapshot.last, "the consensus restores what it was just handed");
         (self.applied, self.state, self.countdown) = (last, state, None);
+        self.growth = LogGrowth::after(&snapshot.data);
         // The snapshot does not show whether it contains these proposals.
         self.fail_proposals_before(last.term + 1, Error::Timeout, out);
         out.push(KvOutput::Event(ReplicaEvent::Restored { position: last.index }));
@@ -334,14 +338,16 @@ impl<L: ReplicatedLog> KvReplica<L> {
     fn compact(&mut self) -> bool {
         let snapshot = self.log.snapshot();
         let due = match self.config.compaction.trigger {
-            CompactionTrigger::Bytes(bytes) => {
-                self.log.log_bytes() > bytes.max(snapshot.map_or(0, |snapshot| snapshot.data.len()))
-            }
+            CompactionTrigger::Bytes(bytes) => self.growth.exceeds(bytes),
             CompactionTrigger::Entries(most) => {
                 self.applied.index >= snapshot.map_or(0, |snapshot| snapshot.last.index) + most
             }
         };
-        due && self.log.compact(self.applied.index, || self.state.encode())
+        due && self.log.compact(self.applied.index, || {
+            let state = self.state.encode();
+            self.growth = LogGrowth::after(&state);
+            state
+        })
     }
 
     fn status(&self) -> KvStatus {
@@ -379,6 +385,7 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
             snapshot.map(|snapshot| KvState::decode(&snapshot.data).expect("it was decoded before it was kept"));
         KvReplica {
             config,
+            growth: snapshot.map(|snapshot| LogGrowth::after(&snapshot.data)).unwrap_or_default(),
             applied: snapshot.map_or_else(Position::default, |snapshot| snapshot.last),
             restored: snapshot.map(|snapshot| snapshot.last.index),
             log,

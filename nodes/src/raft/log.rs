@@ -12,7 +12,6 @@ pub struct RaftLog {
     base: Position,
     base_chain: u64,
     slots: Vec<LogSlot>,
-    bytes: usize,
     snapshot: Option<Snapshot>,
 }
 
@@ -29,6 +28,9 @@ fn size(entry: &Entry) -> usize {
     entry.data.len() + ENTRY_OVERHEAD
 }
 
+/// Maximum size in bytes of the entries that stay in memory although a snapshot contains them.
+const KEEP_BYTES: usize = 16 << 20;
+
 impl RaftLog {
     /// The position of the last entry, or the base if there is none.
     pub fn last(&self) -> Position {
@@ -43,11 +45,6 @@ impl RaftLog {
     /// The newest snapshot.
     pub(crate) fn snapshot(&self) -> Option<&Snapshot> {
         self.snapshot.as_ref()
-    }
-
-    /// Approximate encoded size in bytes of the entries that a restart would have to replay.
-    pub(crate) fn bytes(&self) -> usize {
-        self.bytes
     }
 
     fn slot(&self, index: Index) -> Option<&LogSlot> {
@@ -88,7 +85,6 @@ impl RaftLog {
         assert_eq!(entry.at.index, self.last().index + 1, "a log has no gaps");
         assert!(entry.at.term >= self.last().term, "terms in a log never fall");
         let before = self.slots.last().map_or(self.base_chain, |slot| slot.chain);
-        self.bytes += size(&entry);
         let chain = mix(before, entry.digest());
         self.slots.push(LogSlot { entry, chain });
     }
@@ -96,9 +92,7 @@ impl RaftLog {
     /// Removes all entries after this index.
     pub(crate) fn truncate_after(&mut self, index: Index) {
         let keep = usize::try_from(index.saturating_sub(self.base.index)).unwrap_or(usize::MAX);
-        for slot in self.slots.drain(keep.min(self.slots.len())..) {
-            self.bytes = self.bytes.saturating_sub(size(&slot.entry));
-        }
+        self.slots.truncate(keep);
     }
 
     /// Returns entries from an index on, of at most `max_bytes` together, but at least one if there is one.
@@ -119,15 +113,18 @@ impl RaftLog {
     }
 
     /// Replaces a prefix of the log by a snapshot. The last `keep` entries of the prefix stay in memory, for followers
-    /// that are only slightly behind.
+    /// that are only slightly behind, as far as [`KEEP_BYTES`] allows.
     pub(crate) fn compact(&mut self, snapshot: Snapshot, keep: Index) {
-        let cut = snapshot.last.index.saturating_sub(keep).max(self.base.index);
+        let (mut cut, mut room) = (snapshot.last.index.max(self.base.index), KEEP_BYTES);
+        while cut > snapshot.last.index.saturating_sub(keep)
+            && let Some(left) = self.entry(cut).and_then(|entry| room.checked_sub(entry.data.len()))
+        {
+            (cut, room) = (cut - 1, left);
+        }
         let base = Position { index: cut, term: self.term_at(cut).expect("the cut lies inside the log") };
         let chain = self.chain_at(cut).expect("the cut lies inside the log");
         self.slots.drain(..usize::try_from(cut - self.base.index).expect("a log fits in memory"));
         (self.base, self.base_chain) = (base, chain);
-        let last = snapshot.last.index;
-        self.bytes = self.slots.iter().filter(|s| s.entry.at.index > last).map(|s| size(&s.entry)).sum();
         self.snapshot = Some(snapshot);
     }
 
@@ -137,13 +134,8 @@ impl RaftLog {
             self.compact(snapshot, 0);
             return;
         }
-        *self = RaftLog {
-            base: snapshot.last,
-            base_chain: snapshot.chain,
-            slots: Vec::new(),
-            bytes: 0,
-            snapshot: Some(snapshot),
-        };
+        *self =
+            RaftLog { base: snapshot.last, base_chain: snapshot.chain, slots: Vec::new(), snapshot: Some(snapshot) };
     }
 
     /// The records from which this log can be restored.
@@ -236,6 +228,14 @@ mod tests {
             [RaftRecord::Snapshot(snapshot), RaftRecord::Entry(entry(4, 2)), RaftRecord::Entry(entry(5, 3))],
             "entries inside the snapshot are not written again"
         );
+    }
+
+    #[test]
+    fn few_large_entries_stay_after_a_snapshot() {
+        let (mut log, data) = (RaftLog::default(), Bytes::from(vec![0; KEEP_BYTES / 3]));
+        (1..=5).for_each(|index| log.push(Entry { at: at(index, 1), data: data.clone() }));
+        log.compact(Snapshot { last: at(5, 1), chain: 0, data: Bytes::new() }, 1000);
+        assert_eq!(log.base(), at(2, 1));
     }
 
     #[test]

@@ -178,10 +178,6 @@ impl ReplicatedLog for Raft {
         self.log.snapshot()
     }
 
-    fn log_bytes(&self) -> usize {
-        self.log.bytes()
-    }
-
     fn propose(&mut self, data: Bytes) -> Result<Term, NoLeader> {
         if let RoleState::Leader(leading) = &mut self.state {
             leading.proposals.push(data);

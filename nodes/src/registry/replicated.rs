@@ -6,6 +6,7 @@ use std::fmt::Debug;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::log_growth::LogGrowth;
 use crate::raft::{Raft, RaftMessage, RaftRecord};
 use crate::replica::{NodeId, ReplicaEvent};
 use crate::replicated_log::{
@@ -43,6 +44,7 @@ pub(super) struct Replicated<M> {
     pub state: M,
     requests: AppliedRequests,
     applied: Position,
+    growth: LogGrowth,
     durable: u64,
     /// Reads that wait for their index, and those that wait until it is applied.
     unconfirmed: BTreeMap<ReadId, (RequestId, HttpRequest)>,
@@ -64,8 +66,8 @@ impl<M: StateMachine> Replicated<M> {
             keep_entries: KEEP_ENTRIES,
         };
         let log = Raft::recover(config, io.now, records);
-        let (state, requests, applied, unconfirmed, confirmed) = Default::default();
-        let mut replicated = Replicated { log, state, requests, applied, durable: 0, unconfirmed, confirmed };
+        let (state, requests, applied, growth, unconfirmed, confirmed) = Default::default();
+        let mut replicated = Replicated { log, state, requests, applied, growth, durable: 0, unconfirmed, confirmed };
         io.report(ReplicaEvent::Looking);
         if let Some(snapshot) = replicated.log.snapshot().cloned() {
             replicated.restore(io, &snapshot);
@@ -101,12 +103,13 @@ impl<M: StateMachine> Replicated<M> {
 
     fn restore(&mut self, io: &mut Io<impl Service>, snapshot: &Snapshot) {
         (self.state, self.requests) = Self::decode(snapshot).expect("it was decoded before the log saw it");
-        self.applied = snapshot.last;
+        (self.applied, self.growth) = (snapshot.last, LogGrowth::after(&snapshot.data));
         io.report(ReplicaEvent::Restored { position: snapshot.last.index });
     }
 
     fn apply(&mut self, io: &mut Io<impl Service>, entry: &Entry, changes: &mut Vec<M::Change>) {
         self.applied = entry.at;
+        self.growth.add(&entry.data);
         io.report(ReplicaEvent::Applied { position: entry.at.index, digest: entry.digest() });
         // The entry with which a leader begins has no command.
         if let Ok((id, command)) = postcard::from_bytes(&entry.data)
@@ -132,8 +135,13 @@ impl<M: StateMachine> Replicated<M> {
         }
         let mut news = LogNews { changes: Vec::new(), restored: false, reads: Vec::new() };
         self.perform(io, &mut news);
-        let due = self.log.log_bytes() > self.log.snapshot().map_or(0, |last| last.data.len()).max(SMALLEST_LOG);
-        if due && self.log.compact(self.applied.index, || encode(&(&self.state, &self.requests))) {
+        let due = self.growth.exceeds(SMALLEST_LOG);
+        let snapshot = || {
+            let state = encode(&(&self.state, &self.requests));
+            self.growth = LogGrowth::after(&state);
+            state
+        };
+        if due && self.log.compact(self.applied.index, snapshot) {
             self.perform(io, &mut news);
         }
         while let Some(read) = self.confirmed.first_entry().filter(|read| read.key().0 <= self.applied.index) {

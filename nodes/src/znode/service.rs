@@ -35,8 +35,12 @@ use super::session::{Password, SessionId, negotiate};
 use super::txn::{Replay, RequestOrigin, SessionTxn, ZkState};
 use super::watch::Watches;
 use crate::bugs::Bug;
+use crate::log_growth::LogGrowth;
 use crate::replica::{ClientId, Time};
 use crate::zab::{self, FollowerLink};
+
+/// A log of more bytes than this and than the last snapshot is replaced, however few transactions it has.
+const LARGE_LOG: usize = 32 << 20;
 
 /// An effect for [`ZkReplica`](super::ZkReplica) to perform.
 #[derive(Debug)]
@@ -76,6 +80,7 @@ pub(crate) struct ZkService {
     /// Time of the next report.
     report_at: Time,
     until_snapshot: u32,
+    growth: LogGrowth,
     /// The state in the middle of the last transaction; only with the seeded bug `zab-multi-zxid`.
     half_applied: Option<ZkState>,
     /// A transaction or snapshot that cannot be decoded.
@@ -106,6 +111,7 @@ impl ZkService {
             active_sessions: BTreeSet::new(),
             report_at: Time::MAX,
             until_snapshot,
+            growth: LogGrowth::default(),
             half_applied: None,
             defect: None,
             config,
@@ -221,6 +227,7 @@ impl ZkService {
 
     /// Replaces the state by a snapshot, received from another server or read from the own log.
     pub(crate) fn restore(&mut self, zxid: i64, state: &[u8]) {
+        self.growth = LogGrowth::after(state);
         match ZkState::decode(state) {
             Ok(state) => self.state = ZkState { zxid, ..state },
             Err(error) => self.defect = Some(format!("the snapshot of {zxid:#x} cannot be read: {error}")),
@@ -238,6 +245,7 @@ impl ZkService {
         out: &mut Vec<ServiceEffect>,
     ) {
         self.until_snapshot = self.until_snapshot.saturating_sub(1);
+        self.growth.add(payload);
         let txn = match SessionTxn::decode(payload) {
             Ok(txn) => txn,
             Err(error) => {
@@ -270,11 +278,13 @@ impl ZkService {
 
     /// Encodes a snapshot if one is due. Called when all committed transactions are delivered.
     pub(crate) fn snapshot(&mut self) -> Option<Bytes> {
-        if self.until_snapshot > 0 {
+        if self.until_snapshot > 0 && !self.growth.exceeds(LARGE_LOG) {
             return None;
         }
         self.until_snapshot = draw_snapshot(&self.config, &mut self.rng);
-        Some(self.half_applied.take().map_or_else(|| self.state.encode(), |half| half.encode()))
+        let state = self.half_applied.take().map_or_else(|| self.state.encode(), |half| half.encode());
+        self.growth = LogGrowth::after(&state);
+        Some(state)
     }
 
     /// True if a snapshot is due in the middle of this transaction: the seeded bug `zab-multi-zxid`.

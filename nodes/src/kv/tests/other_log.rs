@@ -114,10 +114,6 @@ impl ReplicatedLog for LocalLog {
         self.snapshot.as_ref()
     }
 
-    fn log_bytes(&self) -> usize {
-        self.entries.iter().map(|entry| entry.data.len()).sum()
-    }
-
     fn propose(&mut self, data: Bytes) -> Result<Term, NoLeader> {
         self.append(data);
         Ok(self.life)

@@ -64,7 +64,6 @@ pub(crate) struct MultiPaxos {
     applied: Position,
     /// Each slot up to here is applied, or has a vote of the promised ballot.
     through: Index,
-    log_bytes: usize,
     /// The highest ballot that any message had.
     seen: Term,
     leader: Option<NodeId>,
@@ -140,7 +139,6 @@ impl MultiPaxos {
         let mut records = Vec::new();
         for (slot, value) in (after + 1..).zip(values) {
             if slot > self.applied.index && self.votes.get(&slot).is_none_or(|vote| vote.ballot != ballot) {
-                self.log_bytes += value.data.len() + size_of::<SlotVote>();
                 let vote = SlotVote { ballot, value };
                 records.push(MultiRecord::Voted(slot, vote.clone()));
                 self.votes.insert(slot, vote);
@@ -176,7 +174,7 @@ impl MultiPaxos {
         ];
         let votes = self.votes_after(last).map(|(slot, vote)| MultiRecord::Voted(slot, vote));
         self.effects.push(LogEffect::Rewrite(head.into_iter().chain(votes).collect()));
-        (self.snapshot, self.log_bytes) = (Some(snapshot), 0);
+        self.snapshot = Some(snapshot);
     }
 
     fn install(&mut self, snapshot: Snapshot) {
@@ -206,7 +204,6 @@ impl ReplicatedLog for MultiPaxos {
         let applied = snapshot.as_ref().map_or_else(Position::default, |snapshot| snapshot.last);
         let mut member = MultiPaxos {
             rng: ChaCha8Rng::seed_from_u64(config.seed ^ life.rotate_left(32)),
-            log_bytes: votes.values().map(|vote| vote.value.data.len() + size_of::<SlotVote>()).sum(),
             config,
             life,
             promised,
@@ -253,10 +250,6 @@ impl ReplicatedLog for MultiPaxos {
 
     fn snapshot(&self) -> Option<&Snapshot> {
         self.snapshot.as_ref()
-    }
-
-    fn log_bytes(&self) -> usize {
-        self.log_bytes
     }
 
     fn propose(&mut self, data: Bytes) -> Result<Term, NoLeader> {

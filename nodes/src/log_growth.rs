@@ -1,0 +1,47 @@
+//! Decides by size when a log is replaced by a snapshot.
+
+/// Approximate size in bytes of an entry's metadata in a record.
+const ENTRY_OVERHEAD: usize = 24;
+
+/// The bytes that a snapshot would free, beside those that the last one took. Entries that are not applied yet do not
+/// count, since they stay in the log.
+#[derive(Debug, Default)]
+pub(crate) struct LogGrowth {
+    applied: usize,
+    snapshot: usize,
+}
+
+impl LogGrowth {
+    /// Counts from a snapshot on.
+    pub(crate) fn after(snapshot: &[u8]) -> LogGrowth {
+        LogGrowth { applied: 0, snapshot: snapshot.len() }
+    }
+
+    /// Counts an entry that was applied.
+    pub(crate) fn add(&mut self, entry: &[u8]) {
+        self.applied += entry.len() + ENTRY_OVERHEAD;
+    }
+
+    /// True if the log is larger than this, and than the last snapshot: then the cost of snapshots for each entry does
+    /// not grow with the state (Ongaro, "Consensus: bridging theory and practice", 2014, section 5.1.2).
+    pub(crate) fn exceeds(&self, bytes: usize) -> bool {
+        self.applied > bytes.max(self.snapshot)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_state_waits_for_a_large_log() {
+        let entries_until_due = |state: usize| {
+            let mut growth = LogGrowth::after(&vec![0; state]);
+            (1..100).find(|_| {
+                growth.add(&[0; 1000]);
+                growth.exceeds(3000)
+            })
+        };
+        assert_eq!([0, 2000, 20_000].map(entries_until_due), [3, 3, 20].map(Some));
+    }
+}
