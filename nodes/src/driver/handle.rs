@@ -7,8 +7,9 @@ use tokio::sync::mpsc;
 
 use crate::replica::{ClientId, Replica};
 
-/// Maximum number of replies that wait for a client. A client with more loses its session.
-const REPLIES: usize = 4_096;
+/// Maximum number of replies that wait for a client. A client with more loses its session. One request can have
+/// that many: a `setWatches` of 1 MiB names fewer than 2¹⁸ paths, and each may have missed an event.
+const REPLIES: usize = 1 << 18;
 
 /// The replica has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

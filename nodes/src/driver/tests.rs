@@ -278,13 +278,13 @@ async fn a_client_that_takes_no_replies_is_let_go() {
     let dir = tempfile::tempdir().expect("a directory");
     let driver = alone(dir.path()).await;
     let mut slow = driver.handle().connect().await.expect("a toy lives");
-    slow.requests.send(Ask::Flood(100_000)).await.expect("a toy lives");
+    slow.requests.send(Ask::Flood(300_000)).await.expect("a toy lives");
     ask(&driver, Ask::List).await;
     let mut replies = 0;
     while timeout(LONG, slow.replies.next()).await.expect("it ends").is_some() {
         replies += 1;
     }
-    assert!(replies < 100_000);
+    assert_eq!(replies, 1 << 18);
 }
 
 #[tokio::test(flavor = "multi_thread")]
