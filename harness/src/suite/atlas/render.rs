@@ -19,9 +19,9 @@ const KEY: &str = "\
 - **Levels** say whether the run's history has them; `?` is undecided. `no` is a proof, and `yes` only says that this run
   showed no violation. *Strong* is linearizable. *Session* is monotonic reads with read-your-writes. *Monotonic* is
   monotonic reads. *Eventual* is agreement of all nodes in the end. A client stays at one node, which makes the two
-  session levels easy to keep.
+  session levels easy to keep; only those of Redis Sentinel follow the master.
 - **Under a fault**, `3 / 0` says that in its second half the clients of 3 nodes could read, and those of none write.
-- **Latency** is the median of reads / writes before the first fault.
+- **Latency** is the median of reads / writes before the first fault: in the first seconds, while a JVM is cold.
 - `–` marks what the workload does not have.";
 
 /// A text, and its background in the picture.
