@@ -27,7 +27,7 @@ Examples:
   grudge hunt
   grudge hunt raft-stale-read zab-skip-trunc --rounds 1 --real
 
-Each bug is enabled in the nodes of `raft` or `zab`, and tests run with new seeds until a check finds a violation. The \
+Each bug is enabled in the nodes of its system, and tests run with new seeds until a check finds a violation. The \
 control row runs the same tests without bugs: any violation there is a false positive.
 
 Exit codes: 0 as expected; 1 a bug was missed that an earlier hunt in this store or the baseline found, or the control \

@@ -51,7 +51,7 @@ enum ListKind {
     Faults,
     /// Points in the code of the built-in replicas at which a fault can be injected, as in kill@zab-established
     Failpoints,
-    /// Bugs that can be enabled in `raft` and `zab`, to see that tests find them
+    /// Bugs that can be enabled in the built-in replicas, to see that tests find them
     Bugs,
 }
 
