@@ -101,13 +101,15 @@ impl VectorClocks {
     }
 
     fn reads_of(&self, facts: &Facts, reader: Txn, (first, row): (u32, &Row), implied: &mut Vec<ImpliedOrder>) {
+        // Under read atomic with sessions, a transaction sees only its own chain.
+        let mut visible = (first..).zip(row).filter(|(_, seen)| **seen > 0).map(|(chain, _)| chain);
+        let Some(lowest) = visible.next() else { return };
+        let highest = visible.last().unwrap_or(lowest);
         for &ReadFrom { key, source: read, .. } in facts.reads(reader) {
             let writers = &self.writers[self.starts[key as usize]..self.starts[key as usize + 1]];
-            let from = writers.partition_point(|writer| writer.chain < first);
+            let from = writers.partition_point(|writer| writer.chain < lowest);
             let mut rest = &writers[from..];
-            while let Some(chain) =
-                rest.first().map(|writer| writer.chain).filter(|&chain| chain < first + CHAINS_PER_PASS as u32)
-            {
+            while let Some(chain) = rest.first().map(|writer| writer.chain).filter(|&chain| chain <= highest) {
                 let seen = row[(chain - first) as usize];
                 let count = end(rest, |writer| writer.chain == chain);
                 let last = end(&rest[..count], |writer| writer.place <= seen);

@@ -1,6 +1,6 @@
 //! Indexes of the micro-operations of each key and of the writers of each value, and the transactions that happened.
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::txn_store::{Code, Key, Micro, MicroAction, Txn, TxnStore, number};
 use crate::history::Outcome;
@@ -63,7 +63,10 @@ impl WriteIndex {
     /// retry that took effect.
     pub(super) fn of(store: &TxnStore, micros: &[u32]) -> Result<WriteIndex, DuplicateWrite> {
         let aborted = |txn: Txn| store.txns[txn as usize].outcome == Outcome::Fail;
-        let mut by_value: FxHashMap<Code, WriteRef> = FxHashMap::default();
+        let writes =
+            micros.iter().filter(|&&number| matches!(store.micros[number as usize].act, MicroAction::Write(_)));
+        let mut by_value: FxHashMap<Code, WriteRef> =
+            FxHashMap::with_capacity_and_hasher(writes.count(), FxBuildHasher);
         let mut last_of = None;
         for &number in micros.iter().rev() {
             let Micro { txn, key, act } = store.micros[number as usize];
@@ -90,6 +93,9 @@ impl WriteIndex {
 /// was read. Transactions are atomic, so all their writes count.
 pub(super) fn happened(store: &TxnStore, by_key: &KeyIndex) -> Vec<bool> {
     let mut happened: Vec<bool> = store.txns.iter().map(|txn| txn.outcome == Outcome::Ok).collect();
+    if store.txns.iter().all(|txn| txn.outcome != Outcome::Info) {
+        return happened;
+    }
     for key in 0..number(store.keys()) {
         let micros = by_key.of(key);
         let unsure = |micro: &&u32| {

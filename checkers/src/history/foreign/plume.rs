@@ -35,10 +35,10 @@ struct PlumeLine {
 
 impl PlumeLine {
     fn of(line: &str) -> Option<PlumeLine> {
-        let (name, mut rest) = line.trim().split_once('(')?;
+        let (name, mut rest) = line.split_at_checked(2)?;
         let mut field = |last: u8| {
             let length = rest.bytes().position(|byte| byte == b',' || byte == b')')?;
-            let field = Some(rest[..length].trim()).filter(|_| rest.as_bytes()[length] == last);
+            let field = Some(rest[..length].trim_ascii()).filter(|_| rest.as_bytes()[length] == last);
             rest = &rest[length + 1..];
             field
         };
@@ -49,8 +49,8 @@ impl PlumeLine {
             written => Some(self::number(written)?),
         };
         let is_write = match name {
-            "w" => true,
-            "r" => false,
+            "w(" => true,
+            "r(" => false,
             _ => return None,
         };
         rest.is_empty().then_some(PlumeLine { is_write, key, value, session, transaction })
