@@ -31,6 +31,8 @@ pub struct KvReplica<L: ReplicatedLog = Raft> {
     /// The last entry of the log that the state contains.
     applied: Position,
     growth: LogGrowth,
+    /// Empty between steps; kept for its capacity.
+    effects: Vec<LogEffect<L::Message, L::Record>>,
     /// The number of requests numbered in this incarnation.
     requests: u64,
     proposals: BTreeMap<u64, Proposal>,
@@ -200,9 +202,9 @@ impl<L: ReplicatedLog> KvReplica<L> {
 
     /// Performs the effects of the consensus, and answers the reads that are ready.
     fn perform(&mut self, now: Time, out: &mut Vec<KvOutput<L>>) {
-        let mut effects = Vec::new();
+        let mut effects = std::mem::take(&mut self.effects);
         self.log.drain(&mut effects);
-        for effect in effects {
+        for effect in effects.drain(..) {
             match effect {
                 LogEffect::Send { to, message } => out.push(KvOutput::Send { to, message: KvMessage::Log(message) }),
                 LogEffect::Persist(records) => out.push(KvOutput::Persist(records)),
@@ -214,6 +216,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
                 LogEffect::LeaderChanged => self.on_leader_change(now, out),
             }
         }
+        self.effects = effects;
         while let Some(read) = self.reads.take_ready(self.applied.index) {
             self.answer(now, &read, out);
         }
@@ -385,6 +388,7 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
             snapshot.map(|snapshot| KvState::decode(&snapshot.data).expect("it was decoded before it was kept"));
         KvReplica {
             config,
+            effects: Vec::new(),
             growth: snapshot.map(|snapshot| LogGrowth::after(&snapshot.data)).unwrap_or_default(),
             applied: snapshot.map_or_else(Position::default, |snapshot| snapshot.last),
             restored: snapshot.map(|snapshot| snapshot.last.index),

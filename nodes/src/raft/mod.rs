@@ -276,9 +276,9 @@ impl ReplicatedLog for Raft {
 
         // Planted bug raft-no-fsync (etcd issue 14143): effects that must wait for the write are released before it.
         let acknowledge_early = self.has_bug(Bug::RaftNoFsync);
-        let StepOutput { before_write, records, rewrite, after_write } = std::mem::take(&mut self.output);
-        out.extend(before_write);
-        let write = if rewrite {
+        let records = std::mem::take(&mut self.output.records);
+        out.append(&mut self.output.before_write);
+        let write = if std::mem::take(&mut self.output.rewrite) {
             Some(RaftEffect::Rewrite(self.all_records()))
         } else {
             (!records.is_empty()).then_some(RaftEffect::Persist(records))
@@ -287,12 +287,10 @@ impl ReplicatedLog for Raft {
             self.disk.issued(self.log.last().index);
         }
         if acknowledge_early {
-            out.extend(after_write);
-            out.extend(write);
-        } else {
-            out.extend(write);
-            out.extend(after_write);
+            out.append(&mut self.output.after_write);
         }
+        out.extend(write);
+        out.append(&mut self.output.after_write);
     }
 
     fn check(&self) -> Result<(), String> {

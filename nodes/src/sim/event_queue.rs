@@ -18,12 +18,12 @@ pub(super) struct EventQueue<T> {
     order: u64,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct EventKey {
-    /// The time in nanoseconds.
-    at: u64,
-    /// The order of addition, then the slot.
-    place: u64,
+/// The time in nanoseconds in the upper half; the order of addition, then the slot, in the lower. One number is compared
+/// without a branch.
+type EventKey = u128;
+
+fn time(key: EventKey) -> Time {
+    Time::from_nanos((key >> 64) as u64)
 }
 
 impl<T> EventQueue<T> {
@@ -47,20 +47,20 @@ impl<T> EventQueue<T> {
             }
         };
         self.order += 1;
-        self.heap.push(Reverse(EventKey { at, place: self.order << SLOT_BITS | u64::from(slot) }));
+        self.heap.push(Reverse(u128::from(at) << 64 | u128::from(self.order << SLOT_BITS | u64::from(slot))));
     }
 
     /// The time of the next event.
     pub(super) fn next(&self) -> Option<Time> {
-        self.heap.peek().map(|Reverse(key)| Time::from_nanos(key.at))
+        self.heap.peek().map(|Reverse(key)| time(*key))
     }
 
     /// Takes the next event, with its time.
     pub(super) fn pop(&mut self) -> Option<(Time, T)> {
         let Reverse(key) = self.heap.pop()?;
-        let slot = key.place as u32 & ((1 << SLOT_BITS) - 1);
+        let slot = key as u32 & ((1 << SLOT_BITS) - 1);
         self.free.push(slot);
         let what = self.slots[slot as usize].take().expect("an entry of the heap has its slot");
-        Some((Time::from_nanos(key.at), what))
+        Some((time(key), what))
     }
 }
