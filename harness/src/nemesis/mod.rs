@@ -74,6 +74,17 @@ pub(crate) struct NemesisReport {
     pub(crate) unproven: Vec<String>,
     /// The reason why faults may still be active.
     pub(crate) unhealed: Option<String>,
+    /// The first failure of the harness in the middle of a fault, which may have left a node down or cut off.
+    pub(crate) failure: Option<String>,
+}
+
+impl NemesisReport {
+    pub(crate) fn add_unproven(&mut self, error: &FaultError) {
+        if matches!(error, FaultError::Failed { .. }) {
+            self.failure.get_or_insert_with(|| error.to_string());
+        }
+        self.unproven.push(error.to_string());
+    }
 }
 
 /// The nemesis of one run.
@@ -239,7 +250,7 @@ impl Nemesis {
         (state.armed, state.stopped_node) = (None, None);
         if let Err(error) = self.cluster.disarm().await {
             tracing::warn!("{error}");
-            state.report.unproven.push(error.to_string());
+            state.report.add_unproven(&error);
         }
     }
 
@@ -289,7 +300,7 @@ impl Nemesis {
                     Ok(gone) => Ok(receipt(&gone, None)?),
                     Err(error) => {
                         tracing::warn!("stop-{kind}: {error}");
-                        state.report.unproven.push(error.to_string());
+                        state.report.add_unproven(&error);
                         Err(error.to_string())
                     }
                 };
@@ -325,7 +336,7 @@ impl Nemesis {
                         state.report.unproven.push(format!("{fault}: {why}"));
                     }
                     FaultError::Inapplicable(_) => {}
-                    error => state.report.unproven.push(error.to_string()),
+                    error => state.report.add_unproven(error),
                 }
                 let time = self.write(row(Err(error.to_string()))).await?;
                 self.scheduler.started(step, time, Err(&error.to_string()));

@@ -40,8 +40,13 @@ pub(crate) struct CheckOptions {
 pub(crate) fn harness(history: &History, outcome: &RunOutcome, options: CheckOptions) -> Vec<CheckRecord> {
     let mut judgements = vec![CheckRecord::required("processes", processes(&outcome.crashes))];
     if let Some(unrecovered) = &outcome.unrecovered {
-        judgements
-            .push(CheckRecord::required("liveness", liveness(history, unrecovered, options.faults, options.recovery)));
+        let verdict = match &outcome.nemesis.failure {
+            Some(failure) if !unrecovered.is_empty() => {
+                unknown(format!("the system did not recover, but a failure of grudge may be the cause: {failure}"))
+            }
+            _ => liveness(history, unrecovered, options.faults, options.recovery),
+        };
+        judgements.push(CheckRecord::required("liveness", verdict));
     }
     if options.faults {
         let interrupted = outcome.interrupted || outcome.violation.is_some();
@@ -208,8 +213,10 @@ fn completeness(history: &History, outcome: &RunOutcome, require: Require) -> Op
 #[cfg(test)]
 mod tests {
     use grudge_nodes::replica::ReplicaEvent as Reported;
+    use grudge_workloads::generator::Worker;
 
     use super::*;
+    use crate::fault::FaultError;
 
     /// The events of one node, for each of its processes.
     type Lives<'a> = &'a [&'a [Reported]];
@@ -267,6 +274,32 @@ mod tests {
         assert_eq!(processes(&[]), Verdict::Valid);
         assert!(matches!(processes(&[crash(true)]), Verdict::Unknown { reason } if reason.contains("did not send")));
         assert!(matches!(processes(&[crash(true), crash(false)]), Verdict::Invalid { .. }));
+    }
+
+    #[test]
+    fn a_node_that_grudge_could_not_restart_is_no_violation() {
+        let liveness_after = |error: FaultError| {
+            let mut nemesis = NemesisReport::default();
+            nemesis.add_unproven(&error);
+            let worker = UnrecoveredWorker {
+                worker: Worker(0),
+                process: 0,
+                node: "n1".to_owned(),
+                errors: vec!["read connection-refused".to_owned()],
+            };
+            let outcome = RunOutcome {
+                nemesis,
+                crashes: vec![],
+                unrecovered: Some(vec![worker]),
+                interrupted: false,
+                violation: None,
+            };
+            let options =
+                CheckOptions { faults: true, recovery: Duration::ZERO, require: Require::default(), any_of: None };
+            harness(&History::default(), &outcome, options).swap_remove(1).verdict
+        };
+        assert!(matches!(liveness_after(FaultError::failed("restart", "cannot fork")), Verdict::Unknown { .. }));
+        assert!(matches!(liveness_after(FaultError::no_receipt("restart", "it hangs")), Verdict::Invalid { .. }));
     }
 
     #[test]
