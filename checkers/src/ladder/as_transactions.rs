@@ -1,7 +1,7 @@
 //! Sequential consistency as an isolation level, for histories that are too wide for the search.
 //!
 //! With each operation as a transaction, a sequential order is a serial order that keeps the order of each session. If
-//! values are written once, the checker of [transactions](crate::transactions) infers most of it instead of trying it.
+//! values are written once, the checker of [`transactions`] infers most of it instead of trying it.
 
 use rustc_hash::FxHashMap;
 use serde_json::json;
