@@ -259,7 +259,8 @@ async fn add_neighbours(links: &Handle, index: u32, others: &[Ipv4Addr], ipv6: b
         let addresses = [IpAddr::V4(*other)].into_iter().chain(by_ipv6.into_iter().filter(|_| ipv6));
         for address in addresses {
             let neighbour = links.neighbours().add(index, address).link_layer_address(&hardware(*other));
-            neighbour.execute().await.map_err(failed(format!("add neighbour {address}")))?;
+            // The kernel may have learned the address from a packet already.
+            neighbour.replace().execute().await.map_err(failed(format!("add neighbour {address}")))?;
         }
     }
     Ok(())
