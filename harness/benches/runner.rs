@@ -113,11 +113,8 @@ async fn record(time: Duration, history: &Path) -> RecordedRun {
 
 fn target(node: usize) -> Target {
     Target {
-        node: format!("n{node}"),
-        address: ([127, 0, 0, 1], 1).into(),
-        cluster: Arc::default(),
-        timeout: Duration::from_secs(2),
         ttl: Duration::from_secs(4),
+        ..Target::new(format!("n{node}"), ([127, 0, 0, 1], 1).into(), Duration::from_secs(2))
     }
 }
 

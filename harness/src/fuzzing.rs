@@ -53,7 +53,7 @@ pub fn system_file(bytes: &[u8]) {
         seed: 7,
         bugs: &[],
     };
-    let _lines = [system.command_line(&place), system.sidecar_command(&place)];
+    let _lines = [system.command_line(&place), system.line(&system.beside, &place)];
     let _environment = system.environment(&place);
     let _files = system.files(&place);
 }

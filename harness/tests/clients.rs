@@ -125,11 +125,8 @@ impl Stage {
         let roster = ClientPool::new(staff, workers).expect("a folder can be made");
         fixture.cluster.set_clients(roster.clone()).await;
         let target = Target {
-            node: "n1".to_owned(),
-            address: fixture.cluster.nodes()[0].client_address,
-            cluster: Arc::default(),
-            timeout: Duration::from_secs(5),
             ttl: Duration::from_secs(1),
+            ..Target::new("n1", fixture.cluster.nodes()[0].client_address, Duration::from_secs(5))
         };
         Stage { fixture, roster, target, barren, _dir: dir }
     }

@@ -302,11 +302,9 @@ fn run(lab: &Lab, time: Duration) -> Run {
     let peer = |node: &grudge::cluster::Node| Peer { node: node.name.clone(), address: node.client_address };
     let cluster: Arc<[Peer]> = lab.fleet.observer().nodes().iter().map(peer).collect();
     let target = |node: &grudge::cluster::Node| Target {
-        node: node.name.clone(),
-        address: node.client_address,
         cluster: Arc::clone(&cluster),
-        timeout: Duration::from_secs(2),
         ttl: Duration::from_secs(4),
+        ..Target::new(node.name.clone(), node.client_address, Duration::from_secs(2))
     };
     let step = "when = { at = '1s' }\nfault = { partition = 'one' }\nhold = '1s'";
     let script: [Step; 1] = [toml::from_str(step).expect("a step")];

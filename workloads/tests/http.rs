@@ -165,7 +165,7 @@ async fn registers() -> Target {
             }
         }
     });
-    Target { node: "n1".into(), address, cluster: Arc::new([]), timeout: PATIENT, ttl: PATIENT }
+    Target::new("n1", address, PATIENT)
 }
 
 fn client_binding(with_cas: bool, leader: Option<Leader>) -> ClientBinding {

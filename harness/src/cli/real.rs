@@ -41,7 +41,7 @@ impl PreparedRun {
     /// Checks that the test can run here, and creates its run folder.
     pub(super) fn new(spec: TestSpec, store: &Path, deployment: Deployment) -> Result<PreparedRun, Failure> {
         let (mut system, workload) = spec.resolve(deployment.backend())?;
-        system.variables_are_set()?;
+        system.check_credentials()?;
         if matches!(deployment, Deployment::Namespaces) {
             system.installed()?;
         }
@@ -67,7 +67,7 @@ impl PreparedRun {
     async fn perform(self, mut stop: Stop) -> Result<Results, Failure> {
         let PreparedRun { spec, system, workload, deployment, started, folder } = self;
         tracing::info!(seed = spec.seed, "running {}", spec.name());
-        let connect = Arc::clone(&workload.connect);
+        let connect = system.asks();
         let scheduler = spec.scheduler(system.replica, system.leaders());
         let wanted = cluster::ClusterSpec {
             patience: system.patience,
@@ -84,7 +84,7 @@ impl PreparedRun {
         // Containers can be created in the sandbox, which exists only on this machine.
         let in_containers = matches!(deployment, Deployment::Namespaces);
         let clients = clients(&spec, &system, &workload, &folder, in_containers)?;
-        let targets = targets(&spec, cluster.observer().nodes());
+        let targets = targets(&spec, &system, cluster.observer().nodes());
         if let Clients::Processes(pool) = &clients {
             let filled = pool.fill(&targets).map_err(|error| {
                 let logs = folder.path().join("clients");
@@ -157,15 +157,17 @@ fn command(system: &System, folder: &RunFolder) -> Result<Vec<String>, Failure> 
     Ok(vec![grudge.display().to_string(), "client".to_owned(), folder.test().display().to_string()])
 }
 
-fn targets(spec: &TestSpec, nodes: &[Node]) -> Vec<Target> {
+fn targets(spec: &TestSpec, system: &System, nodes: &[Node]) -> Vec<Target> {
+    let nodes = nodes.iter().filter(|node| system.serves_clients(node.id.0));
     let peer = |node: &Node| Peer { node: node.name.clone(), address: node.client_address };
-    let peers: Arc<[Peer]> = nodes.iter().map(peer).collect();
+    let peers: Arc<[Peer]> = nodes.clone().map(peer).collect();
     let target = |node: &Node| Target {
         node: node.name.clone(),
         address: node.client_address,
         cluster: Arc::clone(&peers),
         timeout: spec::to_std(spec.timeout),
         ttl: spec::to_std(spec.ttl),
+        access: system.access(),
     };
-    nodes.iter().map(target).collect()
+    nodes.map(target).collect()
 }

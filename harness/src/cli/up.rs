@@ -47,7 +47,7 @@ pub(super) fn run(args: &UpArgs) -> Result<Exit, Failure> {
     let system_ref = SystemRef::from(args.system.as_str()).described(Path::new(""))?;
     let nodes = args.nodes.map_or(system_ref.system()?.nodes.usual, usize::from);
     let system = session::system(&system_ref, nodes, &args.bugs)?;
-    system.variables_are_set()?;
+    system.check_credentials()?;
     system.installed()?;
     let folder = RunFolder::create(&args.store, &format!("{}-up", system.name), Timestamp::now())?;
     // This process stays in the sandbox's network, and its id is valid outside of it.

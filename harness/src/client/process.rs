@@ -134,7 +134,7 @@ fn in_own_container(
     environment: &BTreeMap<String, String>,
     streams: Streams,
 ) -> io::Result<Started> {
-    let mut init = container::command(&Launch { commands: vec![command.to_vec()], machine: None })?;
+    let mut init = container::command(&Launch { commands: vec![command.to_vec()], ..Launch::default() })?;
     init.envs(environment).stdin(streams.input).stdout(streams.output).stderr(streams.errors).kill_on_drop(true);
     let started = container::start(init).map_err(|error| match error {
         StartError::Program(_, cause) | StartError::Container(cause) => cause,

@@ -143,7 +143,7 @@ impl ClientSlot {
 
     /// Sends a new process its parameters.
     async fn start(&self, mut pipe: ClientPipe, target: &Target) -> Result<ClientPipe, String> {
-        let start = ClientRequest::Start(StartRequest::new(self.0.worker, &self.0.config.workload, target));
+        let start = ClientRequest::Start(Box::new(StartRequest::new(self.0.worker, &self.0.config.workload, target)));
         match timeout(START_TIMEOUT, pipe.ask(&start)).await {
             Ok(Ok(ClientResponse::Ok { .. })) => Ok(pipe),
             Ok(Ok(ClientResponse::Fail { error, .. } | ClientResponse::Info { error })) => Err(error),

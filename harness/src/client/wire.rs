@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use grudge_workloads::client::{Peer, Target};
+use grudge_workloads::client::{Access, Peer, Target};
 use grudge_workloads::operation::{Invocation, Outcome};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -18,7 +18,7 @@ const LONGEST: u64 = 16 << 20;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "kebab-case", expecting = "internally tagged enum Request")]
 pub(crate) enum ClientRequest {
-    Start(StartRequest),
+    Start(Box<StartRequest>),
     Open,
     Invoke { f: String, key: Option<String>, value: Value },
     Close,
@@ -35,6 +35,8 @@ pub(crate) struct StartRequest {
     pub cluster: Vec<Peer>,
     pub timeout_ms: u64,
     pub ttl_ms: u64,
+    #[serde(flatten)]
+    pub access: Access,
 }
 
 impl StartRequest {
@@ -48,6 +50,7 @@ impl StartRequest {
             cluster: target.cluster.to_vec(),
             timeout_ms: milliseconds(target.timeout),
             ttl_ms: milliseconds(target.ttl),
+            access: Access::clone(&target.access),
         }
     }
 
@@ -58,6 +61,7 @@ impl StartRequest {
             cluster: Arc::from(self.cluster),
             timeout: Duration::from_millis(self.timeout_ms),
             ttl: Duration::from_millis(self.ttl_ms),
+            access: Arc::new(self.access),
         }
     }
 }

@@ -55,6 +55,18 @@ pub enum ClusterError {
         /// The error of the operating system.
         cause: io::Error,
     },
+    /// A command that prepares the cluster has failed.
+    #[error("`{key}` failed on {node} ({status}); its log ends with:\n{log}", log = indented(log))]
+    Command {
+        /// The key of the system's file that has the command.
+        key: &'static str,
+        /// The node's name.
+        node: String,
+        /// The command's exit status in words.
+        status: String,
+        /// The last lines of the node's log.
+        log: Vec<String>,
+    },
     /// A process could not be started.
     #[error("cannot start {node}: {program}: {cause}", program = program.display())]
     Spawn {

@@ -6,6 +6,8 @@
 pub(crate) mod condition;
 mod error;
 pub(crate) mod failpoints;
+mod formation;
+mod launch;
 pub(crate) mod leader_changes;
 mod node;
 pub(crate) mod observe;
@@ -27,12 +29,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
 use grudge_nodes::replica::NodeId;
-use grudge_workloads::client::{Connect, Membership};
+use grudge_workloads::client::{Access, Connect, Membership};
 use nix::sys::signal::Signal;
 use tokio::sync::Mutex;
 
 use crate::client::ClientPool;
-use crate::container::{Machine, Scratch};
+use crate::container::Scratch;
 use crate::disk::Disk;
 use crate::fault::about::Preparation;
 use crate::fault::active::ActiveFaults;
@@ -43,6 +45,7 @@ pub use condition::{NodeCondition, Observation, ObservedRole};
 pub use error::ClusterError;
 pub use failpoints::FailpointStop;
 use failpoints::Failpoints;
+use formation::PlannedNode;
 pub use node::{Crash, Node};
 pub use observer::NodeObserver;
 use process::{Crashes, NodeProcess};
@@ -60,6 +63,7 @@ pub struct Cluster {
 /// The means to change the members of a cluster.
 pub(crate) struct MembershipControl {
     pub calls: Arc<dyn Membership>,
+    pub access: Arc<Access>,
     /// The port for the nodes' peers.
     pub peer_port: u16,
     /// Additional arguments of a node that joins.
@@ -69,7 +73,7 @@ pub(crate) struct MembershipControl {
 impl MembershipControl {
     fn of(system: &System) -> Option<MembershipControl> {
         let system::Membership { peer_port, joining } = system.membership.clone()?;
-        Some(MembershipControl { calls: system.protocol?.membership()?, peer_port, joining })
+        Some(MembershipControl { calls: system.protocol?.membership()?, access: system.access(), peer_port, joining })
     }
 }
 
@@ -104,7 +108,7 @@ impl Cluster {
         let known = observer(&starts, spec.system.replica.is_some(), &spec.connect);
         let trouble = spec.prepare.contains(&Preparation::PacketSwitch).then_some(spec.seed);
         let net = Net::up(spec.nodes, trouble).await?;
-        let disks = match spec.prepare.contains(&Preparation::DiskLayer) {
+        let disks: Result<Vec<_>, _> = match spec.prepare.contains(&Preparation::DiskLayer) {
             true => join_all(starts.iter().map(mount_disk)).await.into_iter().map(|disk| disk.map(Some)).collect(),
             false => Ok(starts.iter().map(|_| None).collect()),
         };
@@ -115,7 +119,13 @@ impl Cluster {
         let scratch = Scratch::new(private.clone()).map_err(unusable)?;
         let named = known.nodes().iter().map(|node| (node.name.clone(), node.address)).collect::<Vec<_>>();
         let machines = scratch.machines(&run, &named).map_err(unusable)?;
-        let replicas = serving_replicas(starts, disks?, machines, &net, &known, spec.patience).await?;
+        let nodes = starts.into_iter().zip(disks?).zip(machines);
+        let nodes = nodes.map(|((start, disk), machine)| PlannedNode { start, disk, machine }).collect();
+        let mut replicas = Vec::new();
+        if let Err(error) = formation::form(&spec, nodes, &net, &known, &mut replicas).await {
+            kill_all(&replicas).await;
+            return Err(error);
+        }
         let inner = ClusterState { members, scratch: Some(scratch), ..ClusterState::new(Some(net), replicas) };
         Ok(Cluster { known, patience: spec.patience, inner: Arc::new(Mutex::new(inner)) })
     }
@@ -135,7 +145,7 @@ impl Cluster {
         let network = PathBuf::from("/proc/self/ns/net");
         let namespace = File::open(&network).map_err(|cause| ClusterError::Folder { path: network, cause })?;
         let known = observer(std::slice::from_ref(&start), true, &connect);
-        let replica = NodeProcess::start(start, namespace.into(), None, disk, &known.crashes)?;
+        let replica = NodeProcess::start(start, namespace.into(), None, disk, patience, &known.crashes).await?;
         let inner = Arc::new(Mutex::new(ClusterState::new(None, vec![replica])));
         Ok(Cluster { known, patience, inner })
     }
@@ -280,34 +290,6 @@ async fn mount_disk(start: &NodeStart) -> Result<Disk, ClusterError> {
 
 fn this_binary() -> Result<PathBuf, ClusterError> {
     std::env::current_exe().map_err(|cause| ClusterError::Folder { path: PathBuf::from("/proc/self/exe"), cause })
-}
-
-/// Starts all nodes and waits until they are ready; kills them if that fails.
-async fn serving_replicas(
-    starts: Vec<NodeStart>,
-    disks: Vec<Option<Disk>>,
-    machines: Vec<Machine>,
-    net: &Net,
-    known: &NodeObserver,
-    patience: Duration,
-) -> Result<Vec<NodeProcess>, ClusterError> {
-    let started: Result<Vec<NodeProcess>, ClusterError> = starts
-        .into_iter()
-        .zip(disks)
-        .zip(machines)
-        .enumerate()
-        .map(|(index, ((start, disk), machine))| {
-            NodeProcess::start(start, net.namespace(index)?, Some(machine), disk, &known.crashes)
-        })
-        .collect();
-    let replicas = started?;
-    match ready::serving(known, patience).await {
-        Ok(()) => Ok(replicas),
-        Err(error) => {
-            kill_all(&replicas).await;
-            Err(error)
-        }
-    }
 }
 
 /// Kills all nodes and waits for their end.

@@ -1,30 +1,28 @@
 //! The process of a node over all its restarts: start, supervision, end.
 
-use std::collections::BTreeMap;
 use std::fmt;
-use std::fs::OpenOptions;
 use std::net::SocketAddr;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
-use std::process::{ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use procfs::ProcResult;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::ClusterError;
+use super::launch::LaunchConfig;
 use super::node::{Crash, Node};
 use super::start::NodeStart;
 use super::tail::last_lines;
-use crate::container::{self, Container, Ended, Launch, Machine, StartError, describe_exit};
-use crate::disk::{Disk, SyncInterceptor};
-use crate::net::enter_namespace;
-use crate::runner::assertions;
-use crate::system;
+use crate::container::{self, Container, Ended, Launch, Machine, describe_exit};
+use crate::disk::Disk;
 
 /// The crashes of a cluster, in the order in which they were noticed.
 pub(crate) type Crashes = Arc<Mutex<Vec<Crash>>>;
@@ -133,25 +131,45 @@ impl SignalHandle {
 
 impl NodeProcess {
     /// Starts the node for the first time, in this network namespace.
-    pub(crate) fn start(
+    pub(crate) async fn start(
         start: NodeStart,
         network: OwnedFd,
         machine: Option<Machine>,
         disk: Option<Disk>,
+        patience: Duration,
         crashes: &Crashes,
     ) -> Result<NodeProcess, ClusterError> {
-        let NodeStart { node, line, beside, env, files, log, data, events: _ } = start;
-        for (path, text) in files {
-            system::write_synced(&path, &text).map_err(|cause| ClusterError::Folder { path, cause })?;
+        let mut launch_config = LaunchConfig::prepare(&start, network, machine, disk.is_some())?;
+        let NodeStart { node, line, init, bootstrap, data, .. } = start;
+        if !init.is_empty() {
+            // Synced, since a loss of power shall hit the running system and not its installation.
+            let launch = Launch { commands: vec![init], synced: Some(data.clone()), ..launch_config.launch.clone() };
+            launch_config.run("init", &launch, Instant::now() + patience).await?;
+            launch_config.launch.owned.clear();
         }
-        let commands = [line, beside].into_iter().filter(|line| !line.is_empty()).collect();
-        let synced = disk.is_some().then(|| data.clone());
-        let launch = Launch { commands, machine };
-        let launch_config = LaunchConfig { launch, environment: env, log, network, synced, lives: AtomicUsize::new(0) };
+        launch_config.launch.commands[0].extend(bootstrap);
         let tolerated_exits = Arc::new(AtomicUsize::new(0));
         let incarnation = Incarnation::start(&launch_config, &node, &tolerated_exits, crashes)?;
+        launch_config.launch.commands[0] = line;
+        launch_config.launch.owned.clear();
         let paused = Arc::default();
         Ok(NodeProcess { node, launch_config, data, disk, incarnation, tolerated_exits, paused })
+    }
+
+    /// Runs the command of that key of the system's file on the running node.
+    pub(super) async fn run(
+        &self,
+        key: &'static str,
+        command: &[String],
+        deadline: Instant,
+    ) -> Result<(), ClusterError> {
+        let launch = Launch {
+            commands: vec![command.to_vec()],
+            inside: Some(self.incarnation.0.container.init.as_raw()),
+            user: self.launch_config.launch.user.clone(),
+            ..Launch::default()
+        };
+        self.launch_config.run(key, &launch, deadline).await
     }
 
     /// Starts the node again. The last incarnation must have ended.
@@ -272,10 +290,7 @@ impl Incarnation {
         tolerated_exits: &Arc<AtomicUsize>,
         crashes: &Crashes,
     ) -> Result<Incarnation, ClusterError> {
-        let started = how.start().map_err(|error| match error {
-            StartError::Program(program, cause) => ClusterError::Spawn { node: node.name.clone(), program, cause },
-            StartError::Container(cause) => ClusterError::Container { node: node.name.clone(), cause },
-        })?;
+        let started = how.start(&how.launch)?;
         let container = started.container;
         let (killed, exit_tolerated) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
         let (exit_sender, ended) = watch::channel(None);
@@ -303,42 +318,6 @@ impl Incarnation {
         });
         let (node, client_address) = (node.name.clone(), node.client_address);
         Ok(Incarnation(IncarnationHandle { node, client_address, container, killed, exit_tolerated, ended }))
-    }
-}
-
-/// The configuration with which each incarnation is started.
-struct LaunchConfig {
-    launch: Launch,
-    environment: BTreeMap<String, String>,
-    log: PathBuf,
-    network: OwnedFd,
-    /// The folder that `sync` makes durable, if the file system for disk faults is mounted.
-    synced: Option<PathBuf>,
-    /// Number of starts.
-    lives: AtomicUsize,
-}
-
-impl LaunchConfig {
-    fn start(&self) -> Result<container::Started, StartError> {
-        let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
-        let mut command = container::command(&self.launch)?;
-        // Files that a program writes to its working folder, like the report of a JVM that has crashed, belong to the
-        // run.
-        let folder = self.log.parent().expect("a log lies in its node's folder");
-        command.current_dir(folder);
-        let incarnation = self.lives.fetch_add(1, Ordering::SeqCst) + 1;
-        command.env(assertions::VARIABLE, assertions::file(folder, incarnation));
-        command.envs(&self.environment).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        enter_namespace(&mut command, self.network.as_fd());
-        let Some(folder) = &self.synced else { return container::start(command) };
-        let syncs = SyncInterceptor::install(&mut command)?;
-        let started = container::start(command)?;
-        if let Err(error) = syncs.serve(folder.clone()) {
-            tracing::warn!(
-                "`sync` and `syncfs` of the nodes make nothing durable, since the kernel hides them: {error}"
-            );
-        }
-        Ok(started)
     }
 }
 

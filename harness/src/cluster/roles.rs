@@ -1,6 +1,5 @@
 //! Requests for the roles of nodes.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -10,13 +9,7 @@ use super::node::Node;
 
 /// The target for a request to a node.
 pub(crate) fn asked(node: &Node, timeout: Duration) -> Target {
-    Target {
-        node: node.name.clone(),
-        address: node.client_address,
-        cluster: Arc::default(),
-        timeout,
-        ttl: Duration::from_secs(1),
-    }
+    Target::new(&node.name, node.client_address, timeout)
 }
 
 /// The roles of these nodes, which are asked all at once.

@@ -33,6 +33,16 @@ pub(crate) struct NodeStart {
     pub line: Vec<String>,
     /// The command of a second process beside it; empty if there is none.
     pub beside: Vec<String>,
+    /// The commands and arguments of its first start, as the system describes them; empty where it has none.
+    pub init: Vec<String>,
+    pub bootstrap: Vec<String>,
+    pub join: Vec<String>,
+    pub setup: Vec<String>,
+    pub user: Option<String>,
+    /// Other files and folders to which it writes logs.
+    pub logs: Vec<PathBuf>,
+    /// The paths of those `files` that contain a secret.
+    pub secret_files: Vec<PathBuf>,
     pub env: BTreeMap<String, String>,
     /// Files that are created before its first start: paths and contents.
     pub files: Vec<(PathBuf, String)>,
@@ -63,14 +73,33 @@ fn start(spec: &ClusterSpec, home: &NodeLocation, id: NodeId, addresses: &[Ipv4A
     let (data, events) = (folder.join("data"), folder.join("events"));
     let place =
         NodeContext { grudge, id: id.0, addresses, home: folder, data: &data, events: &events, seed, bugs: &spec.bugs };
-    let line = spec.system.command_line(&place);
-    let beside = spec.system.sidecar_command(&place);
-    let client_address = SocketAddr::from((*address, spec.system.client_port));
-    let node = Node { name: id.to_string(), id, address: IpAddr::V4(*address), client_address };
-    let mut env = spec.system.environment(&place);
+    let system = spec.system.of_node(id.0);
+    let client_address = SocketAddr::from((*address, system.client_port));
+    let mut env = system.environment(&place);
     env.extend(spec.env.clone());
-    let files = spec.system.files(&place);
-    NodeStart { node, line, beside, env, files, log: folder.join("log"), data, events }
+    if let Some(user) = &system.user {
+        // The user's real home folder would be shared by all nodes.
+        env.entry("HOME".to_owned()).or_insert_with(|| folder.display().to_string());
+        env.extend(["USER", "LOGNAME"].map(|name| (name.to_owned(), user.clone())));
+    }
+    let line_if = |applies: bool, command: &[String]| if applies { system.line(command, &place) } else { Vec::new() };
+    NodeStart {
+        node: Node { name: id.to_string(), id, address: IpAddr::V4(*address), client_address },
+        line: system.command_line(&place),
+        beside: system.line(&system.beside, &place),
+        init: system.line(&system.init, &place),
+        bootstrap: line_if(id.0 == 1, &system.bootstrap),
+        join: line_if(id.0 > 1, &system.join),
+        setup: line_if(id.0 == 1, &system.setup),
+        user: system.user.clone(),
+        logs: system.log_files(&place),
+        secret_files: system.secret_files(&place),
+        env,
+        files: system.files(&place),
+        log: folder.join("log"),
+        data,
+        events,
+    }
 }
 
 /// Creates a folder of the run if it is missing, and returns its canonical path.

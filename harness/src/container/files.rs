@@ -7,10 +7,12 @@
 use std::fs;
 use std::io;
 use std::net::IpAddr;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use std::path::{Path, PathBuf};
 
+use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use nix::sys::statvfs::statvfs;
 use rustix::fs::CWD;
 use rustix::mount::{MoveMountFlags, OpenTreeFlags, move_mount, open_tree};
 
@@ -101,6 +103,40 @@ fn make_private(folder: &Path, name: &str) -> io::Result<()> {
         drop(chown(&written, Some(like.uid()), Some(like.gid())));
     }
     let options = format!("lowerdir={},upperdir={written},workdir={work}", folder.display());
-    mount(Some("overlay"), folder, Some("overlay"), MsFlags::empty(), Some(options.as_str()))?;
-    Ok(())
+    match mount(Some("overlay"), folder, Some("overlay"), MsFlags::empty(), Some(options.as_str())) {
+        // An ordinary user may not uncover what lies below a mount in the folder, as an overlay would
+        // (mount_namespaces(7), "Restrictions").
+        Err(Errno::EINVAL) => show_entries(folder, Path::new(&written)),
+        mounted => Ok(mounted?),
+    }
+}
+
+/// Covers a folder by `written`, in which the folder's present entries appear read-only.
+fn show_entries(folder: &Path, written: &Path) -> io::Result<()> {
+    let (nothing, bind) = (None::<&str>, MsFlags::MS_BIND | MsFlags::MS_REC);
+    let show = |entry: fs::DirEntry| -> io::Result<()> {
+        let (kind, place) = (entry.file_type()?, written.join(entry.file_name()));
+        if kind.is_symlink() {
+            return symlink(fs::read_link(entry.path())?, place);
+        }
+        if kind.is_dir() {
+            fs::create_dir_all(&place)?
+        } else {
+            fs::write(&place, "")?
+        }
+        mount(Some(&entry.path()), &place, nothing, bind, nothing)?;
+        // The flags that the machine has set cannot be cleared.
+        let flags = MsFlags::from_bits_truncate(statvfs(&place)?.flags().bits())
+            & (MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC);
+        Ok(mount(
+            nothing,
+            &place,
+            nothing,
+            flags | MsFlags::MS_BIND | MsFlags::MS_REMOUNT | MsFlags::MS_RDONLY,
+            nothing,
+        )?)
+    };
+    // Entries come and go, and some belong to other users: those are left out.
+    fs::read_dir(folder)?.flatten().for_each(|entry| drop(show(entry)));
+    Ok(mount(Some(written), folder, nothing, bind, nothing)?)
 }

@@ -8,10 +8,12 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
-use nix::sched::{CloneFlags, unshare};
+use nix::sched::{CloneFlags, setns, unshare};
 use nix::unistd::sethostname;
 use rustix::process::{WaitOptions, wait};
 
+use super::logs::LogFiles;
+use super::user::User;
 use super::{Ended, InitReport, Launch, files};
 use crate::sandbox::mount_proc;
 
@@ -26,9 +28,12 @@ pub fn run(launch: &Launch, mut reports: File) -> io::Result<()> {
     let last = match start_all(launch) {
         Err(error) => InitReport::Failed(error.to_string()),
         Ok(Err(not_started)) => not_started,
-        Ok(Ok(commands)) => {
+        Ok(Ok((commands, logs))) => {
             write(&mut reports, &InitReport::Started)?;
-            let (command, status) = wait_for_first(&commands)?;
+            let (command, status) = logs.follow_during(|| wait_for_first(&commands))?;
+            if let Some(folder) = &launch.synced {
+                rustix::fs::syncfs(File::open(folder)?)?;
+            }
             InitReport::Ended(Ended { command, status, left: count_others()? })
         }
     };
@@ -36,9 +41,15 @@ pub fn run(launch: &Launch, mut reports: File) -> io::Result<()> {
 }
 
 /// Sets the container up and starts its commands. Returns their process ids, or the one that cannot be started.
-fn start_all(launch: &Launch) -> io::Result<Result<Vec<i32>, InitReport>> {
-    unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWIPC | CloneFlags::CLONE_NEWUTS)?;
+fn start_all(launch: &Launch) -> io::Result<Result<(Vec<i32>, LogFiles), InitReport>> {
     let folder = std::env::current_dir()?;
+    if let Some(pid) = launch.inside {
+        // The mount namespace comes last, since it has another `/proc`.
+        for namespace in ["uts", "mnt"] {
+            setns(File::open(format!("/proc/{pid}/ns/{namespace}"))?, CloneFlags::empty())?;
+        }
+    }
+    unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWIPC | CloneFlags::CLONE_NEWUTS)?;
     if let Some(machine) = &launch.machine {
         sethostname(&machine.name)?;
         files::set_up(machine)?;
@@ -47,13 +58,23 @@ fn start_all(launch: &Launch) -> io::Result<Result<Vec<i32>, InitReport>> {
     mount_proc()?;
     // The same path, now that other file systems are mounted above it.
     std::env::set_current_dir(folder)?;
+    let user = launch.user.as_deref().map(User::named).transpose()?;
+    if let Some(user) = user {
+        launch.owned.iter().try_for_each(|path| user.own(path))?;
+    }
+    let logs = LogFiles::at_their_end(launch.logs.clone());
     let start = |line: &Vec<String>| {
-        let child = Command::new(&line[0]).args(&line[1..]).process_group(0).spawn();
+        let mut command = Command::new(&line[0]);
+        if let Some(user) = user {
+            // SAFETY: this process has one thread, so its child may allocate.
+            unsafe { command.pre_exec(move || user.assume()) };
+        }
+        let child = command.args(&line[1..]).process_group(0).spawn();
         child.map(|child| i32::try_from(child.id()).expect("the kernel's numbers fit")).map_err(|error| {
             InitReport::NotStarted { program: PathBuf::from(&line[0]), errno: error.raw_os_error().unwrap_or_default() }
         })
     };
-    Ok(launch.commands.iter().map(start).collect())
+    Ok(launch.commands.iter().map(start).collect::<Result<_, _>>().map(|commands| (commands, logs)))
 }
 
 /// Reaps processes until one of these ends; returns its index and its status.

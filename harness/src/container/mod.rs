@@ -14,7 +14,9 @@
 mod files;
 mod init;
 pub(crate) mod limits;
+mod logs;
 mod status;
+mod user;
 
 use std::collections::HashMap;
 use std::io::{self, BufRead, BufReader, PipeReader};
@@ -39,12 +41,22 @@ pub use init::run;
 pub(crate) use status::describe_exit;
 
 /// The argument of `grudge init`: commands to run in a container.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Launch {
     /// Command lines. The container ends with the first of them that ends.
     pub commands: Vec<Vec<String>>,
     /// Files and names that separate the node from others on the same machine.
     pub machine: Option<Machine>,
+    /// A process of a running container whose files and names the commands share, instead of a `machine`.
+    pub inside: Option<i32>,
+    /// The user under whom the commands run.
+    pub user: Option<String>,
+    /// Files and folders that are given to that user first.
+    pub owned: Vec<PathBuf>,
+    /// Files and folders of logs, which are copied to standard output.
+    pub logs: Vec<PathBuf>,
+    /// A folder whose file system is synced when the command has ended.
+    pub synced: Option<PathBuf>,
 }
 
 /// Files and names that make a container look like a separate machine.
@@ -110,7 +122,7 @@ pub(crate) struct Started {
 /// The processes of a container.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Container {
-    init: Pid,
+    pub init: Pid,
     /// The process of its first command.
     pub main: Pid,
 }

@@ -191,7 +191,10 @@ async fn agree(
 /// The other nodes that run.
 fn others(inner: &ClusterState, node: usize) -> Vec<Target> {
     let running = inner.running().into_iter().filter(|other| *other != node);
-    running.map(|other| roles::asked(&inner.replicas[other].node, ROLE_TIMEOUT)).collect()
+    let access = || inner.members.as_ref().map(|members| members.access.clone()).unwrap_or_default();
+    running
+        .map(|other| Target { access: access(), ..roles::asked(&inner.replicas[other].node, ROLE_TIMEOUT) })
+        .collect()
 }
 
 fn members_of(inner: &ClusterState) -> Result<&MembershipControl, FaultError> {

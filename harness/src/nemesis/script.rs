@@ -26,7 +26,8 @@ const WITHIN: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Step {
-    /// Its trigger.
+    /// Its trigger; a second after the end of all previous steps if absent.
+    #[serde(default)]
     pub when: Trigger,
     /// Time limit for a trigger that may never fire, after which the step is given up; 10 s if absent.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
@@ -252,6 +253,12 @@ impl fmt::Display for Trigger {
                 if *nth == 1 { Ok(()) } else { write!(f, " (occurrence {nth})") }
             }
         }
+    }
+}
+
+impl Default for Trigger {
+    fn default() -> Trigger {
+        Trigger::Calm(Duration::from_secs(1))
     }
 }
 

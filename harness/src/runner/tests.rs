@@ -18,11 +18,8 @@ use crate::report::overall;
 
 fn run(register: &FakeRegister, folder: &TempDir, faults: &[FaultKind], time: Duration) -> Run {
     let target = |node: &str| Target {
-        node: node.to_owned(),
-        address: ([127, 0, 0, 1], 1).into(),
-        cluster: std::sync::Arc::default(),
-        timeout: Duration::from_millis(100),
         ttl: Duration::from_secs(1),
+        ..Target::new(node, ([127, 0, 0, 1], 1).into(), Duration::from_millis(100))
     };
     let menu: Vec<FaultSelector> = faults.iter().copied().map(FaultSelector::Any).collect();
     let workload = register.workload(time);

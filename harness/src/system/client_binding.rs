@@ -1,13 +1,17 @@
 //! The clients of a system: built-in ones for a known protocol or for HTTP, or its own program.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use grudge_workloads::client::{Asks, Connect};
+use async_trait::async_trait;
+use grudge_nodes::replica::NodeId;
+use grudge_workloads::client::{Access, Asks, Client, Connect, Protocol, Role, Target};
 use grudge_workloads::client_binding::ClientBinding;
 use grudge_workloads::registry;
 
 use super::System;
 use crate::nemesis::LeaderDiscovery;
+use crate::net::MOST_NODES;
 
 impl System {
     /// The binding of its clients.
@@ -34,13 +38,19 @@ impl System {
     /// A connector that asks its nodes for their roles.
     #[must_use]
     pub fn asks(&self) -> Arc<dyn Connect> {
-        match self.protocol {
+        let inner = match self.protocol.filter(|_| self.leader.is_none()) {
             Some(protocol) => registry::list()
                 .iter()
                 .find_map(|workload| protocol.clients(workload.name))
                 .expect("every protocol has a workload"),
             None => Arc::new(Asks { leader: self.leader.clone() }),
-        }
+        };
+        let unused = (1..=MOST_NODES as u64).filter(|id| !self.serves_clients(*id));
+        Arc::new(RoleQuery {
+            inner,
+            access: self.access(),
+            without_clients: unused.map(|id| NodeId(id).to_string()).collect(),
+        })
     }
 
     /// Returns whether the leader can be queried.
@@ -78,6 +88,11 @@ impl System {
         if self.protocol.is_some() && self.leader.is_some() {
             return invalid("`leader` can only be used without a `protocol`, which can already ask for the leader");
         }
+        if !foreign && self.login.is_some() && matches!(self.protocol, Some(Protocol::Etcd | Protocol::ZooKeeper)) {
+            return invalid(
+                "`login` is not supported with this `protocol`: use `cert` and `key` of `tls`, or a `client`",
+            );
+        }
         if self.replica.is_none() && !self.settings.is_empty() {
             return invalid("`settings` can only be used with a built-in `replica`");
         }
@@ -88,6 +103,36 @@ impl System {
         }
         self.http.as_ref().map_or(Ok(()), |api| api.check())?;
         self.leader.as_ref().map_or(Ok(()), |leader| leader.check())
+    }
+}
+
+/// Asks nodes for their roles with the system's credentials.
+struct RoleQuery {
+    inner: Arc<dyn Connect>,
+    access: Arc<Access>,
+    /// Nodes that need not speak the clients' protocol: they are ready when their port is open.
+    without_clients: Vec<String>,
+}
+
+#[async_trait]
+impl Connect for RoleQuery {
+    async fn connect(&self, target: &Target) -> Result<Box<dyn Client>, String> {
+        self.inner.connect(target).await
+    }
+
+    async fn role(&self, target: &Target) -> Result<Role, String> {
+        if self.without_clients.contains(&target.node) {
+            return Asks::default().role(target).await;
+        }
+        self.inner.role(&Target { access: Arc::clone(&self.access), ..target.clone() }).await
+    }
+
+    fn patience(&self) -> Duration {
+        self.inner.patience()
+    }
+
+    fn can(&self, f: &str) -> bool {
+        self.inner.can(f)
     }
 }
 

@@ -9,6 +9,14 @@ use crate::exit::Failure;
 /// An unknown or badly described system, or a request that it cannot fulfil.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum SystemError {
+    /// Its description cannot be used for this test.
+    #[error("system `{system}`: {cause}")]
+    Unusable {
+        /// The system's name.
+        system: String,
+        /// The reason, with advice.
+        cause: String,
+    },
     /// The system is unknown.
     #[error(
         "unknown system `{name}`{meant}; the built-in systems are {known}; for another one, give the path of a file that describes it"

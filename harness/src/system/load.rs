@@ -68,13 +68,27 @@ impl System {
         let here = here.display().to_string();
         self.hide_secrets();
         let leader = self.leader.iter_mut().map(|leader| &mut leader.command);
-        for line in [&mut self.command, &mut self.beside, &mut self.client].into_iter().chain(leader) {
+        let own =
+            [&mut self.command, &mut self.beside, &mut self.init, &mut self.bootstrap, &mut self.join, &mut self.setup];
+        let roles = self
+            .roles
+            .iter_mut()
+            .flat_map(|role| [&mut role.command].into_iter().chain(&mut role.beside).chain(&mut role.init));
+        for line in own.into_iter().chain(roles).chain([&mut self.client]).chain(leader) {
             let script = shell::script(line);
             for (index, text) in line.iter_mut().enumerate() {
                 *text = if script == Some(index) { shell::substitute } else { substitute_plain }(text, "{here}", &here);
             }
         }
-        for text in self.each_peer.iter_mut().chain(self.environment.values_mut()).chain(self.files.values_mut()) {
+        for file in
+            self.tls.iter_mut().flat_map(|tls| [&mut tls.ca].into_iter().chain(&mut tls.cert).chain(&mut tls.key))
+        {
+            *file = Path::new(&here).join(file.to_string_lossy().replace("{here}", &here));
+        }
+        let roles = self.roles.iter_mut().flat_map(|role| [&mut role.environment, &mut role.files]);
+        let values =
+            [&mut self.environment, &mut self.files].into_iter().chain(roles).flat_map(|table| table.values_mut());
+        for text in values.chain(&mut self.each_peer).chain(&mut self.logs) {
             *text = substitute_plain(text, "{here}", &here);
         }
         Ok(())

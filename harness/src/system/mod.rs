@@ -26,6 +26,7 @@ mod load;
 mod need;
 mod node_context;
 mod placeholder;
+mod role;
 mod secrets;
 mod shell;
 mod start;
@@ -36,8 +37,8 @@ use std::time::Duration;
 
 use grudge_nodes::bugs::Bug;
 use grudge_nodes::kind::ReplicaKind;
-use grudge_workloads::client::Leader;
 use grudge_workloads::client::http::HttpBinding;
+use grudge_workloads::client::{Leader, Login, Tls};
 use grudge_workloads::registry::Protocol;
 use jiff::fmt::serde::unsigned_duration::friendly::compact;
 use serde::de::{Deserializer, Error as _};
@@ -50,6 +51,7 @@ pub use error::SystemError;
 pub(crate) use load::read;
 pub use need::Need;
 pub use node_context::NodeContext;
+pub use role::{NodeRange, NodeRole};
 use secrets::Secrets;
 pub(crate) use start::write_synced;
 pub use system_ref::{SystemRef, is_path};
@@ -85,6 +87,12 @@ pub struct System {
     /// The request or command that asks a node whether it is the leader, if its protocol cannot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<Leader>,
+    /// The account of clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login: Option<Login>,
+    /// The certificates of clients, if their connections are encrypted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<Tls>,
     /// The port on which each node serves clients.
     pub client_port: u16,
     /// Its default and largest number of nodes.
@@ -97,6 +105,30 @@ pub struct System {
     /// other is stopped. Faults of a single process hit the first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub beside: Vec<String>,
+    /// A command that runs to its end on each node before the node's first start.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub init: Vec<String>,
+    /// Additional arguments for the first start of the first node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bootstrap: Vec<String>,
+    /// A command that runs on each node but the first after its first start, until it succeeds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub join: Vec<String>,
+    /// A command that runs on the first node when all have started, until it succeeds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub setup: Vec<String>,
+    /// Set if each node begins only when the one before it is up.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub one_by_one: bool,
+    /// The user under whom a node's commands run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// Files, or folders of files, whose lines are added to a node's log.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub logs: Vec<String>,
+    /// Nodes that differ from this description.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub roles: Vec<NodeRole>,
     /// Additional environment variables of each node, with placeholders.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub environment: BTreeMap<String, String>,
@@ -197,11 +229,19 @@ fn line<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Er
 }
 
 impl System {
+    /// The error for a description that cannot be used for this test.
+    pub(crate) fn unusable(&self, cause: String) -> SystemError {
+        SystemError::Unusable { system: self.name.clone(), cause }
+    }
+
     /// Checks that it supports so many nodes.
     ///
     /// # Errors
     /// It does not.
     pub fn check_nodes(&self, nodes: usize) -> Result<(), SystemError> {
+        if nodes > 0 && !(1..=nodes as u64).any(|id| self.serves_clients(id)) {
+            return Err(self.unusable(format!("none of its first {nodes} nodes serves clients: use more --nodes")));
+        }
         match nodes <= self.nodes.most {
             true => Ok(()),
             false => Err(SystemError::Nodes { system: self.name.clone(), most: self.nodes.most, nodes }),

@@ -22,8 +22,7 @@ impl System {
     /// # Errors
     /// One sentence about the first that is not.
     pub(super) fn check_placeholders(&self) -> Result<(), String> {
-        let lines = [&self.command, &self.beside].into_iter().flatten();
-        let texts = self.environment.values().chain(self.files.keys()).chain(self.files.values());
+        let (lines, texts) = (self.arguments(), self.texts());
         let nodes = lines.clone().chain(texts.clone()).chain([&self.later]).map(|text| (text, NODE));
         let peers = self.each_peer.iter().map(|text| (text, PEER));
         let clients = self.client.iter().map(|text| (text, &["here"][..]));

@@ -5,8 +5,10 @@
 //! appear in test.toml, results.json or reports.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::{env, fmt, iter, mem};
 
+use grudge_workloads::client::Access;
 use grudge_workloads::client::http::{Call, HttpBinding};
 
 use super::node_context::{Substitute, substitute_plain};
@@ -40,21 +42,16 @@ impl fmt::Debug for Secrets {
 }
 
 impl Secrets {
-    /// Moves the secrets out of these values and replaces them by placeholders.
-    fn take(&mut self, values: &mut BTreeMap<String, String>) {
-        for (name, value) in values {
-            if !is_secret(name, value) {
-                continue;
-            }
-            let name: String =
-                name.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' }).collect();
-            // Two requests may have different values of one header.
-            let mut names = iter::once(name.clone()).chain((2..).map(|number| format!("{name}_{number}")));
-            let free = |name: &String| self.0.get(name).is_none_or(|kept| kept == value);
-            let name = names.find(free).expect("there are more numbers than values");
-            let text = format!("{{env:{name}}}");
-            self.0.insert(name, mem::replace(value, text));
-        }
+    /// Keeps a secret and replaces it by a placeholder.
+    fn take(&mut self, name: &str, value: &mut String) {
+        let name: String =
+            name.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' }).collect();
+        // Two requests may have different values of one header.
+        let mut names = iter::once(name.clone()).chain((2..).map(|number| format!("{name}_{number}")));
+        let free = |name: &String| self.0.get(name).is_none_or(|kept| kept == value);
+        let name = names.find(free).expect("there are more numbers than values");
+        let text = format!("{{env:{name}}}");
+        self.0.insert(name, mem::replace(value, text));
     }
 
     fn value(&self, name: &str) -> Option<String> {
@@ -105,9 +102,26 @@ impl System {
     /// Moves secrets out of the texts that are written to files.
     pub(super) fn hide_secrets(&mut self) {
         let calls = self.http.iter_mut().flat_map(calls).map(|call| &mut call.headers);
-        for values in iter::once(&mut self.environment).chain(calls) {
-            self.secrets.take(values);
+        let roles = self.roles.iter_mut().map(|role| &mut role.environment);
+        for (name, value) in iter::once(&mut self.environment).chain(roles).chain(calls).flatten() {
+            if is_secret(name, value) {
+                self.secrets.take(name, value);
+            }
         }
+        let password = self.login.as_mut().and_then(|login| login.password.as_mut());
+        if let Some(password) = password.filter(|password| !password.is_empty() && !password.contains("{env:")) {
+            self.secrets.take("GRUDGE_PASSWORD", password);
+        }
+    }
+
+    /// The credentials and certificates of clients, with their secrets.
+    #[must_use]
+    pub fn access(&self) -> Arc<Access> {
+        let mut login = self.login.clone();
+        for text in login.iter_mut().flat_map(|login| [&mut login.user, &mut login.password]).flatten() {
+            *text = self.secrets.fill(text, substitute_plain);
+        }
+        Arc::new(Access { login, tls: self.tls.clone() })
     }
 
     /// The HTTP requests for registers, with the secrets in their headers.
@@ -119,15 +133,16 @@ impl System {
         api
     }
 
-    /// Checks that every environment variable in its texts is set.
+    /// Checks that every environment variable in its texts is set, and that its certificates can be read.
     ///
     /// # Errors
-    /// One is not.
-    pub fn variables_are_set(&self) -> Result<(), SystemError> {
-        let lines = [&self.command, &self.beside, &self.each_peer].into_iter().flatten();
+    /// One of them is missing.
+    pub fn check_credentials(&self) -> Result<(), SystemError> {
+        self.tls.iter().try_for_each(|tls| tls.check()).map_err(|cause| self.unusable(cause))?;
+        let login = self.login.iter().flat_map(|login| [&login.user, &login.password]).flatten();
         let headers = self.http.iter().flat_map(|api| [Some(&api.read), Some(&api.write), api.cas.as_ref()]);
         let headers = headers.flatten().flat_map(|call| call.headers.values());
-        let texts = lines.chain(self.environment.values()).chain(self.files.values()).chain(headers);
+        let texts = self.arguments().chain(self.texts()).chain(&self.each_peer).chain(login).chain(headers);
         match texts.flat_map(|text| self.secrets.variables_in(text)).find(|(_, value)| value.is_none()) {
             Some((variable, _)) => Err(SystemError::Variable { system: self.name.clone(), variable }),
             None => Ok(()),
@@ -181,10 +196,10 @@ mod tests {
         let api = it.http_api().expect("it speaks HTTP");
         let headers = [api.read, api.write].map(|call| call.headers["Authorization"].clone());
         assert_eq!(headers, ["Bearer one", "Bearer two"]);
-        assert_eq!(it.variables_are_set(), Ok(()));
+        assert_eq!(it.check_credentials(), Ok(()));
 
         let again: System = toml::from_str(&written).expect("it was written");
-        let error = again.variables_are_set().expect_err("the values are gone").to_string();
+        let error = again.check_credentials().expect_err("the values are gone").to_string();
         assert!(error.contains("`{env:DB_PASSWORD}`"), "{error}");
     }
 }

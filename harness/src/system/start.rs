@@ -17,13 +17,8 @@ impl System {
         self.line(&self.command, node).into_iter().chain(settings).collect()
     }
 
-    /// The command line of the node's second process; empty if it has none.
-    #[must_use]
-    pub fn sidecar_command(&self, node: &NodeContext<'_>) -> Vec<String> {
-        self.line(&self.beside, node)
-    }
-
-    fn line(&self, command: &[String], node: &NodeContext<'_>) -> Vec<String> {
+    /// A command with the placeholders of one node replaced.
+    pub(crate) fn line(&self, command: &[String], node: &NodeContext<'_>) -> Vec<String> {
         let mut line = Vec::new();
         let script = shell::script(command);
         for (index, argument) in command.iter().enumerate() {
@@ -55,6 +50,17 @@ impl System {
     pub fn files(&self, node: &NodeContext<'_>) -> Vec<(PathBuf, String)> {
         let fill = |text| self.fill(text, node, substitute_plain);
         self.files.iter().map(|(path, text)| (fill(path).into(), fill(text))).collect()
+    }
+
+    /// The paths of those files that contain a secret.
+    pub(crate) fn secret_files(&self, node: &NodeContext<'_>) -> Vec<PathBuf> {
+        let secret = self.files.iter().filter(|(_, text)| text.replace("{later}", &self.later).contains("{env:"));
+        secret.map(|(path, _)| self.fill(path, node, substitute_plain).into()).collect()
+    }
+
+    /// The files and folders to which a node writes logs.
+    pub(crate) fn log_files(&self, node: &NodeContext<'_>) -> Vec<PathBuf> {
+        self.logs.iter().map(|path| node.home.join(self.fill(path, node, substitute_plain))).collect()
     }
 
     /// Replaces all placeholders in a text.
@@ -131,7 +137,7 @@ mod tests {
         assert!(config.contains("\ndataDir=run/n2/data\n"), "{config}");
 
         let sentinel = System::named("redis-sentinel").expect("built in");
-        assert_eq!(sentinel.sidecar_command(&node()), ["redis-sentinel", "run/n2/data/sentinel.conf"]);
+        assert_eq!(sentinel.line(&sentinel.beside, &node()), ["redis-sentinel", "run/n2/data/sentinel.conf"]);
         let config = |id| {
             let files = sentinel.files(&NodeContext { id, ..node() }).into_iter();
             files.map(|(path, text)| (path.to_string_lossy().into_owned(), text)).collect::<BTreeMap<_, _>>()

@@ -48,7 +48,7 @@ fn calls() -> Arc<dyn Membership> {
 fn asked(node: &Node) -> Target {
     let second = Duration::from_secs(1);
     let (node, address) = (node.name.clone(), node.client_address);
-    Target { node, address, cluster: Arc::default(), timeout: second, ttl: second }
+    Target::new(node, address, second)
 }
 
 async fn remove(cluster: &Cluster, name: &str) -> InjectedFault {

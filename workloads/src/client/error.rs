@@ -48,3 +48,9 @@ impl From<RequestError> for Outcome {
         }
     }
 }
+
+/// A message as a short token.
+pub(super) fn token(message: &str) -> String {
+    let words = message.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    words.take(8).map(str::to_ascii_lowercase).collect::<Vec<_>>().join("-")
+}

@@ -3,6 +3,7 @@
 
 use std::net::SocketAddr;
 use std::process::Stdio;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -33,6 +34,9 @@ pub struct Leader {
     /// The place of the answer in the output, as a JSON pointer; all of it if absent.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub pointer: String,
+    /// Set if the answer is the status code of the response instead of its body.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub by_status: bool,
     /// The answer of a leader: a value of JSON, or the same as a text, in which `{ip}` is the node's address and
     /// `{id}` its number.
     pub is: Value,
@@ -60,6 +64,9 @@ impl Leader {
         if self.port.is_some() && self.request.is_none() {
             return Err("`port` of `leader` can only be used with `request`".to_owned());
         }
+        if self.by_status && (self.request.is_none() || !self.pointer.is_empty()) {
+            return Err("`by-status` of `leader` can only be used with `request`, and without `pointer`".to_owned());
+        }
         if self.timeout.is_some_and(|timeout| timeout.is_zero() || timeout > LONGEST) {
             return Err(format!("`timeout` of `leader` must be above 0 and at most {LONGEST:?}"));
         }
@@ -73,7 +80,15 @@ impl Leader {
         let answer = match &self.request {
             Some(line) => {
                 let port = self.port.unwrap_or(target.address.port());
-                http::ask(SocketAddr::new(target.address.ip(), port), target.timeout, line).await?
+                // Credentials and certificates are those of the client port.
+                let access = if port == target.address.port() { &target.access } else { &Arc::default() };
+                let response =
+                    http::ask(SocketAddr::new(target.address.ip(), port), access, target.timeout, line).await?;
+                match response.status {
+                    status if self.by_status => status.to_string().into_bytes(),
+                    200..300 => response.body,
+                    status => return Err(format!("http-{status}")),
+                }
             }
             None => printed(self.command.iter().map(|word| fill(word)), target.timeout).await?,
         };

@@ -1,5 +1,6 @@
 //! The client's side of a call.
 
+mod access;
 mod bounded;
 mod contain;
 mod effect;
@@ -28,6 +29,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::operation::{Invocation, Outcome};
 
+pub use access::{Access, Login, Tls};
 pub use contain::panic_is_contained;
 pub use effect::Effect;
 pub use error::RequestError;
@@ -51,6 +53,17 @@ pub struct Target {
     pub timeout: Duration,
     /// The session's or lease's time to live where the protocol has one.
     pub ttl: Duration,
+    /// Credentials and certificates.
+    pub access: Arc<Access>,
+}
+
+impl Target {
+    /// A single node that needs no credentials. Sessions live as long as the timeout.
+    #[must_use]
+    pub fn new(node: impl Into<String>, address: SocketAddr, timeout: Duration) -> Target {
+        let (cluster, access) = Default::default();
+        Target { node: node.into(), address, cluster, timeout, ttl: timeout, access }
+    }
 }
 
 /// A node as a client that moves knows it.

@@ -17,7 +17,7 @@ use grudge_workloads::workload::Workload;
 /// A node at that address, asked with patience: these machines are busy.
 pub fn target(address: SocketAddr) -> Target {
     let cluster = Arc::new([Peer { node: "n1".into(), address }]);
-    Target { node: "n1".into(), address, cluster, timeout: Duration::from_secs(5), ttl: Duration::from_secs(4) }
+    Target { cluster, ttl: Duration::from_secs(4), ..Target::new("n1", address, Duration::from_secs(5)) }
 }
 
 /// How long a main phase goes on if it never comes to enough.

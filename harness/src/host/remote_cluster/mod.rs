@@ -73,6 +73,10 @@ impl RemoteCluster {
         hosts: Vec<RemoteHost>,
     ) -> Result<RemoteCluster, ClusterError> {
         spec.check()?;
+        if spec.system.one_by_one || !spec.system.join.is_empty() || !spec.system.setup.is_empty() {
+            let cause = "`one-by-one`, `join` and `setup` are not supported on hosts: run the test on this machine";
+            return Err(spec.system.unusable(cause.to_owned()).into());
+        }
         if hosts.is_empty() || spec.nodes != hosts.len() {
             return Err(ClusterError::Size(hosts.len()));
         }

@@ -133,7 +133,7 @@ impl RequestError {
     /// an earlier one may have executed the request, and only the answer was lost.
     pub(super) fn forwarded(self) -> RequestError {
         match self {
-            RequestError::Rejected(token) if token == super::outcome::token(NO_LEADER) => {
+            RequestError::Rejected(token) if token == crate::client::error::token(NO_LEADER) => {
                 RequestError::Ambiguous(Effect::Write, token)
             }
             error => error,

@@ -1,17 +1,16 @@
 //! One HTTP/2 connection as a gRPC transport that knows what it did not send.
 
 use std::future::Future;
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
 use tonic::body::Body;
 use tower_service::Service;
 
+use crate::client::Target;
 use crate::client::tasks::Spawner;
 
 /// A connection. Its copies share it.
@@ -31,11 +30,9 @@ pub(super) enum LinkError {
 
 impl EtcdConnection {
     /// Connects; the connection's tasks are spawned with `spawner`.
-    pub(super) async fn open(address: SocketAddr, spawner: &Spawner) -> std::io::Result<EtcdConnection> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
-        let (sender, connection) =
-            handshake(spawner.clone(), TokioIo::new(stream)).await.map_err(std::io::Error::other)?;
+    pub(super) async fn open(target: &Target, spawner: &Spawner) -> Result<EtcdConnection, String> {
+        let stream = target.access.connect(target.address, Some("h2")).await?;
+        let (sender, connection) = handshake(spawner.clone(), TokioIo::new(stream)).await.map_err(|_| "no-http2")?;
         spawner.spawn(async move {
             // How the connection ended is told to each request that was on it.
             let _ = connection.await;
@@ -90,7 +87,9 @@ mod tests {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("loopback has a free port");
         let address = listener.local_addr().expect("a bound socket has an address");
         let tasks = Tasks::default();
-        let link = EtcdConnection::open(address, &tasks.spawner()).await.expect("somebody listens");
+        let link = EtcdConnection::open(&Target::new("n1", address, std::time::Duration::MAX), &tasks.spawner())
+            .await
+            .expect("somebody listens");
         drop(listener.accept().await);
         while !link.is_closed() {
             tokio::task::yield_now().await;

@@ -20,7 +20,7 @@ use tonic::{Code, Status};
 use super::api::NO_LEADER;
 use super::link::LinkError;
 use crate::client::Effect;
-use crate::client::error::RequestError;
+use crate::client::error::{RequestError, token};
 
 /// Prefix of the server's own messages; a message without it was made on the way.
 const SERVER: &str = "etcdserver: ";
@@ -56,12 +56,6 @@ fn refuses(code: Code, message: &str) -> bool {
         Code::Unavailable => message == NO_LEADER,
         _ => false,
     }
-}
-
-/// A message as a short token.
-pub(super) fn token(message: &str) -> String {
-    let words = message.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
-    words.take(8).map(str::to_ascii_lowercase).collect::<Vec<_>>().join("-")
 }
 
 #[cfg(test)]

@@ -43,8 +43,7 @@ impl Connection for EtcdChannel {
     async fn open(target: &Target) -> Result<EtcdChannel, String> {
         let tasks = Tasks::default();
         let origin = format!("http://{}", target.address).parse().map_err(|_| "bad-address".to_owned())?;
-        let link = EtcdConnection::open(target.address, &tasks.spawner()).await;
-        let link = link.map_err(|error| error.kind().to_string().replace(' ', "-"))?;
+        let link = EtcdConnection::open(target, &tasks.spawner()).await?;
         Ok(EtcdChannel { link, origin, tasks })
     }
 

@@ -4,13 +4,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use http::header::{CONNECTION, HOST, LOCATION};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use http::header::{AUTHORIZATION, CONNECTION, HOST, HeaderValue, LOCATION};
 use http::{Request, Response, Version};
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
 use tokio::time::{timeout, timeout_at};
 
 use super::line::RequestLine;
@@ -18,7 +18,7 @@ use super::redirect;
 use crate::client::error::RequestError;
 use crate::client::session::{self, Connection};
 use crate::client::tasks::Tasks;
-use crate::client::{Asks, Connect as _, Effect, Role, Target};
+use crate::client::{Access, Asks, Connect as _, Effect, Login, Role, Target};
 
 /// More than any answer about a register; a longer one is not read to its end.
 const LONGEST: usize = 1 << 20;
@@ -32,6 +32,7 @@ pub(crate) type Session = session::Session<HttpConnection>;
 /// A connection on which requests follow one another.
 pub(crate) struct HttpConnection {
     sender: SendRequest<String>,
+    authorization: Option<HeaderValue>,
     _tasks: Tasks,
 }
 
@@ -47,7 +48,7 @@ impl Connection for HttpConnection {
     type Error = RequestError;
 
     async fn open(target: &Target) -> Result<HttpConnection, String> {
-        HttpConnection::to(target.address).await
+        HttpConnection::to(target.address, &target.access).await
     }
 
     fn is_healthy(&self) -> bool {
@@ -60,20 +61,16 @@ impl Connection for HttpConnection {
 }
 
 impl HttpConnection {
-    async fn to(address: SocketAddr) -> Result<HttpConnection, String> {
-        let connected = async {
-            let stream = TcpStream::connect(address).await?;
-            stream.set_nodelay(true)?;
-            handshake(TokioIo::new(stream)).await.map_err(std::io::Error::other)
-        };
-        let connected = connected.await.map_err(|error: std::io::Error| error.kind().to_string().replace(' ', "-"));
-        let (sender, connection) = connected?;
+    async fn to(address: SocketAddr, access: &Access) -> Result<HttpConnection, String> {
+        let stream = access.connect(address, None).await?;
+        let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(|_| "no-http")?;
+        let authorization = access.login.as_ref().map(basic_authorization);
         let tasks = Tasks::default();
         tasks.spawner().spawn(async move {
             // How the connection ended is told to each request that was on it.
             let _ = connection.await;
         });
-        Ok(HttpConnection { sender, _tasks: tasks })
+        Ok(HttpConnection { sender, authorization, _tasks: tasks })
     }
 }
 
@@ -88,7 +85,7 @@ impl Session {
         let again = follow.then(|| request.clone());
         let (deadline, mut at) = (self.deadline(), self.target().address);
         let wire = self.connection().ok_or(RequestError::NotSent)?;
-        let answered = timeout_at(deadline, exchange(&mut wire.sender, effect, request)).await;
+        let answered = timeout_at(deadline, exchange(wire, effect, request)).await;
         let mut answered = self.checked(answered.unwrap_or(Err(RequestError::Timeout(effect))))?;
         if !answered.lives {
             self.end();
@@ -99,35 +96,32 @@ impl Session {
             let led = redirect::follow(request, &location, at, &self.target().cluster);
             (at, request) = led.ok_or_else(|| RequestError::Rejected("redirected-out-of-cluster".to_owned()))?;
             // The node that sent the client here has done nothing, and neither has a node that cannot be reached.
-            let connected = timeout_at(deadline, HttpConnection::to(at)).await;
+            let connected = timeout_at(deadline, HttpConnection::to(at, &self.target().access)).await;
             let mut wire =
                 connected.unwrap_or_else(|_| Err("connect-timeout".to_owned())).map_err(RequestError::Rejected)?;
-            let asked = timeout_at(deadline, exchange(&mut wire.sender, effect, request.clone())).await;
+            let asked = timeout_at(deadline, exchange(&mut wire, effect, request.clone())).await;
             answered = self.checked(asked.unwrap_or(Err(RequestError::Timeout(effect))))?;
         }
         Ok(answered.answer)
     }
 }
 
-/// Makes a request that changes nothing on a connection of its own; the body of an answer that is a success.
+/// Makes a request that changes nothing on a connection of its own.
 pub(in crate::client) async fn ask(
     address: SocketAddr,
+    access: &Access,
     patience: Duration,
     line: &RequestLine,
-) -> Result<Vec<u8>, String> {
+) -> Result<HttpResponse, String> {
     let mut request = Request::new(String::new());
     *request.method_mut() = line.method.clone();
     *request.uri_mut() = line.path.parse().map_err(|_| "bad-request")?;
     request.headers_mut().insert(HOST, address.to_string().parse().map_err(|_| "bad-request")?);
     let asked = async {
-        let mut wire = HttpConnection::to(address).await?;
-        exchange(&mut wire.sender, Effect::None, request).await.map_err(RequestError::token)
+        let mut wire = HttpConnection::to(address, access).await?;
+        exchange(&mut wire, Effect::None, request).await.map_err(RequestError::token)
     };
-    let Exchange { answer, .. } = timeout(patience, asked).await.unwrap_or_else(|_| Err("timeout".to_owned()))?;
-    match answer.status {
-        200..300 => Ok(answer.body),
-        status => Err(format!("http-{status}")),
-    }
+    Ok(timeout(patience, asked).await.unwrap_or_else(|_| Err("timeout".to_owned()))?.answer)
 }
 
 /// An answer, and what else it says.
@@ -140,10 +134,13 @@ struct Exchange {
 }
 
 async fn exchange(
-    sender: &mut SendRequest<String>,
+    HttpConnection { sender, authorization, .. }: &mut HttpConnection,
     effect: Effect,
-    request: Request<String>,
+    mut request: Request<String>,
 ) -> Result<Exchange, RequestError> {
+    if let Some(authorization) = authorization {
+        request.headers_mut().entry(AUTHORIZATION).or_insert_with(|| authorization.clone());
+    }
     sender.ready().await.map_err(|_| RequestError::NotSent)?;
     let response = sender.try_send_request(request).await.map_err(|mut error| match error.take_message() {
         Some(_) => RequestError::NotSent,
@@ -162,6 +159,12 @@ async fn exchange(
 
 /// True if the server closes the connection after this answer.
 fn is_last(response: &Response<Incoming>) -> bool {
-    let says_so = |value: &http::HeaderValue| value.as_bytes().eq_ignore_ascii_case(b"close");
+    let says_so = |value: &HeaderValue| value.as_bytes().eq_ignore_ascii_case(b"close");
     response.version() == Version::HTTP_10 || response.headers().get_all(CONNECTION).iter().any(says_so)
+}
+
+/// The header of basic authentication (RFC 7617).
+fn basic_authorization(login: &Login) -> HeaderValue {
+    let pair = [&login.user, &login.password].map(|part| part.as_deref().unwrap_or_default()).join(":");
+    format!("Basic {}", BASE64_STANDARD.encode(pair)).parse().expect("Base64 is valid in a header")
 }

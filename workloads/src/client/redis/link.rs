@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, FromRedisValue, RedisConnectionInfo, RedisResult};
-use tokio::net::TcpStream;
 
 use crate::client::bounded::{Bounded, Received};
 use crate::client::contain::contain;
 use crate::client::tasks::Spawner;
+use crate::client::{Access, Login};
 
 /// An answer longer than this ends the connection: a set of some hundred thousand elements fits.
 const LONGEST: u64 = 4 << 20;
@@ -25,16 +25,31 @@ pub(super) struct RedisConnection {
 
 impl RedisConnection {
     /// Connects; the connection's task is spawned with `spawner`.
-    pub(super) async fn open(address: SocketAddr, spawner: &Spawner) -> Result<RedisConnection, String> {
-        let token = |error: std::io::Error| error.kind().to_string().replace(' ', "-");
-        let stream = TcpStream::connect(address).await.map_err(token)?;
-        stream.set_nodelay(true).map_err(token)?;
-        let info = RedisConnectionInfo::default().set_skip_set_lib_name();
+    pub(super) async fn open(
+        address: SocketAddr,
+        access: &Access,
+        spawner: &Spawner,
+    ) -> Result<RedisConnection, String> {
+        let stream = access.connect(address, None).await?;
+        let mut info = RedisConnectionInfo::default().set_skip_set_lib_name();
+        let Login { user, password, .. } = access.login.clone().unwrap_or_default();
+        if let Some(user) = user {
+            info = info.set_username(user);
+        }
+        if let Some(password) = password {
+            info = info.set_password(password);
+        }
         // The time of a call is its session's business.
         let config = AsyncConnectionConfig::new().set_response_timeout(None);
         let (stream, received) = Bounded::new(stream, LONGEST);
         let opened = contain(MultiplexedConnection::new_with_config(&info, stream, config)).await;
-        let Ok(Ok((connection, driver))) = opened else { return Err("no-redis".to_owned()) };
+        let (connection, driver) = match opened {
+            Ok(Ok(opened)) => opened,
+            Ok(Err(error)) if error.kind() == redis::ErrorKind::AuthenticationFailed => {
+                return Err("authentication-failed".to_owned());
+            }
+            _ => return Err("no-redis".to_owned()),
+        };
         let over = Arc::new(AtomicBool::new(false));
         let ended = Arc::clone(&over);
         spawner.spawn(async move {

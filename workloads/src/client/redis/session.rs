@@ -44,7 +44,7 @@ impl Connection for SentinelSession {
         let tasks = Tasks::default();
         let spawner = tasks.spawner();
         let moved = Arc::new(AtomicBool::new(false));
-        let first = RedisConnection::open(target.address, &spawner).await?;
+        let first = RedisConnection::open(target.address, &target.access, &spawner).await?;
         let name = match role::listener(&first).await? {
             Listener::Server(_) => {
                 return Ok(SentinelSession { link: first, master: target.address, own: None, moved, tasks });
@@ -52,7 +52,7 @@ impl Connection for SentinelSession {
             Listener::Sentinel(name) => name,
         };
         let master = sentinel::watched(&first, &name).await?.address;
-        let link = RedisConnection::open(master, &spawner).await?;
+        let link = RedisConnection::open(master, &target.access, &spawner).await?;
         if role::listener(&link).await? != Listener::Server(Role::Leader) {
             return Err("not-master".to_owned());
         }
@@ -71,15 +71,15 @@ impl Connection for SentinelSession {
 
 impl SentinelSession {
     /// A connection with the node's own server, which listens where the master does.
-    async fn own(&mut self, node: SocketAddr) -> Result<RedisConnection, String> {
-        let address = SocketAddr::new(node.ip(), self.master.port());
+    async fn own(&mut self, node: &Target) -> Result<RedisConnection, String> {
+        let address = SocketAddr::new(node.address.ip(), self.master.port());
         if address == self.master {
             return Ok(self.link.clone());
         }
         if let Some(own) = self.own.as_ref().filter(|own| !own.is_over()) {
             return Ok(own.clone());
         }
-        let own = RedisConnection::open(address, &self.tasks.spawner()).await?;
+        let own = RedisConnection::open(address, &node.access, &self.tasks.spawner()).await?;
         Ok(self.own.insert(own).clone())
     }
 }
@@ -110,9 +110,9 @@ impl Session {
 
     /// Makes one request of the node's own server, which changes nothing.
     pub(super) async fn step_at_own<T: FromRedisValue>(&mut self, request: &Cmd) -> Result<T, RequestError> {
-        let (deadline, node) = (self.deadline(), self.target().address);
+        let (deadline, node) = (self.deadline(), self.target().clone());
         let links = self.connection().ok_or(RequestError::NotSent)?;
-        let link = match timeout_at(deadline, links.own(node)).await {
+        let link = match timeout_at(deadline, links.own(&node)).await {
             Ok(Ok(link)) => link,
             Ok(Err(token)) => return Err(RequestError::Rejected(token)),
             Err(_) => return Err(RequestError::Timeout(Effect::None)),

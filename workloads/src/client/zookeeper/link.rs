@@ -4,16 +4,15 @@
 //! session is kept alive, and the events of watches.
 
 use std::collections::VecDeque;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, interval};
 
 use super::wire::{self, Malformed, op, xid};
+use crate::client::Target;
 use crate::client::tasks::Spawner;
 
 /// Pings of a session in its time to live.
@@ -57,16 +56,11 @@ impl ZooKeeperConnection {
     ///
     /// # Errors
     /// A short token.
-    pub(super) async fn open(
-        address: SocketAddr,
-        ttl: Duration,
-        spawner: &Spawner,
-    ) -> Result<ZooKeeperConnection, String> {
+    pub(super) async fn open(target: &Target, spawner: &Spawner) -> Result<ZooKeeperConnection, String> {
         // A server that will not have this client says nothing and hangs up.
         let refused = |_: std::io::Error| "refused".to_owned();
-        let mut stream = TcpStream::connect(address).await.map_err(refused)?;
-        stream.set_nodelay(true).map_err(refused)?;
-        let milliseconds = i32::try_from(ttl.as_millis()).unwrap_or(i32::MAX);
+        let mut stream = target.access.connect(target.address, None).await.map_err(|_| "refused")?;
+        let milliseconds = i32::try_from(target.ttl.as_millis()).unwrap_or(i32::MAX);
         wire::send(&mut stream, &wire::connect(0, milliseconds, None)).await.map_err(refused)?;
         let welcome = wire::receive(&mut stream).await.map_err(refused)?;
         let ttl = match wire::connected(welcome) {
@@ -74,7 +68,7 @@ impl ZooKeeperConnection {
             Ok(None) => return Err("session-expired".to_owned()),
             Err(Malformed) => return Err("refused".to_owned()),
         };
-        let (reader, writer) = stream.into_split();
+        let (reader, writer) = tokio::io::split(stream);
         let (frames, heard) = mpsc::channel(1);
         let (requests, asked) = mpsc::unbounded_channel();
         let (told, events) = watch::channel(0);

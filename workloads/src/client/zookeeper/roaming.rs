@@ -19,11 +19,11 @@
 //!
 //! It uses a plain socket, since a [`link`](super::link) neither changes servers nor presents a session.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::api::{CreateMode, Directories, RoamingApi, Stat, ZnodeApi};
@@ -31,6 +31,7 @@ use super::outcome::{BAD_REPLY, ErrorCode, ZooKeeperError};
 use super::register::read;
 use super::role;
 use super::wire::{self, Malformed, SessionTicket, op};
+use crate::client::access::{Access, Stream};
 use crate::client::operations::{ClientSession, Operations, RealSession};
 use crate::client::{Effect, Peer, Role, Target};
 use crate::operation::{Invocation, Outcome};
@@ -74,7 +75,8 @@ pub(super) struct RoamingSession {
     patience: Duration,
     ttl: Duration,
     deadline: Instant,
-    stream: Option<TcpStream>,
+    access: Arc<Access>,
+    stream: Option<Stream>,
     pass: Option<SessionTicket>,
     last_zxid_seen: i64,
     xid: i32,
@@ -103,6 +105,7 @@ impl RealSession for RoamingSession {
             patience: target.timeout,
             ttl: target.ttl,
             deadline: Instant::now() + target.timeout,
+            access: Arc::clone(&target.access),
             stream: None,
             pass: None,
             last_zxid_seen: 0,
@@ -145,9 +148,8 @@ impl RoamingSession {
         Ok(())
     }
 
-    async fn open_connection(&self) -> Result<(TcpStream, Option<SessionTicket>), &'static str> {
-        let mut stream = TcpStream::connect(self.peers[self.at].address).await.map_err(|_| "refused")?;
-        stream.set_nodelay(true).map_err(|_| "refused")?;
+    async fn open_connection(&self) -> Result<(Stream, Option<SessionTicket>), &'static str> {
+        let mut stream = self.access.connect(self.peers[self.at].address, None).await.map_err(|_| "refused")?;
         let ttl = i32::try_from(self.ttl.as_millis()).unwrap_or(i32::MAX);
         let hello = wire::connect(self.last_zxid_seen, ttl, self.pass.as_ref());
         // A server that refuses this client closes the connection without an answer.
@@ -216,7 +218,7 @@ impl RoamingApi for RoamingSession {
 
 /// Sends a request and waits for the answer with its number.
 async fn exchange(
-    stream: &mut TcpStream,
+    stream: &mut Stream,
     xid: i32,
     request: &[u8],
 ) -> std::io::Result<Result<(wire::ReplyHeader, Bytes), Malformed>> {

@@ -1,9 +1,9 @@
 //! A node's role, by the four-letter word `srvr`.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::client::access::io_token;
 use crate::client::{Role, Target};
 
 /// More than any answer to `srvr`.
@@ -11,20 +11,13 @@ const ANSWER_LIMIT: u64 = 64 * 1024;
 
 pub(super) async fn ask(target: &Target) -> Result<Role, String> {
     let asked = async {
-        let mut stream = TcpStream::connect(target.address).await?;
-        stream.write_all(b"srvr").await?;
+        let mut stream = target.access.connect(target.address, None).await?;
+        stream.write_all(b"srvr").await.map_err(io_token)?;
         let mut answer = Vec::new();
-        stream.take(ANSWER_LIMIT).read_to_end(&mut answer).await?;
-        Ok(answer)
+        stream.take(ANSWER_LIMIT).read_to_end(&mut answer).await.map_err(io_token)?;
+        parse(&String::from_utf8_lossy(&answer))
     };
-    match timeout(target.timeout, asked).await {
-        Ok(Ok(answer)) => parse(&String::from_utf8_lossy(&answer)),
-        Ok(Err(error)) => {
-            let error: std::io::Error = error;
-            Err(error.kind().to_string().replace(' ', "-"))
-        }
-        Err(_) => Err("timeout".to_owned()),
-    }
+    timeout(target.timeout, asked).await.unwrap_or_else(|_| Err("timeout".to_owned()))
 }
 
 pub(crate) fn parse(answer: &str) -> Result<Role, String> {

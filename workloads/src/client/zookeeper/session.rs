@@ -31,7 +31,7 @@ impl Connection for ZooKeeperChannel {
 
     async fn open(target: &Target) -> Result<ZooKeeperChannel, String> {
         let tasks = Tasks::default();
-        let link = ZooKeeperConnection::open(target.address, target.ttl, &tasks.spawner()).await?;
+        let link = ZooKeeperConnection::open(target, &tasks.spawner()).await?;
         Ok(ZooKeeperChannel { link, _tasks: tasks })
     }
 

@@ -61,7 +61,8 @@ pub(crate) struct ReplyHeader {
 pub(super) async fn send(stream: &mut (impl AsyncWrite + Unpin), body: &[u8]) -> std::io::Result<()> {
     let mut frame = BytesMut::with_capacity(body.len() + 4);
     text(&mut frame, body);
-    stream.write_all(&frame).await
+    stream.write_all(&frame).await?;
+    stream.flush().await
 }
 
 /// Awaits one frame. One that is too long is an error of the connection.

@@ -117,7 +117,7 @@ impl<W: Wire> Server<W> {
 }
 
 fn target(address: SocketAddr, timeout: Duration) -> Target {
-    Target { node: "n1".into(), address, cluster: Arc::new([]), timeout, ttl: Duration::from_secs(60) }
+    Target { ttl: Duration::from_secs(60), ..Target::new("n1", address, timeout) }
 }
 
 fn workload<W: Wire>(name: &str) -> Workload {

@@ -1,0 +1,125 @@
+//! Roles: nodes that are started differently from the others.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::System;
+
+/// The keys in which some nodes differ from their system's description.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct NodeRole {
+    /// The nodes that have this role.
+    pub nodes: NodeRange,
+    /// Replaces the system's `command`.
+    #[serde(default, deserialize_with = "super::line", skip_serializing_if = "Vec::is_empty")]
+    pub command: Vec<String>,
+    /// Replaces its `beside`.
+    pub beside: Option<Vec<String>>,
+    /// Replaces its `init`.
+    pub init: Option<Vec<String>>,
+    /// Replaces its `client-port`.
+    pub client_port: Option<u16>,
+    /// False for nodes that no worker uses, such as arbiters.
+    pub clients: Option<bool>,
+    /// Added to its `environment`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub environment: BTreeMap<String, String>,
+    /// Added to its `files`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: BTreeMap<String, String>,
+}
+
+/// Numbers of nodes: `1`, `2-3`, or `2-` for all from the second on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct NodeRange {
+    first: u64,
+    last: u64,
+}
+
+impl TryFrom<String> for NodeRange {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<NodeRange, Self::Error> {
+        let (first, last) = text.split_once('-').unwrap_or((&text, &text));
+        match (first.parse(), if last.is_empty() { Ok(u64::MAX) } else { last.parse() }) {
+            (Ok(first @ 1..), Ok(last)) if first <= last => Ok(NodeRange { first, last }),
+            _ => Err(r#"expected numbers of nodes, such as "1", "2-3", or "2-" for all from the second on"#),
+        }
+    }
+}
+
+impl From<NodeRange> for String {
+    fn from(NodeRange { first, last }: NodeRange) -> String {
+        match last {
+            u64::MAX => format!("{first}-"),
+            _ if last == first => first.to_string(),
+            _ => format!("{first}-{last}"),
+        }
+    }
+}
+
+impl System {
+    fn roles_of(&self, id: u64) -> impl DoubleEndedIterator<Item = &NodeRole> {
+        self.roles.iter().filter(move |role| (role.nodes.first..=role.nodes.last).contains(&id))
+    }
+
+    /// The description as it holds for one node. Of several roles the last one wins.
+    #[must_use]
+    pub fn of_node(&self, id: u64) -> System {
+        let mut system = System { roles: Vec::new(), ..self.clone() };
+        for role in self.roles_of(id).cloned() {
+            if !role.command.is_empty() {
+                system.command = role.command;
+            }
+            system.beside = role.beside.unwrap_or(system.beside);
+            system.init = role.init.unwrap_or(system.init);
+            system.client_port = role.client_port.unwrap_or(system.client_port);
+            system.environment.extend(role.environment);
+            system.files.extend(role.files);
+        }
+        system
+    }
+
+    /// True if workers use that node.
+    #[must_use]
+    pub fn serves_clients(&self, id: u64) -> bool {
+        self.roles_of(id).rev().find_map(|role| role.clients).unwrap_or(true)
+    }
+
+    /// The arguments of all commands that run on a node of any role.
+    pub(super) fn arguments(&self) -> impl Iterator<Item = &String> + Clone {
+        let own = [&self.command, &self.beside, &self.init, &self.bootstrap, &self.join, &self.setup];
+        let roles =
+            self.roles.iter().flat_map(|role| [&role.command].into_iter().chain(&role.beside).chain(&role.init));
+        own.into_iter().chain(roles).flatten()
+    }
+
+    /// The other texts with a node's placeholders.
+    pub(super) fn texts(&self) -> impl Iterator<Item = &String> + Clone {
+        let roles = self.roles.iter().flat_map(|role| [&role.environment, &role.files]);
+        let entries = [&self.environment, &self.files].into_iter().chain(roles).flatten();
+        entries.flat_map(|(name, value)| [name, value]).chain(&self.logs)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranges_are_written_as_they_are_read() {
+        for text in ["1", "2-3", "2-"] {
+            assert_eq!(NodeRange::try_from(text.to_owned()).map(String::from).as_deref(), Ok(text));
+        }
+    }
+
+    #[test]
+    fn a_range_without_nodes_is_refused() {
+        for text in ["", "0", "-", "-2", "3-2", "n1"] {
+            assert!(NodeRange::try_from(text.to_owned()).is_err(), "{text}");
+        }
+    }
+}
