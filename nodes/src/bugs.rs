@@ -32,6 +32,14 @@ pub enum Bug {
     ///
     /// See etcd issue 13766.
     KvIndexEarly,
+    /// Watches count as up to date after a snapshot from the leader has replaced the store, and miss its changes
+    ///
+    /// etcd issue 15271 is a defect at the same step.
+    WatchSnapshot,
+    /// A watch that is behind a compaction goes on after it instead of being canceled, and misses the changes between
+    ///
+    /// See etcd issue 17529.
+    WatchSkipCompacted,
     /// A leader that was paused revokes leases that its successor has kept alive
     ///
     /// The leases were over by its own clock; it revokes them through the new leader (etcd issues 12528, 15247).

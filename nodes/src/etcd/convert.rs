@@ -145,7 +145,7 @@ pub(super) fn txn_response(header: wire::ResponseHeader, response: KvTxnResponse
     wire::TxnResponse { header: Some(header), succeeded: response.succeeded, responses: responses.collect() }
 }
 
-fn key_value(kv: KvPair) -> mvccpb::KeyValue {
+pub(super) fn key_value(kv: KvPair) -> mvccpb::KeyValue {
     mvccpb::KeyValue {
         key: kv.key,
         create_revision: kv.create_revision,

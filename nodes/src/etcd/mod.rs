@@ -1,16 +1,18 @@
 //! The etcd v3 API over gRPC, in front of a key-value replica.
 //!
-//! `etcdctl` and other clients get the same answers, error texts and codes as from etcd 3.4, for the services KV,
+//! `etcdctl` and other clients get the same answers, error texts and codes as from etcd 3.4, for the services KV, Watch,
 //! Lease, Cluster.MemberList and Maintenance.Status. Each call is one request to the replica, without retries. The id
 //! of a member is the number of its replica, so the leader in `Status` is the number of a node.
 //!
 //! # Not supported
 //!
-//! Watches, membership changes, users, alarms, and reads filtered by revision: such calls return `Unimplemented`.
+//! Membership changes, users, alarms, and reads filtered by revision: such calls return `Unimplemented`. A watch stays
+//! open without a leader, also if its client has asked to require one.
 
 pub(crate) mod convert;
 mod error;
 mod service;
+mod watch;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -56,13 +58,14 @@ where
 {
     use api::etcdserverpb::{
         cluster_server::ClusterServer, kv_server::KvServer, lease_server::LeaseServer,
-        maintenance_server::MaintenanceServer,
+        maintenance_server::MaintenanceServer, watch_server::WatchServer,
     };
     let service = EtcdService::new(handle, members);
     Server::builder()
         .http2_keepalive_interval(Some(PING))
         .http2_keepalive_timeout(Some(PING))
         .add_service(KvServer::new(service.clone()).max_decoding_message_size(MAX_REQUEST_BYTES + OVERHEAD))
+        .add_service(WatchServer::new(service.clone()))
         .add_service(LeaseServer::new(service.clone()))
         .add_service(ClusterServer::new(service.clone()))
         .add_service(MaintenanceServer::new(service))

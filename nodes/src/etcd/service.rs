@@ -22,7 +22,7 @@ const VERSION: &str = "3.4.0+grudge";
 const KEEP_ALIVE_QUEUE: usize = 16;
 
 pub(super) struct EtcdService<R: Replica> {
-    handle: Handle<R>,
+    pub handle: Handle<R>,
     members: Arc<Members>,
     cluster_id: u64,
 }
@@ -50,7 +50,7 @@ where
         Ok((self.header(header), response))
     }
 
-    fn header(&self, header: KvHeader) -> wire::ResponseHeader {
+    pub(super) fn header(&self, header: KvHeader) -> wire::ResponseHeader {
         wire::ResponseHeader {
             cluster_id: self.cluster_id,
             member_id: header.member.0,
@@ -70,7 +70,7 @@ where
 }
 
 /// The error for a response to another kind of request: a defect of this program, reported as such.
-fn mismatch(response: &KvResponse) -> Status {
+pub(super) fn mismatch(response: &KvResponse) -> Status {
     tracing::error!(?response, "the response does not match the request");
     Status::internal("etcdserver: the response does not match the request")
 }

@@ -2,12 +2,15 @@
 //!
 //! They are independent of gRPC; the front end converts them. [`Error`] has the texts of etcd.
 
+mod watch;
+
 use std::cell::Cell;
 
 use bytes::Bytes;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
+pub use self::watch::{KvEvent, StreamRequest, StreamResponse, WatchOptions, WatchSpec};
 use crate::replica::NodeId;
 
 /// The most operations or comparisons in one list of a transaction, as in etcd.
@@ -59,7 +62,7 @@ impl KeySpan {
 }
 
 /// A key with its value and metadata.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KvPair {
     /// The key.
     pub key: Bytes,
@@ -337,6 +340,8 @@ pub enum KvRequest {
     Leases,
     /// Read the status of this replica, from its local state.
     Status,
+    /// A request on the client's stream of watches, which has any number of responses.
+    Watch(StreamRequest),
 }
 
 /// The header of each response.
@@ -462,6 +467,8 @@ pub enum KvResponse {
     Leases(Vec<i64>),
     /// The response to [`KvRequest::Status`].
     Status(KvStatus),
+    /// A response on a stream of watches.
+    Watch(StreamResponse),
 }
 
 /// The response to a successful request, with its header.

@@ -16,10 +16,11 @@
 //! - A proposal belongs to one term. When an entry of a later term is applied first, its client learns that it has had
 //!   no effect; otherwise an unanswered proposal ends with a timeout.
 //! - Keys keep their former values until compaction ([`mvcc`]). Only the leader counts leases down ([`lease`]).
+//! - Each replica serves [`watch`]es from its own store, so their events are ordered and complete, but may be late.
 //!
 //! # Not supported
 //!
-//! Watches (for which the store has an index of changes), membership changes, users and roles, alarms.
+//! Membership changes, users and roles, alarms.
 
 pub mod api;
 mod command;
@@ -33,6 +34,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod txn;
+mod watch;
 mod write_set;
 
 pub use crate::request_id::RequestId;

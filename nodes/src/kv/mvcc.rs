@@ -1,7 +1,7 @@
 //! A multi-version store: until compaction, a read at a revision always returns the same values.
 //!
-//! The revision of a change consists of the number of its transaction and its position in it. Compaction uses the index
-//! of changes by revision, and watches could.
+//! The revision of a change consists of the number of its transaction and its position in it. Compaction and watches
+//! use the index of changes by revision.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -14,7 +14,7 @@ use super::api::{Error, KeySpan, KvPair, KvRangeRequest, KvRangeResponse, Projec
 /// The number of a transaction, and the position of a change in it, from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Revision {
-    main: i64,
+    pub main: i64,
     sub: i64,
 }
 
@@ -74,6 +74,27 @@ impl Mvcc {
     /// The number of the last transaction with changes.
     pub(crate) fn revision(&self) -> i64 {
         self.revision
+    }
+
+    /// The oldest revision that can be read or watched.
+    pub(crate) fn compacted(&self) -> i64 {
+        self.compacted
+    }
+
+    /// The keys that were changed from a revision on, in the order of the changes.
+    pub(crate) fn changes_from(&self, revision: i64) -> impl Iterator<Item = (Revision, &Bytes)> {
+        self.changes.range(Revision { main: revision, sub: 0 }..).map(|(at, key)| (*at, key))
+    }
+
+    /// A key after and before one of these changes. A deleted key has version 0.
+    pub(crate) fn change(&self, at: Revision, key: &Bytes) -> Option<(KvPair, Option<KvPair>)> {
+        let versions = self.keys.get(key)?;
+        let index = versions.binary_search_by_key(&at, |version| version.at).ok()?;
+        let deleted = || KvPair { key: key.clone(), mod_revision: at.main, ..KvPair::default() };
+        Some((
+            versions[index].key_value(key).unwrap_or_else(deleted),
+            versions[..index].last().and_then(|before| before.key_value(key)),
+        ))
     }
 
     /// Begins a transaction.
@@ -170,17 +191,20 @@ impl Mvcc {
             return Err(Error::Compacted);
         }
         self.compacted = revision;
-        let kept = self.changes.split_off(&Revision { main: revision + 1, sub: 0 });
-        for key in std::mem::replace(&mut self.changes, kept).into_values() {
-            let Some(versions) = self.keys.get_mut(&key) else { continue };
-            let old = versions.partition_point(|version| version.at.main <= revision);
-            // A read at the revision needs the newest of the old versions, unless it is a deletion.
-            let survivor = versions[..old].last().is_some_and(|version| version.live.is_some());
+        // The changes of the revision itself stay, deletions too: a watch may begin with them (etcd issue 19179).
+        let kept = self.changes.split_off(&Revision { main: revision, sub: 0 });
+        let earlier = std::mem::replace(&mut self.changes, kept);
+        for key in
+            earlier.values().chain(self.changes.range(..Revision { main: revision + 1, sub: 0 }).map(|(_, key)| key))
+        {
+            let Some(versions) = self.keys.get_mut(key) else { continue };
+            let old = versions.partition_point(|version| version.at.main < revision);
+            // A read at the revision needs the newest of the old versions, unless it is a deletion or superseded.
+            let survivor = versions[..old].last().is_some_and(|version| version.live.is_some())
+                && versions.get(old).is_none_or(|next| next.at.main > revision);
             versions.drain(..old - usize::from(survivor));
-            match versions.first() {
-                None => drop(self.keys.remove(&key)),
-                Some(first) if survivor => drop(self.changes.insert(first.at, key)),
-                Some(_) => {}
+            if versions.is_empty() {
+                self.keys.remove(key);
             }
         }
         Ok(())

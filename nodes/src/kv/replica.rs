@@ -12,6 +12,7 @@ use super::command::{Command, Operation};
 use super::lease::Countdown;
 use super::message::{KvMessage, LeaseRequest, LeaseResponse};
 use super::pending::{ForwardedRequest, PendingRead, PendingReads, Proposal, ReadRequest, Requester};
+use super::watch::Watchers;
 use super::{CompactionTrigger, KvConfig, KvState, txn};
 use crate::bugs::Bug;
 use crate::log_growth::LogGrowth;
@@ -37,6 +38,7 @@ pub struct KvReplica<L: ReplicatedLog = Raft> {
     requests: u64,
     proposals: BTreeMap<u64, Proposal>,
     reads: PendingReads,
+    watchers: Watchers,
     forwarded: BTreeMap<u64, ForwardedRequest>,
     /// Only at a leader that has applied an entry of its term.
     countdown: Option<Countdown>,
@@ -128,6 +130,11 @@ impl<L: ReplicatedLog> KvReplica<L> {
                 return self.ask_leader(now, client, LeaseRequest::TimeToLive { id, keys }, out);
             }
             KvRequest::Leases => return self.start_read(now, Requester::Client(client), ReadRequest::Leases),
+            KvRequest::Watch(request) => {
+                self.watchers.request(self.state.store(), client, request);
+                self.serve_watches(out);
+                return Ok(());
+            }
             KvRequest::Status => {
                 self.reply(client, Ok(KvResponse::Status(self.status())), out);
                 return Ok(());
@@ -247,6 +254,13 @@ impl<L: ReplicatedLog> KvReplica<L> {
         if let Some(proposal) = mine.then(|| self.proposals.remove(&command.id.seq)).flatten() {
             self.reply(proposal.client, result, out);
         }
+        self.serve_watches(out);
+    }
+
+    fn serve_watches(&mut self, out: &mut Vec<KvOutput<L>>) {
+        for (client, response) in self.watchers.responses(self.state.store()) {
+            self.reply(client, Ok(KvResponse::Watch(response)), out);
+        }
     }
 
     fn restore(&mut self, snapshot: &Snapshot, out: &mut Vec<KvOutput<L>>) {
@@ -257,6 +271,8 @@ impl<L: ReplicatedLog> KvReplica<L> {
         // The snapshot does not show whether it contains these proposals.
         self.fail_proposals_before(last.term + 1, Error::Timeout, out);
         out.push(KvOutput::Event(ReplicaEvent::Restored { position: last.index }));
+        self.watchers.restored(self.state.store());
+        self.serve_watches(out);
     }
 
     fn fail_proposals_before(&mut self, term: Term, error: Error, out: &mut Vec<KvOutput<L>>) {
@@ -387,6 +403,7 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
         let state =
             snapshot.map(|snapshot| KvState::decode(&snapshot.data).expect("it was decoded before it was kept"));
         KvReplica {
+            watchers: Watchers::new(config.bugs.clone()),
             config,
             effects: Vec::new(),
             growth: snapshot.map(|snapshot| LogGrowth::after(&snapshot.data)).unwrap_or_default(),

@@ -28,6 +28,10 @@ impl KvState {
         self.store.revision()
     }
 
+    pub(crate) fn store(&self) -> &Mvcc {
+        &self.store
+    }
+
     pub(crate) fn leases(&self) -> &Leases {
         &self.leases
     }

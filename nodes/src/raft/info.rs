@@ -13,6 +13,8 @@ pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
         Bug::RaftCommitOldTerm,
         Bug::RaftReadidReuse,
         Bug::KvIndexEarly,
+        Bug::WatchSnapshot,
+        Bug::WatchSkipCompacted,
         Bug::LeaseOldLeader,
         Bug::LeaseNoExtend,
     ],
