@@ -110,10 +110,19 @@ impl Checker {
     /// Checks a history. The limits are those of a search for a linearization.
     #[must_use]
     pub fn check(self, history: &History, limits: &Limits) -> Verdict {
+        self.check_with_notes(history, limits).0
+    }
+
+    /// The same, with the measurements that the checker makes beside its verdict.
+    #[must_use]
+    pub fn check_with_notes(self, history: &History, limits: &Limits) -> (Verdict, Vec<String>) {
         match self.method(&Parameters::default()) {
-            Method::Whole(check) => check(history, limits).0,
-            Method::Model(model) => model.check(history, limits),
-            Method::Transactions(_) => self.judge(history, limits).verdict,
+            Method::Whole(check) => check(history, limits),
+            Method::Model(model) => (model.check(history, limits), Vec::new()),
+            Method::Transactions(_) => {
+                let Judgement { verdict, notes, .. } = self.judge(history, limits);
+                (verdict, notes)
+            }
         }
     }
 

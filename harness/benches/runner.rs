@@ -86,7 +86,7 @@ fn say(what: &str, operations: usize, took: Duration) {
 
 /// The `register` workload against memory, as fast as it goes.
 async fn record(time: Duration, history: &Path) -> RecordedRun {
-    let options = Options { seed: 1, workers: WORKERS, keys: None, rate: None, time };
+    let options = Options { seed: 1, workers: WORKERS, time, ..Options::default() };
     let workload = registry::find("register", Protocol::Etcd, &options).expect("there are registers");
     let memory = Memory::default();
     let run = Run {

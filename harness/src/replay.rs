@@ -128,7 +128,7 @@ mod tests {
             "unknown" => Verdict::Unknown { reason: String::new() },
             _ => Verdict::Invalid { witness: Witness { key: None, reason: String::new(), events: Vec::new() } },
         };
-        CheckRecord { checker: checker.to_owned(), verdict, finding }
+        CheckRecord { finding, ..CheckRecord::required(checker, verdict) }
     }
 
     #[test]

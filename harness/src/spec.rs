@@ -10,8 +10,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
+use grudge_checkers::transactions::Isolation;
 use grudge_nodes::bugs::Bug;
 use grudge_nodes::kind::ReplicaKind;
+use grudge_workloads::client::{ClientOptions, SqlIsolation};
 use grudge_workloads::registry;
 use grudge_workloads::workload::{Options, Workload};
 use jiff::SignedDuration;
@@ -44,6 +46,15 @@ pub struct TestSpec {
     /// The workload's name; a file may leave it to the system.
     #[serde(default = "SystemRef::common_workload")]
     pub workload: String,
+    /// The level that transactions ask for; serializable if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub isolation: Option<SqlIsolation>,
+    /// The level that transactions have to satisfy; the one that their isolation promises if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub consistency: Option<Isolation>,
+    /// Set if clients make the planted mistake of their recipe.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub misuse: bool,
     /// Faults from which the nemesis draws: kinds, or single forms as `kill:leader`; empty for a run without faults.
     #[serde(default)]
     pub faults: Vec<FaultSelector>,
@@ -124,6 +135,9 @@ impl TestSpec {
             faults: FaultSet::Usual.choices(backend, system.replica()),
             workload: system.usual_workload(),
             system,
+            isolation: None,
+            consistency: None,
+            misuse: false,
             bugs: Vec::new(),
             nodes,
             concurrency: usual_concurrency(nodes),
@@ -166,6 +180,8 @@ impl TestSpec {
             keys: self.keys,
             rate: self.rate,
             time: to_std(self.time),
+            clients: ClientOptions { isolation: self.isolation, misuse: self.misuse },
+            consistency: self.consistency,
         }
     }
 
@@ -401,189 +417,4 @@ pub fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
-    use grudge_nodes::systems;
-
-    use super::*;
-
-    /// A small test that needs no cluster.
-    pub(crate) fn example() -> TestSpec {
-        TestSpec {
-            system: "zab".into(),
-            workload: "register".to_owned(),
-            faults: vec![FaultSelector::Any(FaultKind::Partition)],
-            bugs: vec![Bug::ZabSkipTrunc],
-            nodes: 3,
-            concurrency: 6,
-            keys: Some(2),
-            rate: None,
-            seed: 7,
-            time: SignedDuration::from_secs(90),
-            timeout: SignedDuration::from_millis(2_500),
-            ttl: SignedDuration::from_secs(4),
-            recovery: SignedDuration::from_secs(30),
-            fail_fast: false,
-            require: Require::default(),
-            script: Vec::new(),
-        }
-    }
-
-    #[test]
-    fn a_resolved_test_comes_back_from_its_file() {
-        let spec = example();
-        let text = toml::to_string_pretty(&spec).expect("a spec is expressible");
-        assert_eq!(toml::from_str::<TestSpec>(&text).expect("what was written can be read"), spec, "{text}");
-        assert!(text.contains("time = \"1m 30s\""), "{text}");
-    }
-
-    #[test]
-    fn a_test_file_needs_no_more_than_its_system() {
-        let parse = |text: &str| TestSpec::parse(Path::new("test.toml"), text);
-        let spec = parse("system = 'redis-sentinel'").expect("all else has a default");
-        let usual = TestSpec::usual("redis-sentinel".into(), None, spec.seed, BackendKind::Processes);
-        assert_eq!(spec, TestSpec { faults: Vec::new(), rate: None, ..usual });
-        assert_eq!(parse("system = 'zab'\nnodes = 7").expect("seven nodes").concurrency, 14);
-        let error = parse("system = 'zab'\nnodes = 0").expect_err("none are no default").to_string();
-        assert!(error.contains("must be 1 to 64, not 0"), "{error}");
-    }
-
-    #[test]
-    fn a_test_holds_the_whole_of_a_system_that_a_file_describes() {
-        let folder = tempfile::tempdir().expect("a folder for the test");
-        let text = systems::text("zookeeper").expect("built in");
-        let mine = text.replace("\"zookeeper\"\nabout", "\"mine\"\nabout");
-        std::fs::write(folder.path().join("mine.toml"), mine).expect("a temporary file");
-        let test = folder.path().join("test.toml");
-        let named = TestSpec { system: "mine.toml".into(), bugs: Vec::new(), ..example() };
-        let text = toml::to_string_pretty(&named).expect("a spec is expressible");
-        std::fs::write(&test, text).expect("a temporary file");
-
-        let spec = TestSpec::read(&test).expect("the path begins beside the test");
-        assert_eq!(spec.name(), "mine-register");
-        let text = toml::to_string_pretty(&spec).expect("a spec is expressible");
-        let again = TestSpec::parse(Path::new("elsewhere/test.toml"), &text).expect(&text);
-        assert_eq!(again, spec, "the file is needed no more: {text}");
-        let json = serde_json::to_string(&spec).expect("a spec is expressible");
-        assert_eq!(serde_json::from_str::<TestSpec>(&json).expect(&json), spec);
-
-        let invalid = text.replace("client-port = 2181", "client-port = 'many'");
-        let error = TestSpec::parse(Path::new("test.toml"), &invalid).expect_err("no port").to_string();
-        let line = 1 + invalid.lines().position(|line| line.contains("'many'")).expect("it was put there");
-        assert!(error.contains(&format!("line {line}, column 15")), "{error}");
-    }
-
-    #[test]
-    fn a_script_is_part_of_a_test_and_stands_for_its_menu() {
-        let mut spec = TestSpec { faults: Vec::new(), ..example() };
-        let head = toml::to_string_pretty(&spec).expect("a spec is expressible");
-        let text = r#"
-            [[script]]
-            when = { at = "3s" }
-            fault = { partition = "leader" }
-            hold = "4s"
-
-            [[script]]
-            when = { point = "zab-established", nth = 2 }
-            within = "20s"
-            fault = { kill = "here" }
-            hold = "500ms"
-        "#;
-        spec = toml::from_str(&format!("{head}{text}")).expect("a test with a script");
-        assert_eq!(spec.check().map_err(|error| error.to_string()), Ok(()));
-        let again = toml::to_string_pretty(&spec).expect("a spec is expressible");
-        assert_eq!(toml::from_str::<TestSpec>(&again).expect("what was written can be read"), spec, "{again}");
-        assert_eq!(spec.script[1].to_string(), "when any node reaches zab-established (occurrence 2): kill here");
-        spec.faults = example().faults;
-        assert!(spec.check().expect_err("both").to_string().contains("cannot be combined"));
-    }
-
-    #[test]
-    fn what_cannot_be_done_there_is_refused_by_name() {
-        let step = |text: &str| -> Step { toml::from_str(text).expect(text) };
-        let table = [
-            ("when = { at = '1s' }\nfault = { kill = 'here' }", "`here` needs a `point`, `log` or `role` trigger"),
-            ("when = { at = '1s' }\nfault = { kill = { nodes = ['n9'] } }", "unknown node `n9`"),
-            ("when = { point = 'raft-elected' }\nfault = { kill = 'here' }", "raft-elected is a failpoint of raft"),
-            ("when = { point = 'zab-established', node = 'n4' }\nfault = { kill = 'here' }", "unknown node `n4`"),
-            (
-                "when = { at = '1s' }\nfault = { clock = { targets = 'one', change = { drift = 0 } } }",
-                "`drift` must be",
-            ),
-        ];
-        for (text, sentence) in table {
-            let spec = TestSpec { faults: Vec::new(), script: vec![step(text)], ..example() };
-            let error = spec.check_faults(BackendKind::Processes, Some(ReplicaKind::Zab)).expect_err(text).to_string();
-            assert!(error.contains(sentence), "{text}: {error}");
-        }
-        let real = step("when = { at = '1s' }\nfault = { thread = 'leader' }");
-        let spec = TestSpec { faults: Vec::new(), script: vec![real], ..example() };
-        let error = spec
-            .check_faults(BackendKind::Simulation, Some(ReplicaKind::Zab))
-            .expect_err("it is simulated")
-            .to_string();
-        assert!(error.contains("`at 1s: thread leader`: fault `thread` is not supported in simulation"), "{error}");
-    }
-
-    #[test]
-    fn what_hosts_cannot_do_is_refused_by_name_with_the_reason() {
-        let menu = |entry: &str| TestSpec { faults: vec![entry.parse().expect(entry)], ..example() };
-        let reason = "is not supported on remote hosts";
-        for entry in ["packets", "reset", "client", "restart", "member:leader", "kill@zab-established"] {
-            let error =
-                menu(entry).check_faults(BackendKind::Hosts, Some(ReplicaKind::Zab)).expect_err(entry).to_string();
-            assert!(error.contains(entry) && error.contains(reason), "{error}");
-        }
-        for entry in ["partition", "pause", "kill", "power", "clock", "disk", "thread", "memory", "cpu"] {
-            let checked = menu(entry).check_faults(BackendKind::Hosts, Some(ReplicaKind::Zab));
-            checked.unwrap_or_else(|error| panic!("{entry}: {error}"));
-        }
-    }
-
-    #[test]
-    fn one_node_alone_is_not_partitioned() {
-        let check = |entries: &[&str]| {
-            let faults = entries.iter().map(|entry| entry.parse().expect(entry)).collect();
-            let spec = TestSpec { nodes: 1, faults, ..example() };
-            spec.check_faults(BackendKind::Processes, None)
-                .map(|()| spec.scheduler(None, LeaderDiscovery::Known).is_empty())
-        };
-        assert!(check(&["partition", "partition:halves"]).expect_err("two at least").to_string().contains("one node"));
-        assert!(matches!(check(&["partition", "kill"]), Ok(false)));
-        assert!(matches!(check(&["partition:leader-from-clients"]), Ok(false)));
-    }
-
-    #[test]
-    fn a_fault_of_a_node_that_is_not_there_is_refused() {
-        for entry in ["kill:n4", "partition:n4", "clock:n1+n4"] {
-            let spec = TestSpec { faults: vec![entry.parse().expect(entry)], ..example() };
-            let error = spec.check_faults(BackendKind::Processes, None).expect_err(entry).to_string();
-            assert!(error.contains(entry) && error.contains("unknown node `n4`"), "{error}");
-        }
-    }
-
-    #[test]
-    fn numbers_that_make_no_sense_are_named() {
-        type Spoil = fn(&mut TestSpec);
-        let table: [(&str, Spoil); 6] = [
-            ("nodes", |spec| spec.nodes = 0),
-            ("workers", |spec| spec.concurrency = 0),
-            ("keys", |spec| spec.keys = Some(0)),
-            ("seed", |spec| spec.seed = u64::MAX),
-            ("rate", |spec| spec.rate = Some(-1.0)),
-            ("time", |spec| spec.time = SignedDuration::ZERO),
-        ];
-        for (word, spoil) in table {
-            let mut spec = example();
-            spoil(&mut spec);
-            let error = spec.check().expect_err(word).to_string();
-            assert!(error.contains(word), "{word}: {error}");
-        }
-    }
-
-    #[test]
-    fn durations_are_read_as_people_write_them() {
-        assert_eq!(parse_duration("5m30s"), Ok(SignedDuration::from_secs(330)));
-        assert_eq!(parse_duration("250ms"), Ok(SignedDuration::from_millis(250)));
-        assert!(parse_duration("soon").is_err());
-    }
-}
+pub(crate) mod tests;

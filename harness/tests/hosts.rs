@@ -296,7 +296,7 @@ async fn lost_control() {
 
 /// A run of registers on a lab, with a partition at its beginning.
 fn run(lab: &Lab, time: Duration) -> Run {
-    let options = Options { seed: 1, workers: 6, keys: None, rate: Some(100.0), time };
+    let options = Options { seed: 1, workers: 6, rate: Some(100.0), time, ..Options::default() };
     let workload = registry::find("register", System::named("raft").expect("built in").client_binding(), &options);
     let workload = workload.expect("registers are known");
     let peer = |node: &grudge::cluster::Node| Peer { node: node.name.clone(), address: node.client_address };

@@ -8,7 +8,18 @@ use crate::kind::ReplicaKind;
 static FOLDER: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/systems");
 
 /// The systems of others. Each built-in replica names its own.
-const THIRD_PARTY: &[&str] = &["etcd", "etcd-3.5.1", "zookeeper", "redis", "redis-sentinel", "rnacos", "consul"];
+const THIRD_PARTY: &[&str] = &[
+    "etcd",
+    "etcd-3.5.1",
+    "zookeeper",
+    "redis",
+    "redis-sentinel",
+    "rnacos",
+    "consul",
+    "postgres",
+    "mariadb",
+    "galera",
+];
 
 /// The names of all systems, in the order in which they are listed.
 pub fn names() -> impl Iterator<Item = &'static str> {

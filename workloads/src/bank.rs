@@ -1,4 +1,4 @@
-//! Transfers between accounts on different nodes, for protocols of atomic commit.
+//! Transfers between accounts on different nodes, for protocols of atomic commit. Databases run [`transfers`].
 //!
 //! `transfer` moves an amount, `read` returns all balances, and `audit` returns the decisions that the worker's node
 //! has made since the worker's last audit; [`atomic_commit`] has the forms.
@@ -7,24 +7,25 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use grudge_checkers::checker::Checker;
 use grudge_checkers::history::{Event, History, Kind};
 use grudge_checkers::jepsen::atomic_commit;
-use grudge_checkers::linearizability::Limits;
 use grudge_checkers::verdict::{Verdict, Witness};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
 use crate::check::Check;
+use crate::client::Program;
 use crate::generator::{Build, Generator, Next, Worker};
 use crate::operation::Invocation;
+use crate::transactions::transfers;
 use crate::workload::{Behaviour, RETRY_PAUSE, Setup, WorkloadInfo};
 
 pub(crate) const BANK: WorkloadInfo = WorkloadInfo {
     name: "bank",
-    summary: "transfers between accounts on different nodes; each must commit at all of them or at none",
+    summary: "transfers between accounts; each must be atomic, so that every read finds the same total",
     like: None,
+    program: Program::Transactions(&transfers::Transfers),
     build,
 };
 
@@ -35,18 +36,20 @@ const BLOCKED: Duration = Duration::from_secs(2);
 const FINAL: [&str; 3] = ["transfer", "read", "audit"];
 
 fn build(setup: &Setup<'_>) -> Behaviour {
+    if !setup.clients.can("audit") {
+        return transfers::build(setup);
+    }
     let options = setup.options;
     let accounts = options.keys.unwrap_or(ACCOUNTS).clamp(2, ACCOUNTS);
     let state =
         BankState { rng: ChaCha8Rng::seed_from_u64(options.seed), accounts, transfers: 0, audited: BTreeMap::new() };
     let main = BankGenerator { state: Arc::new(Mutex::new(state)), finished: None };
     let last = BankGenerator { state: Arc::clone(&main.state), finished: Some(BTreeMap::new()) };
-    let named = |name: &str| {
-        let checker: Checker = name.parse().expect("the checkers have this name");
-        Check::whole(&checker.title(), move |history| checker.check(history, &Limits::default()))
-    };
-    let checks =
-        vec![named("atomic-commit"), named("bank"), Check::whole("non-blocking", non_blocking).informational()];
+    let checks = vec![
+        Check::named("atomic-commit"),
+        Check::named("bank"),
+        Check::whole("non-blocking", non_blocking).informational(),
+    ];
     Behaviour { main: options.timed(main.boxed()), liveness: last.patient(RETRY_PAUSE).boxed(), checks }
 }
 

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use grudge_checkers::checker::Checker;
 use grudge_checkers::history::{Event, History, Kind, Process};
 use grudge_checkers::judgement::Checking;
 use grudge_checkers::linearizability::{self, Limits};
@@ -26,13 +27,16 @@ pub struct CheckRecord {
     pub verdict: Verdict,
     /// Set if the check is informational and does not affect the run's verdict.
     pub finding: bool,
+    /// Measurements beside the verdict, such as the strongest level that held.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 impl CheckRecord {
     /// The result of a check that counts for the run's verdict.
     #[must_use]
     pub fn required(checker: &str, verdict: Verdict) -> CheckRecord {
-        CheckRecord { checker: checker.to_owned(), verdict, finding: false }
+        CheckRecord { checker: checker.to_owned(), verdict, finding: false, notes: Vec::new() }
     }
 }
 
@@ -55,13 +59,31 @@ pub struct Check {
 
 enum CheckMethod {
     Streaming(Box<dyn Checking>),
-    Whole(Box<dyn FnOnce(&History) -> Verdict + Send>),
+    Whole(Box<dyn FnOnce(&History) -> VerdictWithNotes + Send>),
 }
+
+type VerdictWithNotes = (Verdict, Vec<String>);
 
 impl Check {
     /// A required check of the whole history.
     pub fn whole(name: &str, check: impl FnOnce(&History) -> Verdict + Send + 'static) -> Check {
+        Check::with_notes(name, |history| (check(history), Vec::new()))
+    }
+
+    /// The same for a check that has notes.
+    pub(crate) fn with_notes(name: &str, check: impl FnOnce(&History) -> VerdictWithNotes + Send + 'static) -> Check {
         Check::new(name.to_owned(), CheckMethod::Whole(Box::new(check)))
+    }
+
+    /// The required check that `grudge check --model` has under that name.
+    pub(crate) fn named(name: &str) -> Check {
+        let checker: Checker = name.parse().expect("the checkers have this name");
+        Check::with_notes(&checker.title(), move |history| checker.check_with_notes(history, &Limits::default()))
+    }
+
+    /// Its name in reports.
+    pub(crate) fn name(&self) -> &str {
+        &self.name
     }
 
     /// A required check of linearizability.
@@ -99,13 +121,13 @@ impl Check {
     }
 
     fn finish(self, history: &History) -> CheckRecord {
-        let verdict = match self.method {
-            CheckMethod::Streaming(checking) => checking.finish(history).verdict,
+        let (verdict, notes) = match self.method {
+            CheckMethod::Streaming(checking) => (checking.finish(history).verdict, Vec::new()),
             CheckMethod::Whole(check) => check(history),
         };
         let doubt = self.doubts.iter().filter(|_| verdict == Verdict::Valid).find_map(|doubt| doubt(history));
         let verdict = doubt.map_or(verdict, |reason| Verdict::Unknown { reason });
-        CheckRecord { checker: self.name, verdict, finding: self.informational }
+        CheckRecord { checker: self.name, verdict, finding: self.informational, notes }
     }
 }
 
@@ -122,7 +144,7 @@ pub fn check_all(mut checks: Vec<Check>, history: &History) -> Vec<CheckRecord> 
     checks.into_iter().map(|check| check.finish(history)).collect()
 }
 
-fn nothing_succeeded(history: &History) -> Option<String> {
+pub(crate) fn nothing_succeeded(history: &History) -> Option<String> {
     let succeeded = |event: &Event| event.kind == Kind::Ok && event.process != Process::Nemesis;
     let reason = "no operation succeeded, so there was nothing to check; the errors are in the history";
     (!history.events.iter().any(succeeded)).then(|| reason.to_owned())

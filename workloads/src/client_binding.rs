@@ -28,7 +28,7 @@ impl ClientBinding {
     /// True if the workload can run over it.
     pub(crate) fn can(&self, entry: &WorkloadInfo) -> bool {
         match self {
-            ClientBinding::Protocol(protocol) => protocol.clients(entry.name).is_some(),
+            ClientBinding::Protocol(protocol) => protocol.clients(entry.name, entry.program).is_some(),
             ClientBinding::Http(..) => {
                 // Of reads that are linearizable nothing else can be asked.
                 let has_local = self.reads() == Reads::Local && entry.like == Some("register");

@@ -25,6 +25,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::check::Check;
+use crate::client::Program;
 use crate::generator::{Build, Generator, Next, Worker};
 use crate::keys::{KeyPool, OpenKey};
 use crate::operation::Invocation;
@@ -34,6 +35,7 @@ pub(crate) const SETS: WorkloadInfo = WorkloadInfo {
     name: "set",
     summary: "add unique elements and read whole sets; checked for lost and unexpected elements",
     like: None,
+    program: Program::PerProtocol,
     build: |setup| behaviour(setup, SET, check_sets()),
 };
 
@@ -41,6 +43,7 @@ pub(crate) const PAIRS: WorkloadInfo = WorkloadInfo {
     name: "multi",
     summary: "write two keys in one transaction and read both; checked for partial (fractured) reads",
     like: None,
+    program: Program::PerProtocol,
     build: |setup| behaviour(setup, MULTI, check_pairs()),
 };
 

@@ -14,7 +14,7 @@ use crate::generator::{Generator, Next, Worker};
 use crate::operation::Invocation;
 
 /// Time for which rounds are repeated after the first; it is half of the default time for recovery.
-const PATIENCE: Duration = Duration::from_secs(15);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_millis(200);
 
 pub(crate) struct FinalReads {

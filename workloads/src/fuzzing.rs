@@ -47,7 +47,8 @@ pub fn zookeeper_answer(bytes: &[u8]) {
         let _data = wire::data(body.clone());
         let _created = wire::created(body.clone());
         let _children = wire::children(body.clone());
-        let _created_all = wire::created_all(body.clone());
+        let _multi_result = wire::multi_result(body.clone());
+        let _event = wire::event(body.clone());
         let _stat = wire::stat(body);
     }
     let _role = role::parse(&String::from_utf8_lossy(bytes));

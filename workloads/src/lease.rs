@@ -20,6 +20,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::check::Check;
+use crate::client::Program;
 use crate::generator::{Boxed, Build, Generator, Next, PerWorker, Worker};
 use crate::operation::Invocation;
 use crate::workload::{Behaviour, WorkloadInfo};
@@ -31,6 +32,7 @@ pub(crate) const LEASES: WorkloadInfo = WorkloadInfo {
     name: "lease",
     summary: "grant, renew, check and revoke leases; checked for leases that expire early",
     like: None,
+    program: Program::PerProtocol,
     build: |setup| {
         let options = setup.options;
         // Each has its own times, so that one is about to end at any moment.

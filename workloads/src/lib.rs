@@ -23,4 +23,5 @@ mod register_eventual;
 pub mod registry;
 mod session;
 mod set_eventual;
+mod transactions;
 pub mod workload;

@@ -17,6 +17,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::check::Check;
+use crate::client::Program;
 use crate::generator::{Boxed, Build, Generator, Next, PerWorker, Worker};
 use crate::keys::KeyPool;
 use crate::operation::Invocation;
@@ -26,6 +27,7 @@ pub(crate) const LOCK: WorkloadInfo = WorkloadInfo {
     name: "lock",
     summary: "acquire and release locks, and write with their fencing tokens; no write with an old token may succeed",
     like: None,
+    program: Program::PerProtocol,
     build: |setup| {
         let (main, liveness) = build(setup, FencingMode::Fenced);
         let fenced = Check::linearizable(FencedMutex, Limits::default()).watched_by(Watch::fenced_mutexes());
@@ -37,6 +39,7 @@ pub(crate) const UNFENCED: WorkloadInfo = WorkloadInfo {
     name: "lock-unfenced",
     summary: "acquire and release locks without fencing; checked for mutual exclusion, which a lease-based lock cannot guarantee",
     like: None,
+    program: Program::PerProtocol,
     build: |setup| {
         let (main, liveness) = build(setup, FencingMode::Blind);
         Behaviour { main, liveness, checks: vec![Check::linearizable(STRICT, Limits::default()), overlaps()] }

@@ -10,6 +10,7 @@ use grudge_checkers::verdict::{Verdict, Witness};
 use serde_json::Value;
 
 use crate::check::Check;
+use crate::client::Program;
 use crate::final_reads::FinalReads;
 use crate::generator::{Build, Draw};
 use crate::operation::Invocation;
@@ -19,6 +20,7 @@ pub(crate) const MEMBERS: WorkloadInfo = WorkloadInfo {
     name: "members",
     summary: "read each node's view of the group; killed nodes must be found dead, and in the end all alive",
     like: None,
+    program: Program::PerProtocol,
     build: |setup| {
         let read = || Invocation::new("members");
         let last = FinalReads::new(setup.options.workers, move || vec![read()], |views| views.iter().all(all_alive));

@@ -55,7 +55,24 @@ pub enum Outcome {
     },
 }
 
+/// The result of one of several requests of an operation. An error is the outcome with which the operation ends.
+pub type Attempt<T> = Result<T, Outcome>;
+
+impl From<Attempt<Value>> for Outcome {
+    fn from(attempt: Attempt<Value>) -> Outcome {
+        attempt.map_or_else(|outcome| outcome, |value| Outcome::ok(value, None))
+    }
+}
+
 impl Outcome {
+    /// The outcome of a request that cannot have changed anything that the operation is about.
+    pub(crate) fn without_effect(self) -> Self {
+        match self {
+            Outcome::Info { error } => Outcome::Fail { error },
+            known => known,
+        }
+    }
+
     /// It happened.
     #[must_use]
     pub fn ok(value: impl Into<Value>, version: Option<i64>) -> Self {

@@ -25,16 +25,19 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use crate::check::{Check, INFORMATIONAL};
+use crate::client::Program;
 use crate::client::{Reads, http};
 use crate::generator::{Build, Generator, Next, Worker};
 use crate::keys::{KeyPool, OpenKey};
 use crate::operation::Invocation;
+use crate::transactions::single_row::SingleRow;
 use crate::workload::{Behaviour, RETRY_PAUSE, Setup, WorkloadInfo};
 
 pub(crate) const REGISTER: WorkloadInfo = WorkloadInfo {
     name: "register",
     summary: "read, write and compare-and-set on several keys; checked for linearizability",
     like: None,
+    program: Program::Transactions(&SingleRow),
     build: |setup| behaviour(setup, setup.reads),
 };
 
@@ -42,6 +45,7 @@ pub(crate) const SYNCED: WorkloadInfo = WorkloadInfo {
     name: "register-synced",
     summary: "like register, but with reads after `sync`, which a replaced leader may answer; only the updates are checked",
     like: None,
+    program: Program::PerProtocol,
     build: |setup| behaviour(setup, Reads::Local),
 };
 
@@ -49,6 +53,7 @@ pub(crate) const LOCAL: WorkloadInfo = WorkloadInfo {
     name: "register-local",
     summary: "like register, but with local reads, served by any node; only the updates are checked",
     like: Some("register"),
+    program: Program::PerProtocol,
     build: |setup| behaviour(setup, Reads::Local),
 };
 
@@ -57,6 +62,7 @@ pub(crate) const UNSYNCED: WorkloadInfo = WorkloadInfo {
     name: "register-unsynced",
     summary: "like register-local, but local reads are checked for linearizability, too; expected to be invalid",
     like: Some("register"),
+    program: Program::PerProtocol,
     build: |setup| behaviour(setup, Reads::Linearizable),
 };
 

@@ -12,6 +12,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::check::{Check, INFORMATIONAL};
+use crate::client::Program;
 use crate::final_reads::FinalReads;
 use crate::generator::{Build, Draw};
 use crate::operation::Invocation;
@@ -21,6 +22,7 @@ pub(crate) const EVENTUAL: WorkloadInfo = WorkloadInfo {
     name: "register-eventual",
     summary: "read and write on several keys, with local reads; in the end all nodes must return the same values",
     like: Some("register"),
+    program: Program::PerProtocol,
     build,
 };
 

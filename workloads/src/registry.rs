@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 pub use crate::client::Protocol;
-use crate::client::{Connect, http};
+use crate::client::{Connect, Program, http};
 use crate::client_binding::ClientBinding;
 use crate::workload::{Behaviour, Options, Setup, Workload, WorkloadInfo};
-use crate::{bank, collection, lease, lock, members, register, register_eventual, session, set_eventual};
+use crate::{bank, collection, lease, lock, members, register, register_eventual, session, set_eventual, transactions};
 
 /// All workloads, in the order in which they are shown.
 const WORKLOADS: &[WorkloadInfo] = &[
@@ -22,6 +22,12 @@ const WORKLOADS: &[WorkloadInfo] = &[
     collection::PAIRS,
     session::SESSION,
     lease::LEASES,
+    transactions::list_append::LIST_APPEND,
+    transactions::rw_register::RW_REGISTER,
+    transactions::lost_update::LOST_UPDATE,
+    transactions::write_skew::WRITE_SKEW,
+    transactions::long_fork::LONG_FORK,
+    transactions::monotonic::MONOTONIC,
     bank::BANK,
     members::MEMBERS,
 ];
@@ -44,6 +50,14 @@ pub enum Unsupported {
         how: String,
         /// All workloads that they support, with commas.
         can: String,
+    },
+    /// An option of other workloads.
+    #[error("`{option}` does not apply to workload `{name}`: leave it out, or choose another workload")]
+    Inapplicable {
+        /// The name.
+        name: &'static str,
+        /// The option.
+        option: &'static str,
     },
     /// A number that makes no sense.
     #[error("workload `{name}` needs at least one worker, one key and a rate above 0")]
@@ -70,10 +84,21 @@ pub fn find(name: &str, binding: impl Into<ClientBinding>, options: &Options) ->
     {
         return Err(Unsupported::Options { name: info.name });
     }
-    let connect = clients(info.name, &binding);
+    let connect = clients(info, &binding);
     let Behaviour { main, liveness, checks } =
         (info.build)(&Setup { options, clients: &*connect, reads: binding.reads() });
-    Ok(Workload { name: info.name, connect, main, liveness, checks })
+    let applies = [
+        ("isolation", options.clients.isolation.is_none() || matches!(info.program, Program::Transactions(_))),
+        ("misuse", !options.clients.misuse || matches!(info.program, Program::Recipe { .. })),
+        (
+            "consistency",
+            options.consistency.is_none_or(|level| checks.iter().any(|check| check.name().starts_with(level.name()))),
+        ),
+    ];
+    if let Some((option, _)) = applies.into_iter().find(|(_, applies)| !applies) {
+        return Err(Unsupported::Inapplicable { name: info.name, option });
+    }
+    Ok(Workload { name: info.name, connect, program: info.program, main, liveness, checks })
 }
 
 /// The clients of a workload, without its generators and checks.
@@ -82,7 +107,7 @@ pub fn find(name: &str, binding: impl Into<ClientBinding>, options: &Options) ->
 /// There is none of that name, or the clients do not support it; the message is for people.
 pub fn connect(name: &str, binding: impl Into<ClientBinding>) -> Result<Arc<dyn Connect>, Unsupported> {
     let binding = binding.into();
-    Ok(clients(info(name, &binding)?.name, &binding))
+    Ok(clients(info(name, &binding)?, &binding))
 }
 
 fn info(name: &str, binding: &ClientBinding) -> Result<&'static WorkloadInfo, Unsupported> {
@@ -96,10 +121,10 @@ fn info(name: &str, binding: &ClientBinding) -> Result<&'static WorkloadInfo, Un
 }
 
 /// The clients of a workload that is supported.
-fn clients(name: &str, binding: &ClientBinding) -> Arc<dyn Connect> {
+fn clients(info: &WorkloadInfo, binding: &ClientBinding) -> Arc<dyn Connect> {
     match binding {
         ClientBinding::Protocol(protocol) => {
-            protocol.clients(name).expect("it was checked that the protocol supports it")
+            protocol.clients(info.name, info.program).expect("it was checked that the protocol supports it")
         }
         ClientBinding::Http(api, asks) => Arc::new(http::DescribedClients::new(Arc::clone(api), asks.clone())),
         ClientBinding::External(_, asks) => Arc::clone(asks),
@@ -120,7 +145,7 @@ mod tests {
     use super::*;
 
     fn options() -> Options {
-        Options { seed: 1, workers: 4, keys: None, rate: None, time: Duration::from_secs(1) }
+        Options { seed: 1, workers: 4, time: Duration::from_secs(1), ..Options::default() }
     }
 
     #[test]
@@ -135,11 +160,21 @@ mod tests {
 
     #[test]
     fn an_unknown_workload_gets_a_sentence() {
-        let error = find("queue", Protocol::Etcd, &options()).err().expect("there is no queue");
-        assert_eq!(
-            error.to_string(),
-            "unknown workload `queue`; the workloads are register, register-synced, register-local, register-unsynced, register-eventual, lock, lock-unfenced, set, set-eventual, multi, session, lease, bank, members"
-        );
+        let error = find("heap", Protocol::Etcd, &options()).err().expect("there is no heap").to_string();
+        assert!(error.starts_with("unknown workload `heap`; the workloads are register, register-synced, "), "{error}");
+    }
+
+    #[test]
+    fn an_option_of_other_workloads_is_refused() {
+        let with =
+            |isolation, misuse| Options { clients: crate::client::ClientOptions { isolation, misuse }, ..options() };
+        for (name, option, options) in [
+            ("lock", "isolation", with(Some(Default::default()), false)),
+            ("list-append", "misuse", with(None, true)),
+            ("bank", "consistency", Options { consistency: Some(Default::default()), ..options() }),
+        ] {
+            assert_eq!(find(name, Protocol::Etcd, &options).err(), Some(Unsupported::Inapplicable { name, option }));
+        }
     }
 
     #[test]

@@ -19,6 +19,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::check::Check;
+use crate::client::Program;
 use crate::generator::{Boxed, Build, Generator, Next, PerWorker, Worker};
 use crate::operation::Invocation;
 use crate::workload::{Behaviour, WorkloadInfo};
@@ -27,6 +28,7 @@ pub(crate) const SESSION: WorkloadInfo = WorkloadInfo {
     name: "session",
     summary: "sessions that move between servers; checked for monotonic reads and read-your-writes",
     like: None,
+    program: Program::PerProtocol,
     build: |setup| {
         let options = setup.options;
         // So few that each worker has lately seen all of them.

@@ -13,6 +13,7 @@ use grudge_checkers::history::{Event, History, Kind};
 use grudge_checkers::set;
 
 use crate::check::Check;
+use crate::client::Program;
 use crate::collection::{AppendOnlyGenerator, LIVENESS_VALUES, SPREAD, phases as grown};
 use crate::generator::{Build, Generator, Next, Worker};
 use crate::keys::KeyPool;
@@ -23,6 +24,7 @@ pub(crate) const EVENTUAL_SETS: WorkloadInfo = WorkloadInfo {
     name: "set-eventual",
     summary: "like set, but with local reads; in the end every node must have every element",
     like: Some("set"),
+    program: Program::PerProtocol,
     build: |setup| {
         let options = setup.options;
         let (main, liveness) = phases(options.seed, options.keys.unwrap_or(2));

@@ -3,13 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use grudge_checkers::transactions::Isolation;
+
 use crate::check::Check;
-use crate::client::{Connect, Protocol, Reads};
+use crate::client::{ClientOptions, Connect, Program, Protocol, Reads};
 use crate::generator::{Boxed, Build, Generator};
 use crate::operation::Invocation;
 
 /// Choices of a user about a workload.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Options {
     /// Everything that is drawn is drawn from this.
     pub seed: u64,
@@ -22,6 +24,10 @@ pub struct Options {
     pub rate: Option<f64>,
     /// Length of the main phase.
     pub time: Duration,
+    /// The behaviour of clients.
+    pub clients: ClientOptions,
+    /// The level that transactions have to satisfy; none for the one that their isolation promises.
+    pub consistency: Option<Isolation>,
 }
 
 /// A workload, ready to run against one kind of client protocol.
@@ -30,6 +36,8 @@ pub struct Workload {
     pub name: &'static str,
     /// The clients of a node.
     pub connect: Arc<dyn Connect>,
+    /// Its own client code.
+    pub program: Program,
     /// The main phase.
     pub main: Box<dyn Generator<Invocation>>,
     /// The liveness phase, after everything was healed: the same operations until each worker has succeeded once;
@@ -47,6 +55,8 @@ pub struct WorkloadInfo {
     pub summary: &'static str,
     /// Another workload with the same operations: clients that support it support this one.
     pub like: Option<&'static str>,
+    /// Its own client code.
+    pub program: Program,
     /// Its generators and checks.
     pub(crate) build: fn(&Setup<'_>) -> Behaviour,
 }
@@ -54,7 +64,7 @@ pub struct WorkloadInfo {
 impl WorkloadInfo {
     /// The protocols that support it.
     pub fn protocols(&self) -> impl Iterator<Item = Protocol> {
-        Protocol::ALL.iter().copied().filter(|protocol| protocol.clients(self.name).is_some())
+        Protocol::ALL.iter().copied().filter(|protocol| protocol.clients(self.name, self.program).is_some())
     }
 }
 

@@ -10,6 +10,7 @@ mod causal_reverse;
 mod eventual_set;
 mod kafka;
 mod long_fork;
+mod monotonic;
 mod pn_counter;
 mod total_queue;
 mod unordered_queue;
@@ -66,6 +67,11 @@ const ALL: &[WorkloadEntry] = &[
         name: "atomic-commit",
         title: "atomic commit",
         check: |history| each_key(history, atomic_commit::judge),
+    },
+    WorkloadEntry {
+        name: "monotonic",
+        title: "monotonic counters",
+        check: |history| each_key(history, monotonic::judge),
     },
 ];
 

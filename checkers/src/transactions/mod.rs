@@ -50,6 +50,7 @@ mod report;
 mod schedule;
 mod sessions;
 mod solver;
+mod strongest;
 mod text;
 mod timestamps;
 mod txn_store;
@@ -67,6 +68,7 @@ pub use isolation::Isolation;
 pub use kind::{Inference, Kind};
 pub use promise::Promise;
 pub use report::{Analysis, Cycle, Finding, Shown, Step};
+pub use strongest::check_with_strongest;
 
 use crate::history::{Event, Outcome, Tape};
 use crate::judgement::{Checking, Decider, Judgement, Linearization};
@@ -165,10 +167,7 @@ fn judge(analysis: Analysis, promise: Promise) -> Judgement {
 fn notes(analysis: &Analysis, promise: Promise) -> Vec<String> {
     let mut notes = Vec::new();
     let is_broken = matches!(analysis.decided, Some(Verdict::Invalid { .. }));
-    if !analysis.findings.is_empty() {
-        let counts = analysis.findings.iter().map(|finding| format!("{} {}", finding.anomaly, finding.count));
-        notes.push(format!("anomalies: {}", counts.collect::<Vec<_>>().join(", ")));
-    }
+    notes.extend(analysis.counts());
     if !analysis.findings.is_empty() || is_broken {
         let ruled_out = analysis.ruled_out();
         let is_out = |level: &Isolation| ruled_out.contains(level) || (is_broken && level.implies(promise.level));

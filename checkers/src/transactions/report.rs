@@ -80,6 +80,13 @@ pub struct Step {
 const MAX_STEPS: usize = 16;
 
 impl Analysis {
+    /// The number of each kind of anomaly as a note, if there are any.
+    pub(super) fn counts(&self) -> Option<String> {
+        let counts: Vec<_> =
+            self.findings.iter().map(|finding| format!("{} {}", finding.anomaly, finding.count)).collect();
+        (!counts.is_empty()).then(|| format!("anomalies: {}", counts.join(", ")))
+    }
+
     /// Levels that the anomalies rule out, the weakest first.
     #[must_use]
     pub fn ruled_out(&self) -> Vec<Isolation> {

@@ -100,7 +100,7 @@ impl PreparedRun {
             targets,
             // A client program gets the addresses of all nodes and may look for the leader, as a client of a Redis
             // sentinel does.
-            roaming: !system.client.is_empty() || system.protocol == Some(Protocol::Redis),
+            roaming: !system.client.is_empty() || system.protocol.is_some_and(Protocol::follows_leader),
             concurrency: spec.concurrency,
             scheduler,
             seed: spec.seed,
@@ -168,6 +168,7 @@ fn targets(spec: &TestSpec, system: &System, nodes: &[Node]) -> Vec<Target> {
         timeout: spec::to_std(spec.timeout),
         ttl: spec::to_std(spec.ttl),
         access: system.access(),
+        options: spec.options().clients,
     };
     nodes.map(target).collect()
 }

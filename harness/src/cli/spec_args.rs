@@ -6,7 +6,9 @@ use std::path::Path;
 use std::str::FromStr;
 
 use clap::Args;
+use grudge_checkers::transactions::Isolation;
 use grudge_nodes::bugs::Bug;
+use grudge_workloads::client::SqlIsolation;
 use jiff::SignedDuration;
 use toml::Table;
 
@@ -33,6 +35,16 @@ pub(super) struct SpecArgs {
     /// system's own, mostly register]
     #[arg(long, value_name = "W", help_heading = heading::LOAD)]
     workload: Option<String>,
+    /// The isolation level that transactions ask for: read-uncommitted, read-committed, repeatable-read or serializable
+    /// [default: serializable]
+    #[arg(long, value_name = "LEVEL", help_heading = heading::LOAD)]
+    isolation: Option<SqlIsolation>,
+    /// The level that transactions are checked against, such as strict-serializable [default: what --isolation promises]
+    #[arg(long, value_name = "LEVEL", help_heading = heading::LOAD)]
+    consistency: Option<Isolation>,
+    /// Let the clients of a recipe make its planted mistake (see `grudge list workloads`)
+    #[arg(long, help_heading = heading::LOAD)]
+    misuse: bool,
     /// The faults to draw from, separated by commas: a kind (`kill`), one form of it (`kill:leader`), one injected at a
     /// failpoint (`kill@zab-established`), or `usual` (partition, pause and kill; in simulation all), `all` or `none`; see
     /// `grudge list faults` [default: usual]
@@ -153,6 +165,9 @@ impl SpecArgs {
         spec.ttl = self.ttl.unwrap_or(spec.ttl);
         spec.recovery = self.recovery.unwrap_or(spec.recovery);
         spec.require = self.require.unwrap_or(spec.require);
+        spec.isolation = self.isolation.or(spec.isolation);
+        spec.consistency = self.consistency.or(spec.consistency);
+        spec.misuse |= self.misuse;
         spec.fail_fast |= self.fail_fast;
         spec.concurrency = self.concurrency.unwrap_or(spec.concurrency);
         spec.check()?;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use grudge_workloads::client::{Access, Peer, Target};
+use grudge_workloads::client::{Access, ClientOptions, Peer, Target};
 use grudge_workloads::operation::{Invocation, Outcome};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -37,6 +37,8 @@ pub(crate) struct StartRequest {
     pub ttl_ms: u64,
     #[serde(flatten)]
     pub access: Access,
+    #[serde(flatten)]
+    pub options: ClientOptions,
 }
 
 impl StartRequest {
@@ -51,6 +53,7 @@ impl StartRequest {
             timeout_ms: milliseconds(target.timeout),
             ttl_ms: milliseconds(target.ttl),
             access: Access::clone(&target.access),
+            options: target.options,
         }
     }
 
@@ -62,6 +65,7 @@ impl StartRequest {
             timeout: Duration::from_millis(self.timeout_ms),
             ttl: Duration::from_millis(self.ttl_ms),
             access: Arc::new(self.access),
+            options: self.options,
         }
     }
 }

@@ -126,6 +126,9 @@ impl ScenarioTest {
             Some(faults) => faults.clone(),
         };
         TestSpec {
+            isolation: None,
+            consistency: None,
+            misuse: false,
             system: of.protocol().into(),
             workload: self.workload.clone(),
             faults,

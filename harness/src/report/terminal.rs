@@ -96,6 +96,9 @@ pub fn judgements(judgements: &[CheckRecord]) -> String {
     for judged in judgements {
         let role = if judged.finding { " (informational)" } else { "" };
         let _ = writeln!(text, "{}: {}{}", judged.checker, colored(&judged.verdict), role.dimmed());
+        for note in &judged.notes {
+            let _ = writeln!(text, "  {}", escaped(note));
+        }
         match &judged.verdict {
             Verdict::Valid => {}
             Verdict::Unknown { reason } => {

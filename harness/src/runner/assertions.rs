@@ -70,7 +70,7 @@ pub(super) fn judge(nodes: &[(String, PathBuf)]) -> Vec<CheckRecord> {
 }
 
 fn judgement(checker: &str, verdict: Verdict, finding: bool) -> CheckRecord {
-    CheckRecord { checker: checker.to_owned(), verdict, finding }
+    CheckRecord { finding, ..CheckRecord::required(checker, verdict) }
 }
 
 /// A property with the results of all nodes.

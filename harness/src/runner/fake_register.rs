@@ -85,6 +85,7 @@ impl FakeRegister {
     /// A workload of unique writes, and reads.
     pub(super) fn workload(&self, time: Duration) -> Workload {
         Workload {
+            program: grudge_workloads::client::Program::PerProtocol,
             name: "memory",
             connect: Arc::new(self.clone()),
             main: WriteAndRead { next: 0 }.time_limit(time).boxed(),

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use grudge_nodes::replica::Replica;
-use grudge_workloads::client::{ClientSession, Operations};
+use grudge_nodes::replica::{Replica, Time};
+use grudge_workloads::client::{ClientOptions, ClientSession, Operations, wait_limit};
 use grudge_workloads::operation::Outcome;
 
 use super::client_io::{ClientIo, Task};
@@ -15,6 +15,13 @@ pub(super) struct TimeLimits {
     pub(super) operation: Duration,
     /// The time to live of sessions and leases.
     pub(super) ttl: Duration,
+}
+
+impl TimeLimits {
+    /// The end of a wait with that patience, in an operation with that deadline.
+    pub(super) fn end_of_wait(self, deadline: Time, patience: Duration) -> Time {
+        deadline - self.operation + wait_limit(patience, self.operation)
+    }
 }
 
 /// A session with a simulated replica.
@@ -35,11 +42,13 @@ pub(super) trait SimSession<R: Replica>: ClientSession {
 pub(super) fn run<R: Replica, S: SimSession<R>>(
     io: ClientIo<R>,
     limits: TimeLimits,
+    options: ClientOptions,
     mut operations: Box<dyn Operations<S>>,
 ) -> Task
 where
     ClientIo<R>: Send + Sync,
 {
+    operations.configure(options);
     Box::pin(async move {
         let mut invocation = io.next_operation().await;
         let mut session = match S::open(&io, limits).await {

@@ -1,7 +1,7 @@
 //! The etcd API of simulated key-value replicas.
 //!
-//! A client has one connection for its operations, of which it performs one at a time, and one for the renewals of its
-//! lease. The lease of a dead client expires.
+//! A client has one connection for its operations, of which it performs one at a time, one for its watch, and one for
+//! the renewals of its lease. The lease of a dead client expires.
 
 use std::time::Duration;
 
@@ -9,12 +9,13 @@ use bytes::Bytes;
 use grudge_nodes::etcd::status;
 use grudge_nodes::kv::KvReplica;
 use grudge_nodes::kv::api::{
-    Consistency, KeySpan, KvDeleteRequest, KvPutRequest, KvRangeRequest, KvRequest, KvResponse, KvTxnRequest, Operand,
-    Projection, Relation, ResponseWithHeader, TxnCondition, TxnOp,
+    Consistency, KeySpan, KvDeleteRequest, KvPair, KvPutRequest, KvRangeRequest, KvRequest, KvResponse, KvTxnRequest,
+    Operand, Projection, Relation, ResponseWithHeader, StreamRequest, StreamResponse, TxnCondition, TxnOp,
+    WatchOptions, WatchSpec,
 };
 use grudge_nodes::replicated_log::ReplicatedLog;
 use grudge_workloads::client::etcd::{
-    Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Transaction, directory_range, last_name, request_error,
+    Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Span, Transaction, WatchUpdate, request_error,
 };
 use grudge_workloads::client::{Effect, Reads, RequestError};
 
@@ -34,6 +35,12 @@ impl<L: ReplicatedLog> RequestSession<KvReplica<L>> {
         Err(error)
     }
 
+    fn send_on_stream(&self, request: StreamRequest) {
+        if let Some(stream) = self.stream {
+            self.io.send(stream, KvRequest::Watch(request));
+        }
+    }
+
     /// The error for an answer to another request.
     fn bad_reply(&self, effect: Effect) -> RequestError {
         self.io.end();
@@ -42,24 +49,67 @@ impl<L: ReplicatedLog> RequestSession<KvReplica<L>> {
 }
 
 impl<L: ReplicatedLog> EtcdApi for RequestSession<KvReplica<L>> {
-    async fn get(&mut self, key: &str, reads: Reads) -> Result<Option<KeyValue>, RequestError> {
-        let span = KeySpan::Key(Bytes::copy_from_slice(key.as_bytes()));
-        let request = KvRangeRequest { consistency: consistency(reads), ..KvRangeRequest::new(span) };
+    async fn range(&mut self, span: Span<'_>, reads: Reads) -> Result<(Vec<KeyValue>, Option<i64>), RequestError> {
+        let projection = if matches!(span, Span::Key(_)) { Projection::Full } else { Projection::KeysOnly };
+        let request =
+            KvRangeRequest { consistency: consistency(reads), projection, ..KvRangeRequest::new(key_span(span)) };
         let answer = self.request(Effect::None, KvRequest::Range(request)).await?;
         let KvResponse::Range(range) = answer.response else { return Err(self.bad_reply(Effect::None)) };
-        let pair = range.kvs.first();
-        Ok(pair.map(|pair| KeyValue { value: pair.value.to_vec(), mod_revision: pair.mod_revision }))
+        Ok((range.kvs.into_iter().map(key_value).collect(), Some(answer.header.revision)))
     }
 
-    async fn list(&mut self, directory: &str, reads: Reads) -> Result<(Vec<String>, Option<i64>), RequestError> {
-        let (first, end) = directory_range(directory);
-        let span = KeySpan::Range(Bytes::from(first), Bytes::from(end));
-        let (consistency, projection) = (consistency(reads), Projection::KeysOnly);
-        let request = KvRangeRequest { consistency, projection, ..KvRangeRequest::new(span) };
-        let answer = self.request(Effect::None, KvRequest::Range(request)).await?;
-        let KvResponse::Range(range) = answer.response else { return Err(self.bad_reply(Effect::None)) };
-        let names = range.kvs.iter().map(|pair| last_name(&pair.key));
-        Ok((names.collect(), Some(answer.header.revision)))
+    async fn compact(&mut self, revision: i64) -> Result<(), RequestError> {
+        self.request(Effect::Write, KvRequest::Compact { revision }).await.map(drop)
+    }
+
+    async fn watch(&mut self, span: Span<'_>, start_revision: i64) -> Result<(), RequestError> {
+        self.send_on_stream(StreamRequest::Close);
+        if let Some(former) = self.stream.replace(self.io.open()) {
+            self.io.close(former);
+        }
+        self.send_on_stream(StreamRequest::Create(WatchSpec {
+            id: 0,
+            span: key_span(span),
+            start_revision,
+            options: WatchOptions::default(),
+        }));
+        Ok(())
+    }
+
+    fn request_progress(&mut self) {
+        self.send_on_stream(StreamRequest::Progress);
+    }
+
+    async fn watched(&mut self, patience: Duration) -> Result<Option<WatchUpdate>, RequestError> {
+        while let Some(stream) = self.stream {
+            let (header, response) =
+                match self.io.receive(stream, self.limits.end_of_wait(self.deadline, patience)).await {
+                    Received::Reply(Ok(ResponseWithHeader { header, response: KvResponse::Watch(response) })) => {
+                        (header, response)
+                    }
+                    Received::Reply(_) => return Err(self.bad_reply(Effect::None)),
+                    Received::Refused | Received::Closed => {
+                        self.io.end();
+                        return Err(RequestError::ConnectionLost(Effect::None));
+                    }
+                    Received::Late => break,
+                };
+            match response {
+                StreamResponse::Created(_) => {}
+                StreamResponse::Events { events, .. } => {
+                    self.send_on_stream(StreamRequest::Acknowledge);
+                    if !events.is_empty() {
+                        return Ok(Some(WatchUpdate::Events(
+                            events.into_iter().map(|event| key_value(event.kv)).collect(),
+                        )));
+                    }
+                }
+                StreamResponse::Progress(_) => return Ok(Some(WatchUpdate::Progress(header.revision))),
+                StreamResponse::Compacted { .. } => return Ok(Some(WatchUpdate::Compacted)),
+                StreamResponse::Refused(_) | StreamResponse::Canceled(_) => return Err(self.bad_reply(Effect::None)),
+            }
+        }
+        Ok(None)
     }
 
     async fn put(&mut self, put: Put) -> Result<Option<i64>, RequestError> {
@@ -69,7 +119,7 @@ impl<L: ReplicatedLog> EtcdApi for RequestSession<KvReplica<L>> {
 
     async fn transact(
         &mut self,
-        condition: Option<Condition>,
+        conditions: impl IntoIterator<Item = Condition> + Send,
         changes: Vec<Change>,
     ) -> Result<Transaction, RequestError> {
         let change = |change| match change {
@@ -79,7 +129,7 @@ impl<L: ReplicatedLog> EtcdApi for RequestSession<KvReplica<L>> {
             }
         };
         let request = KvTxnRequest {
-            compare: condition.into_iter().map(compare).collect(),
+            compare: conditions.into_iter().map(compare).collect(),
             success: changes.into_iter().map(change).collect(),
             failure: Vec::new(),
         };
@@ -137,6 +187,15 @@ impl<L: ReplicatedLog> EtcdApi for RequestSession<KvReplica<L>> {
     }
 }
 
+fn key_span(span: Span<'_>) -> KeySpan {
+    let (key, range_end) = span.bounds();
+    KeySpan::from_wire(key.into(), range_end.into())
+}
+
+fn key_value(KvPair { key, value, create_revision, mod_revision, .. }: KvPair) -> KeyValue {
+    KeyValue { key: key.into(), value: value.into(), create_revision, mod_revision }
+}
+
 fn consistency(reads: Reads) -> Consistency {
     match reads {
         Reads::Linearizable | Reads::Synced => Consistency::Linearizable,
@@ -149,9 +208,12 @@ fn put_request(Put { key, value, lease }: Put) -> KvPutRequest {
 }
 
 fn compare(condition: Condition) -> TxnCondition {
+    let relation = if matches!(condition, Condition::Exists(_)) { Relation::NotEqual } else { Relation::Equal };
     let (key, operand) = match condition {
+        Condition::Exists(key) => (key, Operand::Create(0)),
+        Condition::Modified(key, revision) => (key, Operand::Mod(revision)),
         Condition::Value(key, value) => (key, Operand::Value(value.into())),
         Condition::Created(key, revision) => (key, Operand::Create(revision)),
     };
-    TxnCondition { span: KeySpan::Key(key.into()), relation: Relation::Equal, operand }
+    TxnCondition { span: KeySpan::Key(key.into()), relation, operand }
 }

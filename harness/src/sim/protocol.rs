@@ -10,7 +10,7 @@ use grudge_nodes::replicated_log::ReplicatedLog;
 use grudge_nodes::service::HttpReplica;
 use grudge_nodes::{kv, znode};
 use grudge_workloads::client::rest::RestOperations;
-use grudge_workloads::client::{etcd, zookeeper};
+use grudge_workloads::client::{ClientOptions, Program, etcd, zookeeper};
 
 use super::client_io::{ClientIo, Task};
 use super::clients::{self, TimeLimits};
@@ -38,6 +38,8 @@ pub(super) trait SimReplica: Replica<Request: Send, Reply: Send> {
 #[derive(Clone, Copy)]
 pub(super) struct SimWorkload {
     pub name: &'static str,
+    pub program: Program,
+    pub options: ClientOptions,
     /// The operations themselves, if the protocol consists of HTTP requests.
     pub rest: Option<&'static dyn RestOperations>,
 }
@@ -46,23 +48,28 @@ const SUPPORTED: &str = "a workload that the protocol supports has operations in
 
 impl<L: ReplicatedLog> SimReplica for kv::KvReplica<L> {
     fn client(workload: &SimWorkload, io: ClientIo<Self>, limits: TimeLimits) -> Task {
-        clients::run::<_, RequestSession<Self>>(io, limits, etcd::operations(workload.name).expect(SUPPORTED))
+        clients::run::<_, RequestSession<Self>>(
+            io,
+            limits,
+            workload.options,
+            etcd::operations(workload.name, workload.program).expect(SUPPORTED),
+        )
     }
 }
 
 impl SimReplica for HttpReplica {
     fn client(workload: &SimWorkload, io: ClientIo<Self>, limits: TimeLimits) -> Task {
-        clients::run::<_, RequestSession<Self>>(io, limits, Box::new(workload.rest.expect(SUPPORTED)))
+        clients::run::<_, RequestSession<Self>>(io, limits, workload.options, Box::new(workload.rest.expect(SUPPORTED)))
     }
 }
 
 impl SimReplica for znode::ZkReplica {
     fn client(workload: &SimWorkload, io: ClientIo<Self>, limits: TimeLimits) -> Task {
-        match zookeeper::operations(workload.name) {
-            Some(operations) => clients::run::<_, ZooKeeperSession>(io, limits, operations),
+        match zookeeper::operations(workload.name, workload.program) {
+            Some(operations) => clients::run::<_, ZooKeeperSession>(io, limits, workload.options, operations),
             None => {
                 let operations = zookeeper::roaming_operations(workload.name).expect(SUPPORTED);
-                clients::run::<_, RoamingSession>(io, limits, operations)
+                clients::run::<_, RoamingSession>(io, limits, workload.options, operations)
             }
         }
     }

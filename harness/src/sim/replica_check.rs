@@ -17,5 +17,5 @@ pub(super) fn replicas(violations: &[Violation]) -> CheckRecord {
             Verdict::Invalid { witness: Witness { key: None, reason, events: Vec::new() } }
         }
     };
-    CheckRecord { checker: "replicas".to_owned(), verdict, finding: false }
+    CheckRecord::required("replicas", verdict)
 }

@@ -52,7 +52,12 @@ pub(super) fn play<P: SimReplica>(
     workload: Workload,
     config: impl Fn(NodeArgs, Time) -> P::Config + 'static,
 ) -> Result<SimulatedRun, Failure> {
-    let clients = SimWorkload { name: workload.name, rest: workload.connect.rest() };
+    let clients = SimWorkload {
+        name: workload.name,
+        program: workload.program,
+        options: spec.options().clients,
+        rest: workload.connect.rest(),
+    };
     let args = node.clone();
     let configure = move |id: NodeId, _life: u64, wall: Time| config(NodeArgs { id: id.0, ..args.clone() }, wall);
     let world = contain(|| World::with_wall_clocks(spec.seed, configure, SimOptions::fast(spec.nodes as u64)));

@@ -16,7 +16,9 @@ pub(super) struct RequestSession<R: Replica> {
     pub io: ClientIo<R>,
     connection: ConnectionId,
     pub limits: TimeLimits,
-    deadline: Time,
+    pub deadline: Time,
+    /// A second connection for responses that the server pushes.
+    pub stream: Option<ConnectionId>,
 }
 
 impl<R: Replica> ClientSession for RequestSession<R> {
@@ -32,7 +34,7 @@ impl<R: Replica> SimSession<R> for RequestSession<R> {
     async fn open(io: &ClientIo<R>, limits: TimeLimits) -> Result<Self, &'static str> {
         let connection = io.open();
         io.end_with(connection);
-        Ok(RequestSession { io: io.clone(), connection, limits, deadline: Time::ZERO })
+        Ok(RequestSession { io: io.clone(), connection, limits, deadline: Time::ZERO, stream: None })
     }
 
     fn begin(&mut self) {

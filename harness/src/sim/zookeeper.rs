@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use grudge_nodes::replica::Time;
 use grudge_nodes::znode::{
-    self, Acl, ChildrenAnswer, ClientOp, Connect, Create, CreateAnswer, LocalOp, NodeOp, OpResult, ReadOp, WriteOp,
-    ZkReplica, ZkReply, ZkRequest,
+    self, Acl, ChildrenAnswer, ClientOp, Connect, Create, CreateAnswer, LocalOp, NodeOp, OpResult, ReadOp, SetWatches,
+    WriteOp, ZkReplica, ZkReply, ZkRequest,
 };
+use grudge_workloads::client::coordinator::Watching;
 use grudge_workloads::client::zookeeper::{
-    CreateMode, ErrorCode, Stat, ZnodeApi, ZooKeeperApi, ZooKeeperError, reserve,
+    CreateMode, ErrorCode, MultiPart, Stat, ZnodeApi, ZooKeeperApi, ZooKeeperError,
 };
 use grudge_workloads::client::{ClientSession, Effect};
 
@@ -28,6 +29,8 @@ struct Inbox {
     answers: BTreeMap<i32, Result<OpResult, znode::ErrorCode>>,
     /// The paths of watches that fired.
     fired: VecDeque<String>,
+    /// The number of those that arrived before the last answer.
+    before_answer: usize,
     sent: Time,
     pinging: bool,
 }
@@ -69,9 +72,16 @@ impl SimSession<ZkReplica> for ZooKeeperSession {
             Received::Late if io.now() < begun + limits.operation => return Err("connection-lost"),
             Received::Late => return Err("connect-timeout"),
         };
-        let inbox = Inbox { answers: BTreeMap::new(), fired: VecDeque::new(), sent: io.now(), pinging: false };
+        let inbox = Inbox {
+            answers: BTreeMap::new(),
+            fired: VecDeque::new(),
+            before_answer: 0,
+            sent: io.now(),
+            pinging: false,
+        };
         let inbox = Arc::new(Mutex::new(inbox));
         io.spawn(read(io.clone(), connection, Arc::clone(&inbox), granted));
+        let limits = TimeLimits { ttl: granted, ..limits };
         Ok(ZooKeeperSession { io: io.clone(), connection, inbox, limits, deadline: Time::ZERO, xid: 0 })
     }
 
@@ -130,13 +140,17 @@ impl ZnodeApi for ZooKeeperSession {
 }
 
 impl ZooKeeperApi for ZooKeeperSession {
-    async fn create_all(&mut self, paths: &[String]) -> Result<Option<i64>, ZooKeeperError> {
-        let all = paths.iter().map(|path| create_op(path, CreateMode::Persistent)).collect();
-        match self.request(Effect::Write, ClientOp::Write(WriteOp::Multi(all))).await? {
-            OpResult::Multi(answers) => Ok(match answers.first() {
-                Some(OpResult::PathAndStat(_, stat)) => Some(stat.czxid),
+    async fn multi(&mut self, parts: &[MultiPart]) -> Result<Option<i64>, ZooKeeperError> {
+        let all = parts.iter().cloned().map(|part| match part {
+            MultiPart::Create(path) => create_op(&path, CreateMode::Persistent),
+            MultiPart::Check(path, version) => NodeOp::Check { path, version },
+            MultiPart::SetData(path, data) => NodeOp::SetData { path, data: Some(data), version: -1 },
+        });
+        match self.request(Effect::Write, ClientOp::Write(WriteOp::Multi(all.collect()))).await? {
+            OpResult::Multi(answers) => Ok(answers.iter().find_map(|answer| match answer {
+                OpResult::PathAndStat(_, stat) | OpResult::Stat(stat) => Some(stat.mzxid),
                 _ => None,
-            }),
+            })),
             OpResult::MultiFailed(codes) => {
                 let error = codes.into_iter().flatten().next();
                 Err(error.map_or(ZooKeeperError::BadReply(Effect::Write), |error| code(Effect::Write, error)))
@@ -150,8 +164,9 @@ impl ZooKeeperApi for ZooKeeperSession {
         self.request(Effect::Write, ClientOp::Write(WriteOp::Node(delete))).await.map(drop)
     }
 
-    async fn children(&mut self, path: &str) -> Result<Vec<String>, ZooKeeperError> {
-        let children = ReadOp::GetChildren { path: path.to_owned(), watch: false, answer: ChildrenAnswer::Names };
+    async fn children(&mut self, path: &str, watch: Watching) -> Result<Vec<String>, ZooKeeperError> {
+        let children =
+            ReadOp::GetChildren { path: path.to_owned(), watch: watch == Watching::Yes, answer: ChildrenAnswer::Names };
         match self.read(children).await? {
             OpResult::Names(names) => Ok(names),
             _ => Err(ZooKeeperError::BadReply(Effect::None)),
@@ -167,24 +182,40 @@ impl ZooKeeperApi for ZooKeeperSession {
         self.sync(path).await
     }
 
-    async fn changed(&mut self, path: &str) -> Result<bool, ZooKeeperError> {
-        match self.read(ReadOp::Exists { path: path.to_owned(), watch: true }).await {
-            Err(ZooKeeperError::Code(_, ErrorCode::NO_NODE)) => return Ok(true),
-            other => drop(other?),
-        }
-        let end = self.deadline - reserve(self.limits.operation);
-        let fired = self.io.wait(end, || {
+    async fn watch_data(&mut self, path: &str) -> Result<(Vec<u8>, Stat), ZooKeeperError> {
+        found(self.read(ReadOp::GetData { path: path.to_owned(), watch: true }).await?)
+    }
+
+    async fn watch_node(&mut self, path: &str) -> Result<(), ZooKeeperError> {
+        self.read(ReadOp::Exists { path: path.to_owned(), watch: true }).await.map(drop)
+    }
+
+    async fn set_watches(&mut self, relative_zxid: i64, paths: &[String]) -> Result<(), ZooKeeperError> {
+        let watches = SetWatches { relative_zxid, data: paths.to_vec(), ..SetWatches::default() };
+        self.request(Effect::None, ClientOp::Local(LocalOp::SetWatches(watches))).await.map(drop)
+    }
+
+    async fn event(&mut self, patience: Duration) -> Result<Option<String>, ZooKeeperError> {
+        let fired = self.io.wait(self.limits.end_of_wait(self.deadline, patience), || {
             let mut inbox = lock(&self.inbox);
-            match inbox.fired.iter().position(|fired| fired == path) {
-                Some(at) => {
-                    inbox.fired.remove(at);
-                    Some(Ok(true))
-                }
-                None if !self.io.alive() => Some(Err(ZooKeeperError::ConnectionLost(Effect::None))),
-                None => None,
-            }
+            inbox.before_answer = inbox.before_answer.saturating_sub(1);
+            let lost = || (!self.io.alive()).then_some(Err(ZooKeeperError::ConnectionLost(Effect::None)));
+            inbox.fired.pop_front().map(Ok).or_else(lost)
         });
-        fired.await.unwrap_or(Ok(false))
+        fired.await.transpose()
+    }
+
+    fn earlier_events(&mut self) -> Vec<String> {
+        let Inbox { fired, before_answer, .. } = &mut *lock(&self.inbox);
+        fired.drain(..std::mem::take(before_answer)).collect()
+    }
+
+    fn session_timeout(&mut self) -> Duration {
+        self.limits.ttl
+    }
+
+    fn abandon(&mut self) {
+        self.io.end();
     }
 }
 
@@ -213,7 +244,10 @@ async fn read(io: ClientIo<ZkReplica>, connection: ConnectionId, inbox: Arc<Mute
                 heard = now;
                 match reply {
                     ZkReply::Answer { xid: PING, .. } => inbox.pinging = false,
-                    ZkReply::Answer { xid, result, .. } => drop(inbox.answers.insert(xid, result)),
+                    ZkReply::Answer { xid, result, .. } => {
+                        inbox.before_answer = inbox.fired.len();
+                        inbox.answers.insert(xid, result);
+                    }
                     ZkReply::Event { path, .. } => inbox.fired.push_back(path),
                     ZkReply::Connected { .. } | ZkReply::Expired | ZkReply::Status(_) | ZkReply::Close => {}
                 }
@@ -238,6 +272,8 @@ pub(super) fn create(path: &str, mode: CreateMode) -> ClientOp {
 fn create_op(path: &str, mode: CreateMode) -> NodeOp {
     let mode = match mode {
         CreateMode::Persistent => znode::CreateMode::Persistent,
+        CreateMode::Ephemeral => znode::CreateMode::Ephemeral,
+        CreateMode::PersistentSequential => znode::CreateMode::PersistentSequential,
         CreateMode::EphemeralSequential => znode::CreateMode::EphemeralSequential,
     };
     let acl = vec![Acl { perms: 31, scheme: "world".to_owned(), id: "anyone".to_owned() }];

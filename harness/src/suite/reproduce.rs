@@ -28,6 +28,12 @@ pub(super) fn command(from: &TestSource, spec: &TestSpec) -> String {
     let mut option = |name: &str, value: String| {
         let _ = write!(line, " --{name} {}", quoted(&value));
     };
+    if let Some(level) = spec.isolation {
+        option("isolation", level.to_string());
+    }
+    if let Some(level) = spec.consistency {
+        option("consistency", level.to_string());
+    }
     // The test file has the script.
     if spec.script.is_empty() {
         let faults: Vec<String> = spec.faults.iter().map(ToString::to_string).collect();
@@ -51,6 +57,9 @@ pub(super) fn command(from: &TestSource, spec: &TestSpec) -> String {
         option("require", spec.require.to_string());
     }
     option("seed", spec.seed.to_string());
+    if spec.misuse {
+        line.push_str(" --misuse");
+    }
     if spec.fail_fast {
         line.push_str(" --fail-fast");
     }

@@ -1,6 +1,8 @@
 //! Settings of a test in a suite file: the options of `grudge test` besides system, workload, faults and seeds.
 
+use grudge_checkers::transactions::Isolation;
 use grudge_nodes::bugs::Bug;
+use grudge_workloads::client::SqlIsolation;
 use jiff::SignedDuration;
 use serde::Deserialize;
 
@@ -19,6 +21,9 @@ pub(super) struct Settings {
     timeout: Option<SignedDuration>,
     ttl: Option<SignedDuration>,
     recovery: Option<SignedDuration>,
+    isolation: Option<SqlIsolation>,
+    consistency: Option<Isolation>,
+    misuse: Option<bool>,
     fail_fast: Option<bool>,
     require: Option<Require>,
     #[serde(default)]
@@ -51,6 +56,9 @@ impl Settings {
             timeout: self.timeout.or(other.timeout),
             ttl: self.ttl.or(other.ttl),
             recovery: self.recovery.or(other.recovery),
+            isolation: self.isolation.or(other.isolation),
+            consistency: self.consistency.or(other.consistency),
+            misuse: self.misuse.or(other.misuse),
             fail_fast: self.fail_fast.or(other.fail_fast),
             require: self.require.or(other.require),
             bugs: if self.bugs.is_empty() { other.bugs.clone() } else { self.bugs.clone() },
@@ -71,6 +79,9 @@ impl Settings {
         spec.timeout = self.timeout.unwrap_or(spec.timeout);
         spec.ttl = self.ttl.unwrap_or(spec.ttl);
         spec.recovery = self.recovery.unwrap_or(spec.recovery);
+        spec.isolation = self.isolation.or(spec.isolation);
+        spec.consistency = self.consistency.or(spec.consistency);
+        spec.misuse = self.misuse.unwrap_or(spec.misuse);
         spec.fail_fast = self.fail_fast.unwrap_or(spec.fail_fast);
         spec.require = self.require.unwrap_or(spec.require);
         if !self.bugs.is_empty() {

@@ -41,7 +41,7 @@ impl System {
         let inner = match self.protocol.filter(|_| self.leader.is_none()) {
             Some(protocol) => registry::list()
                 .iter()
-                .find_map(|workload| protocol.clients(workload.name))
+                .find_map(|workload| protocol.clients(workload.name, workload.program))
                 .expect("every protocol has a workload"),
             None => Arc::new(Asks { leader: self.leader.clone() }),
         };
@@ -56,7 +56,7 @@ impl System {
     /// Returns whether the leader can be queried.
     #[must_use]
     pub fn leaders(&self) -> LeaderDiscovery {
-        match (self.protocol, &self.leader) {
+        match (self.protocol.filter(|protocol| protocol.tells_leader()), &self.leader) {
             (None, None) => LeaderDiscovery::Unknown,
             _ if self.replica.is_some_and(|replica| !replica.info().has_leader) => LeaderDiscovery::Unknown,
             _ => LeaderDiscovery::Known,
@@ -85,7 +85,7 @@ impl System {
         if !foreign && !self.workloads.is_empty() {
             return invalid("`workloads` can only be used with `client`");
         }
-        if self.protocol.is_some() && self.leader.is_some() {
+        if self.protocol.is_some_and(Protocol::tells_leader) && self.leader.is_some() {
             return invalid("`leader` can only be used without a `protocol`, which can already ask for the leader");
         }
         if !foreign && self.login.is_some() && matches!(self.protocol, Some(Protocol::Etcd | Protocol::ZooKeeper)) {

@@ -25,7 +25,7 @@ async fn three(dir: &Path) -> Option<Cluster> {
         grudge_testing::skip("etcd", missing);
         return None;
     }
-    let options = Options { seed: 1, workers: 1, keys: None, rate: None, time: Duration::from_secs(1) };
+    let options = Options { seed: 1, workers: 1, time: Duration::from_secs(1), ..Options::default() };
     let workload = registry::find("register", system.client_binding(), &options).expect("etcd has registers");
     let spec = ClusterSpec {
         patience: system.patience,

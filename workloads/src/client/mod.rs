@@ -3,6 +3,7 @@
 mod access;
 mod bounded;
 mod contain;
+pub mod coordinator;
 mod effect;
 mod error;
 pub mod etcd;
@@ -11,13 +12,18 @@ mod leader;
 mod membership;
 mod names;
 mod operations;
+mod optimistic;
+mod options;
+mod program;
 mod protocol;
 mod protocol_info;
 pub(crate) mod redis;
 pub mod rest;
 mod session;
 
+mod sql;
 mod tasks;
+pub mod transaction;
 pub mod zookeeper;
 
 use std::net::SocketAddr;
@@ -36,7 +42,9 @@ pub use error::RequestError;
 pub use leader::{Asks, Leader};
 pub use membership::{Member, Membership};
 pub(crate) use names::{decode, halves, numbers};
-pub use operations::{ClientSession, Operations};
+pub use operations::{ClientSession, Operations, wait_limit};
+pub use options::{ClientOptions, SqlIsolation};
+pub use program::Program;
 pub use protocol::Protocol;
 
 /// Address that a client connects to, with its timeouts.
@@ -55,14 +63,16 @@ pub struct Target {
     pub ttl: Duration,
     /// Credentials and certificates.
     pub access: Arc<Access>,
+    /// The choices of the test.
+    pub options: ClientOptions,
 }
 
 impl Target {
     /// A single node that needs no credentials. Sessions live as long as the timeout.
     #[must_use]
     pub fn new(node: impl Into<String>, address: SocketAddr, timeout: Duration) -> Target {
-        let (cluster, access) = Default::default();
-        Target { node: node.into(), address, cluster, timeout, ttl: timeout, access }
+        let (cluster, access, options) = Default::default();
+        Target { node: node.into(), address, cluster, timeout, ttl: timeout, access, options }
     }
 }
 
@@ -148,8 +158,8 @@ pub trait Connect: Send + Sync {
         None
     }
 
-    /// True if its clients support this operation of their workload.
-    fn can(&self, _f: &str) -> bool {
-        true
+    /// True if its clients support this operation of their workload. Only the built-in banks have an `audit`.
+    fn can(&self, f: &str) -> bool {
+        f != "audit"
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use super::{Client, Connect, Role, Target};
+use super::{Client, ClientOptions, Connect, Role, Target};
 use crate::operation::{Invocation, Outcome};
 
 /// Duration of a critical section: long enough for a fault to hit a client in it.
@@ -27,6 +27,9 @@ pub trait ClientSession: Send + Sync + 'static {
 /// The operations of a workload, with what one client remembers between them.
 #[async_trait]
 pub trait Operations<S: ClientSession>: Send + Sync {
+    /// Takes the choices of the test, before the first operation.
+    fn configure(&mut self, _options: ClientOptions) {}
+
     /// Performs an operation.
     async fn perform(&mut self, session: &mut S, invocation: &Invocation) -> Result<Outcome, S::Error>;
 
@@ -38,6 +41,12 @@ pub trait Operations<S: ClientSession>: Send + Sync {
 pub(crate) async fn critical_section<S: ClientSession>(session: &mut S, token: i64) -> Outcome {
     session.sleep(CRITICAL_SECTION).await;
     Outcome::ok(token, None)
+}
+
+/// The time since the start of an operation at which a wait ends. A third of the timeout is kept for cleaning up.
+#[must_use]
+pub fn wait_limit(patience: Duration, timeout: Duration) -> Duration {
+    patience.min(timeout - timeout / 3)
 }
 
 /// A session over sockets.
@@ -71,7 +80,7 @@ impl<S: RealSession> Clients<S> {
     /// Clients for a workload, with the operations that a protocol has for it; none if it has none.
     pub(crate) fn of(
         workload: &str,
-        operations: fn(&str) -> Option<Box<dyn Operations<S>>>,
+        operations: impl Fn(&str) -> Option<Box<dyn Operations<S>>> + Send + Sync + 'static,
     ) -> Option<Arc<dyn Connect>> {
         operations(workload)?;
         let workload = workload.to_owned();
@@ -84,7 +93,9 @@ impl<S: RealSession> Clients<S> {
 impl<S: RealSession> Connect for Clients<S> {
     async fn connect(&self, target: &Target) -> Result<Box<dyn Client>, String> {
         let session = S::open(target).await?;
-        Ok(Box::new(SessionClient { session, operations: (self.0)() }))
+        let mut operations = (self.0)();
+        operations.configure(target.options);
+        Ok(Box::new(SessionClient { session, operations }))
     }
 
     async fn role(&self, target: &Target) -> Result<Role, String> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::protocol_info::ProtocolInfo;
-use super::{Connect, Membership, etcd, redis, rest, zookeeper};
+use super::{Connect, Membership, Program, etcd, redis, rest, sql, zookeeper};
 
 macro_rules! protocols {
     ($($(#[$doc:meta])* $Protocol:ident = $info:expr),* $(,)?) => {
@@ -37,6 +37,10 @@ protocols! {
     Etcd = etcd::PROTOCOL,
     /// The protocol of Redis, of a server or of a sentinel.
     Redis = redis::PROTOCOL,
+    /// The protocol of PostgreSQL.
+    Postgres = sql::postgres::PROTOCOL,
+    /// The protocol of MySQL and MariaDB.
+    MySql = sql::mysql::PROTOCOL,
     /// The key-value store of Consul's HTTP API.
     Consul = rest::consul::PROTOCOL,
     /// Eureka's REST API.
@@ -61,8 +65,20 @@ protocols! {
 impl Protocol {
     /// The clients of a workload; none if the protocol does not support it.
     #[must_use]
-    pub fn clients(self, workload: &str) -> Option<Arc<dyn Connect>> {
-        (self.info().clients)(workload)
+    pub fn clients(self, workload: &str, program: Program) -> Option<Arc<dyn Connect>> {
+        (self.info().clients)(workload, program)
+    }
+
+    /// True if a client may go to another node than its own, to find the one that accepts writes.
+    #[must_use]
+    pub fn follows_leader(self) -> bool {
+        self.info().follows_leader
+    }
+
+    /// True if nodes say whether they lead.
+    #[must_use]
+    pub fn tells_leader(self) -> bool {
+        self.info().tells_leader
     }
 
     /// The command line of the usual client program, for the address of one node and those of all, with commas.

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::error::RequestError;
-use super::operations::{ClientSession, RealSession};
+use super::operations::{ClientSession, RealSession, wait_limit};
 use super::{Effect, Role, Target};
 use crate::operation::Outcome;
 
@@ -83,11 +83,21 @@ impl<C: Connection> Session<C> {
         self.deadline
     }
 
+    /// The end of a wait with that patience in the current operation.
+    pub(super) fn end_of_wait(&self, patience: Duration) -> Instant {
+        self.deadline - self.target.timeout + wait_limit(patience, self.target.timeout)
+    }
+
     /// The connection; none once it is no longer healthy.
     pub(super) fn connection(&mut self) -> Option<&mut C> {
         if !self.alive() {
             self.connection = None;
         }
+        self.connection.as_mut()
+    }
+
+    /// The connection even if it has just broken, for what it has received before.
+    pub(super) fn unchecked(&mut self) -> Option<&mut C> {
         self.connection.as_mut()
     }
 

@@ -14,7 +14,7 @@ const TIMES: usize = 30;
 
 /// That workload for four workers.
 pub fn workload(name: &str, protocol: Protocol, seed: u64) -> Workload {
-    let options = Options { seed, workers: 4, keys: Some(2), rate: Some(200.0), time: PATIENCE };
+    let options = Options { seed, workers: 4, keys: Some(2), rate: Some(200.0), time: PATIENCE, ..Options::default() };
     find(name, protocol, &options).expect("it is in the list")
 }
 

@@ -76,7 +76,7 @@ impl CheckedHistory {
         let by = if deciders.is_empty() { String::new() } else { format!(", by {}", deciders.join(" and ")) };
         let (file, memory) = (self.file.bold(), megabytes(self.peak_memory_bytes));
         let _ = writeln!(text, "{file}: {} operations{by}, {:.3} s, peak {memory}", self.operations, self.seconds);
-        let judged = CheckRecord { checker: self.checker.clone(), verdict: self.verdict.clone(), finding: false };
+        let judged = CheckRecord::required(&self.checker, self.verdict.clone());
         text += &terminal::judgements(std::slice::from_ref(&judged));
         if let Some(ordered) = self.ordered {
             let _ = writeln!(text, "  {ordered} operations had been linearized when the search ended");

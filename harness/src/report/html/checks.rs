@@ -22,6 +22,7 @@ fn judgement(judged: &CheckRecord) -> Markup {
                 span.badge { (judged.verdict.name()) } " " (judged.checker)
                 @if judged.finding { span.quiet { " (informational)" } }
             }
+            @for note in &judged.notes { p.quiet { (note) } }
             @match &judged.verdict {
                 Verdict::Valid => {}
                 Verdict::Unknown { reason } => p { (reason) },
@@ -101,7 +102,7 @@ mod tests {
     #[test]
     fn an_informational_check_has_no_colour_of_a_verdict() {
         let verdict = Verdict::Unknown { reason: "too few".to_owned() };
-        let judged = |finding| CheckRecord { checker: "holders".to_owned(), verdict: verdict.clone(), finding };
+        let judged = |finding| CheckRecord { finding, ..CheckRecord::required("holders", verdict.clone()) };
         assert!(judgement(&judged(false)).into_string().contains("<article class=\"unknown\">"));
         assert!(judgement(&judged(true)).into_string().contains("<article class=\"informational\">"));
     }

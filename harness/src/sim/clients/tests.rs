@@ -16,7 +16,9 @@ const FIRST: ConnectionId = ConnectionId(0);
 
 fn client<P: SimReplica>() -> SimClient<P> {
     let nodes = ClientNodes { home: 1, names: Arc::new(["n1".to_owned(), "n2".to_owned()]) };
-    SimClient::new(nodes, |io| P::client(&SimWorkload { name: "register", rest: None }, io, LIMITS))
+    let program = grudge_workloads::client::Program::PerProtocol;
+    let workload = SimWorkload { name: "register", program, options: Default::default(), rest: None };
+    SimClient::new(nodes, |io| P::client(&workload, io, LIMITS))
 }
 
 fn etcd() -> SimClient<kv::KvReplica> {

@@ -13,23 +13,50 @@ pub(super) const NO_LEADER: &str = "no leader";
 
 /// A session with one member. A revision is missing only if the answer has none.
 pub trait EtcdApi: ClientSession<Error = RequestError> {
+    /// Reads keys, with the store's revision at that moment. Those of a directory come without their values.
+    fn range(
+        &mut self,
+        span: Span<'_>,
+        reads: Reads,
+    ) -> impl Future<Output = Result<(Vec<KeyValue>, Option<i64>), RequestError>> + Send;
+
     /// Reads a key.
-    fn get(&mut self, key: &str, reads: Reads) -> impl Future<Output = Result<Option<KeyValue>, RequestError>> + Send;
+    fn get(&mut self, key: &str, reads: Reads) -> impl Future<Output = Result<Option<KeyValue>, RequestError>> + Send {
+        async move { Ok(self.range(Span::Key(key), reads).await?.0.pop()) }
+    }
 
     /// Lists the names of the keys below `directory/`, with the store's revision at that moment.
     fn list(
         &mut self,
         directory: &str,
         reads: Reads,
-    ) -> impl Future<Output = Result<(Vec<String>, Option<i64>), RequestError>> + Send;
+    ) -> impl Future<Output = Result<(Vec<String>, Option<i64>), RequestError>> + Send {
+        async move {
+            let (pairs, revision) = self.range(Span::Directory(directory), reads).await?;
+            Ok((pairs.iter().map(KeyValue::name).collect(), revision))
+        }
+    }
+
+    /// Discards the history before a revision.
+    fn compact(&mut self, revision: i64) -> impl Future<Output = Result<(), RequestError>> + Send;
+
+    /// Watches keys from a revision on, instead of those that the session has watched so far.
+    fn watch(&mut self, span: Span<'_>, from: i64) -> impl Future<Output = Result<(), RequestError>> + Send;
+
+    /// Asks for a progress notification of the watch.
+    fn request_progress(&mut self);
+
+    /// Waits for the watch's next response, as long as [`wait_limit`](crate::client::wait_limit) allows.
+    fn watched(&mut self, patience: Duration)
+    -> impl Future<Output = Result<Option<WatchUpdate>, RequestError>> + Send;
 
     /// Puts a key; returns the revision.
     fn put(&mut self, put: Put) -> impl Future<Output = Result<Option<i64>, RequestError>> + Send;
 
-    /// Makes all changes in one transaction if the condition holds.
+    /// Makes all changes in one transaction if the conditions hold.
     fn transact(
         &mut self,
-        condition: Option<Condition>,
+        conditions: impl IntoIterator<Item = Condition> + Send,
         changes: Vec<Change>,
     ) -> impl Future<Output = Result<Transaction, RequestError>> + Send;
 
@@ -45,6 +72,14 @@ pub trait EtcdApi: ClientSession<Error = RequestError> {
     /// Renews a lease in the background, three times in its life, until it or this session ends.
     fn keep_alive(&mut self, lease: LeaseGranted);
 
+    /// Grants a lease with the client's time to live, and keeps it alive.
+    fn begin_lease(&mut self) -> impl Future<Output = Result<LeaseGranted, RequestError>> + Send {
+        async move {
+            let seconds = i64::try_from(self.ttl().as_millis().div_ceil(1000)).unwrap_or(i64::MAX).max(1);
+            self.grant_lease(seconds).await.inspect(|granted| self.keep_alive(*granted))
+        }
+    }
+
     /// The time to live that leases of this client should have.
     fn ttl(&self) -> Duration;
 
@@ -52,25 +87,55 @@ pub trait EtcdApi: ClientSession<Error = RequestError> {
     fn abandon(&mut self);
 }
 
-/// The keys below `directory/`: the first one, and the end of the range, which has the character after the slash.
-#[must_use]
-pub fn directory_range(directory: &str) -> (String, String) {
-    (format!("{directory}/"), format!("{directory}0"))
+/// The keys of a request.
+#[derive(Clone, Copy, Debug)]
+pub enum Span<'a> {
+    /// One key.
+    Key(&'a str),
+    /// All keys that begin with this and a slash.
+    Directory(&'a str),
 }
 
-/// The last part of a key's path.
-#[must_use]
-pub fn last_name(key: &[u8]) -> String {
-    String::from_utf8_lossy(key).rsplit('/').next().unwrap_or_default().to_owned()
+impl Span<'_> {
+    /// The fields `key` and `range_end`. The character after the slash is `0`.
+    #[must_use]
+    pub fn bounds(self) -> (Vec<u8>, Vec<u8>) {
+        match self {
+            Span::Key(key) => (key.into(), Vec::new()),
+            Span::Directory(directory) => (format!("{directory}/").into(), format!("{directory}0").into()),
+        }
+    }
 }
 
-/// A key's value.
+/// A key with its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyValue {
-    /// The value.
+    /// The key.
+    pub key: Vec<u8>,
+    /// The value; empty in the event of a deletion.
     pub value: Vec<u8>,
+    /// The revision of its creation.
+    pub create_revision: i64,
     /// The revision of its last change.
     pub mod_revision: i64,
+}
+
+impl KeyValue {
+    /// The last part of the key's path.
+    pub(super) fn name(&self) -> String {
+        String::from_utf8_lossy(&self.key).rsplit('/').next().unwrap_or_default().to_owned()
+    }
+}
+
+/// A response of a watch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WatchUpdate {
+    /// Keys after their changes.
+    Events(Vec<KeyValue>),
+    /// The watch has had all events up to this revision.
+    Progress(i64),
+    /// The watch has ended, because its next revision is compacted.
+    Compacted,
 }
 
 /// A key to be put.
@@ -100,6 +165,10 @@ pub enum Condition {
     Value(String, Vec<u8>),
     /// This key was created at this revision; 0 if it does not exist.
     Created(String, i64),
+    /// This key was last changed at this revision; 0 if it does not exist.
+    Modified(String, i64),
+    /// This key exists.
+    Exists(String),
 }
 
 /// The result of a transaction.

@@ -30,9 +30,7 @@ impl EtcdLock {
         if let Some(lease) = self.lease {
             return Ok(lease);
         }
-        let seconds = i64::try_from(session.ttl().as_millis().div_ceil(1000)).unwrap_or(i64::MAX).max(1);
-        let granted = session.grant_lease(seconds).await?;
-        session.keep_alive(granted);
+        let granted = session.begin_lease().await?;
         self.lease = Some(granted.id);
         Ok(granted.id)
     }

@@ -12,6 +12,7 @@
 //! its life. A dead client's lease expires.
 
 mod api;
+mod coordinator;
 mod lease;
 mod link;
 mod lock;
@@ -27,25 +28,25 @@ mod set;
 
 use std::sync::Arc;
 
-pub use api::{Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Transaction, directory_range, last_name};
+pub use api::{Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Span, Transaction, WatchUpdate};
 pub use outcome::request_error;
 
-use super::Reads;
 use super::operations::{Clients, Operations};
 use super::protocol_info::ProtocolInfo;
+use super::{Program, Reads};
 use session::Session;
 
 /// The protocol, for the list of protocols.
 pub(super) const PROTOCOL: ProtocolInfo = ProtocolInfo {
-    name: "etcd",
-    clients: |workload| Clients::of(workload, operations::<Session>),
+    clients: |workload, program| Clients::of(workload, move |workload| operations::<Session>(workload, program)),
     command_line: |_, all| format!("env ETCDCTL_API=3 etcdctl --endpoints {all} get '' --prefix"),
     membership: || Some(Arc::new(members::Members)),
+    ..ProtocolInfo::named("etcd")
 };
 
 /// The operations of a workload; none if this protocol does not support it.
 #[must_use]
-pub fn operations<S: EtcdApi>(workload: &str) -> Option<Box<dyn Operations<S>>> {
+pub fn operations<S: EtcdApi>(workload: &str, program: Program) -> Option<Box<dyn Operations<S>>> {
     Some(match workload {
         "register" => Box::new(register::EtcdRegister(Reads::Linearizable)),
         "register-local" | "register-eventual" | "register-unsynced" => Box::new(register::EtcdRegister(Reads::Local)),
@@ -53,6 +54,6 @@ pub fn operations<S: EtcdApi>(workload: &str) -> Option<Box<dyn Operations<S>>> 
         "set" | "set-eventual" => Box::new(set::EtcdSet),
         "multi" => Box::new(multi::EtcdPairs),
         "lease" => Box::new(lease::LeaseOperations),
-        _ => return None,
+        _ => return program.operations::<S, coordinator::EtcdCoordination>(),
     })
 }

@@ -4,10 +4,13 @@ use std::future::Future;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use tokio::time::{sleep, timeout};
-use tonic::{Response, Status};
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout, timeout_at};
+use tokio_stream::StreamExt;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Response, Status, Streaming};
 
-use super::api::{Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Transaction, directory_range, last_name};
+use super::api::{Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Span, Transaction, WatchUpdate};
 use super::link::EtcdConnection;
 use super::outcome::request_error;
 use super::proto::etcdserverpb::cluster_client::ClusterClient;
@@ -16,10 +19,14 @@ use super::proto::etcdserverpb::kv_client::KvClient;
 use super::proto::etcdserverpb::lease_client::LeaseClient;
 use super::proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use super::proto::etcdserverpb::request_op::Request;
+use super::proto::etcdserverpb::watch_client::WatchClient;
+use super::proto::etcdserverpb::watch_request::RequestUnion;
 use super::proto::etcdserverpb::{
-    Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, PutRequest,
-    RangeRequest, RequestOp, ResponseHeader, TxnRequest,
+    CompactionRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest,
+    PutRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest, WatchCreateRequest, WatchProgressRequest,
+    WatchRequest, WatchResponse,
 };
+use super::proto::mvccpb;
 use super::role;
 use crate::client::error::RequestError;
 use crate::client::session::{self, Connection};
@@ -33,6 +40,8 @@ pub(crate) type Session = session::Session<EtcdChannel>;
 pub(crate) struct EtcdChannel {
     link: EtcdConnection,
     origin: http::Uri,
+    /// Both directions of the stream with the session's watch.
+    watch: Option<(mpsc::Sender<RequestUnion>, Streaming<WatchResponse>)>,
     tasks: Tasks,
 }
 
@@ -44,7 +53,7 @@ impl Connection for EtcdChannel {
         let tasks = Tasks::default();
         let origin = format!("http://{}", target.address).parse().map_err(|_| "bad-address".to_owned())?;
         let link = EtcdConnection::open(target, &tasks.spawner()).await?;
-        Ok(EtcdChannel { link, origin, tasks })
+        Ok(EtcdChannel { link, origin, watch: None, tasks })
     }
 
     fn is_healthy(&self) -> bool {
@@ -89,28 +98,45 @@ impl Session {
 }
 
 impl EtcdApi for Session {
-    async fn get(&mut self, key: &str, reads: Reads) -> Result<Option<KeyValue>, RequestError> {
-        let key = key.as_bytes().to_vec();
-        let request = RangeRequest { key, serializable: reads == Reads::Local, ..RangeRequest::default() };
+    async fn range(&mut self, span: Span<'_>, reads: Reads) -> Result<(Vec<KeyValue>, Option<i64>), RequestError> {
+        let (key, range_end) = span.bounds();
+        let (keys_only, serializable) = (!range_end.is_empty(), reads == Reads::Local);
+        let request = RangeRequest { key, range_end, keys_only, serializable, ..RangeRequest::default() };
         let mut kv = self.kv()?;
         let response = self.request(Effect::None, kv.range(request)).await?;
-        let pair = response.kvs.into_iter().next();
-        Ok(pair.map(|pair| KeyValue { value: pair.value, mod_revision: pair.mod_revision }))
+        Ok((response.kvs.into_iter().map(key_value).collect(), revision(response.header)))
     }
 
-    async fn list(&mut self, directory: &str, reads: Reads) -> Result<(Vec<String>, Option<i64>), RequestError> {
-        let (key, end) = directory_range(directory);
-        let request = RangeRequest {
-            key: key.into_bytes(),
-            range_end: end.into_bytes(),
-            keys_only: true,
-            serializable: reads == Reads::Local,
-            ..RangeRequest::default()
-        };
+    async fn compact(&mut self, revision: i64) -> Result<(), RequestError> {
         let mut kv = self.kv()?;
-        let response = self.request(Effect::None, kv.range(request)).await?;
-        let names = response.kvs.iter().map(|pair| last_name(&pair.key));
-        Ok((names.collect(), revision(response.header)))
+        self.request(Effect::Write, kv.compact(CompactionRequest { revision, physical: true })).await.map(drop)
+    }
+
+    async fn watch(&mut self, span: Span<'_>, start_revision: i64) -> Result<(), RequestError> {
+        let (key, range_end) = span.bounds();
+        let create =
+            RequestUnion::CreateRequest(WatchCreateRequest { key, range_end, start_revision, ..Default::default() });
+        let (requests, later) = mpsc::channel(1);
+        let stream = tokio_stream::once(create).chain(ReceiverStream::new(later));
+        let stream = stream.map(|request| WatchRequest { request_union: Some(request) });
+        let mut client = self.channel().map(|on| WatchClient::with_origin(on.link.clone(), on.origin.clone()))?;
+        let responses = self.request(Effect::None, client.watch(stream)).await?;
+        self.channel()?.watch = Some((requests, responses));
+        Ok(())
+    }
+
+    fn request_progress(&mut self) {
+        if let Ok(EtcdChannel { watch: Some((requests, _)), .. }) = self.channel() {
+            // If the last request is still waiting, that one is enough.
+            let _ = requests.try_send(RequestUnion::ProgressRequest(WatchProgressRequest {}));
+        }
+    }
+
+    async fn watched(&mut self, patience: Duration) -> Result<Option<WatchUpdate>, RequestError> {
+        let end = self.end_of_wait(patience);
+        let Some((_, responses)) = &mut self.channel()?.watch else { return Ok(None) };
+        let update = timeout_at(end, next_update(responses)).await.ok().transpose();
+        self.checked(update)
     }
 
     async fn put(&mut self, put: Put) -> Result<Option<i64>, RequestError> {
@@ -121,7 +147,7 @@ impl EtcdApi for Session {
 
     async fn transact(
         &mut self,
-        condition: Option<Condition>,
+        conditions: impl IntoIterator<Item = Condition> + Send,
         changes: Vec<Change>,
     ) -> Result<Transaction, RequestError> {
         let change = |change| {
@@ -134,7 +160,7 @@ impl EtcdApi for Session {
             RequestOp { request: Some(request) }
         };
         let request = TxnRequest {
-            compare: condition.into_iter().map(compare).collect(),
+            compare: conditions.into_iter().map(compare).collect(),
             success: changes.into_iter().map(change).collect(),
             failure: Vec::new(),
         };
@@ -191,17 +217,41 @@ async fn renew(client: &mut LeaseClient<EtcdConnection>, id: i64) -> Result<i64,
     answer.map(|answer| answer.ttl).ok_or_else(|| Status::unknown("the answer is missing"))
 }
 
+async fn next_update(responses: &mut Streaming<WatchResponse>) -> Result<WatchUpdate, RequestError> {
+    while let Ok(Some(response)) = responses.message().await {
+        return Ok(match response {
+            WatchResponse { compact_revision: 1.., .. } => WatchUpdate::Compacted,
+            WatchResponse { canceled: true, .. } => break,
+            WatchResponse { created: true, .. } => continue,
+            WatchResponse { events, header, .. } if events.is_empty() => {
+                WatchUpdate::Progress(revision(header).unwrap_or(0))
+            }
+            WatchResponse { events, .. } => {
+                WatchUpdate::Events(events.into_iter().filter_map(|event| event.kv).map(key_value).collect())
+            }
+        });
+    }
+    Err(RequestError::ConnectionLost(Effect::None))
+}
+
+fn key_value(mvccpb::KeyValue { key, value, create_revision, mod_revision, .. }: mvccpb::KeyValue) -> KeyValue {
+    KeyValue { key, value, create_revision, mod_revision }
+}
+
 fn put_request(Put { key, value, lease }: Put) -> PutRequest {
     PutRequest { key: key.into_bytes(), value, lease, ..PutRequest::default() }
 }
 
 fn compare(condition: Condition) -> Compare {
+    let result = if matches!(condition, Condition::Exists(_)) { CompareResult::NotEqual } else { CompareResult::Equal };
     let (key, target, union) = match condition {
+        Condition::Exists(key) => (key, CompareTarget::Create, TargetUnion::CreateRevision(0)),
+        Condition::Modified(key, revision) => (key, CompareTarget::Mod, TargetUnion::ModRevision(revision)),
         Condition::Value(key, value) => (key, CompareTarget::Value, TargetUnion::Value(value)),
         Condition::Created(key, revision) => (key, CompareTarget::Create, TargetUnion::CreateRevision(revision)),
     };
     Compare {
-        result: CompareResult::Equal.into(),
+        result: result.into(),
         target: target.into(),
         key: key.into_bytes(),
         target_union: Some(union),

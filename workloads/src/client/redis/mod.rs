@@ -28,10 +28,10 @@ use session::Session;
 
 /// The protocol, for the list of protocols.
 pub(super) const PROTOCOL: ProtocolInfo = ProtocolInfo {
-    name: "redis",
-    clients: |workload| Clients::of(workload, operations),
+    clients: |workload, _| Clients::of(workload, operations),
     command_line: |one, _| format!("redis-cli -u redis://{one}"),
-    membership: || None,
+    follows_leader: true,
+    ..ProtocolInfo::named("redis")
 };
 
 /// The operations of a workload; none if this protocol does not support it.

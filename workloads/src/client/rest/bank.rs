@@ -9,10 +9,9 @@ use crate::client::protocol_info::ProtocolInfo;
 use crate::operation::{Invocation, Outcome};
 
 pub(in crate::client) const PROTOCOL: ProtocolInfo = ProtocolInfo {
-    name: "bank",
-    clients: |workload| (workload == "bank").then(|| clients(&RestBank)),
+    clients: |workload, _| (workload == "bank").then(|| clients(&RestBank)),
     command_line: |one, _| format!("curl http://{one}/accounts"),
-    membership: || None,
+    ..ProtocolInfo::named("bank")
 };
 
 struct RestBank;

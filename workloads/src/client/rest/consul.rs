@@ -12,15 +12,14 @@ use crate::client::{Effect, RequestError, Role, decode};
 use crate::operation::{Invocation, Outcome};
 
 pub(in crate::client) const PROTOCOL: ProtocolInfo = ProtocolInfo {
-    name: "consul",
-    clients: |workload| match workload {
+    clients: |workload, _| match workload {
         "register" => Some(clients(&ConsulRegister("?consistent"))),
         "register-synced" => Some(clients(&ConsulRegister(""))),
         "register-local" | "register-unsynced" | "register-eventual" => Some(clients(&ConsulRegister("?stale"))),
         _ => None,
     },
     command_line: |one, _| format!("curl http://{one}/v1/catalog/nodes"),
-    membership: || None,
+    ..ProtocolInfo::named("consul")
 };
 
 /// Registers whose reads have this query.

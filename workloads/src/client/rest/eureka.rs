@@ -12,10 +12,9 @@ use crate::client::{Effect, RequestError, Role};
 use crate::operation::{Invocation, Outcome};
 
 pub(in crate::client) const PROTOCOL: ProtocolInfo = ProtocolInfo {
-    name: "eureka",
-    clients: |workload| matches!(workload, "register" | "register-eventual").then(|| clients(&EurekaRegister)),
+    clients: |workload, _| matches!(workload, "register" | "register-eventual").then(|| clients(&EurekaRegister)),
     command_line: |one, _| format!("curl http://{one}/eureka/apps"),
-    membership: || None,
+    ..ProtocolInfo::named("eureka")
 };
 
 const APP: &str = "/eureka/apps/GRUDGE";

@@ -9,10 +9,9 @@ use crate::client::protocol_info::ProtocolInfo;
 use crate::operation::{Invocation, Outcome};
 
 pub(in crate::client) const PROTOCOL: ProtocolInfo = ProtocolInfo {
-    name: "members",
-    clients: |workload| (workload == "members").then(|| clients(&RestMembers)),
+    clients: |workload, _| (workload == "members").then(|| clients(&RestMembers)),
     command_line: |one, _| format!("curl http://{one}/members"),
-    membership: || None,
+    ..ProtocolInfo::named("members")
 };
 
 struct RestMembers;

@@ -10,17 +10,19 @@ use crate::client::{Effect, RequestError, Role, http};
 use crate::operation::{Invocation, Outcome};
 
 pub(in crate::client) const NAMING: ProtocolInfo = ProtocolInfo {
-    name: "nacos-naming",
-    clients: |workload| matches!(workload, "register" | "register-eventual").then(|| clients(&NacosRegister::Instance)),
+    clients: |workload, _| {
+        matches!(workload, "register" | "register-eventual").then(|| clients(&NacosRegister::Instance))
+    },
     command_line: |one, _| format!("curl 'http://{one}/nacos/v1/ns/instance/list?serviceName=web'"),
-    membership: || None,
+    ..ProtocolInfo::named("nacos-naming")
 };
 
 pub(in crate::client) const CONFIG: ProtocolInfo = ProtocolInfo {
-    name: "nacos-config",
-    clients: |workload| matches!(workload, "register" | "register-eventual").then(|| clients(&NacosRegister::Config)),
+    clients: |workload, _| {
+        matches!(workload, "register" | "register-eventual").then(|| clients(&NacosRegister::Config))
+    },
     command_line: |one, _| format!("curl http://{one}/nacos/v1/cs/configs -d 'dataId=a&group=g&content=1'"),
-    membership: || None,
+    ..ProtocolInfo::named("nacos-config")
 };
 
 /// Milliseconds without a heartbeat that an instance survives: longer than a run.

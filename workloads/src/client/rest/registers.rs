@@ -9,17 +9,16 @@ use crate::client::{RequestError, http};
 use crate::operation::{Invocation, Outcome};
 
 pub(in crate::client) const WITH_CAS: ProtocolInfo = ProtocolInfo {
-    name: "registers",
-    clients: |workload| {
+    clients: |workload, _| {
         matches!(workload, "register" | "register-eventual").then(|| clients(&RestRegister { cas: true }))
     },
     command_line: |one, _| format!("curl http://{one}/registers/a -X PUT -d 1"),
-    membership: || None,
+    ..ProtocolInfo::named("registers")
 };
 
 pub(in crate::client) const WITHOUT_CAS: ProtocolInfo = ProtocolInfo {
     name: "registers-rw",
-    clients: |workload| {
+    clients: |workload, _| {
         matches!(workload, "register" | "register-eventual").then(|| clients(&RestRegister { cas: false }))
     },
     ..WITH_CAS

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::outcome::ZooKeeperError;
 use crate::client::Effect;
+use crate::client::coordinator::Watching;
 use crate::client::operations::ClientSession;
 
 /// The part of a znode's stat that workloads use.
@@ -17,13 +18,17 @@ pub struct Stat {
     pub version: i32,
 }
 
-/// The life and the name of a znode.
+/// The life and the name of a znode, numbered as the flags of the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CreateMode {
     /// It lives until it is deleted.
-    Persistent,
+    Persistent = 0,
+    /// It lives as long as its session.
+    Ephemeral = 1,
+    /// It lives until it is deleted; the server appends a number to its name.
+    PersistentSequential = 2,
     /// It lives as long as its session; the server appends a number to its name.
-    EphemeralSequential,
+    EphemeralSequential = 3,
 }
 
 /// Requests on single znodes.
@@ -50,14 +55,18 @@ pub trait ZnodeApi: ClientSession<Error = ZooKeeperError> {
 
 /// A session with one server.
 pub trait ZooKeeperApi: ZnodeApi {
-    /// Creates empty znodes, all or none; returns the transaction's number if the server tells it.
-    fn create_all(&mut self, paths: &[String]) -> impl Future<Output = Result<Option<i64>, ZooKeeperError>> + Send;
+    /// Makes all changes or none; returns the transaction's number if the server tells it.
+    fn multi(&mut self, parts: &[MultiPart]) -> impl Future<Output = Result<Option<i64>, ZooKeeperError>> + Send;
 
     /// Deletes a znode at any version.
     fn delete(&mut self, path: &str) -> impl Future<Output = Result<(), ZooKeeperError>> + Send;
 
     /// Lists the names of a znode's children, as the server that is asked has them.
-    fn children(&mut self, path: &str) -> impl Future<Output = Result<Vec<String>, ZooKeeperError>> + Send;
+    fn children(
+        &mut self,
+        path: &str,
+        watch: Watching,
+    ) -> impl Future<Output = Result<Vec<String>, ZooKeeperError>> + Send;
 
     /// Has the server catch up with its leader (`sync`).
     fn sync(&mut self, path: &str) -> impl Future<Output = Result<(), ZooKeeperError>> + Send;
@@ -65,9 +74,37 @@ pub trait ZooKeeperApi: ZnodeApi {
     /// Has the server catch up with everything that a quorum has accepted, so that the next read is linearizable.
     fn sync_with_quorum(&mut self, path: &str) -> impl Future<Output = Result<(), ZooKeeperError>> + Send;
 
-    /// Waits until something happens to a znode, or it does not exist. Returns false if less than a third of the
-    /// operation's time is left before that.
-    fn changed(&mut self, path: &str) -> impl Future<Output = Result<bool, ZooKeeperError>> + Send;
+    /// Reads a znode's data and watches it.
+    fn watch_data(&mut self, path: &str) -> impl Future<Output = Result<(Vec<u8>, Stat), ZooKeeperError>> + Send;
+
+    /// Watches a znode, also if it does not exist (`exists`).
+    fn watch_node(&mut self, path: &str) -> impl Future<Output = Result<(), ZooKeeperError>> + Send;
+
+    /// Watches the data of znodes as of a zxid, as a client does after it has reconnected (`setWatches`).
+    fn set_watches(&mut self, zxid: i64, paths: &[String]) -> impl Future<Output = Result<(), ZooKeeperError>> + Send;
+
+    /// Takes the path of the next event, for which it waits as long as [`wait_limit`](crate::client::wait_limit) allows.
+    fn event(&mut self, patience: Duration) -> impl Future<Output = Result<Option<String>, ZooKeeperError>> + Send;
+
+    /// Takes the paths of the events that have arrived before the last answer.
+    fn earlier_events(&mut self) -> Vec<String>;
+
+    /// The timeout that the server has granted to the session.
+    fn session_timeout(&mut self) -> Duration;
+
+    /// Drops the connection without closing the session.
+    fn abandon(&mut self);
+}
+
+/// A part of a `multi`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MultiPart {
+    /// Creates an empty persistent znode.
+    Create(String),
+    /// Fails unless the znode has this version.
+    Check(String, i32),
+    /// Sets a znode's data at any version.
+    SetData(String, Vec<u8>),
 }
 
 /// A client that moves from server to server and takes its session along.
@@ -119,13 +156,30 @@ pub(super) async fn children_if_any<S: ZooKeeperApi>(
     session: &mut S,
     path: &str,
 ) -> Result<Vec<String>, ZooKeeperError> {
-    match session.children(path).await {
+    match session.children(path, Watching::No).await {
         Err(error) if error.is_no_node() => Ok(Vec::new()),
         other => other,
     }
 }
 
-/// The part of an operation's time that is kept for cleaning up after a wait.
-pub fn reserve(timeout: Duration) -> Duration {
-    timeout / 3
+/// Watches a znode. Returns false if it does not exist.
+pub(super) async fn watch_if_any<S: ZooKeeperApi>(session: &mut S, path: &str) -> Result<bool, ZooKeeperError> {
+    match session.watch_node(path).await {
+        Err(error) if error.is_no_node() => Ok(false),
+        other => other.map(|()| true),
+    }
+}
+
+/// Waits for an event of that path, and drops those of others. Returns false if the time is up first.
+pub(super) async fn event_of<S: ZooKeeperApi>(
+    session: &mut S,
+    path: &str,
+    patience: Duration,
+) -> Result<bool, ZooKeeperError> {
+    while let Some(fired) = session.event(patience).await? {
+        if fired == path {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, interval};
 
 use super::wire::{self, Malformed, op, xid};
@@ -17,12 +17,17 @@ use crate::client::tasks::Spawner;
 
 /// Pings of a session in its time to live.
 const PINGS: u32 = 3;
+/// More events than a client has watches; a server that sends so many is not listened to.
+const MOST_EVENTS: usize = 256;
 
 /// A connection; it ends when this is dropped and its tasks are.
 pub(super) struct ZooKeeperConnection {
     requests: mpsc::UnboundedSender<PendingRequest>,
-    /// Number of events of watches so far.
-    events: watch::Receiver<u64>,
+    /// The paths of the events of watches, and the number of those that were taken.
+    events: mpsc::Receiver<String>,
+    taken: u64,
+    /// The timeout that the server has granted.
+    pub(super) ttl: Duration,
 }
 
 /// A request, and the place for its answer.
@@ -38,6 +43,8 @@ pub(super) struct Reply {
     /// The code of the server's error; 0 if there is none.
     pub(super) error: i32,
     pub(super) body: Bytes,
+    /// The number of events that have arrived before it.
+    pub(super) events_before: u64,
 }
 
 /// Reason why a request has no answer.
@@ -71,12 +78,14 @@ impl ZooKeeperConnection {
         let (reader, writer) = tokio::io::split(stream);
         let (frames, heard) = mpsc::channel(1);
         let (requests, asked) = mpsc::unbounded_channel();
-        let (told, events) = watch::channel(0);
+        let (told, events) = mpsc::channel(MOST_EVENTS);
         spawner.spawn(read_frames(reader, frames));
         spawner.spawn(async move {
-            ConnectionTask { writer, events: told, waiting: VecDeque::new() }.serve(heard, asked, ttl).await
+            ConnectionTask { writer, events: told, received_events: 0, waiting: VecDeque::new() }
+                .serve(heard, asked, ttl)
+                .await
         });
-        Ok(ZooKeeperConnection { requests, events })
+        Ok(ZooKeeperConnection { requests, events, taken: 0, ttl })
     }
 
     /// True if the connection has ended.
@@ -94,11 +103,16 @@ impl ZooKeeperConnection {
         }
     }
 
-    /// Tells when another event of a watch comes, or the connection ends.
-    pub(super) fn event(&self) -> impl Future<Output = ()> + Send + use<> {
-        let mut events = self.events.clone();
-        events.mark_unchanged();
-        async move { drop(events.changed().await) }
+    /// Waits for the path of the next event; none if the connection has ended.
+    pub(super) async fn event(&mut self) -> Option<String> {
+        self.events.recv().await.inspect(|_| self.taken += 1)
+    }
+
+    /// Takes what is left of the connection's first `count` events.
+    pub(super) fn first_events(&mut self, count: u64) -> Vec<String> {
+        let events = (self.taken..count).map_while(|_| self.events.try_recv().ok()).collect();
+        self.taken = self.taken.max(count);
+        events
     }
 }
 
@@ -116,7 +130,8 @@ async fn read_frames(mut reader: impl AsyncRead + Unpin, frames: mpsc::Sender<st
 /// The end of a connection that sends.
 struct ConnectionTask<W> {
     writer: W,
-    events: watch::Sender<u64>,
+    events: mpsc::Sender<String>,
+    received_events: u64,
     /// Requests without an answer, in the order in which they were sent.
     waiting: VecDeque<(i32, oneshot::Sender<Result<Reply, NoReply>>)>,
 }
@@ -177,11 +192,14 @@ impl<W: AsyncWrite + Unpin> ConnectionTask<W> {
         let head = wire::head(&mut frame)?;
         match (head.xid, self.waiting.front()) {
             (xid::PING, _) => {}
-            (xid::EVENT, _) => self.events.send_modify(|count| *count += 1),
+            (xid::EVENT, _) => {
+                self.events.try_send(wire::event(frame)?).map_err(|_| Malformed)?;
+                self.received_events += 1;
+            }
             (number, Some((waiting, _))) if number == *waiting => {
                 let (_, answer) = self.waiting.pop_front().ok_or(Malformed)?;
                 // A request that has timed out needs no answer.
-                let _ = answer.send(Ok(Reply { error: head.error, body: frame }));
+                let _ = answer.send(Ok(Reply { error: head.error, body: frame, events_before: self.received_events }));
             }
             _ => return Err(Malformed),
         }

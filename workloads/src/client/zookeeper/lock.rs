@@ -10,12 +10,14 @@
 //! no other client can hold the lock before that. `release` deletes the znode.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use async_trait::async_trait;
 
-use super::api::{CreateMode, ZooKeeperApi, create_directory};
+use super::api::{CreateMode, ZooKeeperApi, create_directory, event_of, watch_if_any};
 use super::outcome::{ZooKeeperError, half_done};
 use crate::client::Effect;
+use crate::client::coordinator::Watching;
 use crate::client::operations::{Operations, critical_section};
 use crate::operation::{Invocation, Outcome};
 
@@ -103,7 +105,7 @@ impl<S: ZooKeeperApi> Operations<S> for ZooKeeperLock {
 async fn wait_for_turn<S: ZooKeeperApi>(session: &mut S, directory: &str, own: &str) -> Result<Turn, ZooKeeperError> {
     let own = own.rsplit('/').next().unwrap_or(own);
     loop {
-        let mut names = session.children(directory).await?;
+        let mut names = session.children(directory, Watching::No).await?;
         names.retain(|name| name.starts_with(PREFIX));
         // Ten digits with leading zeros: the order of the names is the order of the numbers.
         names.sort();
@@ -112,7 +114,7 @@ async fn wait_for_turn<S: ZooKeeperApi>(session: &mut S, directory: &str, own: &
             Some(0) => return Ok(Turn::Mine),
             Some(position) => format!("{directory}/{}", names[position - 1]),
         };
-        if !session.changed(&before).await? {
+        if watch_if_any(session, &before).await? && !event_of(session, &before, Duration::MAX).await? {
             return Ok(Turn::Late);
         }
     }

@@ -13,6 +13,7 @@
 //! client does.
 
 mod api;
+mod coordinator;
 mod link;
 mod lock;
 mod multi;
@@ -24,29 +25,28 @@ mod session;
 mod set;
 pub(crate) mod wire;
 
-pub use api::{CreateMode, RoamingApi, Stat, ZnodeApi, ZooKeeperApi, reserve};
+pub use api::{CreateMode, MultiPart, RoamingApi, Stat, ZnodeApi, ZooKeeperApi};
 pub use outcome::{ErrorCode, ZooKeeperError};
 
-use super::Reads;
 use super::operations::{Clients, Operations};
 use super::protocol_info::ProtocolInfo;
+use super::{Program, Reads};
 use roaming::RoamingSession;
 use session::Session;
 
 /// The protocol, for the list of protocols.
 pub(super) const PROTOCOL: ProtocolInfo = ProtocolInfo {
-    name: "zookeeper",
-    clients: |workload| {
+    clients: |workload, program| {
         let roaming = || Clients::of(workload, roaming_operations::<RoamingSession>);
-        Clients::of(workload, operations::<Session>).or_else(roaming)
+        Clients::of(workload, move |workload| operations::<Session>(workload, program)).or_else(roaming)
     },
     command_line: |one, _| format!("zkCli.sh -server {one}"),
-    membership: || None,
+    ..ProtocolInfo::named("zookeeper")
 };
 
 /// The operations of a workload with clients of one server; none if there are none.
 #[must_use]
-pub fn operations<S: ZooKeeperApi>(workload: &str) -> Option<Box<dyn Operations<S>>> {
+pub fn operations<S: ZooKeeperApi>(workload: &str, program: Program) -> Option<Box<dyn Operations<S>>> {
     Some(match workload {
         "register" => Box::new(register::ZooKeeperRegister::new(Reads::Linearizable)),
         "register-synced" => Box::new(register::ZooKeeperRegister::new(Reads::Synced)),
@@ -56,7 +56,7 @@ pub fn operations<S: ZooKeeperApi>(workload: &str) -> Option<Box<dyn Operations<
         "lock" | "lock-unfenced" => Box::<lock::ZooKeeperLock>::default(),
         "set" | "set-eventual" => Box::<set::ZooKeeperSet>::default(),
         "multi" => Box::<multi::ZooKeeperPairs>::default(),
-        _ => return None,
+        _ => return program.operations::<S, coordinator::ZooKeeperCoordination>(),
     })
 }
 

@@ -6,7 +6,7 @@
 
 use async_trait::async_trait;
 
-use super::api::{Directories, ZooKeeperApi, children_if_any};
+use super::api::{Directories, MultiPart, ZooKeeperApi, children_if_any};
 use super::outcome::ZooKeeperError;
 use crate::client::halves;
 use crate::client::operations::Operations;
@@ -27,7 +27,7 @@ impl<S: ZooKeeperApi> Operations<S> for ZooKeeperPairs {
             "write" => {
                 self.0.ensure(session, &directory).await?;
                 let halves = ["a", "b"].map(|half| format!("{directory}/{}-{half}", invocation.value));
-                let version = session.create_all(&halves).await?;
+                let version = session.multi(&halves.map(MultiPart::Create)).await?;
                 Ok(Outcome::ok(invocation.value.clone(), version))
             }
             "read" => Ok(Outcome::ok(halves(children_if_any(session, &directory).await?), None)),

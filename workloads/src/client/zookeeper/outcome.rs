@@ -18,6 +18,7 @@ pub struct ErrorCode(pub i32);
 impl ErrorCode {
     /// The znode does not exist.
     pub const NO_NODE: ErrorCode = ErrorCode(-101);
+    pub(super) const BAD_VERSION: ErrorCode = ErrorCode(-103);
     pub(super) const NODE_EXISTS: ErrorCode = ErrorCode(-110);
     pub(super) const SESSION_EXPIRED: ErrorCode = ErrorCode(-112);
     pub(super) const SESSION_MOVED: ErrorCode = ErrorCode(-118);

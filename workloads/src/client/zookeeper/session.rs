@@ -6,11 +6,12 @@ use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use tokio::time::{timeout, timeout_at};
 
-use super::api::{CreateMode, Stat, ZnodeApi, ZooKeeperApi, create_directory, reserve};
+use super::api::{CreateMode, MultiPart, Stat, ZnodeApi, ZooKeeperApi, create_directory};
 use super::link::{NoReply, ZooKeeperConnection};
 use super::outcome::{ErrorCode, ZooKeeperError};
 use super::role;
 use super::wire::{self, Malformed, op};
+use crate::client::coordinator::Watching;
 use crate::client::session::{self, Connection};
 use crate::client::tasks::Tasks;
 use crate::client::{Effect, Role, Target};
@@ -21,6 +22,7 @@ pub(crate) type Session = session::Session<ZooKeeperChannel>;
 /// A connection with what lives on it.
 pub(crate) struct ZooKeeperChannel {
     link: ZooKeeperConnection,
+    events_before_answer: u64,
     /// Dropped with it: nothing that was still to be sent is sent any more.
     _tasks: Tasks,
 }
@@ -32,7 +34,7 @@ impl Connection for ZooKeeperChannel {
     async fn open(target: &Target) -> Result<ZooKeeperChannel, String> {
         let tasks = Tasks::default();
         let link = ZooKeeperConnection::open(target, &tasks.spawner()).await?;
-        Ok(ZooKeeperChannel { link, _tasks: tasks })
+        Ok(ZooKeeperChannel { link, events_before_answer: 0, _tasks: tasks })
     }
 
     fn is_healthy(&self) -> bool {
@@ -55,8 +57,8 @@ const BARRIER: &str = "/grudge/barrier";
 impl ZnodeApi for Session {
     async fn create(&mut self, effect: Effect, path: &str, mode: CreateMode) -> Result<(String, Stat), ZooKeeperError> {
         let is_named = |created: &str| match mode {
-            CreateMode::Persistent => !created.is_empty(),
-            CreateMode::EphemeralSequential => created.starts_with(path),
+            CreateMode::Persistent | CreateMode::Ephemeral => !created.is_empty(),
+            CreateMode::PersistentSequential | CreateMode::EphemeralSequential => created.starts_with(path),
         };
         let read = |body| wire::created(body).and_then(|it| if is_named(&it.0) { Ok(it) } else { Err(Malformed) });
         self.ask(effect, op::CREATE, wire::create(path, mode), read).await
@@ -74,17 +76,17 @@ impl ZnodeApi for Session {
 }
 
 impl ZooKeeperApi for Session {
-    async fn create_all(&mut self, paths: &[String]) -> Result<Option<i64>, ZooKeeperError> {
-        let created = self.ask(Effect::Write, op::MULTI, wire::create_all(paths), wire::created_all).await?;
-        created.map_err(|code| ZooKeeperError::Code(Effect::Write, ErrorCode(code)))
+    async fn multi(&mut self, parts: &[MultiPart]) -> Result<Option<i64>, ZooKeeperError> {
+        let result = self.ask(Effect::Write, op::MULTI, wire::multi(parts), wire::multi_result).await?;
+        result.map_err(|code| ZooKeeperError::Code(Effect::Write, ErrorCode(code)))
     }
 
     async fn delete(&mut self, path: &str) -> Result<(), ZooKeeperError> {
-        self.ask(Effect::Write, op::DELETE, wire::delete(path), |_| Ok(())).await
+        self.ask(Effect::Write, op::DELETE, wire::at_version(path, -1), |_| Ok(())).await
     }
 
-    async fn children(&mut self, path: &str) -> Result<Vec<String>, ZooKeeperError> {
-        self.ask(Effect::None, op::GET_CHILDREN, wire::look(path, false), wire::children).await
+    async fn children(&mut self, path: &str, watch: Watching) -> Result<Vec<String>, ZooKeeperError> {
+        self.ask(Effect::None, op::GET_CHILDREN, wire::look(path, watch == Watching::Yes), wire::children).await
     }
 
     async fn sync(&mut self, path: &str) -> Result<(), ZooKeeperError> {
@@ -103,14 +105,35 @@ impl ZooKeeperApi for Session {
         }
     }
 
-    async fn changed(&mut self, path: &str) -> Result<bool, ZooKeeperError> {
-        let end = self.deadline() - reserve(self.target().timeout);
-        let event = self.connection().ok_or(ZooKeeperError::NotSent)?.link.event();
-        match self.ask(Effect::None, op::EXISTS, wire::look(path, true), wire::stat).await {
-            Err(error) if error.is_no_node() => return Ok(true),
-            other => drop(other?),
-        }
-        Ok(timeout_at(end, event).await.is_ok())
+    async fn watch_data(&mut self, path: &str) -> Result<(Vec<u8>, Stat), ZooKeeperError> {
+        let (data, stat) = self.ask(Effect::None, op::GET_DATA, wire::look(path, true), wire::data).await?;
+        Ok((data.to_vec(), stat))
+    }
+
+    async fn watch_node(&mut self, path: &str) -> Result<(), ZooKeeperError> {
+        self.ask(Effect::None, op::EXISTS, wire::look(path, true), wire::stat).await.map(drop)
+    }
+
+    async fn set_watches(&mut self, zxid: i64, paths: &[String]) -> Result<(), ZooKeeperError> {
+        self.ask(Effect::None, op::SET_WATCHES, wire::set_watches(zxid, paths), |_| Ok(())).await
+    }
+
+    async fn event(&mut self, patience: Duration) -> Result<Option<String>, ZooKeeperError> {
+        let end = self.end_of_wait(patience);
+        let event = timeout_at(end, self.connection().ok_or(ZooKeeperError::NotSent)?.link.event()).await.ok();
+        event.map(|event| event.ok_or(ZooKeeperError::ConnectionLost(Effect::None))).transpose()
+    }
+
+    fn earlier_events(&mut self) -> Vec<String> {
+        self.unchecked().map(|channel| channel.link.first_events(channel.events_before_answer)).unwrap_or_default()
+    }
+
+    fn session_timeout(&mut self) -> Duration {
+        self.unchecked().map(|channel| channel.link.ttl).unwrap_or_default()
+    }
+
+    fn abandon(&mut self) {
+        self.end();
     }
 }
 
@@ -129,7 +152,11 @@ impl Session {
     ) -> Result<T, ZooKeeperError> {
         let deadline = self.deadline();
         let asked = self.connection().ok_or(ZooKeeperError::NotSent)?.link.ask(op, body);
-        let answered = match timeout_at(deadline, asked).await {
+        let reply = timeout_at(deadline, asked).await;
+        if let (Ok(Ok(reply)), Some(channel)) = (&reply, self.unchecked()) {
+            channel.events_before_answer = reply.events_before;
+        }
+        let answered = match reply {
             Ok(Ok(answer)) if answer.error != 0 => Err(ZooKeeperError::Code(effect, ErrorCode(answer.error))),
             Ok(Ok(answer)) => read(answer.body).map_err(|Malformed| ZooKeeperError::BadReply(effect)),
             Ok(Err(NoReply::Unsent)) => Err(ZooKeeperError::NotSent),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::api::{CreateMode, Stat};
+use super::api::{CreateMode, MultiPart, Stat};
 
 /// No answer of this size is expected: the largest is a znode of 1 MiB.
 pub(crate) const LONGEST_FRAME: usize = 2 << 20;
@@ -24,9 +24,11 @@ pub(super) mod op {
     pub(in super::super) const GET_CHILDREN: i32 = 8;
     pub(in super::super) const SYNC: i32 = 9;
     pub(in super::super) const PING: i32 = 11;
+    pub(in super::super) const CHECK: i32 = 13;
     pub(in super::super) const MULTI: i32 = 14;
     /// `create` that answers with the new znode's stat, too.
     pub(in super::super) const CREATE: i32 = 15;
+    pub(in super::super) const SET_WATCHES: i32 = 101;
     pub(in super::super) const CLOSE: i32 = -11;
 }
 
@@ -123,10 +125,7 @@ pub(super) fn create(path: &str, mode: CreateMode) -> BytesMut {
     body.put_i32(ALL);
     text(&mut body, b"world");
     text(&mut body, b"anyone");
-    body.put_i32(match mode {
-        CreateMode::Persistent => 0,
-        CreateMode::EphemeralSequential => 3,
-    });
+    body.put_i32(mode as i32);
     body
 }
 
@@ -144,10 +143,10 @@ pub(super) fn look(path: &str, watch: bool) -> BytesMut {
     body
 }
 
-/// `delete` at any version.
-pub(super) fn delete(path: &str) -> BytesMut {
+/// `delete` or `check` at that version, -1 for any.
+pub(super) fn at_version(path: &str, version: i32) -> BytesMut {
     let mut body = sync(path);
-    body.put_i32(-1);
+    body.put_i32(version);
     body
 }
 
@@ -160,12 +159,34 @@ pub(super) fn set_data(path: &str, data: &[u8], version: i32) -> BytesMut {
     body
 }
 
-/// `multi` that creates all of these, or none.
-pub(super) fn create_all(paths: &[String]) -> BytesMut {
+/// `setWatches` for the data of these znodes, and neither for missing ones nor for children.
+pub(super) fn set_watches(zxid: i64, paths: &[String]) -> BytesMut {
     let mut body = BytesMut::new();
-    for path in paths {
-        part(&mut body, op::CREATE, false);
-        body.put_slice(&create(path, CreateMode::Persistent));
+    body.put_i64(zxid);
+    for list in [paths, &[], &[]] {
+        body.put_i32(i32::try_from(list.len()).expect("a workload has few keys"));
+        list.iter().for_each(|path| text(&mut body, path.as_bytes()));
+    }
+    body
+}
+
+/// The path in the event of a watch, which follows its type and the state of the session.
+pub(crate) fn event(mut body: Bytes) -> Result<String, Malformed> {
+    body.try_get_i64().map_err(|_| Malformed)?;
+    string(&mut body)
+}
+
+/// `multi`.
+pub(super) fn multi(parts: &[MultiPart]) -> BytesMut {
+    let mut body = BytesMut::new();
+    for each in parts {
+        let (op, request) = match each {
+            MultiPart::Create(path) => (op::CREATE, create(path, CreateMode::Persistent)),
+            MultiPart::Check(path, version) => (op::CHECK, at_version(path, *version)),
+            MultiPart::SetData(path, data) => (op::SET_DATA, set_data(path, data, -1)),
+        };
+        part(&mut body, op, false);
+        body.put_slice(&request);
     }
     part(&mut body, -1, true);
     body
@@ -197,20 +218,22 @@ pub(crate) fn children(mut body: Bytes) -> Result<Vec<String>, Malformed> {
     (0..count).map(|_| string(&mut body)).collect()
 }
 
-/// The answer to a `multi` that creates: the code of what was refused, if it was, and else the transaction's number. Some
+/// The answer to a `multi`: the code of what was refused, if it was, and else the transaction's number. Some
 /// servers leave that out (ZOOKEEPER-4026, 4667).
-pub(crate) fn created_all(mut body: Bytes) -> Result<Result<Option<i64>, i32>, Malformed> {
-    let (mut refused, mut czxid) = (None, None);
+pub(crate) fn multi_result(mut body: Bytes) -> Result<Result<Option<i64>, i32>, Malformed> {
+    let (mut refused, mut zxid) = (None, None);
     loop {
         let kind = body.try_get_i32().map_err(|_| Malformed)?;
         let done = body.try_get_u8().map_err(|_| Malformed)? != 0;
         let _error = body.try_get_i32().map_err(|_| Malformed)?;
         match kind {
-            _ if done => return Ok(refused.map_or(Ok(czxid), Err)),
+            _ if done => return Ok(refused.map_or(Ok(zxid), Err)),
             op::CREATE => {
                 let _path = string(&mut body)?;
-                czxid = czxid.or(Some(front(&mut body)?.czxid));
+                zxid = zxid.or(Some(front(&mut body)?.czxid));
             }
+            op::SET_DATA => zxid = Some(front(&mut body)?.mzxid),
+            op::CHECK => {}
             // `create` as it was before it had a stat.
             1 => drop(string(&mut body)?),
             // Of a refused one all parts are errors; those that are not to blame have none.
@@ -312,13 +335,13 @@ mod tests {
             }
             part(bytes, -1, true);
         });
-        assert_eq!(created_all(pair.clone()), Ok(Ok(Some(5))));
+        assert_eq!(multi_result(pair.clone()), Ok(Ok(Some(5))));
         type Reads = fn(Bytes) -> bool;
         let answers: [(&Bytes, Reads); 4] = [
             (&welcome, |bytes| connected(bytes).is_ok()),
             (&read, |bytes| data(bytes).is_ok()),
             (&listed, |bytes| children(bytes).is_ok()),
-            (&pair, |bytes| created_all(bytes).is_ok()),
+            (&pair, |bytes| multi_result(bytes).is_ok()),
         ];
         for (answer, reads) in answers {
             for length in 0..answer.len() {
@@ -344,13 +367,13 @@ mod tests {
             }
             part(bytes, -1, true);
         });
-        assert_eq!(created_all(refused), Ok(Err(-110)));
+        assert_eq!(multi_result(refused), Ok(Err(-110)));
         let without_stat = whole(|bytes| {
             part(bytes, 1, false);
             text(bytes, b"/a");
             part(bytes, -1, true);
         });
-        assert_eq!(created_all(without_stat), Ok(Ok(None)));
+        assert_eq!(multi_result(without_stat), Ok(Ok(None)));
     }
 
     #[test]

@@ -121,6 +121,6 @@ fn target(address: SocketAddr, timeout: Duration) -> Target {
 }
 
 fn workload<W: Wire>(name: &str) -> Workload {
-    let options = Options { seed: 1, workers: 1, keys: Some(1), rate: None, time: Duration::from_secs(1) };
+    let options = Options { seed: 1, workers: 1, keys: Some(1), time: Duration::from_secs(1), ..Options::default() };
     find(name, W::client_binding(), &options).expect("it is in the list")
 }

@@ -1,0 +1,54 @@
+//! The strongest isolation level that a history satisfies.
+
+use super::{Isolation, Promise, analyse, begin_within};
+use crate::history::Tape;
+use crate::judgement::judge_all;
+use crate::linearizability::Limits;
+use crate::verdict::Verdict;
+
+/// The levels that are tried, in this order. Real time leaves the search the least choice, so a level with it is
+/// decided faster than the same one without.
+const LADDER: [Isolation; 8] = [
+    Isolation::StrictSerializable,
+    Isolation::StrongSessionSerializable,
+    Isolation::Serializable,
+    Isolation::StrictSnapshotIsolation,
+    Isolation::SnapshotIsolation,
+    Isolation::ReadAtomic,
+    Isolation::ReadCommitted,
+    Isolation::ReadUncommitted,
+];
+
+/// Checks a promise. The notes name the strongest level that holds, and the anomaly that breaks the next. Each other
+/// level than the promised one gets an eighth of the time.
+pub fn check_with_strongest(tape: &dyn Tape, promise: Promise, limits: &Limits) -> (Verdict, Vec<String>) {
+    let check = |level| {
+        let limits = if level == promise.level { *limits } else { Limits { time: limits.time / 8, ..*limits } };
+        judge_all(begin_within(Promise { level, ..promise }, &limits), tape).0.verdict
+    };
+    let analysis = analyse(tape, promise);
+    let (mut verdict, mut notes, mut next) = (None, Vec::new(), None);
+    for level in LADDER {
+        if let Some(finding) = analysis.against(level) {
+            next = Some(format!("{level} is broken by {}, {}", finding.anomaly, finding.anomaly.class().title()));
+            continue;
+        }
+        let found = check(level);
+        if level == promise.level || (found == Verdict::Valid && level.implies(promise.level)) {
+            verdict = Some(found.clone());
+        }
+        match found {
+            Verdict::Valid => {
+                notes.push(format!("strongest level that held: {level}"));
+                break;
+            }
+            Verdict::Unknown { .. } => next = Some(format!("{level} is undecided")),
+            Verdict::Invalid { .. } => {
+                next = Some(format!("{level} is broken: no order of the writes explains the reads"))
+            }
+        }
+    }
+    notes.extend(next);
+    notes.extend(analysis.counts());
+    (verdict.unwrap_or_else(|| check(promise.level)), notes)
+}

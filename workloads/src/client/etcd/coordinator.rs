@@ -1,0 +1,149 @@
+//! etcd as a [`Coordinator`]: a session is a lease, and the number of a child is its create revision, as in etcd's
+//! package `concurrency`. All reads are linearizable.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use serde_json::Value;
+
+use super::api::{Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Span, WatchUpdate};
+use crate::client::coordinator::{Child, Coordinator, Life, Versioned, Watching};
+use crate::client::program::Coordination;
+use crate::client::{Reads, decode};
+use crate::operation::{Attempt, Outcome};
+
+/// The state of a client between its operations.
+#[derive(Default)]
+pub(super) struct EtcdCoordination {
+    lease: Option<LeaseGranted>,
+    created: u64,
+    /// Set while the watch has not fired.
+    armed: bool,
+    events: u64,
+}
+
+impl<S: EtcdApi> Coordination<S> for EtcdCoordination {
+    fn over<'a>(&'a mut self, session: &'a mut S) -> impl Coordinator {
+        EtcdCoordinator { state: self, session }
+    }
+}
+
+struct EtcdCoordinator<'a, S> {
+    state: &'a mut EtcdCoordination,
+    session: &'a mut S,
+}
+
+/// The key that exists as long as a lease does.
+fn marker(lease: LeaseGranted) -> Put {
+    Put { key: format!("/grudge/session/{:x}", lease.id), value: Vec::new(), lease: lease.id }
+}
+
+impl<S: EtcdApi> EtcdCoordinator<'_, S> {
+    async fn lease(&mut self) -> Attempt<LeaseGranted> {
+        if let Some(lease) = self.state.lease {
+            return Ok(lease);
+        }
+        let lease = self.session.begin_lease().await?;
+        self.mark(lease).await?;
+        Ok(*self.state.lease.insert(lease))
+    }
+
+    async fn mark(&mut self, lease: LeaseGranted) -> Attempt<()> {
+        self.session.put(marker(lease)).await.map(drop).map_err(|error| Outcome::from(error).without_effect())
+    }
+
+    async fn range(&mut self, span: Span<'_>, watch: Watching) -> Attempt<Vec<KeyValue>> {
+        let (pairs, revision) = self.session.range(span, Reads::Linearizable).await?;
+        if watch == Watching::Yes {
+            let revision = revision.ok_or_else(|| Outcome::fail("reply-without-revision"))?;
+            self.session.watch(span, revision.saturating_add(1)).await?;
+            self.state.armed = true;
+        }
+        Ok(pairs)
+    }
+}
+
+#[async_trait]
+impl<S: EtcdApi> Coordinator for EtcdCoordinator<'_, S> {
+    async fn sync(&mut self) -> Attempt<()> {
+        Ok(())
+    }
+
+    async fn read(&mut self, path: &str, watch: Watching) -> Attempt<Versioned> {
+        let pair = self.range(Span::Key(path), watch).await?.pop();
+        Ok(pair.map(|pair| Versioned { value: decode(&pair.value), version: pair.mod_revision }).unwrap_or_default())
+    }
+
+    async fn commit(&mut self, unchanged: &[(String, i64)], writes: &[(String, Value)]) -> Attempt<bool> {
+        let conditions: Vec<_> =
+            unchanged.iter().map(|(key, version)| Condition::Modified(key.clone(), *version)).collect();
+        let puts =
+            writes.iter().map(|(key, value)| Put { key: key.clone(), value: value.to_string().into(), lease: 0 });
+        Ok(self.session.transact(conditions, puts.map(Change::Put).collect()).await?.succeeded)
+    }
+
+    async fn create(&mut self, directory: &str, label: &str, life: Life) -> Attempt<Child> {
+        let lease = self.lease().await?.id;
+        self.state.created += 1;
+        let path = format!("{directory}/{label}-{lease:x}.{}", self.state.created);
+        let put = Put { key: path.clone(), value: Vec::new(), lease: if life == Life::Ephemeral { lease } else { 0 } };
+        let number = self.session.put(put).await?.ok_or_else(|| Outcome::info("reply-without-revision"))?;
+        Ok(Child { number, path })
+    }
+
+    async fn claim(&mut self, path: &str) -> Attempt<bool> {
+        let put = Put { key: path.to_owned(), value: Vec::new(), lease: self.lease().await?.id };
+        Ok(self.session.transact([Condition::Created(path.to_owned(), 0)], vec![Change::Put(put)]).await?.succeeded)
+    }
+
+    async fn delete(&mut self, path: &str) -> Attempt<bool> {
+        let lease = self.lease().await?;
+        let conditions = [marker(lease).key, path.to_owned()].map(Condition::Exists);
+        let deleted = self.session.transact(conditions, vec![Change::Delete(path.to_owned())]).await?.succeeded;
+        if !deleted {
+            // Tells an expired lease from a missing key.
+            self.mark(lease).await?;
+        }
+        Ok(deleted)
+    }
+
+    async fn children(&mut self, directory: &str, watch: Watching) -> Attempt<Vec<Child>> {
+        let child =
+            |pair: KeyValue| Child { number: pair.create_revision, path: format!("{directory}/{}", pair.name()) };
+        let mut children: Vec<_> =
+            self.range(Span::Directory(directory), watch).await?.into_iter().map(child).collect();
+        children.sort();
+        Ok(children)
+    }
+
+    async fn watch(&mut self, path: &str) -> Attempt<bool> {
+        Ok(!self.range(Span::Key(path), Watching::Yes).await?.is_empty())
+    }
+
+    async fn notified(&mut self, patience: Duration) -> Attempt<bool> {
+        while self.state.armed
+            && let Some(update) = self.session.watched(patience).await?
+        {
+            if !matches!(update, WatchUpdate::Progress(_)) {
+                self.state.armed = false;
+                self.state.events += 1;
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn events(&self) -> u64 {
+        self.state.events
+    }
+
+    async fn confirm(&mut self) -> Attempt<Duration> {
+        let lease = self.lease().await?;
+        self.mark(lease).await?;
+        Ok(Duration::from_secs(lease.ttl.unsigned_abs()))
+    }
+
+    fn abandon(&mut self) {
+        self.session.abandon();
+    }
+}

@@ -1,0 +1,76 @@
+//! Client code that a workload brings itself, and its execution on a coordinator.
+
+use async_trait::async_trait;
+
+use super::coordinator::{Coordinator, Recipe};
+use super::operations::{ClientSession, Operations};
+use super::optimistic;
+use super::options::ClientOptions;
+use super::transaction::Procedure;
+use crate::operation::{Invocation, Outcome};
+
+/// The client code of a workload, for protocols that have no operations of their own for it.
+#[derive(Clone, Copy)]
+pub enum Program {
+    /// There is none: each protocol has its own.
+    PerProtocol,
+    /// One transaction for each operation.
+    Transactions(&'static dyn Procedure),
+    /// A recipe.
+    Recipe {
+        /// Makes the state of one client.
+        client: fn() -> Box<dyn Recipe>,
+        /// The planted mistake, in words.
+        misuse: &'static str,
+    },
+}
+
+/// The state with which the sessions of a protocol act as a [`Coordinator`].
+pub(super) trait Coordination<S>: Default + Send + Sync + 'static {
+    fn over<'a>(&'a mut self, session: &'a mut S) -> impl Coordinator;
+}
+
+impl Program {
+    /// Its operations on a coordinator.
+    pub(super) fn operations<S: ClientSession, C: Coordination<S>>(self) -> Option<Box<dyn Operations<S>>> {
+        let code = match self {
+            Program::PerProtocol => return None,
+            Program::Transactions(procedure) => ClientCode::Transactions(procedure),
+            Program::Recipe { client, .. } => ClientCode::Recipe(client()),
+        };
+        Some(Box::new(Coordinated { code, state: C::default(), options: ClientOptions::default() }))
+    }
+}
+
+enum ClientCode {
+    Transactions(&'static dyn Procedure),
+    Recipe(Box<dyn Recipe>),
+}
+
+struct Coordinated<C> {
+    code: ClientCode,
+    state: C,
+    options: ClientOptions,
+}
+
+#[async_trait]
+impl<S: ClientSession, C: Coordination<S>> Operations<S> for Coordinated<C> {
+    fn configure(&mut self, options: ClientOptions) {
+        self.options = options;
+    }
+
+    async fn perform(&mut self, session: &mut S, invocation: &Invocation) -> Result<Outcome, S::Error> {
+        let store = &mut self.state.over(session);
+        let value = match &mut self.code {
+            ClientCode::Transactions(procedure) => {
+                optimistic::run(store, self.options.isolation.unwrap_or_default(), *procedure, invocation).await
+            }
+            ClientCode::Recipe(recipe) => {
+                let result =
+                    recipe.perform(store, invocation, self.options.misuse).await.inspect_err(|_| store.abandon());
+                result.and_then(|value| value.ok_or_else(|| Outcome::fail("gave-up")))
+            }
+        };
+        Ok(Outcome::from(value))
+    }
+}

@@ -1,0 +1,127 @@
+//! The protocol of MySQL and MariaDB, by `mysql_async`. Each client stays with its own node.
+
+use std::error::Error;
+
+use async_trait::async_trait;
+use mysql_async::prelude::Queryable;
+use mysql_async::{ClientIdentity, Conn, OptsBuilder, Row, SslOpts};
+
+use super::outcome::SqlError;
+use super::{CREATE_TABLE, SqlConnection, SqlRequest};
+use crate::client::protocol_info::ProtocolInfo;
+use crate::client::session::Connection;
+use crate::client::{RequestError, Role, Target, Tls};
+
+/// The protocol, for the list of protocols.
+pub(in crate::client) const PROTOCOL: ProtocolInfo = ProtocolInfo {
+    clients: super::clients::<MySqlConnection>,
+    command_line: |one, _| format!("mariadb --user grudge --host {} grudge", one.replace(':', " --port ")),
+    tells_leader: false,
+    ..ProtocolInfo::named("mysql")
+};
+
+const READ: &str = "SELECT v FROM grudge WHERE k = ?";
+const WRITE: &str = "INSERT INTO grudge VALUES (?, ?) ON DUPLICATE KEY UPDATE v = VALUES(v)";
+const APPEND: &str = "INSERT INTO grudge VALUES (?, ?) ON DUPLICATE KEY \
+                      UPDATE v = CONCAT(TRIM(']' FROM v), ',', TRIM('[' FROM VALUES(v)))";
+
+/// `ER_NO_SUCH_TABLE`.
+const NO_SUCH_TABLE: u16 = 1146;
+/// `ER_CHECKREAD`: a conflict under `innodb_snapshot_isolation`, which has only the general SQLSTATE.
+const RECORD_CHANGED: u16 = 1020;
+/// A packet longer than this ends the connection.
+const LONGEST: usize = 1 << 20;
+
+impl From<mysql_async::Error> for SqlError {
+    fn from(error: mysql_async::Error) -> SqlError {
+        let mysql_async::Error::Server(error) = error else {
+            let causes = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source());
+            return SqlError::Connection(causes.last().map(ToString::to_string).unwrap_or_default());
+        };
+        let state = if error.code == RECORD_CHANGED { "40001".to_owned() } else { error.state };
+        SqlError::Server { state, message: error.message }
+    }
+}
+
+struct MySqlConnection(Conn);
+
+async fn connect(target: &Target) -> Result<Conn, SqlError> {
+    let login = target.access.login.clone().unwrap_or_default();
+    let options = OptsBuilder::default()
+        .ip_or_hostname(target.address.ip().to_string())
+        .tcp_port(target.address.port())
+        // The library would change to the server's Unix socket, which no fault reaches.
+        .prefer_socket(false)
+        .max_allowed_packet(Some(LONGEST))
+        .user(login.user.as_deref().or(Some("grudge")))
+        .db_name(login.database.as_deref().or(Some("grudge")))
+        .pass(login.password)
+        .ssl_opts(target.access.tls.clone().map(ssl_options));
+    Ok(Conn::new(options).await?)
+}
+
+fn ssl_options(Tls { ca, name, cert, key }: Tls) -> SslOpts {
+    SslOpts::default()
+        .with_disable_built_in_roots(true)
+        .with_root_certs(vec![ca.into()])
+        .with_danger_tls_hostname_override(name)
+        .with_client_identity(cert.zip(key).map(|(cert, key)| ClientIdentity::new(cert.into(), key.into())))
+}
+
+async fn prepared(target: &Target) -> Result<Conn, SqlError> {
+    let mut connection = connect(target).await?;
+    match connection.prep(READ).await {
+        // Only then, since Galera aborts running transactions for any change of the schema.
+        Err(mysql_async::Error::Server(error)) if error.code == NO_SUCH_TABLE => {
+            connection.query_drop(CREATE_TABLE).await?
+        }
+        read => drop(read?),
+    }
+    let level = target.options.isolation.unwrap_or_default().keywords();
+    connection.query_drop(format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}")).await?;
+    Ok(connection)
+}
+
+/// A server is ready unless it is a member of Galera in another state than `Synced`.
+async fn role(target: &Target) -> Result<Role, SqlError> {
+    let mut connection = connect(target).await?;
+    let state = text(connection.query_first("SHOW STATUS LIKE 'wsrep_local_state_comment'").await?, 1)?;
+    connection.disconnect().await?;
+    Ok(if state.is_none_or(|state| state == "Synced") { Role::Equal } else { Role::Looking })
+}
+
+fn text(row: Option<Row>, column: usize) -> Result<Option<String>, SqlError> {
+    let text = |row: Row| row.get_opt(column).and_then(Result::ok).ok_or(SqlError::Connection("bad reply".to_owned()));
+    row.map(text).transpose()
+}
+
+#[async_trait]
+impl Connection for MySqlConnection {
+    type Error = RequestError;
+
+    async fn open(target: &Target) -> Result<Self, String> {
+        prepared(target).await.map(MySqlConnection).map_err(SqlError::token)
+    }
+
+    /// The library reads only during a request. A `BEGIN` finds out that the connection has ended.
+    fn is_healthy(&self) -> bool {
+        true
+    }
+
+    async fn role(target: &Target) -> Result<Role, String> {
+        role(target).await.map_err(SqlError::token)
+    }
+}
+
+#[async_trait]
+impl SqlConnection for MySqlConnection {
+    async fn execute(&mut self, request: SqlRequest) -> Result<Option<String>, SqlError> {
+        let row = match request {
+            SqlRequest::Control(statement) => self.0.query_first(statement).await,
+            SqlRequest::Read(key) => self.0.exec_first(READ, (key,)).await,
+            SqlRequest::Write(key, text) => self.0.exec_first(WRITE, (key, text)).await,
+            SqlRequest::Append(key, text) => self.0.exec_first(APPEND, (key, text)).await,
+        };
+        text(row?, 0)
+    }
+}

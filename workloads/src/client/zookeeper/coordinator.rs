@@ -1,0 +1,147 @@
+//! ZooKeeper as a [`Coordinator`].
+//!
+//! A `multi` cannot check that a znode is missing, so a persistent znode is created empty before its first use.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use serde_json::Value;
+
+use super::api::{CreateMode, Directories, MultiPart, ZooKeeperApi, event_of, watch_if_any};
+use super::outcome::{BAD_REPLY, ErrorCode, ZooKeeperError};
+use crate::client::coordinator::{Child, Coordinator, Life, Versioned, Watching};
+use crate::client::program::Coordination;
+use crate::client::{Effect, decode};
+use crate::operation::{Attempt, Outcome};
+
+/// A znode that is written to find out whether the session lives: the leader checks that before every write.
+const HEARTBEAT: &str = "/grudge/heartbeat";
+
+/// The state of a client between its operations.
+#[derive(Default)]
+pub(super) struct ZooKeeperCoordination {
+    existing: Directories,
+    /// The path of the last watch. Earlier ones stay armed at the server, and their events are dropped.
+    watched: String,
+    events: u64,
+}
+
+impl<S: ZooKeeperApi> Coordination<S> for ZooKeeperCoordination {
+    fn over<'a>(&'a mut self, session: &'a mut S) -> impl Coordinator {
+        ZooKeeperCoordinator { state: self, session }
+    }
+}
+
+struct ZooKeeperCoordinator<'a, S> {
+    state: &'a mut ZooKeeperCoordination,
+    session: &'a mut S,
+}
+
+impl<S: ZooKeeperApi> ZooKeeperCoordinator<'_, S> {
+    async fn ensure(&mut self, path: &str) -> Attempt<()> {
+        Ok(self.state.existing.ensure(self.session, path).await?)
+    }
+
+    /// Notes a read. If it has armed a watch, it has shown the changes of all events that came before its answer.
+    fn note_read(&mut self, path: &str, watch: Watching) {
+        if watch == Watching::Yes {
+            self.state.events += self.session.earlier_events().iter().filter(|fired| *fired == path).count() as u64;
+            path.clone_into(&mut self.state.watched);
+        }
+    }
+}
+
+/// True after a success, and false after that error.
+fn unless<T>(refusal: ErrorCode, result: Result<T, ZooKeeperError>) -> Attempt<bool> {
+    match result {
+        Ok(_) => Ok(true),
+        Err(ZooKeeperError::Code(_, code)) if code == refusal => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn child(path: String) -> Option<Child> {
+    Some(Child { number: path.rsplit_once('-')?.1.parse().ok()?, path })
+}
+
+#[async_trait]
+impl<S: ZooKeeperApi> Coordinator for ZooKeeperCoordinator<'_, S> {
+    async fn sync(&mut self) -> Attempt<()> {
+        Ok(self.session.sync_with_quorum("/").await?)
+    }
+
+    async fn read(&mut self, path: &str, watch: Watching) -> Attempt<Versioned> {
+        self.ensure(path).await?;
+        let (data, stat) = match watch {
+            Watching::Yes => self.session.watch_data(path).await?,
+            Watching::No => self.session.data(path).await?,
+        };
+        self.note_read(path, watch);
+        Ok(Versioned { value: decode(&data), version: stat.version.into() })
+    }
+
+    async fn commit(&mut self, unchanged: &[(String, i64)], writes: &[(String, Value)]) -> Attempt<bool> {
+        let version = |read: i64| i32::try_from(read).expect("it was read as 32 bits");
+        let mut parts: Vec<_> =
+            unchanged.iter().map(|(path, read)| MultiPart::Check(path.clone(), version(*read))).collect();
+        for (path, value) in writes {
+            self.ensure(path).await?;
+            parts.push(MultiPart::SetData(path.clone(), value.to_string().into()));
+        }
+        unless(ErrorCode::BAD_VERSION, self.session.multi(&parts).await)
+    }
+
+    async fn create(&mut self, directory: &str, label: &str, life: Life) -> Attempt<Child> {
+        self.ensure(directory).await?;
+        let mode = match life {
+            Life::Ephemeral => CreateMode::EphemeralSequential,
+            Life::Persistent => CreateMode::PersistentSequential,
+        };
+        let (path, _) = self.session.create(Effect::Write, &format!("{directory}/{label}-"), mode).await?;
+        child(path).ok_or_else(|| Outcome::info(BAD_REPLY))
+    }
+
+    async fn claim(&mut self, path: &str) -> Attempt<bool> {
+        self.ensure(path.rsplit_once('/').map_or(path, |(parent, _)| parent)).await?;
+        unless(ErrorCode::NODE_EXISTS, self.session.create(Effect::Write, path, CreateMode::Ephemeral).await)
+    }
+
+    async fn delete(&mut self, path: &str) -> Attempt<bool> {
+        unless(ErrorCode::NO_NODE, self.session.delete(path).await)
+    }
+
+    async fn children(&mut self, directory: &str, watch: Watching) -> Attempt<Vec<Child>> {
+        self.ensure(directory).await?;
+        let names = self.session.children(directory, watch).await?;
+        self.note_read(directory, watch);
+        let mut children: Vec<_> = names.iter().filter_map(|name| child(format!("{directory}/{name}"))).collect();
+        children.sort();
+        Ok(children)
+    }
+
+    async fn watch(&mut self, path: &str) -> Attempt<bool> {
+        let exists = watch_if_any(self.session, path).await?;
+        self.note_read(path, Watching::Yes);
+        Ok(exists)
+    }
+
+    async fn notified(&mut self, patience: Duration) -> Attempt<bool> {
+        let fired = event_of(self.session, &self.state.watched, patience).await?;
+        self.state.events += u64::from(fired);
+        Ok(fired)
+    }
+
+    fn events(&self) -> u64 {
+        self.state.events
+    }
+
+    async fn confirm(&mut self) -> Attempt<Duration> {
+        self.ensure(HEARTBEAT).await?;
+        self.session.set_data(HEARTBEAT, b"", None).await.map_err(|error| Outcome::from(error).without_effect())?;
+        Ok(self.session.session_timeout())
+    }
+
+    fn abandon(&mut self) {
+        self.session.abandon();
+    }
+}

@@ -1,0 +1,38 @@
+//! Long forks: each key of a group is written once, and two reads of the group disagree about the order of the writes.
+
+use grudge_checkers::transactions::Kind;
+use rand::RngExt;
+use serde_json::json;
+
+use super::micro_ops::{PROGRAM, TxnShape, read};
+use crate::check::Check;
+use crate::workload::WorkloadInfo;
+
+pub(crate) const LONG_FORK: WorkloadInfo = WorkloadInfo {
+    name: "long-fork",
+    summary: "single writes and reads of several keys; all must see the writes in one order",
+    like: Some("rw-register"),
+    program: PROGRAM,
+    build: |setup| {
+        let mut behaviour = SHAPE.behaviour(setup);
+        behaviour.checks.push(Check::named("long-fork").informational());
+        behaviour
+    },
+};
+
+const GROUP: u64 = 4;
+
+const SHAPE: TxnShape = TxnShape {
+    kind: Kind::RwRegister,
+    keys: 2,
+    writes_per_key: GROUP,
+    draw: |keys, rng| {
+        if rng.random_ratio(1, 3) {
+            let (group, nth) = keys.write(rng);
+            return vec![json!(["w", group * GROUP + nth - 1, 1])];
+        }
+        // Reads that all went in one order would hide that they are no snapshots.
+        let (group, first) = (keys.read(rng), rng.random_range(0..GROUP));
+        (first..first + GROUP).map(|nth| read(group * GROUP + nth % GROUP)).collect()
+    },
+};

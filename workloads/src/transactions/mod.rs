@@ -1,0 +1,13 @@
+//! Workloads of transactions, for every store that offers a [`Transaction`](crate::client::transaction::Transaction).
+
+pub(crate) mod list_append;
+pub(crate) mod long_fork;
+pub(crate) mod lost_update;
+mod micro_ops;
+pub(crate) mod monotonic;
+mod phases;
+pub(crate) mod rw_register;
+pub(crate) mod single_row;
+pub(crate) mod transfers;
+pub(crate) mod write_skew;
+mod zipf;

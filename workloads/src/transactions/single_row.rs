@@ -1,0 +1,25 @@
+//! The workload `register` on a database: each operation is a transaction on one row.
+
+use async_trait::async_trait;
+use serde_json::Value;
+
+use crate::client::transaction::{Procedure, Transaction};
+use crate::operation::{Attempt, Invocation, Outcome};
+
+pub(crate) struct SingleRow;
+
+#[async_trait]
+impl Procedure for SingleRow {
+    async fn run(&self, txn: &mut dyn Transaction, Invocation { f, key, value }: &Invocation) -> Attempt<Value> {
+        let key = key.as_ref().and_then(|key| key.parse().ok()).ok_or_else(|| Outcome::fail("no-key"))?;
+        let new = match *f {
+            "read" => return txn.read(key).await,
+            "write" => value,
+            "cas" if txn.read(key).await? == value[0] => &value[1],
+            "cas" => return Err(Outcome::fail("mismatch")),
+            _ => return Err(Outcome::fail("unsupported")),
+        };
+        txn.write(key, new.clone()).await?;
+        Ok(value.clone())
+    }
+}

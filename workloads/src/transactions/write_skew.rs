@@ -1,0 +1,26 @@
+//! Write skew (A5B of Berenson et al., 1995): two transactions read a pair of keys, and each writes another one of them.
+//! Snapshot isolation lets both commit.
+
+use grudge_checkers::transactions::Kind;
+use serde_json::json;
+
+use super::micro_ops::{PROGRAM, TxnShape, read};
+use crate::workload::WorkloadInfo;
+
+pub(crate) const WRITE_SKEW: WorkloadInfo = WorkloadInfo {
+    name: "write-skew",
+    summary: "transactions that read two keys and write one; tells serializable from snapshot isolation",
+    like: Some("rw-register"),
+    program: PROGRAM,
+    build: |setup| SHAPE.behaviour(setup),
+};
+
+const SHAPE: TxnShape = TxnShape {
+    kind: Kind::RwRegister,
+    keys: 4,
+    writes_per_key: 256,
+    draw: |keys, rng| {
+        let (pair, value) = keys.write(rng);
+        vec![read(2 * pair), read(2 * pair + 1), json!(["w", 2 * pair + value % 2, value])]
+    },
+};

@@ -1,0 +1,75 @@
+//! Keys by Zipf's law: a few are hot, so that transactions conflict, and the others let them overlap.
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+
+/// The keys in use. The one at rank n is drawn with a weight of 1/n.
+pub(super) struct ZipfKeys {
+    ranks: Vec<RankedKey>,
+    /// The number of writes after which a fresh key takes the rank. It keeps lists short.
+    writes_per_key: u64,
+    opened: u64,
+}
+
+struct RankedKey {
+    /// The sum of the weights up to this rank.
+    cumulative: f64,
+    key: u64,
+    writes: u64,
+}
+
+impl ZipfKeys {
+    pub(super) fn new(count: usize, writes_per_key: u64) -> ZipfKeys {
+        let mut cumulative = 0.0;
+        let ranks = (0..count as u64).map(|key| {
+            cumulative += 1.0 / (key + 1) as f64;
+            RankedKey { cumulative, key, writes: 0 }
+        });
+        ZipfKeys { ranks: ranks.collect(), writes_per_key, opened: count as u64 }
+    }
+
+    /// A key to be read.
+    pub(super) fn read(&self, rng: &mut ChaCha8Rng) -> u64 {
+        self.ranks[self.draw(rng)].key
+    }
+
+    /// A key to be written, and the number of this write among those of the key, from 1.
+    pub(super) fn write(&mut self, rng: &mut ChaCha8Rng) -> (u64, u64) {
+        let drawn = self.draw(rng);
+        let rank = &mut self.ranks[drawn];
+        if rank.writes == self.writes_per_key {
+            (rank.key, rank.writes) = (self.opened, 0);
+            self.opened += 1;
+        }
+        rank.writes += 1;
+        (rank.key, rank.writes)
+    }
+
+    fn draw(&self, rng: &mut ChaCha8Rng) -> usize {
+        let point = rng.random_range(0.0..self.ranks.last().expect("a workload has a key").cumulative);
+        self.ranks.partition_point(|rank| rank.cumulative < point)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use rand::SeedableRng;
+
+    use super::*;
+
+    #[test]
+    fn the_nth_key_is_drawn_an_nth_as_often() {
+        let (keys, mut rng, mut counts) = (ZipfKeys::new(3, 1), ChaCha8Rng::seed_from_u64(1), [0; 3]);
+        (0..11_000).for_each(|_| counts[keys.read(&mut rng) as usize] += 1);
+        assert_eq!(counts.map(|count| (count + 250) / 500), [12, 6, 4], "seed 1: {counts:?}");
+    }
+
+    #[test]
+    fn no_write_is_repeated() {
+        let (mut keys, mut rng) = (ZipfKeys::new(3, 4), ChaCha8Rng::seed_from_u64(1));
+        let writes: BTreeSet<_> = (0..100).map(|_| keys.write(&mut rng)).filter(|write| write.1 <= 4).collect();
+        assert_eq!(writes.len(), 100, "seed 1");
+    }
+}
