@@ -9,6 +9,7 @@ use crate::ladder::{self, Ladder, Level};
 use crate::linearizability::Limits;
 use crate::model::{Named, Parameters};
 use crate::online::{Reads, Watch};
+use crate::recipes::Recipe;
 use crate::set::LocalReads;
 use crate::transactions::{self, Promise};
 use crate::verdict::{Verdict, Witness};
@@ -42,6 +43,8 @@ pub enum Checker {
     Level(Level),
     /// An isolation level of transactions: [`transactions`].
     Transactions(Promise),
+    /// A recipe on a coordinator: [`recipes`](crate::recipes).
+    Recipe(Recipe),
 }
 
 impl Checker {
@@ -67,6 +70,7 @@ impl Checker {
             .chain(workloads)
             .chain(levels)
             .chain(transactions)
+            .chain(Recipe::all().map(Checker::Recipe))
     }
 
     /// Its name on a command line; for linearizability, that of the model.
@@ -85,6 +89,7 @@ impl Checker {
             Checker::Ladder => "ladder",
             Checker::Level(level) => level.name(),
             Checker::Transactions(promise) => promise.name(),
+            Checker::Recipe(recipe) => recipe.name(),
         }
     }
 
@@ -104,6 +109,7 @@ impl Checker {
             Checker::Ladder => "ladder".to_owned(),
             Checker::Level(level) => level.words().to_owned(),
             Checker::Transactions(promise) => format!("{} transactions", promise.level),
+            Checker::Recipe(recipe) => recipe.title().to_owned(),
         }
     }
 
@@ -209,6 +215,7 @@ impl Checker {
                 (ladder::check_with(&rules, history, level, limits), Vec::new())
             })),
             Checker::Transactions(promise) => Method::Transactions(promise),
+            Checker::Recipe(recipe) => Method::Whole(Box::new(move |history, _| recipe.check(history))),
         }
     }
 }

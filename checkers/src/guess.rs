@@ -41,6 +41,8 @@ enum ValueHint {
     Token,
     /// A lock was granted with more than a token, as other systems' fenced locks are.
     Grant,
+    /// A lock was requested as a numbered hold.
+    Hold,
     /// A register was to hold a list or a map.
     Written(Compound),
     /// A read returned one.
@@ -113,7 +115,7 @@ impl Additions {
 }
 
 /// Sets of names, each with the checker for operations that have only these names. Value hints may select another one.
-const BY_NAMES: [(&[&str], &str); 22] = [
+const BY_NAMES: &[(&[&str], &str)] = &[
     (&["read", "write"], "register"),
     (&["read", "write", "cas"], "cas-register"),
     (&["acquire", "release"], "mutex"),
@@ -136,6 +138,11 @@ const BY_NAMES: [(&[&str], &str); 22] = [
     (&["audit", "read", "transfer"], "atomic-commit"),
     (&["send", "poll", "txn", "assign", "subscribe", "crash", "debug-topic-partitions"], "kafka"),
     (&["txn"], "rw-register"),
+    (&["raise", "lower", "wait"], "barrier"),
+    (&["enter", "leave"], "double-barrier"),
+    (&["publish", "cached", "compare"], "config"),
+    (&["register", "prove", "deregister", "crash", "lookup", "view", "route"], "registry"),
+    (&["write", "watch", "compact"], "watch"),
 ];
 
 impl Guess {
@@ -178,6 +185,9 @@ impl Guess {
         if shows(ValueHint::Append) {
             return Some("list-append");
         }
+        if shows(ValueHint::Hold) {
+            return Some("holds");
+        }
         if shows(ValueHint::Message) {
             return Some("kafka");
         }
@@ -190,6 +200,7 @@ impl Guess {
             "register" if shows(ValueHint::TwoLists) => Some("pairs"),
             // Balances of accounts, or a list of all writes: no register.
             "register" | "cas-register" if [Compound::List, Compound::Map].into_iter().any(is_read_only) => None,
+            "counter" if shows(ValueHint::Read(Compound::Map)) => Some("monotonic"),
             "mutex" if shows(ValueHint::Grant) => None,
             "priority-queue" if shows(ValueHint::Unordered) => None,
             "priority-queue" if shows(ValueHint::Row) => Some("adya-g2"),
@@ -213,6 +224,7 @@ fn value_hint(event: &Event) -> Option<ValueHint> {
         Value::Null => None,
         Value::Number(_) if answers(event, "read") => Some(ValueHint::Number),
         Value::Number(_) => answers(event, "acquire").then_some(ValueHint::Token),
+        Value::Object(request) if event.f == "acquire" && request.contains_key("hold") => Some(ValueHint::Hold),
         Value::Object(_) => answers(event, "acquire").then_some(ValueHint::Grant),
         _ => None,
     }

@@ -17,6 +17,7 @@ pub mod model;
 mod models;
 pub mod online;
 pub mod pairs;
+pub mod recipes;
 pub mod session;
 pub mod set;
 pub mod timeline;

@@ -6,7 +6,10 @@ pub use crate::client::Protocol;
 use crate::client::{Connect, Program, http};
 use crate::client_binding::ClientBinding;
 use crate::workload::{Behaviour, Options, Setup, Workload, WorkloadInfo};
-use crate::{bank, collection, lease, lock, members, register, register_eventual, session, set_eventual, transactions};
+use crate::{
+    bank, collection, lease, lock, members, recipes, register, register_eventual, session, set_eventual, transactions,
+    watch,
+};
 
 /// All workloads, in the order in which they are shown.
 const WORKLOADS: &[WorkloadInfo] = &[
@@ -22,6 +25,23 @@ const WORKLOADS: &[WorkloadInfo] = &[
     collection::PAIRS,
     session::SESSION,
     lease::LEASES,
+    watch::WATCH,
+    recipes::naive_lock::NAIVE_LOCK,
+    recipes::fair_lock::FAIR_LOCK,
+    recipes::reentrant_lock::REENTRANT_LOCK,
+    recipes::read_write_lock::READ_WRITE_LOCK,
+    recipes::multi_lock::MULTI_LOCK,
+    recipes::semaphore::SEMAPHORE,
+    recipes::election::ELECTION,
+    recipes::barrier::BARRIER,
+    recipes::double_barrier::DOUBLE_BARRIER,
+    recipes::queue::QUEUE,
+    recipes::queue::AT_LEAST_ONCE,
+    recipes::ids::IDS,
+    recipes::config::CONFIG,
+    recipes::service_registry::SERVICE_REGISTRY,
+    recipes::group::GROUP,
+    recipes::load_balancer::LOAD_BALANCER,
     transactions::list_append::LIST_APPEND,
     transactions::rw_register::RW_REGISTER,
     transactions::lost_update::LOST_UPDATE,

@@ -147,7 +147,7 @@ fn key_text(name: &Value) -> String {
 }
 
 /// Error for an operation that a check does not know.
-fn unexpected(operation: &Operation<'_>, known: &str) -> String {
+pub(crate) fn unexpected(operation: &Operation<'_>, known: &str) -> String {
     format!("{}: expected {known}, found `{}`", operation.events(), operation.f())
 }
 

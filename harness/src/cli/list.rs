@@ -7,6 +7,7 @@ use anyhow::Context;
 use clap::{Args, ValueEnum};
 use grudge_nodes::bugs::Bug;
 use grudge_nodes::failpoint::Failpoint;
+use grudge_workloads::client::Program;
 use grudge_workloads::registry;
 use grudge_workloads::workload::WorkloadInfo;
 use owo_colors::OwoColorize;
@@ -130,7 +131,10 @@ fn bundled(kind: &'static str, of: BundledKind) -> Vec<ListItem> {
 /// The description of a workload, with its protocols.
 fn about(entry: &WorkloadInfo) -> String {
     let protocols = entry.protocols().map(|protocol| protocol.to_string()).collect::<Vec<_>>().join(", ");
-    format!("{} [{protocols}]", entry.summary)
+    match entry.program {
+        Program::Recipe { misuse, .. } => format!("{}; with --misuse a client {misuse} [{protocols}]", entry.summary),
+        Program::PerProtocol | Program::Transactions(_) => format!("{} [{protocols}]", entry.summary),
+    }
 }
 
 fn values<T: ValueEnum>(kind: &'static str) -> Vec<ListItem> {

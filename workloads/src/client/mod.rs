@@ -24,6 +24,7 @@ mod session;
 mod sql;
 mod tasks;
 pub mod transaction;
+pub(crate) mod watch;
 pub mod zookeeper;
 
 use std::net::SocketAddr;

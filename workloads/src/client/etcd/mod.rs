@@ -25,6 +25,7 @@ mod register;
 mod role;
 mod session;
 mod set;
+mod watch;
 
 use std::sync::Arc;
 
@@ -54,6 +55,7 @@ pub fn operations<S: EtcdApi>(workload: &str, program: Program) -> Option<Box<dy
         "set" | "set-eventual" => Box::new(set::EtcdSet),
         "multi" => Box::new(multi::EtcdPairs),
         "lease" => Box::new(lease::LeaseOperations),
+        "watch" => Box::<watch::EtcdWatch>::default(),
         _ => return program.operations::<S, coordinator::EtcdCoordination>(),
     })
 }

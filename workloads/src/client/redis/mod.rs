@@ -16,6 +16,7 @@
 mod link;
 mod lock;
 mod outcome;
+mod recipes;
 mod register;
 mod role;
 mod sentinel;
@@ -40,6 +41,7 @@ fn operations(workload: &str) -> Option<Box<dyn Operations<Session>>> {
         "register" | "register-eventual" => Box::new(register::RedisRegister),
         "lock" | "lock-unfenced" => Box::<lock::RedisLock>::default(),
         "set" | "set-eventual" => Box::new(set::RedisSet),
+        "queue" | "queue-at-least-once" | "ids" => Box::<recipes::RedisRecipes>::default(),
         _ => return None,
     })
 }

@@ -23,6 +23,7 @@ mod roaming;
 pub(crate) mod role;
 mod session;
 mod set;
+mod watch;
 pub(crate) mod wire;
 
 pub use api::{CreateMode, MultiPart, RoamingApi, Stat, ZnodeApi, ZooKeeperApi};
@@ -56,6 +57,7 @@ pub fn operations<S: ZooKeeperApi>(workload: &str, program: Program) -> Option<B
         "lock" | "lock-unfenced" => Box::<lock::ZooKeeperLock>::default(),
         "set" | "set-eventual" => Box::<set::ZooKeeperSet>::default(),
         "multi" => Box::<multi::ZooKeeperPairs>::default(),
+        "watch" => Box::<watch::ZooKeeperWatch>::default(),
         _ => return program.operations::<S, coordinator::ZooKeeperCoordination>(),
     })
 }

@@ -1,0 +1,151 @@
+//! Providers of a service, or members of a group. Each has a number of its own, and registers once.
+//!
+//! | `f` | `value` of the call | `value` when `ok` |
+//! |---|---|---|
+//! | `register` | the provider | the timeout of its session in milliseconds |
+//! | `prove`, `deregister`, `crash` | the provider | |
+//! | `lookup` | | all providers, read linearizably |
+//! | `view` | | all providers, from a cache |
+//! | `route` | | one provider from a cache; `null` if it has none |
+//!
+//! A provider that has crashed is gone after its [limit](limit) of [calm](super::calm) time. A `lookup` shows
+//! registrations and deregistrations at once, a cache within the same limit. The check takes O(n log n) in the size of
+//! the answers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::calm::Calm;
+use super::outcome::{RecipeResult, answer, argument, named, precedes, succeeded};
+use crate::history::{History, Operation};
+use crate::jepsen::unexpected;
+use crate::verdict::Witness;
+
+/// The timeout, a tick, and a second for the way to the client. Clients are not told the tick, but by default a session
+/// of ZooKeeper lasts at least two, and etcd looks for expired leases twice a second.
+fn limit(timeout: Duration) -> Duration {
+    timeout + timeout / 2 + Duration::from_secs(1)
+}
+
+struct Provider<'h> {
+    register: Operation<'h>,
+    limit: Duration,
+    proof: Option<Operation<'h>>,
+    /// Its `deregister` or `crash`.
+    end: Option<Operation<'h>>,
+}
+
+struct Providers<'h> {
+    by_number: BTreeMap<u64, Provider<'h>>,
+    calm: Calm,
+    /// The longest calm time for which one was listed after its crash.
+    lingered: Duration,
+}
+
+pub(super) fn check<'h>(history: &History, operations: &[Operation<'h>]) -> Result<RecipeResult, String> {
+    let mut providers = Providers {
+        by_number: read_providers(operations)?,
+        calm: Calm::of(history, operations),
+        lingered: Duration::ZERO,
+    };
+    let (mut result, mut living) = (RecipeResult::default(), Vec::new());
+    for read in operations.iter().filter(|operation| succeeded(operation)) {
+        let listed: BTreeSet<u64> = match read.f() {
+            "lookup" | "view" => answer(read)?.unwrap_or_default(),
+            "route" => answer::<Option<u64>>(read)?.flatten().into_iter().collect(),
+            "register" => {
+                living.push(argument(read)?);
+                continue;
+            }
+            _ => continue,
+        };
+        result.checked += 1;
+        result.violation = listed.iter().find_map(|number| providers.listed(*number, read));
+        if result.violation.is_none() && (read.f() != "route" || listed.is_empty()) {
+            living.retain(|number| providers.by_number[number].proof.is_some_and(|proof| proof.call > read.call));
+            result.violation =
+                living.iter().filter(|it| !listed.contains(it)).find_map(|number| providers.missing(*number, read));
+        }
+        if result.violation.is_some() {
+            return Ok(result);
+        }
+    }
+    result.notes.push(format!(
+        "without faults, a crashed provider was listed for up to {:.1} s",
+        providers.lingered.as_secs_f64()
+    ));
+    Ok(result)
+}
+
+fn read_providers<'h>(operations: &[Operation<'h>]) -> Result<BTreeMap<u64, Provider<'h>>, String> {
+    let mut providers = BTreeMap::new();
+    for operation in operations {
+        match operation.f() {
+            "register" => {
+                let limit = answer(operation)?.map_or(Duration::MAX, |timeout| limit(Duration::from_millis(timeout)));
+                if providers
+                    .insert(argument(operation)?, Provider { register: *operation, limit, proof: None, end: None })
+                    .is_some()
+                {
+                    return Err(format!("{}: a provider registers a second time", operation.events()));
+                }
+            }
+            "prove" | "deregister" | "crash" => {
+                let Some(provider) = providers.get_mut(&argument(operation)?).filter(|_| succeeded(operation)) else {
+                    continue;
+                };
+                let place = if operation.f() == "prove" { &mut provider.proof } else { &mut provider.end };
+                *place = Some(*operation);
+            }
+            "lookup" | "view" | "route" => {}
+            _ => {
+                return Err(unexpected(
+                    operation,
+                    "`register`, `prove`, `deregister`, `crash`, `lookup`, `view` or `route`",
+                ));
+            }
+        }
+    }
+    Ok(providers)
+}
+
+impl<'h> Providers<'h> {
+    /// The violation if a read must not have this provider.
+    fn listed(&mut self, number: u64, read: &Operation<'h>) -> Option<Witness> {
+        let Some(provider) = self.by_number.get(&number).filter(|it| !precedes(read, &it.register)) else {
+            return Some(Witness::of(
+                None,
+                format!("{} got provider {number}, which had not registered", named(read)),
+                [*read],
+            ));
+        };
+        let end = provider.end.filter(|end| precedes(end, read))?;
+        let passed = self.calm.between(&end, read);
+        if end.f() == "crash" {
+            self.lingered = self.lingered.max(passed);
+        }
+        let when = match (read.f(), end.f()) {
+            ("lookup", "deregister") => String::new(),
+            _ if passed > provider.limit => format!(" and more than {:?} without faults", provider.limit),
+            _ => return None,
+        };
+        let reason =
+            format!("{} still got provider {number} after its `{}` ({}){when}", named(read), end.f(), end.events());
+        Some(Witness::of(None, reason, [provider.register, end, *read]))
+    }
+
+    /// The violation if a read must have this provider.
+    fn missing(&self, number: u64, read: &Operation<'h>) -> Option<Witness> {
+        let Provider { register, limit, proof, .. } = &self.by_number[&number];
+        let due =
+            if read.f() == "lookup" { precedes(register, read) } else { self.calm.between(register, read) > *limit };
+        let proof = proof.filter(|proof| due && precedes(read, proof))?;
+        let reason = format!(
+            "{} missed provider {number}, which had registered ({}) and was still alive afterwards ({})",
+            named(read),
+            register.events(),
+            proof.events()
+        );
+        Some(Witness::of(None, reason, [*register, *read, proof]))
+    }
+}

@@ -1,0 +1,63 @@
+//! The guarantees of watches, and the writes that they are about.
+
+use std::collections::BTreeMap;
+
+use crate::history::Operation;
+use crate::recipes::outcome::{RecipeResult, named};
+use crate::verdict::Witness;
+
+/// A key and its new value; none if it is deleted.
+pub(super) type KeyChange = (u64, Option<u64>);
+
+/// A write that has or may have happened.
+pub(super) struct WatchedWrite<'h> {
+    pub operation: Operation<'h>,
+    pub revision: Option<i64>,
+    /// In the order of their keys.
+    pub changes: Vec<KeyChange>,
+}
+
+/// A guarantee. The verdict shows the first one that is broken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum WatchGuarantee {
+    /// An event belongs to a write.
+    Truthful,
+    /// Events come in the order of their writes.
+    Ordered,
+    /// None comes twice.
+    Unique,
+    /// None is left out.
+    Reliable,
+    /// Those of one write come together.
+    Atomic,
+    /// A new watch can begin where an earlier one has ended.
+    Resumable,
+    /// A progress notification comes after all events up to its revision.
+    Bookmarkable,
+}
+
+/// For each guarantee its first violation, and their number.
+#[derive(Default)]
+pub(super) struct BrokenGuarantees(BTreeMap<WatchGuarantee, (Witness, usize)>);
+
+impl BrokenGuarantees {
+    pub(super) fn add<'h>(
+        &mut self,
+        guarantee: WatchGuarantee,
+        poll: Operation<'h>,
+        write: Option<Operation<'h>>,
+        words: String,
+    ) {
+        let first = || {
+            let reason = format!("not {}: {} {words}", format!("{guarantee:?}").to_lowercase(), named(&poll));
+            (Witness::of(None, reason, write.into_iter().chain([poll])), 0)
+        };
+        self.0.entry(guarantee).or_insert_with(first).1 += 1;
+    }
+
+    pub(super) fn result(self, events: usize) -> RecipeResult {
+        let broken = self.0.values().map(|(first, count)| format!("{count} × {}", first.reason));
+        let notes = [format!("{events} events")].into_iter().chain(broken).collect();
+        RecipeResult { checked: events, violation: self.0.into_values().next().map(|(first, _)| first), notes }
+    }
+}

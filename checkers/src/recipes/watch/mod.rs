@@ -1,0 +1,42 @@
+//! Watches of a few numbered keys, with the guarantees that etcd's documentation names ("etcd API guarantees").
+//!
+//! | `f` | `value` of the call | when `ok` |
+//! |---|---|---|
+//! | `write` | keys with new values, `null` to delete: `[[0, 17], [3, null]]`; no other write has these values | the revision or zxid as `version` |
+//! | `watch` | `{"from": 5}`: the next revision that the client wants | a part of a [`stream`], or a trace of [`one_shot`] watches |
+//! | `compact` | a revision | |
+//!
+//! The check takes O(n log n) in the number of events. It goes on after a violation and counts those of each
+//! guarantee, so that a known defect of a system does not hide another.
+
+mod guarantee;
+mod one_shot;
+mod stream;
+
+use super::outcome::{RecipeResult, argument, succeeded};
+use crate::history::{History, Operation, Outcome};
+use crate::jepsen::unexpected;
+use guarantee::{BrokenGuarantees, WatchedWrite};
+
+pub(super) fn check<'h>(_: &History, operations: &[Operation<'h>]) -> Result<RecipeResult, String> {
+    let (mut writes, mut polls) = (Vec::new(), Vec::new());
+    for operation in operations {
+        match (operation.f(), operation.outcome()) {
+            ("write", Outcome::Ok | Outcome::Info) => {
+                let revision = operation.completion.filter(|_| succeeded(operation)).and_then(|end| end.version);
+                let mut changes: Vec<_> = argument(operation)?;
+                changes.sort_unstable();
+                writes.push(WatchedWrite { operation: *operation, revision, changes });
+            }
+            ("watch", Outcome::Ok) => polls.push(*operation),
+            ("write" | "watch" | "compact", _) => {}
+            _ => return Err(unexpected(operation, "`write`, `watch` or `compact`")),
+        }
+    }
+    let mut broken = BrokenGuarantees::default();
+    let events = match polls.first().and_then(|poll| poll.completion).is_some_and(|end| end.value.is_array()) {
+        true => one_shot::check(&writes, &polls, &mut broken)?,
+        false => stream::check(&writes, &polls, &mut broken)?,
+    };
+    Ok(broken.result(events))
+}

@@ -1,0 +1,76 @@
+//! One watch of a directory. It stays open from operation to operation, as long as each wants the revision after the last
+//! event of the one before.
+
+use async_trait::async_trait;
+use serde_json::{Value, json};
+
+use super::api::{Change, Condition, EtcdApi, KeyValue, Put, Span, WatchUpdate};
+use crate::client::watch::{COMPACTED, ROOT, WAIT, WatchCall, path};
+use crate::client::{Operations, RequestError, decode};
+use crate::operation::{Invocation, Outcome};
+
+/// The most responses that one operation takes.
+const MOST_RESPONSES: usize = 256;
+
+/// Operations of writers and watchers.
+#[derive(Default)]
+pub(super) struct EtcdWatch {
+    start: i64,
+    /// The revision after the last event of the open watch, if there is one.
+    next: Option<i64>,
+}
+
+impl EtcdWatch {
+    async fn watch<S: EtcdApi>(&mut self, session: &mut S, from: i64, progress: bool) -> Result<Outcome, RequestError> {
+        if self.next.take() != Some(from) {
+            session.watch(Span::Directory(ROOT), from).await?;
+            self.start = from;
+        }
+        if progress {
+            session.request_progress();
+        }
+        let (mut responses, mut progress, mut last, mut open) = (Vec::new(), None, from - 1, true);
+        while open && progress.is_none() && responses.len() < MOST_RESPONSES {
+            match session.watched(WAIT).await? {
+                None => break,
+                Some(WatchUpdate::Compacted) if responses.is_empty() => return Ok(Outcome::fail(COMPACTED)),
+                Some(WatchUpdate::Compacted) => open = false,
+                Some(WatchUpdate::Progress(revision)) => progress = Some(revision),
+                Some(WatchUpdate::Events(events)) => {
+                    last = events.iter().map(|event| event.mod_revision).fold(last, i64::max);
+                    let event =
+                        |it: &KeyValue| json!([it.mod_revision, decode(it.name().as_bytes()), decode(&it.value)]);
+                    responses.push(events.iter().map(event).collect::<Value>());
+                }
+            }
+        }
+        self.next = last.checked_add(1).filter(|_| open);
+        Ok(Outcome::ok(json!({ "start": self.start, "responses": responses, "progress": progress }), Some(last)))
+    }
+}
+
+#[async_trait]
+impl<S: EtcdApi> Operations<S> for EtcdWatch {
+    async fn perform(&mut self, session: &mut S, invocation: &Invocation) -> Result<Outcome, RequestError> {
+        match WatchCall::of(invocation) {
+            Some(WatchCall::Watch { from, progress, .. }) => self.watch(session, from, progress).await,
+            Some(WatchCall::Compact(revision)) => session.compact(revision).await.map(|()| Outcome::ok(revision, None)),
+            Some(WatchCall::Write(changes)) => {
+                // Deleting a missing key would make no event.
+                let deleted = changes.iter().filter(|(_, value)| value.is_null());
+                let conditions: Vec<_> = deleted.map(|(key, _)| Condition::Exists(path(*key))).collect();
+                let changes = changes.into_iter().map(|(key, value)| match value {
+                    Value::Null => Change::Delete(path(key)),
+                    value => Change::Put(Put { key: path(key), value: value.to_string().into(), lease: 0 }),
+                });
+                let done = session.transact(conditions, changes.collect()).await?;
+                Ok(if done.succeeded {
+                    Outcome::ok(invocation.value.clone(), done.revision)
+                } else {
+                    Outcome::fail("no-such-key")
+                })
+            }
+            None => Ok(Outcome::fail("unsupported")),
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! The recipes that Redis has commands for: a queue is a list, and ids come from a counter.
+
+use async_trait::async_trait;
+use redis::cmd;
+
+use super::outcome::RequestError;
+use super::session::Session;
+use crate::client::{ClientOptions, Effect, Operations};
+use crate::operation::{Invocation, Outcome};
+
+const QUEUE: &str = "grudge:queue";
+const IDS: &str = "grudge:ids";
+
+/// Operations on a queue, and of a generator of ids.
+#[derive(Default)]
+pub(super) struct RedisRecipes {
+    misuse: bool,
+}
+
+#[async_trait]
+impl Operations<Session> for RedisRecipes {
+    fn configure(&mut self, options: ClientOptions) {
+        self.misuse = options.misuse;
+    }
+
+    async fn perform(&mut self, session: &mut Session, invocation: &Invocation) -> Result<Outcome, RequestError> {
+        let value: Option<i64> = match (invocation.f, self.misuse) {
+            ("enqueue", _) => {
+                let () = session.step(Effect::Write, cmd("RPUSH").arg(QUEUE).arg(invocation.value.to_string())).await?;
+                invocation.value.as_i64()
+            }
+            ("dequeue", false) => session.step(Effect::Write, cmd("LPOP").arg(QUEUE)).await?,
+            ("dequeue", true) => {
+                let first = session.step(Effect::None, cmd("LINDEX").arg(QUEUE).arg(0)).await?;
+                let () = session.step(Effect::Write, cmd("LPOP").arg(QUEUE)).await?;
+                first
+            }
+            ("generate", false) => session.step(Effect::Write, cmd("INCR").arg(IDS)).await?,
+            ("generate", true) => {
+                let () = session.step(Effect::Write, cmd("INCR").arg(IDS)).await?;
+                session.step(Effect::Write, cmd("GET").arg(IDS)).await?
+            }
+            _ => return Ok(Outcome::fail("unsupported")),
+        };
+        Ok(Outcome::ok(value, None))
+    }
+}

@@ -1,0 +1,38 @@
+//! The arguments of the workload `watch`, as the clients of each protocol read them.
+
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::operation::Invocation;
+
+pub(super) const ROOT: &str = "/grudge/watch";
+/// The time for which a `watch` waits for events.
+pub(super) const WAIT: Duration = Duration::from_millis(40);
+/// The error of a `watch` whose next revision is compacted.
+pub(crate) const COMPACTED: &str = "compacted";
+
+/// An operation.
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum WatchCall {
+    /// Keys with their new values, `null` to delete.
+    Write(Vec<(u64, Value)>),
+    Watch {
+        from: i64,
+        keys: u64,
+        progress: bool,
+    },
+    Compact(i64),
+}
+
+impl WatchCall {
+    pub(super) fn of(invocation: &Invocation) -> Option<WatchCall> {
+        serde_json::from_value(Value::from_iter([(invocation.f, invocation.value.clone())])).ok()
+    }
+}
+
+pub(super) fn path(key: u64) -> String {
+    format!("{ROOT}/{key}")
+}

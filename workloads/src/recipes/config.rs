@@ -1,0 +1,74 @@
+//! Configuration by publish and subscribe: each client keeps a copy of one node, and reads it again when its watch fires.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use serde_json::{Value, json};
+
+use super::rounds::{Round, Rounds};
+use crate::client::Program;
+use crate::client::coordinator::{Coordinator, Recipe, Versioned, Watching};
+use crate::operation::{Attempt, Invocation};
+use crate::workload::WorkloadInfo;
+
+pub(crate) const CONFIG: WorkloadInfo = WorkloadInfo {
+    name: "config",
+    summary: "publish a configuration that every client caches by a watch; all copies must follow",
+    like: None,
+    program: Program::Recipe { client: || Box::<Subscriber>::default(), misuse: "does not watch again after an event" },
+    build: |setup| {
+        Rounds::of(round).ending_with("compare", |copy| copy["version"] == copy["stored"]).checked_by("config", setup)
+    },
+};
+
+const PATH: &str = "/grudge/config";
+
+fn round(round: &mut Round<'_>) -> Vec<Invocation> {
+    let cached = || Invocation::new("cached");
+    vec![cached(), cached(), round.call("publish"), cached()]
+}
+
+#[derive(Default)]
+struct Subscriber {
+    copy: Versioned,
+    registrations: u64,
+}
+
+impl Subscriber {
+    async fn refresh(&mut self, store: &mut dyn Coordinator, misuse: bool) -> Attempt<()> {
+        let first = self.registrations == 0;
+        if first {
+            // An earlier session of this client may have seen more than this server has.
+            store.sync().await?;
+        }
+        if first || store.notified(Duration::ZERO).await? {
+            let watch = if first || !misuse { Watching::Yes } else { Watching::No };
+            self.copy = store.read(PATH, watch).await?;
+            self.registrations += u64::from(watch == Watching::Yes);
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Recipe for Subscriber {
+    async fn perform(
+        &mut self,
+        store: &mut dyn Coordinator,
+        call: &Invocation,
+        misuse: bool,
+    ) -> Attempt<Option<Value>> {
+        if call.f == "publish" {
+            return store.put(PATH, call.value.clone()).await.map(|()| Some(call.value.clone()));
+        }
+        self.refresh(store, misuse).await?;
+        let Subscriber { copy: Versioned { value, version }, registrations } = self;
+        let mut copy =
+            json!({ "value": value, "version": version, "registrations": registrations, "events": store.events() });
+        if call.f == "compare" {
+            store.sync().await?;
+            copy["stored"] = store.read(PATH, Watching::No).await?.version.into();
+        }
+        Ok(Some(copy))
+    }
+}

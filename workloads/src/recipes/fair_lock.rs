@@ -1,0 +1,31 @@
+//! The fair lock: clients line up by sequential nodes, and each watches the one before it. A node is labelled with its
+//! owner, as client libraries do to find it again after a lost answer.
+
+use async_trait::async_trait;
+
+use super::holder::{Contender, LockRecipe, LockRequest, holder};
+use super::rounds::Rounds;
+use crate::client::Program;
+use crate::operation::Attempt;
+use crate::workload::WorkloadInfo;
+
+pub(crate) const FAIR_LOCK: WorkloadInfo = WorkloadInfo {
+    name: "lock-fair",
+    summary: "a lock with a line of sequential nodes; one holder at a time, in the order of arrival",
+    like: None,
+    program: Program::Recipe {
+        client: || holder(FairLock),
+        misuse: "orders the nodes by their names instead of their numbers",
+    },
+    build: |setup| Rounds::of(|round| LockRequest::draw(round).then_release()).checked_by("holds", setup),
+};
+
+struct FairLock;
+
+#[async_trait]
+impl LockRecipe for FairLock {
+    async fn acquire(&self, contender: &mut Contender<'_>, misuse: bool) -> Attempt<bool> {
+        let own = contender.line_up(0, &format!("owner{}", contender.request.hold % 10)).await?;
+        contender.await_turn(&own, |other| if misuse { other.path < own.path } else { other.number < own.number }).await
+    }
+}

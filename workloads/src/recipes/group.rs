@@ -1,0 +1,47 @@
+//! Group membership: each member has an ephemeral node, and keeps its view of the group by a watch.
+
+use async_trait::async_trait;
+use serde_json::Value;
+
+use super::provider::{Provider, Providers, round_with};
+use super::rounds::Rounds;
+use crate::client::Program;
+use crate::client::coordinator::{Coordinator, Life, Recipe, Watching};
+use crate::operation::{Attempt, Invocation};
+use crate::workload::WorkloadInfo;
+
+pub(crate) const GROUP: WorkloadInfo = WorkloadInfo {
+    name: "group",
+    summary: "members join, leave and crash; the view of each must follow in time",
+    like: None,
+    program: Program::Recipe {
+        client: || Box::<GroupMember>::default(),
+        misuse: "does not watch again after an event",
+    },
+    build: |setup| {
+        Rounds::of(|round| round_with("view", round))
+            .ending_with("view", |list| list[0].is_null())
+            .checked_by("registry", setup)
+    },
+};
+
+#[derive(Default)]
+struct GroupMember {
+    own: Provider,
+    view: Providers,
+}
+
+#[async_trait]
+impl Recipe for GroupMember {
+    async fn perform(
+        &mut self,
+        store: &mut dyn Coordinator,
+        call: &Invocation,
+        misuse: bool,
+    ) -> Attempt<Option<Value>> {
+        if call.f != "view" {
+            return self.own.perform(store, call, Life::Ephemeral).await;
+        }
+        Ok(Some(self.view.cached(store, if misuse { Watching::No } else { Watching::Yes }).await?.into()))
+    }
+}

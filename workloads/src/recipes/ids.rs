@@ -1,0 +1,32 @@
+//! Unique ids: the number of a sequential node, which is deleted again.
+
+use async_trait::async_trait;
+use serde_json::Value;
+
+use super::rounds::Rounds;
+use crate::client::Program;
+use crate::client::coordinator::{Coordinator, Life, Recipe, Watching};
+use crate::operation::{Attempt, Invocation};
+use crate::workload::WorkloadInfo;
+
+pub(crate) const IDS: WorkloadInfo = WorkloadInfo {
+    name: "ids",
+    summary: "generate ids; none may be given twice",
+    like: None,
+    program: Program::Recipe { client: || Box::new(Ids), misuse: "reads the latest id back instead of taking its own" },
+    build: |setup| Rounds::of(|_| vec![Invocation::new("generate")]).checked_by("ids", setup),
+};
+
+const DIRECTORY: &str = "/grudge/ids";
+
+struct Ids;
+
+#[async_trait]
+impl Recipe for Ids {
+    async fn perform(&mut self, store: &mut dyn Coordinator, _: &Invocation, misuse: bool) -> Attempt<Option<Value>> {
+        let own = store.create(DIRECTORY, "id", Life::Ephemeral).await?;
+        let latest = if misuse { store.children(DIRECTORY, Watching::No).await?.pop() } else { None };
+        store.delete(&own.path).await?;
+        Ok(Some(latest.unwrap_or(own).number.into()))
+    }
+}

@@ -1,0 +1,34 @@
+//! The read/write lock: one line, in which a reader waits for the writers before it, and a writer for all before it.
+
+use async_trait::async_trait;
+use rand::RngExt;
+
+use super::holder::{Contender, LockRecipe, LockRequest, holder};
+use super::rounds::{Round, Rounds};
+use crate::client::Program;
+use crate::operation::{Attempt, Invocation};
+use crate::workload::WorkloadInfo;
+
+pub(crate) const READ_WRITE_LOCK: WorkloadInfo = WorkloadInfo {
+    name: "lock-read-write",
+    summary: "a lock for many readers or one writer, in the order of arrival",
+    like: None,
+    program: Program::Recipe { client: || holder(ReadWriteLock), misuse: "lets a writer wait only for writers" },
+    build: |setup| Rounds::of(round).checked_by("holds", setup),
+};
+
+fn round(round: &mut Round<'_>) -> Vec<Invocation> {
+    LockRequest { shared: round.rng.random_ratio(2, 3), ..LockRequest::draw(round) }.then_release()
+}
+
+struct ReadWriteLock;
+
+#[async_trait]
+impl LockRecipe for ReadWriteLock {
+    async fn acquire(&self, contender: &mut Contender<'_>, misuse: bool) -> Attempt<bool> {
+        let shared = contender.request.shared;
+        let own = contender.line_up(0, if shared { "read" } else { "write" }).await?;
+        let passes_readers = shared || misuse;
+        contender.await_turn(&own, |other| *other < own && !(passes_readers && other.label() == "read")).await
+    }
+}

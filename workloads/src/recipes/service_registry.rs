@@ -1,0 +1,42 @@
+//! The service registry: providers announce themselves, and consumers look them up at the server.
+
+use async_trait::async_trait;
+use serde_json::Value;
+
+use super::provider::{Provider, Providers, round_with};
+use super::rounds::Rounds;
+use crate::client::Program;
+use crate::client::coordinator::{Coordinator, Life, Recipe, Watching};
+use crate::operation::{Attempt, Invocation};
+use crate::workload::WorkloadInfo;
+
+pub(crate) const SERVICE_REGISTRY: WorkloadInfo = WorkloadInfo {
+    name: "service-registry",
+    summary: "providers register, leave and crash; a lookup has the living, and the dead are gone in time",
+    like: None,
+    program: Program::Recipe { client: || Box::<ServiceRegistry>::default(), misuse: "registers by a persistent node" },
+    build: |setup| {
+        Rounds::of(|round| round_with("lookup", round))
+            .ending_with("lookup", |list| list[0].is_null())
+            .checked_by("registry", setup)
+    },
+};
+
+#[derive(Default)]
+struct ServiceRegistry(Provider);
+
+#[async_trait]
+impl Recipe for ServiceRegistry {
+    async fn perform(
+        &mut self,
+        store: &mut dyn Coordinator,
+        call: &Invocation,
+        misuse: bool,
+    ) -> Attempt<Option<Value>> {
+        if call.f != "lookup" {
+            return self.0.perform(store, call, if misuse { Life::Persistent } else { Life::Ephemeral }).await;
+        }
+        store.sync().await?;
+        Ok(Some(Providers::read(store, Watching::No).await?.into()))
+    }
+}
