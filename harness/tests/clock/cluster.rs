@@ -124,12 +124,14 @@ async fn restarted_while_drifting() {
     let seen = ask(&look).await.expect("clocks can be read").seen;
     let lead = |seen: Result<ProcessClocks, String>| {
         let readings = seen.expect("both live").readings;
-        let ahead = |clock| readings.iter().find(|reading| reading.clock == clock).expect("all are read").ahead.0;
-        ahead(Clock::Monotonic) - ahead(Clock::Realtime)
+        let ahead = |clock| readings.iter().find(|reading| reading.clock == clock).expect("all are read").ahead;
+        // A reading is an interval, which is wide if the reader was preempted.
+        let (monotonic, wall) = (ahead(Clock::Monotonic), ahead(Clock::Realtime));
+        (monotonic.0 - wall.1, monotonic.1 - wall.0)
     };
-    let leads: Vec<i64> = seen.into_iter().map(lead).collect();
-    assert!(leads[0] > 500_000, "n1's monotonic clock was right for 20 ms when its wall clock was slow: {leads:?}");
-    assert!(leads[1].abs() < 500_000, "n2's clocks have become slow together: {leads:?}");
+    let leads: Vec<(i64, i64)> = seen.into_iter().map(lead).collect();
+    assert!(leads[0].1 > 500_000, "n1's monotonic clock was right for 20 ms when its wall clock was slow: {leads:?}");
+    assert!(leads[1].0 < 500_000 && leads[1].1 > -500_000, "n2's clocks have become slow together: {leads:?}");
     // Until the end the clocks of each node go as they should, or there is no receipt.
     assert_eq!(ahead(&fixture.stop(slow).await), [(0, 0); 3]);
 }
