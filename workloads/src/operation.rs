@@ -2,6 +2,9 @@
 
 use serde_json::Value;
 
+/// The operations that a client can complete without its server: from a cache, or by waiting in vain.
+pub const LOCAL_OPERATIONS: &[&str] = &["work", "reenter", "exit", "crash", "cached", "view", "route", "watch"];
+
 /// One call, not yet made.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Invocation {

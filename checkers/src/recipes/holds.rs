@@ -3,7 +3,7 @@
 //! | `f` | `value` of the call | `value` when `ok` |
 //! |---|---|---|
 //! | `acquire` | `{"hold": 7, "locks": [0, 2]}`, and optionally `"shared": true` or `"permits": 3` | `{}`, and optionally `"ticket"`, its place in the line, and `"wakeups"` |
-//! | `prove`, `reenter`, `release`, `crash` | the hold | |
+//! | `prove`, `reenter`, `exit`, `release`, `crash` | the hold | |
 //!
 //! A hold lasts at least from the return of its `acquire` to the call of its last `prove` that succeeded. A lock has
 //! either shared holds, or at most `permits` others, by default one. Of two holds that exclude each other, the one with
@@ -58,8 +58,8 @@ pub(super) fn check<'h>(_: &History, operations: &[Operation<'h>]) -> Result<Rec
                 granted.extend(answer::<HoldGrant>(operation)?.map(|grant| (request, grant, *operation)));
             }
             "prove" if succeeded(operation) => drop(proofs.insert(argument(operation)?, *operation)),
-            "prove" | "reenter" | "release" | "crash" => {}
-            _ => return Err(unexpected(operation, "`acquire`, `prove`, `reenter`, `release` or `crash`")),
+            "prove" | "reenter" | "exit" | "release" | "crash" => {}
+            _ => return Err(unexpected(operation, "`acquire`, `prove`, `reenter`, `exit`, `release` or `crash`")),
         }
     }
     let wakeups: f64 = granted.iter().map(|(_, grant, _)| f64::from(grant.wakeups)).sum();

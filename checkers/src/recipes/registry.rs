@@ -8,7 +8,7 @@
 //! | `view` | | all providers, from a cache |
 //! | `route` | | one provider from a cache; `null` if it has none |
 //!
-//! A provider that has crashed is gone after its [limit](limit) of [calm](super::calm) time. A `lookup` shows
+//! A provider that has crashed is gone after its [`limit`] of [calm](super::calm) time. A `lookup` shows
 //! registrations and deregistrations at once, a cache within the same limit. The check takes O(n log n) in the size of
 //! the answers.
 

@@ -22,7 +22,7 @@ pub(crate) const WIND_DOWN: Duration = Duration::from_secs(10);
 /// The pause of a worker whose node could not be reached: it doubles from the first to the second.
 const REST: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(500));
 /// The time until a generator that has named a time in the past is asked again, so that it cannot spin the loop.
-const STEP: Duration = Duration::from_micros(200);
+pub(crate) const STEP: Duration = Duration::from_micros(200);
 /// Number of a worker's last errors that are kept for the recovery check.
 const ERRORS: usize = 3;
 

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use grudge_checkers::history::{History, Outcome, Process};
+use grudge_workloads::operation::LOCAL_OPERATIONS;
 use serde_json::Value;
 
 use crate::nemesis::FaultPeriod;
@@ -50,13 +51,13 @@ pub(super) fn impossible(history: &History, faults: &[FaultPeriod], any_of: Opti
     })
 }
 
-/// All acknowledged operations. Clients of some workloads change the node by a `hop`, whose value names it.
+/// All operations that a node has acknowledged. Clients of some workloads change the node by a `hop`, whose value names it.
 fn acknowledged_calls(history: &History) -> Vec<AcknowledgedCall<'_>> {
     // Every history that is written here can be paired.
     let calls = history.operations().unwrap_or_default();
     let mut moved: HashMap<Process, &str> = HashMap::new();
     let mut acknowledged_calls = Vec::new();
-    for call in calls.iter().filter(|call| call.outcome() == Outcome::Ok) {
+    for call in calls.iter().filter(|call| call.outcome() == Outcome::Ok && !LOCAL_OPERATIONS.contains(&call.f())) {
         let Some(completion) = call.completion else { continue };
         if let (Value::String(node), "hop") = (&completion.value, call.f()) {
             moved.insert(call.process(), node);

@@ -33,7 +33,7 @@ use crate::nemesis::{
     Action, Decision, FaultScheduler, LeaderDiscovery, NemesisEvent, NemesisReport, RunProgress, StepId, Wait,
 };
 use crate::runner::checks::{self, CheckOptions};
-use crate::runner::core::{RunnerCore, UnrecoveredWorker, WIND_DOWN};
+use crate::runner::core::{RunnerCore, STEP, UnrecoveredWorker, WIND_DOWN};
 use crate::runner::monitor::ViolationMonitor;
 use crate::runner::outcome::RunOutcome;
 use crate::spec::{self, TestSpec};
@@ -198,8 +198,8 @@ impl<P: SimReplica> SimRun<P> {
         for (worker, invocation) in round.calls {
             self.workers.start(&mut self.world, worker, invocation);
         }
-        self.complete(generator)?;
-        Ok(round.wake)
+        // An operation that needs no server has ended already, and its worker is free again.
+        Ok(if self.complete(generator)? { round.wake.min(self.now() + STEP) } else { round.wake })
     }
 
     /// Runs the world until there is an event, or until the limit, and passes the event on.
@@ -216,17 +216,19 @@ impl<P: SimReplica> SimRun<P> {
             self.workers.arrive(&mut self.world, arrival);
         }
         self.workers.tick(&mut self.world);
-        self.complete(generator)
+        self.complete(generator).map(drop)
     }
 
-    /// Records the operations that have ended.
-    fn complete(&mut self, generator: &mut dyn Generator<Invocation>) -> Result<()> {
-        for completion in self.workers.take_completions() {
+    /// Records the operations that have ended. Returns true if there are any.
+    fn complete(&mut self, generator: &mut dyn Generator<Invocation>) -> Result<bool> {
+        let completions = self.workers.take_completions();
+        let any = !completions.is_empty();
+        for completion in completions {
             if self.core.complete(completion, generator)? == Kind::Ok {
                 self.progress.acknowledged += 1;
             }
         }
-        Ok(())
+        Ok(any)
     }
 
     fn notice(&mut self, node: NodeId, event: &ReplicaEvent) {

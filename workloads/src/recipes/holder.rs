@@ -52,7 +52,7 @@ pub(super) trait LockRecipe: Send + Sync + 'static {
     /// Acquires the locks of a request. Returns false if the time is up first.
     async fn acquire(&self, contender: &mut Contender<'_>, misuse: bool) -> Attempt<bool>;
 
-    /// True if a `release` frees the lock, after which the client is still so many times inside.
+    /// True if the lock is freed when its holder has left it, and is still so many times inside.
     fn frees(&self, depth: u32, _misuse: bool) -> bool {
         depth == 0
     }
@@ -168,8 +168,8 @@ impl<L: LockRecipe> Recipe for Holder<L> {
             _ if self.depth == 0 || *value != self.hold => return Err(Outcome::fail("not-held")),
             "prove" => drop(store.confirm().await?),
             "reenter" => self.depth += 1,
-            "release" => {
-                self.depth -= 1;
+            "exit" | "release" => {
+                self.depth = if *f == "exit" { self.depth - 1 } else { 0 };
                 if self.recipe.frees(self.depth, misuse) {
                     self.free(store).await?;
                 }

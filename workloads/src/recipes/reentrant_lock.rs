@@ -12,12 +12,15 @@ pub(crate) const REENTRANT_LOCK: WorkloadInfo = WorkloadInfo {
     name: "lock-reentrant",
     summary: "a lock that its holder enters twice; it is held until the last release",
     like: None,
-    program: Program::Recipe { client: || holder(ReentrantLock), misuse: "frees the lock at the first release" },
+    program: Program::Recipe {
+        client: || holder(ReentrantLock),
+        misuse: "frees the lock when it leaves the inner section",
+    },
     build: |setup| Rounds::of(round).checked_by("holds", setup),
 };
 
 fn round(round: &mut Round<'_>) -> Vec<Invocation> {
-    LockRequest::draw(round).then(&["reenter", "prove", "release", "prove", "prove", "release"])
+    LockRequest::draw(round).then(&["reenter", "prove", "exit", "prove", "prove", "release"])
 }
 
 struct ReentrantLock;
