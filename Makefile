@@ -75,7 +75,7 @@ package: cargo
 	.ci/package target/$(STATIC)/release/grudge
 
 # What no test may be skipped for want of: what test-setup installs, and what the kernel gives to root.
-GRUDGE_REQUIRE ?= cluster,clocks,fuse,ssh,python3,kazoo,java,etcd,etcdctl,zookeeper,redis,redis-sentinel
+GRUDGE_REQUIRE ?= cluster,clocks,fuse,ssh,python3,kazoo,java,etcd,etcdctl,zookeeper,redis,redis-sentinel,postgres,mariadb
 
 test: export GRUDGE_REQUIRE := $(GRUDGE_REQUIRE)
 test: export GRUDGE_SKIPPED := $(CURDIR)/target/skipped-tests
@@ -104,6 +104,9 @@ test-setup: cargo iptables
 	@.ci/need etcd etcd-server
 	@.ci/need redis-server redis-server
 	@.ci/need redis-sentinel redis-sentinel
+	@.ci/need "ls /usr/lib/postgresql/*/bin/postgres" postgresql
+	@.ci/need mariadbd mariadb-server
+	@.ci/need openssl openssl
 	@.ci/need java default-jre-headless
 	@.ci/need "test -e /usr/share/java/zookeeper.jar" zookeeper
 # The python3 that comes first need not be Debian's, so pip is asked before apt-get.

@@ -59,9 +59,9 @@ jobs:
           chmod +x grudge
           sudo apt-get update -q
           sudo apt-get install -y -q --no-install-recommends etcd-server zookeeper default-jre-headless \
-            redis-server redis-sentinel
+            redis-server redis-sentinel postgresql
           # Ubuntu starts what it installs; the suite has clusters of its own.
-          sudo systemctl disable --now etcd redis-server redis-sentinel 2>/dev/null || true
+          sudo systemctl disable --now postgresql etcd redis-server redis-sentinel 2>/dev/null || true
           sudo ./grudge doctor
       # The exit code is the verdict: 1 a violation, 2 nothing proven, 255 the harness failed. All are red.
       - name: Run the suite
@@ -94,8 +94,8 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { system: zab, workloads: register lock set multi session }
-          - { system: raft, workloads: register lock set multi lease }
+          - { system: zab, workloads: register lock set multi session watch list-append election queue group }
+          - { system: raft, workloads: register lock set multi lease watch list-append election queue group }
           - { system: multi-paxos, workloads: register lock set multi lease }
           - { system: paxos, workloads: register }
           - { system: fast-paxos, workloads: register }

@@ -69,7 +69,7 @@ fn bad_arguments_are_refused_with_one_sentence() {
         (&["quake"], "unrecognized subcommand"),
         (&["test"], "SYSTEM|SCRIPT|FILE.toml"),
         (&["test", "chubby"], "unknown system `chubby`; the built-in systems are raft, zab, paxos"),
-        (&["test", "zab", "--workload", "queue"], "unknown workload `queue`"),
+        (&["test", "zab", "--workload", "heap"], "unknown workload `heap`"),
         (&["test", "zab", "--bug", "gremlin"], "zab-skip-trunc"),
         (&["test", "zab", "--bug", "raft-stale-read"], "has no bug `raft-stale-read`"),
         (&["test", "zab", "--faults", "quake"], "the faults are partition, pause, kill"),

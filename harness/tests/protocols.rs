@@ -6,26 +6,10 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-use binary::{text, told, turn};
-
-/// The command with these words, run in a folder.
-fn command(folder: &Path, line: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_grudge"));
-    command.args(line.split(' ')).current_dir(folder);
-    command
-}
-
-/// Runs a command in a fresh folder with this `test.toml`, and expects an exit code.
-fn run(file: &str, line: &str, code: i32) -> (Output, tempfile::TempDir) {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    fs::write(folder.path().join("test.toml"), file).expect("a temporary file");
-    let output = command(folder.path(), line).output().expect("the binary was built");
-    assert_eq!(output.status.code(), Some(code), "grudge {line}\n{}", told(&output));
-    (output, folder)
-}
+use binary::{command, run, text, told, turn};
 
 /// A test in which all nodes have to start from their logs.
 const RESTART: &str = "

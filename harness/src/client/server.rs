@@ -127,10 +127,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_workload_that_it_does_not_know_is_refused_in_words() {
-        let told = br#"{"type":"start","worker":0,"workload":"queue","node":"n1","address":"10.42.0.1:2379","cluster":[],"timeout-ms":1,"ttl-ms":1}
+        let told = br#"{"type":"start","worker":0,"workload":"heap","node":"n1","address":"10.42.0.1:2379","cluster":[],"timeout-ms":1,"ttl-ms":1}
 "#;
         let mut said = Vec::new();
         serve(Protocol::Etcd.into(), &told[..], &mut said).await.expect("it is a line");
-        assert!(String::from_utf8_lossy(&said).contains("unknown workload `queue`"));
+        assert!(String::from_utf8_lossy(&said).contains("unknown workload `heap`"));
     }
 }

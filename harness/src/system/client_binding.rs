@@ -162,7 +162,8 @@ mod tests {
             (&format!("{HTTP}leader = {{ request = 'GET /', is = 'yes' }}"), true, 1),
             ("client = ['./c']\nworkloads = ['lock', 'set']", false, 3),
             ("client = ['./c']\nworkloads = ['lock']\nleader = { request = 'GET /', is = 'yes' }", true, 1),
-            ("client = ['./c']\nprotocol = 'etcd'", true, all),
+            // A client program for `queue` also runs `queue-at-least-once`.
+            ("client = ['./c']\nprotocol = 'etcd'", true, all + 1),
             ("client = ['./c']\nprotocol = 'etcd'\nworkloads = ['lock-unfenced']", true, 1),
         ];
         for (lines, leaders, workloads) in table {
@@ -178,7 +179,7 @@ mod tests {
             ("", "add `protocol`, an `[http]` table or `client`"),
             (&format!("protocol = 'etcd'\n{HTTP}"), "cannot be combined"),
             ("client = ['./c']", "needs `workloads`"),
-            ("client = ['./c']\nworkloads = ['queue']", "unknown workload `queue`; the workloads are register, "),
+            ("client = ['./c']\nworkloads = ['heap']", "unknown workload `heap`; the workloads are register, "),
             ("protocol = 'etcd'\nworkloads = ['lock']", "`workloads` can only be used with `client`"),
             ("protocol = 'etcd'\nleader = { request = 'GET /', is = 'yes' }", "`leader` can only be used without"),
             ("client = ['c']\nworkloads = ['lock']\nleader.is = 1", "`leader` needs either `request` or `command`"),

@@ -1,6 +1,7 @@
 //! The real binary, for tests that bring a cluster up with it.
 #![allow(dead_code, reason = "no test uses all of it")]
 
+use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -45,4 +46,20 @@ pub fn text(bytes: &[u8]) -> String {
 /// Both outputs, for a failing assertion.
 pub fn told(output: &Output) -> String {
     format!("{}\n{}", text(&output.stdout), text(&output.stderr))
+}
+
+/// The command with these words, run in a folder.
+pub fn command(folder: &Path, line: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_grudge"));
+    command.args(line.split(' ')).current_dir(folder);
+    command
+}
+
+/// Runs a command in a fresh folder with this `test.toml`, and expects an exit code.
+pub fn run(file: &str, line: &str, code: i32) -> (Output, tempfile::TempDir) {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    std::fs::write(folder.path().join("test.toml"), file).expect("a temporary file");
+    let output = command(folder.path(), line).output().expect("the binary was built");
+    assert_eq!(output.status.code(), Some(code), "grudge {line}\n{}", told(&output));
+    (output, folder)
 }

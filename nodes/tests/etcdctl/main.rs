@@ -3,7 +3,7 @@
 
 mod cluster;
 
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Output, Stdio};
 
 use cluster::{Cluster, eventually, wait};
@@ -175,4 +175,25 @@ fn a_process_ends_cleanly_and_says_what_stops_it_from_starting() {
     assert!(cluster.said(1).contains(&format!("cannot listen for clients on {address}")), "{}", cluster.said(1));
     assert!(cluster.terminate(1).success());
     assert!(cluster.said(1).contains("stopped"), "{}", cluster.said(1));
+}
+
+#[test]
+fn a_watch_shows_the_history_and_later_changes() {
+    let Some(cluster) = serving() else { return };
+    done(&cluster, 1, &["put", "a/1", "x"]);
+    let mut watch = Command::new("timeout")
+        .args(["60", "etcdctl", "--endpoints", &cluster.client(2).to_string()])
+        .args(["watch", "a/", "--prefix", "--prev-kv", "--rev=1"])
+        .env("ETCDCTL_API", "3")
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("etcdctl runs");
+    let mut lines = BufReader::new(watch.stdout.take().expect("a pipe")).lines().map_while(Result::ok);
+    let mut printed: Vec<_> = lines.by_ref().take(3).collect();
+    done(&cluster, 3, &["del", "a/1"]);
+    printed.extend(lines.take(5));
+    // It ends when it prints to the closed pipe.
+    done(&cluster, 3, &["put", "a/2", "y"]);
+    watch.wait().expect("etcdctl ends");
+    assert_eq!(printed, ["PUT", "a/1", "x", "DELETE", "a/1", "x", "a/1", ""]);
 }
