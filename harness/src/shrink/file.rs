@@ -47,12 +47,11 @@ pub fn text(spec: &TestSpec, judgements: &[CheckRecord], command: &str) -> Resul
     text.push_str(&toml::to_string_pretty(&head).context("cannot write the test as TOML")?);
     for step in &spec.script {
         text.push_str("\n[[script]]\n");
-        let table = toml::Table::try_from(step).context("cannot write a step as TOML")?;
-        // Each key on one line.
-        for key in ["when", "within", "fault", "hold"] {
-            if let Some(value) = table.get(key) {
-                let _ = writeln!(text, "{key} = {value}");
-            }
+        let mut table = toml::Table::try_from(step).context("cannot write a step as TOML")?;
+        // Each key on one line, the trigger first.
+        let trigger = ["when", "within"].map(|key| table.remove(key).map(|value| (key.to_owned(), value)));
+        for (key, value) in trigger.into_iter().flatten().chain(table) {
+            let _ = writeln!(text, "{key} = {value}");
         }
     }
     Ok(text)
@@ -82,6 +81,14 @@ fn comment(text: &mut String, words: &str) {
 mod tests {
     use super::*;
     use crate::spec::tests::example;
+
+    #[test]
+    fn every_key_of_a_step_is_written() {
+        let step = "when = { leader = 1 }\nwithin = '2s'\nanyway = true\nfault = { kill = 'one' }\nhold = '1s'";
+        let spec = TestSpec { faults: Vec::new(), script: vec![toml::from_str(step).expect(step)], ..example() };
+        let text = text(&spec, &[], "sim").expect("a test can be written");
+        assert_eq!(toml::from_str::<TestSpec>(&text).expect("it is a test"), spec, "{text}");
+    }
 
     #[test]
     fn the_file_is_read_by_people_and_by_the_commands() {
