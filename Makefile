@@ -17,12 +17,15 @@ SHELL := /bin/bash
 # rustup puts cargo here, and a shell that was open before does not know it yet.
 export PATH := $(HOME)/.cargo/bin:$(PATH)
 
+# Reports name the commit of the binary.
+demo build install package: export GRUDGE_COMMIT := $(shell git describe --always --dirty --exclude='*' 2>/dev/null)
+
 GRUDGE := target/release/grudge
 # Compiled in half the time, and fast enough for one cluster.
 DEMO_GRUDGE := target/demo/grudge
 DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
 
-.PHONY: demo test vm-test test-setup bench bench-checkers bench-clock bench-disk bench-network bench-runner fuzz alone build proto fmt clippy doc deps cargo iptables
+.PHONY: demo test vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-network bench-runner fuzz alone build proto fmt clippy doc deps cargo iptables
 
 demo: cargo
 	cargo build --profile demo --locked --bin grudge
@@ -75,8 +78,9 @@ package: cargo
 	.ci/package target/$(STATIC)/release/grudge
 
 # What no test may be skipped for want of: what test-setup installs, and what the kernel gives to root.
-GRUDGE_REQUIRE ?= cluster,clocks,fuse,ssh,python3,kazoo,java,etcd,etcdctl,zookeeper,redis,redis-sentinel,postgres,mariadb
+GRUDGE_REQUIRE ?= cluster,clocks,fuse,ssh,python3,python,chromium,fonts,kazoo,java,etcd,etcdctl,zookeeper,redis,redis-sentinel,postgres,mariadb
 
+test: export PATH := $(CURDIR)/target/python/bin:$(PATH)
 test: export GRUDGE_REQUIRE := $(GRUDGE_REQUIRE)
 test: export GRUDGE_SKIPPED := $(CURDIR)/target/skipped-tests
 test: $(if $(GRUDGE_REQUIRE),test-setup) fmt clippy doc alone
@@ -92,6 +96,9 @@ test: $(if $(GRUDGE_REQUIRE),test-setup) fmt clippy doc alone
 vm-test: cargo
 	cargo build --profile demo --locked --bin grudge
 	.ci/vm-test $(DEMO_GRUDGE)
+
+test-build: cargo
+	cargo test --workspace --locked --no-run
 
 test-setup: cargo iptables
 	@.ci/need ip iproute2
@@ -109,10 +116,11 @@ test-setup: cargo iptables
 	@.ci/need openssl openssl
 	@.ci/need java default-jre-headless
 	@.ci/need "test -e /usr/share/java/zookeeper.jar" zookeeper
-# The python3 that comes first need not be Debian's, so pip is asked before apt-get.
-	@.ci/need python3 python3
-	@python3 -c 'import kazoo' 2>/dev/null || python3 -m pip install --quiet kazoo \
-	  || .ci/need "python3 -c 'import kazoo'" python3-kazoo
+	@.ci/need "test -d /usr/share/fonts/truetype/dejavu" fonts-dejavu-core
+	@.ci/need chromium chromium
+	@.ci/need "python3 -c 'import ensurepip'" python3-venv
+	@test -x target/python/bin/pip || python3 -m venv target/python
+	@target/python/bin/pip install --quiet --no-compile --disable-pip-version-check -r .ci/requirements.txt
 # Not every Debian has it.
 	@.ci/need vagrant vagrant || echo "no vagrant: the Vagrantfile stays untested" >&2
 

@@ -7,7 +7,7 @@ on:
   workflow_dispatch:
     inputs:
       budget:
-        description: How long each share may take, at most 1h
+        description: How long each shard may take, at most 1h
         default: 1h
       seed:
         description: From which all seeds are drawn (the run's number otherwise)
@@ -39,7 +39,7 @@ jobs:
           name: grudge
           path: target/release/grudge
 
-  # Shares of one suite: each runs what falls to it, and what fits into its time.
+  # Shards of one suite: each runs what falls to it, and what fits into its time.
   chaos:
     needs: build
     runs-on: ubuntu-24.04
@@ -70,7 +70,7 @@ jobs:
           SEED: ${{ inputs.seed || github.run_number }}
         run: |
           sudo ./grudge suite harness/suites/nightly.toml --shard ${{ matrix.shard }}/6 --seed "$SEED" \
-            --budget "$BUDGET" --summary "$GITHUB_STEP_SUMMARY"
+            --budget "$BUDGET"
       - name: Hand the runs' folders to this user
         if: always()
         run: sudo chown -R "$(id -u)" store || true
@@ -84,6 +84,21 @@ jobs:
             !store/**/latest
             !store/**/nodes/*/data
           retention-days: 30
+
+  merge:
+    needs: chaos
+    if: always()
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/download-artifact@v8
+        with:
+          name: grudge
+      - uses: actions/download-artifact@v8
+        with:
+          pattern: chaos-*
+          path: store
+      - run: chmod +x grudge && ./grudge suite merge store --summary "$GITHUB_STEP_SUMMARY"
 
   # The same in simulated time, with faults that this machine cannot inject.
   simulated:
@@ -121,11 +136,8 @@ jobs:
           chmod +x grudge
           for workload in $WORKLOADS; do
             test=("$SYSTEM" --workload "$workload")
-            ./grudge sim "${test[@]}" --seeds "$FIRST..$((FIRST + 2000))" | tee sweep.txt || failed+=" $workload"
+            ./grudge sim "${test[@]}" --seeds "$FIRST..$((FIRST + 2000))" --shrink | tee sweep.txt || failed+=" $workload"
             { echo '```text'; cat sweep.txt; echo '```'; } >>"$GITHUB_STEP_SUMMARY"
-            # Of the seeds that fail the first is made a small test; each has its command in the summary.
-            seed=$(grep -o -m 1 -e '--seed [0-9]*' sweep.txt | cut -d ' ' -f 2) || continue
-            ./grudge sim "${test[@]}" --seed "$seed" --shrink || true
           done
           test -z "$failed"
       - uses: actions/upload-artifact@v7

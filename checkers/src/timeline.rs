@@ -1,127 +1,226 @@
-//! A counterexample as a time line: a row for each process, and a bar for each operation from its call to its return.
+//! A counterexample as a time line: a row for each process, a bar for each operation from its call to its return, and an
+//! arrow where one returned before another began.
 //!
 //! The columns are the events in their order and not their times, so that operations of a second do not hide operations of
 //! a microsecond. An operation without a known end extends to the right edge.
+
+mod repairs;
 
 use std::fmt::Write as _;
 
 use serde_json::Value;
 
+use crate::checker::Checker;
 use crate::history::{Event, Kind, Process};
 use crate::verdict::Witness;
+use repairs::Repairs;
 
 // All in the SVG's own units.
 const MARGIN: usize = 10;
 const LETTER: usize = 8;
-const BAR: usize = 24;
-const PITCH: usize = 34;
-/// The number of letters of an operation that are shown; its tooltip has all.
-const MOST_LETTERS: usize = 48;
+const BAR: usize = 26;
+const PITCH: usize = 56;
+const LINE: usize = 18;
+/// The least distance between two events.
+const GAP: usize = 44;
+/// The number of letters of an operation that are shown in its bar, and in its details.
+const MOST_LETTERS: usize = 44;
+const MOST_DETAILS: usize = 100;
+/// More operations get no arrows, which could not be told apart.
+const MOST_WITH_ARROWS: usize = 30;
+
+/// The details of a bar are shown while it has the pointer, or else the focus.
+const STYLE: &str = "<style>.operation .details,svg:has(.operation:hover) .operation:not(:hover) .details{display:none}\
+                     .operation:hover .details,.operation:focus .details{display:inline}.operation:focus{outline:none}\
+                     .operation:hover rect,.operation:focus rect{stroke:currentColor;stroke-width:3}</style>";
 
 /// An operation in the drawing.
 struct Bar<'w> {
-    process: Process,
+    row: usize,
     call: usize,
-    /// The column and the type of its completion.
-    end: Option<(usize, Kind)>,
     invoke: &'w Event,
-    text: String,
+    /// The column and the event of its completion, unless its outcome is unknown.
+    end: Option<(usize, &'w Event)>,
+}
+
+struct Drawing<'w> {
+    bars: Vec<Bar<'w>>,
+    /// The position of each event, and the right edge.
+    columns: Vec<usize>,
+    rows: usize,
+    repairs: Repairs,
+    svg: String,
 }
 
 /// Draws the events of a counterexample as an SVG.
 #[must_use]
 pub fn svg(witness: &Witness) -> String {
-    let bars = bars(&witness.events);
-    let mut processes: Vec<Process> = bars.iter().map(|bar| bar.process).collect();
-    processes.sort_unstable();
-    processes.dedup();
-    let columns = witness.events.len();
-    let span = |bar: &Bar<'_>| bar.end.map_or(columns, |(end, _)| end) - bar.call;
-    // Wide enough for each text within its bar.
-    let needed = |bar: &Bar<'_>| (bar.text.chars().count().min(MOST_LETTERS) * LETTER + 2 * LETTER).div_ceil(span(bar));
-    let column = bars.iter().map(needed).max().unwrap_or(0).max(2 * LETTER);
-    let names: Vec<String> = processes.iter().map(|process| format!("process {process}")).collect();
-    let left = MARGIN + LETTER * (names.iter().map(String::len).max().unwrap_or(0) + 1);
-    let (width, height) = (left + columns * column + MARGIN, 2 * MARGIN + processes.len() * PITCH);
-    let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\" \
-         font-family=\"monospace\" font-size=\"13\">\n<title>{}</title>\n",
-        escape(&witness.reason)
-    );
-    for (row, name) in names.iter().enumerate() {
-        let (y, line) = (MARGIN + row * PITCH + 17, MARGIN + row * PITCH + BAR / 2);
-        writeln!(
-            svg,
-            "<text x=\"{MARGIN}\" y=\"{y}\" fill=\"#80868f\">{name}</text>\n\
-             <path d=\"M{left} {line}H{}\" stroke=\"#80868f\" stroke-opacity=\".3\"/>",
-            width - MARGIN
-        )
-        .expect("a string takes everything");
-    }
-    for bar in &bars {
-        let row = processes.binary_search(&bar.process).expect("each bar's process is there");
-        let (x, y) = (left + bar.call * column, MARGIN + row * PITCH);
-        let (colour, dashes) = match bar.end {
-            Some((_, Kind::Ok)) => ("#2ea067", ""),
-            Some((_, Kind::Fail)) => ("#dc911e", ""),
-            _ => ("#d6485c", " stroke-dasharray=\"4 3\""),
-        };
-        let shown: String = bar.text.chars().take(MOST_LETTERS).collect();
-        let (bar_width, text_x, text_y) = (span(bar) * column - 2, x + LETTER, y + 17);
-        writeln!(
-            svg,
-            "<g><title>{}</title><rect x=\"{x}\" y=\"{y}\" width=\"{bar_width}\" height=\"{BAR}\" rx=\"3\" fill=\"{colour}\" \
-             fill-opacity=\".25\" stroke=\"{colour}\"{dashes}/><text x=\"{text_x}\" y=\"{text_y}\" fill=\"currentColor\">{}\
-             </text></g>",
-            escape(&bar.title()),
-            escape(&shown)
-        )
-        .expect("a string takes everything");
-    }
-    svg.push_str("</svg>\n");
-    svg
+    explained(witness, None)
 }
 
-/// The operations. A completion without a call is left out.
-fn bars(events: &[Event]) -> Vec<Bar<'_>> {
-    let mut bars: Vec<Bar<'_>> = Vec::new();
-    for (column, event) in events.iter().enumerate() {
-        let open = bars.iter_mut().rfind(|bar| bar.process == event.process && bar.end.is_none());
-        match (event.kind, open) {
-            (Kind::Invoke, _) => {
-                let text = format!("{}{}", event.f, argument(&event.value));
-                bars.push(Bar { process: event.process, call: column, end: None, invoke: event, text });
-            }
-            (_, None) => {}
-            // The time of its effect is unknown, if it has one.
-            (Kind::Info, Some(_)) => {}
-            (kind, Some(bar)) => {
-                bar.end = Some((column, kind));
-                if kind == Kind::Ok && event.value != bar.invoke.value || event.value.is_null() && reads(&event.f) {
-                    write!(bar.text, " → {}", event.value).expect("a string takes everything");
-                }
+/// The same. For a checker of linearizability it also marks the operation that does not fit, numbers the linearization
+/// points of the others, and says which results would have been legal among these operations.
+#[must_use]
+pub fn explained(witness: &Witness, checker: Option<Checker>) -> String {
+    let checker = checker.filter(|checker| matches!(checker, Checker::Linearizable(_)));
+    let repairs =
+        checker.map(|checker| Repairs::of(&witness.events.iter().cloned().collect(), checker)).unwrap_or_default();
+    let (processes, bars) = bars(&witness.events);
+    let names: Vec<String> = processes.iter().map(|process| format!("process {process}")).collect();
+    let left = MARGIN + LETTER * (names.iter().map(String::len).max().unwrap_or(0) + 2);
+    let mut drawing = Drawing { bars, columns: vec![left], rows: names.len(), repairs, svg: String::new() };
+    drawing.place_columns(witness.events.len());
+    let details = drawing.bars.iter().flat_map(Bar::details).map(|line| MARGIN + LETTER * line.chars().count());
+    let width = details.chain(drawing.columns.last().copied()).max().unwrap_or(0) + MARGIN;
+    for (row, name) in names.iter().enumerate() {
+        let (y, middle) = (top(row) + LINE, top(row) + BAR / 2);
+        let _ = writeln!(drawing.svg, r#"<text x="{MARGIN}" y="{y}">{name}</text>"#);
+        let _ =
+            writeln!(drawing.svg, r##"<path d="M{left} {middle}H{width}" stroke="#80868f" stroke-opacity=".15"/>"##);
+    }
+    drawing.draw_arrows();
+    drawing.draw_bars();
+    drawing.draw_points();
+    let height = top(names.len()) + 2 * LINE;
+    format!(
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\" \
+         font-family=\"monospace\" font-size=\"13\" fill=\"currentColor\">\n<desc>{}</desc>{STYLE}\n{}</svg>\n",
+        escape(&cut(&witness.reason, 1000)),
+        drawing.svg
+    )
+}
+
+fn top(row: usize) -> usize {
+    2 * MARGIN + row * PITCH
+}
+
+impl Drawing<'_> {
+    /// Makes each bar wide enough for its texts.
+    fn place_columns(&mut self, events: usize) {
+        for column in 1..=events {
+            let ending = self.bars.iter().filter(|bar| bar.end.map_or(events, |end| end.0) == column);
+            let letters = |bar: &Bar<'_>| bar.text(MOST_LETTERS).chars().count().max(self.remark(bar).chars().count());
+            let needed = ending.map(|bar| self.columns[bar.call] + LETTER * (letters(bar) + 2));
+            self.columns.push(needed.fold(self.columns[column - 1] + GAP, usize::max));
+        }
+    }
+
+    fn right(&self, bar: &Bar<'_>) -> usize {
+        self.columns[bar.end.map_or(self.columns.len() - 1, |end| end.0)]
+    }
+
+    /// The line below a bar.
+    fn remark(&self, bar: &Bar<'_>) -> String {
+        let legal = self.repairs.legal_results.get(&bar.call).map(|values| values.iter().map(Value::to_string));
+        let legal = legal.map(|values| format!("could have seen {}", values.collect::<Vec<_>>().join(" or ")));
+        let node = bar.invoke.node.as_ref().map(|node| format!("at {node}"));
+        cut(&node.into_iter().chain(legal).collect::<Vec<_>>().join(", "), MOST_LETTERS)
+    }
+
+    fn draw_bars(&mut self) {
+        for bar in &self.bars {
+            let (colour, dashes) = match bar.end.map(|end| end.1.kind) {
+                _ if self.repairs.misfit == Some(bar.call) => ("#d6485c", "none"),
+                Some(Kind::Ok) => ("#2ea067", "none"),
+                Some(_) => ("#dc911e", "none"),
+                None => ("#80868f", "4 3"),
+            };
+            let (x, y, width) = (self.columns[bar.call], top(bar.row), self.right(bar) - self.columns[bar.call]);
+            let text = |x: usize, y: usize, text: &str| format!(r#"<text x="{x}" y="{y}">{}</text>"#, escape(text));
+            let (below, [what, when]) = (top(self.rows) + MARGIN, bar.details());
+            let texts = text(x + LETTER, y + LINE, &bar.text(MOST_LETTERS))
+                + &text(x + LETTER, y + BAR + 14, &self.remark(bar));
+            let (title, details) =
+                (escape(&format!("{what}; {when}")), text(MARGIN, below, &what) + &text(MARGIN, below + LINE, &when));
+            let _ = writeln!(
+                self.svg,
+                "<g class=\"operation\" tabindex=\"0\" role=\"img\"><title>{title}</title><rect x=\"{x}\" y=\"{y}\" \
+                 width=\"{width}\" height=\"{BAR}\" rx=\"3\" fill=\"{colour}\" fill-opacity=\".25\" stroke=\"{colour}\" \
+                 stroke-dasharray=\"{dashes}\"/>{texts}<g class=\"details\">{details}</g></g>"
+            );
+        }
+    }
+
+    /// Draws the order in real time, without the arrows that others imply.
+    fn draw_arrows(&mut self) {
+        let precedes =
+            |one: &Bar<'_>, other: &Bar<'_>| one.end.is_some_and(|(at, end)| end.kind == Kind::Ok && at < other.call);
+        for to in self.bars.iter().filter(|_| self.bars.len() <= MOST_WITH_ARROWS) {
+            let before: Vec<_> = self.bars.iter().filter(|from| precedes(from, to)).collect();
+            for from in before.iter().filter(|from| !before.iter().any(|between| precedes(from, between))) {
+                let (x, y, end_x, end_y) =
+                    (self.right(from), top(from.row) + BAR / 2, self.columns[to.call], top(to.row) + BAR / 2);
+                let (turn, bend) = (end_x - GAP, end_x - GAP * 2 / 3);
+                let path =
+                    format!("M{x} {y}H{turn}C{bend} {y} {bend} {end_y} {} {end_y}h7m-6-4 6 4-6 4", end_x - LETTER);
+                let _ = writeln!(self.svg, r#"<path class="arrow" d="{path}" fill="none" stroke="currentColor"/>"#);
             }
         }
     }
-    bars
+
+    /// Draws each linearization point soon after its call, and after the point before it.
+    fn draw_points(&mut self) {
+        let ordered: Vec<_> =
+            self.repairs.order.iter().filter_map(|call| self.bars.iter().find(|bar| bar.call == *call)).collect();
+        let mut x = 0;
+        for (bar, number) in ordered.iter().zip(1..) {
+            x = x.max(self.columns[bar.call]) + GAP / (ordered.len() + 1);
+            let y = top(bar.row) - 3;
+            let _ = writeln!(
+                self.svg,
+                "<g class=\"point\"><circle cx=\"{x}\" cy=\"{y}\" r=\"8\" fill=\"#187a48\"/><text x=\"{x}\" y=\"{y}\" dy=\"4\" \
+                 font-size=\"11\" text-anchor=\"middle\" fill=\"#fff\">{number}</text></g>"
+            );
+        }
+    }
 }
 
-fn argument(value: &Value) -> String {
-    if value.is_null() { String::new() } else { format!(" {value}") }
-}
-
-/// True if `null` is a result of this operation, and not the lack of one.
-fn reads(f: &str) -> bool {
-    f.starts_with("read") || matches!(f, "get" | "dequeue" | "pop" | "poll")
+/// The processes in the order of their first calls, and the operations. A completion without a call is left out.
+fn bars(events: &[Event]) -> (Vec<Process>, Vec<Bar<'_>>) {
+    let (mut processes, mut bars) = (Vec::new(), Vec::<Bar<'_>>::new());
+    for (column, event) in events.iter().enumerate() {
+        let last = bars.iter_mut().rfind(|bar| bar.invoke.process == event.process);
+        match (event.kind, last) {
+            (Kind::Invoke, last) => {
+                let row = last.map_or(processes.len(), |bar| bar.row);
+                processes.extend((row == processes.len()).then_some(event.process));
+                bars.push(Bar { row, call: column, invoke: event, end: None });
+            }
+            // The time of its effect is unknown, if it has one.
+            (Kind::Info, _) | (_, None) => {}
+            (_, Some(bar)) => bar.end = bar.end.or(Some((column, event))),
+        }
+    }
+    (processes, bars)
 }
 
 impl Bar<'_> {
-    fn title(&self) -> String {
-        let Event { index, key, node, .. } = self.invoke;
-        let key = key.as_ref().map_or_else(String::new, |key| format!(", key {key}"));
-        let node = node.as_ref().map_or_else(String::new, |node| format!(", at {node}"));
-        format!("{} (event {index}{key}{node})", self.text)
+    /// The call and its result in at most so many letters.
+    fn text(&self, letters: usize) -> String {
+        let Event { f, value, .. } = self.invoke;
+        let call = if value.is_null() { f.clone() } else { format!("{f} {value}") };
+        // For these `null` is a result, and not the lack of one.
+        let reads = f.starts_with("read") || matches!(f.as_str(), "get" | "dequeue" | "pop" | "poll");
+        let text = match self.end.map(|end| end.1) {
+            Some(end) if end.kind == Kind::Fail => format!("failed: {call}"),
+            // The result of a transaction repeats its call.
+            Some(end) if f == "txn" => format!("{f} {}", end.value),
+            Some(end) if reads || end.value != *value => format!("{} → {}", cut(&call, letters * 2 / 3), end.value),
+            _ => call,
+        };
+        cut(&text, letters)
     }
+
+    fn details(&self) -> [String; 2] {
+        let at = |event: &Event| format!("{:.6} s (event {})", event.time as f64 / 1e9, event.index);
+        let key = self.invoke.key.as_ref().map(|key| format!("key {}, ", cut(key, 20))).unwrap_or_default();
+        let end = self.end.map_or("an unknown end".to_owned(), |end| at(end.1));
+        [self.text(MOST_DETAILS), format!("{key}from {} to {end}", at(self.invoke))]
+    }
+}
+
+fn cut(text: &str, letters: usize) -> String {
+    text.char_indices().nth(letters).map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
 }
 
 /// Escapes the text of an XML element. Replaces characters that XML cannot hold.
@@ -136,6 +235,23 @@ mod tests {
     use crate::history::History;
 
     #[test]
+    fn a_stale_read_is_shown_with_the_value_that_was_due() {
+        let mut history = History::default();
+        for (f, argument, result) in [("write", Some(1), 1), ("write", Some(2), 2), ("read", None, 1)] {
+            let call = history.call(0, f, argument);
+            history.ok(call, result);
+        }
+        let svg =
+            explained(&Witness { key: None, reason: String::new(), events: history.events }, "register".parse().ok());
+        assert!(svg.contains(">could have seen 2<"), "{svg}");
+        assert_eq!(
+            [r#"class="arrow""#, r#"class="point""#, r##"fill="#d6485c""##].map(|it| svg.matches(it).count()),
+            [2, 2, 1],
+            "{svg}"
+        );
+    }
+
+    #[test]
     fn operations_lie_in_the_rows_of_their_processes() {
         let mut history = History::default();
         let write = history.call(0, "write", "<b>");
@@ -143,9 +259,9 @@ mod tests {
         history.ok(read, ());
         history.info(write);
         let svg = svg(&Witness { key: None, reason: "a & b".to_owned(), events: history.events });
-        assert!(svg.contains("<title>a &amp; b</title>"), "{svg}");
+        assert!(svg.contains("<desc>a &amp; b</desc>"), "{svg}");
         assert!(svg.contains("write \"&lt;b&gt;\"</text>") && !svg.contains("<b>"), "{svg}");
         assert!(svg.contains("read → null</text>"), "{svg}");
-        assert_eq!(svg.matches("stroke-dasharray").count(), 1, "the write has no known end: {svg}");
+        assert_eq!(svg.matches(r#"dasharray="4 3""#).count(), 1, "the write has no known end: {svg}");
     }
 }

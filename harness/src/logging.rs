@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use indicatif::ProgressBar;
@@ -11,13 +12,16 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, fmt};
 
+static QUIET: AtomicBool = AtomicBool::new(false);
 static RUN_LOG: Mutex<Option<File>> = Mutex::new(None);
 static PROGRESS: Mutex<Option<ProgressBar>> = Mutex::new(None);
 
 /// Initialises logging. Standard error gets warnings, or more with `-v`; the run's file gets all messages of grudge's
 /// crates at level `debug`.
-pub fn init(verbose: u8) {
+pub fn init(verbose: u8, quiet: bool) {
+    QUIET.store(quiet, Ordering::Relaxed);
     let level = match verbose {
+        _ if quiet => LevelFilter::ERROR,
         0 => LevelFilter::WARN,
         1 => LevelFilter::INFO,
         2 => LevelFilter::DEBUG,
@@ -35,6 +39,11 @@ pub fn init(verbose: u8) {
         .with_filter(targets(LevelFilter::DEBUG, LevelFilter::from_level(Level::WARN)));
     // Only tests call this twice, and the first subscriber will do.
     let _ = tracing_subscriber::registry().with(screen).with(file).try_init();
+}
+
+/// True if standard error is for errors only.
+pub(crate) fn is_quiet() -> bool {
+    QUIET.load(Ordering::Relaxed)
 }
 
 fn targets(ours: LevelFilter, others: LevelFilter) -> Targets {

@@ -33,7 +33,7 @@ pub fn command(spec: &TestSpec, store: &Path) -> Result<Command, Failure> {
     if let SystemRef::Described(system) = &spec.system {
         command.envs(system.secrets.variables());
     }
-    command.arg("test").arg(&file).arg("--json").arg("--store").arg(store).stdin(Stdio::null());
+    command.arg("test").arg(&file).args(["--quiet", "--json", "--store"]).arg(store).stdin(Stdio::null());
     Ok(command)
 }
 

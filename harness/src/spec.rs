@@ -14,6 +14,7 @@ use grudge_checkers::transactions::Isolation;
 use grudge_nodes::bugs::Bug;
 use grudge_nodes::kind::ReplicaKind;
 use grudge_workloads::client::{ClientOptions, SqlIsolation};
+use grudge_workloads::client_binding::ClientBinding;
 use grudge_workloads::registry;
 use grudge_workloads::workload::{Options, Workload};
 use jiff::SignedDuration;
@@ -326,9 +327,19 @@ impl TestSpec {
                 system.name
             )));
         }
-        let workload = registry::find(&self.workload, system.client_binding(), &self.options())
-            .map_err(|error| Failure::BadArguments(error.to_string()))?;
+        let workload = self.workload_over(system.client_binding())?;
         Ok((system, workload))
+    }
+
+    /// Its workload with these clients.
+    pub(crate) fn workload_over(&self, clients: impl Into<ClientBinding>) -> Result<Workload, Failure> {
+        registry::find(&self.workload, clients, &self.options()).map_err(|error| {
+            let names = registry::list()
+                .iter()
+                .map(|it| it.name)
+                .filter(|_| matches!(error, registry::Unsupported::Unknown { .. }));
+            Failure::BadArguments(format!("{error}{}", bundled::did_you_mean(&bundled::similar(&self.workload, names))))
+        })
     }
 
     /// All kinds of faults that it may inject.

@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use jiff::Timestamp;
 
+/// The name of [`RunFolder::lanes`].
+pub(crate) const LANES: &str = "nodes.csv";
+
 /// The folder with all files of one run.
 #[derive(Clone, Debug)]
 pub struct RunFolder {
@@ -89,11 +92,60 @@ impl RunFolder {
         self.path.join("nodes")
     }
 
+    /// The roles, failpoints and log lines of the nodes over time.
+    #[must_use]
+    pub fn lanes(&self) -> PathBuf {
+        self.path.join(LANES)
+    }
+
     /// The harness's own log.
     #[must_use]
     pub fn log(&self) -> PathBuf {
         self.path.join("grudge.log")
     }
+}
+
+/// A path relative to the current folder, if it is below that.
+pub(crate) fn relative(path: &Path) -> String {
+    let here = std::env::current_dir().unwrap_or_default();
+    path.strip_prefix(here).unwrap_or(path).display().to_string()
+}
+
+/// The folders of runs and suites, relative to their store.
+#[derive(Default)]
+pub(crate) struct StoreContents {
+    pub runs: Vec<PathBuf>,
+    pub suites: Vec<PathBuf>,
+}
+
+/// Finds all runs and suites. It follows no link, and does not look into runs.
+pub(crate) fn find(store: &Path) -> StoreContents {
+    let (mut found, mut open) = (StoreContents::default(), vec![PathBuf::new()]);
+    while let Some(path) = open.pop() {
+        let folder = store.join(&path);
+        if is_run(&folder) {
+            found.runs.push(path);
+            continue;
+        }
+        let inside = fs::read_dir(&folder).into_iter().flatten().flatten();
+        open.extend(
+            inside
+                .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
+                .map(|entry| path.join(entry.file_name())),
+        );
+        found.suites.extend(is_suite(&folder).then_some(path));
+    }
+    found
+}
+
+/// A suite has a `test.toml` outside of the run, too. A run that did not start has only `nodes` beside it.
+pub(crate) fn is_run(folder: &Path) -> bool {
+    folder.join("test.toml").is_file()
+        && ["results.json", "history.csv", "nodes"].iter().any(|name| folder.join(name).exists())
+}
+
+pub(crate) fn is_suite(folder: &Path) -> bool {
+    folder.join("suite.json").is_file()
 }
 
 /// Writes a whole file.

@@ -4,7 +4,7 @@
 //! | block | meaning |
 //! |---|---|
 //! | `sh` | each line is a command that exits with 0, or as its comment says: `# exit 1`, `# exit 0 or 2`; `\` continues a line |
-//! | `sh needs=etcd,curl` | the same, skipped where a system (`grudge list systems`) or a program is not installed |
+//! | `sh needs=etcd,curl,python:pandas` | the same, skipped where a system (`grudge list systems`), a program or a module is not installed |
 //! | `sh not-run=long` | shown only, for the reason given; the options of its `grudge` commands must exist |
 //! | `toml file=kv.toml` | written to that file, for the commands after it; any language |
 //! | `text output` | printed by the command before it: these lines in this order; a number stands for any number, `…` for any text |

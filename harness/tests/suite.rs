@@ -39,7 +39,7 @@ fn a_suite_reports_verdicts_in_every_format() {
     assert!(page.starts_with("what was there\n## small"), "it is appended: {page}");
     let kept = fs::read_dir(store.join("suite-small")).expect("a folder").flatten().next().expect("the suite's");
     let junit = fs::read_to_string(kept.path().join("junit.xml")).expect("junit.xml was written");
-    assert!(junit.contains("tests=\"2\" skipped=\"0\" failures=\"0\" errors=\"0\""), "{junit}");
+    assert!(junit.contains("tests=\"2\" failures=\"0\" errors=\"0\""), "{junit}");
     let run = kept.path().join("raft-stale-read-3/raft-register/latest");
     for file in ["history.csv", "results.json", "report.html"] {
         assert!(run.join(file).is_file(), "{file} of each run is kept");
@@ -115,4 +115,27 @@ fn a_bad_suite_is_refused_with_its_line() {
     assert!(text(&output.stderr).contains("line 2: chubby-register: unknown system `chubby`"), "{}", told(&output));
     let shard = grudge(&["suite", &small(), "--shard", "3/2"]);
     assert_eq!(shard.status.code(), Some(254), "{}", told(&shard));
+}
+
+#[test]
+fn a_merge_names_the_missing_shard_until_it_has_run() {
+    let Some(_turn) = turn("suite") else { return };
+    let suite = "seeds = 2\nset = { time = '1s', nodes = 1 }\n[[test]]\nsystem = 'raft'\nfaults = 'none'";
+    let (_, folder) = binary::run(suite, "suite test.toml --seed 7 --shard 1/2", 0);
+    let run = |line: &str| binary::command(folder.path(), line).output().expect("the binary was built");
+    let (half, rerun) = (run("suite merge store"), "suite test.toml --seed 7 --shard 2/2");
+    assert!(half.status.code() == Some(2) && text(&half.stdout).contains(rerun), "{}", told(&half));
+    assert!(run(rerun).status.success());
+    let whole = run("suite merge store");
+    assert!(whole.status.success() && text(&whole.stdout).contains("2 tests: 2 as expected"), "{}", told(&whole));
+}
+
+#[test]
+fn the_kubernetes_jobs_fit_the_schemas_of_kubernetes() {
+    if let Some(reason) = grudge_testing::missing_python_module("kubernetes_validate") {
+        return grudge_testing::skip("python", reason);
+    }
+    let jobs = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/shards/kubernetes.yaml");
+    let output = Command::new("kubernetes-validate").args(["--strict", jobs]).output().expect("it is installed");
+    assert!(output.status.success() && told(&output).matches("passed for resource").count() == 3, "{}", told(&output));
 }

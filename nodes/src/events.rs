@@ -124,6 +124,12 @@ pub fn read(path: &Path) -> Result<Vec<(u64, ReplicaEvent)>, EventsError> {
     Ok(events)
 }
 
+/// The event in a line of the file, if it has one.
+#[must_use]
+pub fn event_in(line: &str) -> Option<ReplicaEvent> {
+    if let EventLine::Event(event) = parse(line)? { Some(event) } else { None }
+}
+
 pub(crate) enum EventLine {
     Life,
     Event(ReplicaEvent),

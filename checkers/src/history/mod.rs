@@ -23,6 +23,7 @@ mod reading;
 mod recording;
 pub(crate) mod rules;
 mod schema;
+mod selected;
 mod spelling;
 mod tape;
 mod text;

@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::format::{Format, Reader};
 use super::independent::{Independent, extract_key};
 use super::reading::Reading;
+use super::selected::SelectedTape;
 use super::written_values::WrittenValues;
 use super::{Event, Kind, ReadError, Tape, foreign, rules};
 
@@ -71,7 +72,16 @@ impl<R: Read, F: Fn() -> io::Result<R>> Recording<F> {
     /// # Errors
     /// As of [`Format::write`].
     pub fn convert<W: Write>(&self, sink: W, to: Format) -> io::Result<()> {
-        if self.is_jepsen() { to.write(sink, &JepsenTape(self)) } else { to.write(sink, self) }
+        self.convert_selected(sink, to, &|_| true)
+    }
+
+    /// The same for only the operations whose calls are wanted. Events of the nemesis are always written.
+    ///
+    /// # Errors
+    /// As [`Recording::convert`].
+    pub fn convert_selected<W: Write>(&self, sink: W, to: Format, wanted: &dyn Fn(&Event) -> bool) -> io::Result<()> {
+        let selected = SelectedTape { tape: self, wanted };
+        if self.is_jepsen() { to.write(sink, &JepsenTape(&selected)) } else { to.write(sink, &selected) }
     }
 
     /// As [`Tape::play`], until `each` returns `Break`.

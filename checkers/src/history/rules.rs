@@ -37,3 +37,8 @@ pub(crate) fn unchecked(first: &Event) -> Option<&str> {
     let reason = first.extra.iter().find(|(name, _)| name == UNCHECKED).map(|(_, reason)| reason.as_str());
     reason.filter(|reason| !reason.is_empty())
 }
+
+/// The fields of a first event that are about the whole history.
+pub(super) fn declarations(first: &Event) -> impl Iterator<Item = &(String, String)> {
+    first.extra.iter().filter(|(name, _)| name == NAME || name == UNCHECKED)
+}

@@ -10,7 +10,6 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::shrink;
 use super::spec_args::fresh_seed;
-use super::status::StatusLine;
 use crate::exit::{Exit, Failure};
 use crate::fault::BackendKind;
 use crate::hunt::report::{self, BugRow, HuntReport};
@@ -20,6 +19,7 @@ use crate::names::value_name;
 use crate::report::terminal;
 use crate::shrink::FailureKind;
 use crate::spec::{self};
+use crate::status::StatusLine;
 use crate::{interrupt, sim, store};
 
 const AFTER_HELP: &str = "\
@@ -86,7 +86,7 @@ pub(super) fn run(args: &HuntArgs) -> Result<Exit, Failure> {
         jobs: args.jobs.map_or_else(crate::trials::all_cores, usize::from),
     };
     interrupt::install_handlers().context("cannot install signal handlers")?;
-    let status = StatusLine::new();
+    let status = StatusLine::new("starting");
     let mut bugs = Vec::new();
     for (bug, scenario) in &scenarios {
         let name = value_name(bug);
@@ -101,7 +101,7 @@ pub(super) fn run(args: &HuntArgs) -> Result<Exit, Failure> {
         if interrupt::requested() && row.found == 0 {
             break;
         }
-        status.print_above(&table::line(&row));
+        status.above(|| terminal::print_status(&table::line(&row)));
         bugs.push(row);
     }
     status.set_step("control: the same tests without bugs");

@@ -19,21 +19,26 @@ mod completions;
 mod deployment;
 mod disk;
 mod doctor;
+mod export;
+mod history;
+mod history_input;
 mod hold;
 mod hosts_args;
 mod hunt;
 mod init;
 mod list;
+mod merge;
 mod node;
+mod prune;
 mod real;
 mod replay;
 mod report;
+mod serve;
 mod session;
 mod show;
 mod shrink;
 mod sim;
 mod spec_args;
-mod status;
 mod suite;
 mod test;
 mod up;
@@ -71,6 +76,9 @@ struct Cli {
     /// Log more to standard error; repeat for more detail (-vv, -vvv)
     #[arg(short, long, global = true, action = ArgAction::Count)]
     verbose: u8,
+    /// Print no progress and no warnings: only results and errors
+    #[arg(short, long, global = true, conflicts_with = "verbose")]
+    quiet: bool,
 }
 
 #[derive(Debug, Subcommand)]
@@ -94,7 +102,17 @@ enum Command {
     /// Reduce the test of a failed run to a smaller one that fails in the same way
     Shrink(shrink::ShrinkArgs),
     /// Run a suite file: many tests with one time budget, for nightly CI
-    Suite(suite::SuiteArgs),
+    Suite(Box<suite::SuiteArgs>),
+    /// Show a store in the browser: runs, defects, trends and suites
+    Serve(serve::ServeArgs),
+    /// Write a run as a Perfetto trace, OpenTelemetry spans or a Parquet table
+    Export(export::ExportArgs),
+    /// Draw the latencies and rates of a history as SVG or PNG
+    Plot(export::PlotArgs),
+    /// Count, cut or print a history
+    History(history::HistoryArgs),
+    /// Remove old runs from a store
+    Prune(prune::PruneArgs),
     /// Start a cluster to use by hand, until Ctrl-C
     Up(up::UpArgs),
     /// Measure how fast the planted bugs are found, to test grudge itself
@@ -140,7 +158,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> Exit {
     };
     // These processes write logs of their own.
     if !matches!(cli.command, Command::Node(_) | Command::Disk(_) | Command::Init(_)) {
-        logging::init(cli.verbose);
+        logging::init(cli.verbose, cli.quiet);
     }
     report_panics();
     let outcome = panic::catch_unwind(panic::AssertUnwindSafe(|| dispatch(cli.command)));
@@ -171,6 +189,11 @@ fn dispatch(command: Command) -> Result<Exit, Failure> {
         Command::Shrink(args) => shrink::run(&args),
         Command::Hunt(args) => hunt::run(&args),
         Command::Check(args) => check::run(&args),
+        Command::Serve(args) => serve::run(&args),
+        Command::Export(args) => export::export(&args),
+        Command::Plot(args) => export::plot(&args),
+        Command::History(args) => history::run(&args),
+        Command::Prune(args) => prune::run(&args),
         Command::Up(args) => up::run(&args),
         Command::Replay(args) => replay::run(&args),
         Command::Report(args) => report::run(&args),

@@ -19,7 +19,7 @@ use crate::cluster::{self, Node};
 use crate::exit::Failure;
 use crate::fault::{self, FaultKind};
 use crate::logging;
-use crate::report::Results;
+use crate::report::{Environment, Results};
 use crate::runner::stop::Stop;
 use crate::runner::{Run, RunResult};
 use crate::spec::{self, TestSpec};
@@ -115,8 +115,12 @@ impl PreparedRun {
         };
         let ran = run.execute(cluster.fault_backend(), stop).await;
         cluster.down().await;
-        let RunResult { history, judgements } = ran?;
-        let results = Results::new(spec, started, &history, judgements)?;
+        let RunResult { history, judgements, longest_stall } = ran?;
+        // On hosts the system is not installed here.
+        let version = if in_containers { system.installed_version().await } else { None };
+        let environment =
+            Environment { system: version, longest_stall: longest_stall.as_secs_f64(), ..Environment::here() };
+        let results = Results::new(spec, started, &history, judgements)?.in_environment(environment);
         results.write(&folder, &history)?;
         Ok(results)
     }

@@ -9,6 +9,7 @@ use grudge_nodes::bugs::Bug;
 use crate::exit::Failure;
 use crate::runner::stop::{self, Stop};
 use crate::sandbox::{self, Network};
+use crate::status::StatusLine;
 use crate::system::{System, SystemRef};
 
 /// The system, after checking that it supports so many nodes and these bugs.
@@ -46,6 +47,7 @@ pub(super) fn in_sandbox<T, F: Future<Output = Result<T, Failure>>>(
 
 /// Waits for a cluster to start, or for an interrupt.
 pub(super) async fn up<T>(starting: impl Future<Output = Result<T, Failure>>, stop: &mut Stop) -> Result<T, Failure> {
+    let _status = StatusLine::new("starting");
     tokio::select! {
         cluster = starting => cluster,
         () = stop.wait() => Err(Failure::Harness(anyhow!("interrupted before the cluster was ready; nothing was tested"))),

@@ -7,12 +7,12 @@ use anyhow::Context;
 use clap::Args;
 use jiff::SignedDuration;
 
-use super::status::StatusLine;
 use crate::exit::{Exit, Failure};
 use crate::nemesis::Schedule;
 use crate::report::terminal;
 use crate::shrink::{self, CandidateRunner, FailedRun, FailureKind, ProcessRunner, ShrinkSearch, SimulationRunner};
 use crate::spec::{self, TestSpec};
+use crate::status::StatusLine;
 use crate::{interrupt, store};
 
 /// Default number of other seeds per candidate in simulation.
@@ -54,6 +54,9 @@ pub(super) struct ShrinkArgs {
     /// Write the smaller test to this file [default: small.toml in the run's folder]
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
+    /// Print the smaller test and the path of its file as JSON
+    #[arg(long)]
+    json: bool,
 }
 
 pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
@@ -75,7 +78,12 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
     };
     let file = args.output.clone().unwrap_or_else(|| args.run.join("small.toml"));
     store::write(&file, text.as_bytes())?;
-    terminal::print(&text);
+    match args.json {
+        true => terminal::print_json(
+            &serde_json::json!({ "file": file.to_string_lossy(), "test": text.parse::<toml::Table>().ok() }),
+        )?,
+        false => terminal::print(&text),
+    }
     terminal::print_status(&format!("written to {}\n", file.display()));
     Ok(Exit::Valid)
 }
@@ -114,12 +122,11 @@ fn smallest(
     schedule: &Schedule,
     runner: &mut dyn CandidateRunner,
 ) -> Result<Option<TestSpec>, Failure> {
-    let status = StatusLine::new();
+    let status = StatusLine::new("shrinking: reproducing the failure");
     let size = |spec: &TestSpec| {
         let TestSpec { script, nodes, concurrency, time, .. } = spec;
         status.set_step(format!("shrinking: {} faults, {nodes} nodes, {concurrency} workers, {time:#}", script.len()));
     };
-    status.set_step("shrinking: reproducing the failure");
     let mut search = ShrinkSearch::new(runner, &size);
     let small = search.reproduce(spec, schedule)?.map(|failing| search.shrink(failing));
     let tried = search.tried.to_string();

@@ -1,31 +1,34 @@
 //! `grudge sim`: runs a test in simulation, with one seed or many.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::io::IsTerminal;
 use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::Args;
 use grudge_checkers::verdict::Verdict;
-use indicatif::{ProgressBar, ProgressStyle};
 use jiff::Timestamp;
+use serde_json::{Value, json};
 
 use super::spec_args::SpecArgs;
 use super::{heading, shrink};
 use crate::exit::{Exit, Failure};
 use crate::fault::BackendKind;
+use crate::interrupt;
+use crate::lanes::LaneWriter;
 use crate::nemesis::Schedule;
-use crate::report::{CheckRecord, Results, terminal};
+use crate::report::{CheckRecord, Environment, Results, Triage, terminal};
 use crate::shrink::FailureKind;
 use crate::sim::{self, SimulatedRun};
 use crate::spec::{self, TestSpec};
+use crate::status::StatusLine;
 use crate::store::{self, RunFolder};
 use crate::trials::{self, Budget};
-use crate::{interrupt, logging};
 
 /// Maximum number of run folders kept for failing seeds; the command that repeats a run is printed for all.
 const MOST_KEPT: usize = 20;
@@ -55,11 +58,11 @@ pub(super) struct SimArgs {
     /// seeds, the first of each that fail alike. Takes up to 2 minutes in all
     #[arg(long)]
     shrink: bool,
-    /// Write the run's folder below this directory; of many seeds, only the first 20 that fail are kept
+    /// Write the run's folder below this directory; of many seeds, only the first 20 that fail and one of each kind
     #[arg(long, value_name = "DIR", default_value = "store", help_heading = heading::OUTPUT)]
     store: PathBuf,
-    /// Print results.json instead of the summary
-    #[arg(long, conflicts_with = "seeds", help_heading = heading::OUTPUT)]
+    /// Print results.json instead of the summary; of many seeds, the failing ones by their fingerprints
+    #[arg(long, help_heading = heading::OUTPUT)]
     json: bool,
 }
 
@@ -113,7 +116,9 @@ pub(super) fn save_run(
     let csv = simulated.csv().context("cannot write the history as CSV")?;
     store::write(&folder.history(), &csv)?;
     simulated.schedule.save(&folder.schedule())?;
-    let results = Results::new(spec.clone(), started, &simulated.history, simulated.judgements.clone())?;
+    let results = Results::new(spec.clone(), started, &simulated.history, simulated.judgements.clone())?
+        .in_environment(Environment { simulated: true, ..Environment::here() });
+    LaneWriter::create(&folder.lanes())?.append(simulated.lanes.iter().cloned())?;
     results.write(&folder, &simulated.history)?;
     Ok((folder, results))
 }
@@ -129,14 +134,8 @@ fn save_reduced_test(
     let Some(text) = shrink::in_simulation(spec, schedule, kind, shrink::SEEDS, budget)? else { return Ok(()) };
     let file = folder.path().join("small.toml");
     store::write(&file, text.as_bytes())?;
-    terminal::print_status(&format!("reduced test: grudge sim {}\n", relative(&file)));
+    terminal::print_status(&format!("reduced test: grudge sim {}\n", store::relative(&file)));
     Ok(())
-}
-
-/// A path relative to the current folder, if it is below that.
-fn relative(path: &Path) -> String {
-    let here = std::env::current_dir().unwrap_or_default();
-    path.strip_prefix(here).unwrap_or(path).display().to_string()
 }
 
 /// The result of one seed of a sweep.
@@ -145,6 +144,7 @@ struct SeedResult {
     verdict: Verdict,
     /// The checks that failed.
     kind: FailureKind,
+    triage: Option<Triage>,
     /// The run folder, if it was kept.
     folder: Option<RunFolder>,
     operations: u64,
@@ -157,12 +157,16 @@ fn sweep(args: &SimArgs, spec: &TestSpec, seeds: Range<u64>) -> Result<Exit, Fai
     let jobs = args.jobs.map_or_else(trials::all_cores, usize::from);
     interrupt::install_handlers().context("cannot install signal handlers")?;
     let wanted = seeds.end - seeds.start;
-    let progress = SweepProgress::new(wanted);
+    let progress =
+        SweepProgress { status: StatusLine::new("starting"), seeds: wanted, done: 0.into(), failed: Mutex::default() };
     let trials = trials::run(seeds, jobs, Budget::UNLIMITED, |seed| {
         try_seed(args, &TestSpec { seed, ..spec.clone() }, &progress).map(ControlFlow::Continue)
     })?;
     drop(progress);
-    terminal::print(&summary(spec, &trials, begun.elapsed()));
+    match args.json {
+        true => terminal::print_json(&summary_as_json(spec, &trials))?,
+        false => terminal::print(&summary(spec, &trials, begun.elapsed())),
+    }
     if args.shrink {
         shrink_each_kind(args, spec, &trials)?;
     }
@@ -177,12 +181,8 @@ fn sweep(args: &SimArgs, spec: &TestSpec, seeds: Range<u64>) -> Result<Exit, Fai
 
 /// Shrinks the first seed of each kind of failure; they share the time limit.
 fn shrink_each_kind(args: &SimArgs, spec: &TestSpec, trials: &[SeedResult]) -> Result<(), Failure> {
-    let mut first: Vec<&SeedResult> = Vec::new();
-    for trial in trials.iter().filter(|trial| !trial.kind.is_valid()) {
-        if !first.iter().any(|other| other.kind == trial.kind) {
-            first.push(trial);
-        }
-    }
+    let first: Vec<_> =
+        groups(trials).into_iter().map(|(_, alike)| alike[0]).filter(|trial| !trial.kind.is_valid()).collect();
     let end = Instant::now() + shrink::BUDGET;
     for (index, trial) in first.iter().enumerate() {
         if interrupt::requested() {
@@ -205,20 +205,20 @@ fn shrink_each_kind(args: &SimArgs, spec: &TestSpec, trials: &[SeedResult]) -> R
 fn try_seed(args: &SimArgs, spec: &TestSpec, progress: &SweepProgress) -> Result<SeedResult, Failure> {
     let simulated = sim::run(spec)?;
     let verdict = simulated.verdict();
-    let mut kept = None;
+    let triage = Triage::of(&spec.name(), &simulated.judgements, 0.0);
+    let (keep, mut kept) = (progress.count(triage.as_ref()), None);
     if verdict != Verdict::Valid {
         let mut text = failure_message(spec, &verdict, &simulated.judgements);
-        if progress.kept.fetch_add(1, Ordering::Relaxed) < MOST_KEPT {
+        if keep {
             let (folder, _) = save_run(&args.store, spec, Timestamp::now(), &simulated)?;
-            let _ = writeln!(text, "  run: {}", relative(folder.path()));
+            let _ = writeln!(text, "  run: {}", store::relative(folder.path()));
             kept = Some(folder);
         }
-        progress.print(&text);
+        progress.status.above(|| if args.json { terminal::print_status(&text) } else { terminal::print(&text) });
     }
-    progress.count(&verdict, simulated.simulated);
     let (digest, operations) = (simulated.digest()?, simulated.operations());
     let (seed, kind) = (spec.seed, FailureKind::of(&simulated.judgements));
-    Ok(SeedResult { seed, verdict, kind, folder: kept, operations, simulated: simulated.simulated, digest })
+    Ok(SeedResult { seed, verdict, kind, triage, folder: kept, operations, simulated: simulated.simulated, digest })
 }
 
 /// The message about a seed that is not valid, printed at once.
@@ -251,24 +251,45 @@ fn reproduce_command(seed: u64, args: impl IntoIterator<Item = String>) -> Strin
     format!("{} --seed {seed}", words.join(" "))
 }
 
+/// The seeds that are not valid, by their fingerprints.
+fn groups(trials: &[SeedResult]) -> Vec<(&Triage, Vec<&SeedResult>)> {
+    let mut groups = BTreeMap::new();
+    for (triage, trial) in trials.iter().filter_map(|trial| Some((trial.triage.as_ref()?, trial))) {
+        groups.entry((triage.class, &triage.shape)).or_insert((triage, Vec::new())).1.push(trial);
+    }
+    groups.into_values().collect()
+}
+
+fn summary_as_json(spec: &TestSpec, trials: &[SeedResult]) -> Value {
+    let failures = groups(trials).into_iter().map(|(triage, alike)| {
+        let run = alike.iter().find_map(|trial| trial.folder.as_ref()).map(|folder| store::relative(folder.path()));
+        json!({ "triage": triage, "seeds": Value::from_iter(alike.iter().map(|trial| trial.seed)), "run": run })
+    });
+    json!({ "test": spec.name(), "seeds": trials.len(), "failures": Value::from_iter(failures) })
+}
+
 fn summary(spec: &TestSpec, trials: &[SeedResult], wall: Duration) -> String {
     let count = |wanted: &str| trials.iter().filter(|trial| trial.verdict.name() == wanted).count();
     let operations: u64 = trials.iter().map(|trial| trial.operations).sum();
     let simulated: Duration = trials.iter().map(|trial| trial.simulated).sum();
     let mut digest = crc32fast::Hasher::new();
     trials.iter().for_each(|trial| digest.update(&trial.digest.to_be_bytes()));
-    format!(
-        "{}  {} nodes, {} workers, {} seeds: {} valid, {} invalid, {} unknown; {operations} operations\n{}\nchecksum of all histories: {:08x}\n",
-        spec.name(),
-        spec.nodes,
-        spec.concurrency,
-        trials.len(),
-        count("valid"),
-        count("invalid"),
-        count("unknown"),
-        speed(simulated, wall),
-        digest.finalize()
-    )
+    let groups = groups(trials)
+        .into_iter()
+        .map(|(triage, alike)| format!("{} × {triage}, first with seed {}\n", alike.len(), alike[0].seed));
+    groups.collect::<String>()
+        + &format!(
+            "{}  {} nodes, {} workers, {} seeds: {} valid, {} invalid, {} unknown; {operations} operations\n{}\nchecksum of all histories: {:08x}\n",
+            spec.name(),
+            spec.nodes,
+            spec.concurrency,
+            trials.len(),
+            count("valid"),
+            count("invalid"),
+            count("unknown"),
+            speed(simulated, wall),
+            digest.finalize()
+        )
 }
 
 /// `simulated 41.2 s in 0.05 s of real time (824 times as fast)`
@@ -281,60 +302,23 @@ fn speed(simulated: Duration, wall: Duration) -> String {
     )
 }
 
-/// The progress line of a sweep on standard error, on a terminal only.
+/// The status line of a sweep.
 struct SweepProgress {
-    bar: ProgressBar,
-    begun: Instant,
-    invalid: AtomicU64,
-    unknown: AtomicU64,
-    milliseconds: AtomicU64,
-    /// Number of failing seeds so far.
-    kept: AtomicUsize,
+    status: StatusLine,
+    seeds: u64,
+    done: AtomicU64,
+    /// The number of failing seeds so far, by fingerprint.
+    failed: Mutex<BTreeMap<String, usize>>,
 }
 
 impl SweepProgress {
-    fn new(seeds: u64) -> SweepProgress {
-        let bar = if std::io::stderr().is_terminal() { ProgressBar::new(seeds) } else { ProgressBar::hidden() };
-        let style = ProgressStyle::with_template("{elapsed:>4} {wide_bar:.cyan/dim} {pos}/{len} seeds  {msg}")
-            .expect("the template is a constant")
-            .progress_chars("━╸─");
-        bar.set_style(style);
-        logging::set_progress(Some(bar.clone()));
-        let count = || AtomicU64::new(0);
-        SweepProgress {
-            bar,
-            begun: Instant::now(),
-            invalid: count(),
-            unknown: count(),
-            milliseconds: count(),
-            kept: AtomicUsize::new(0),
-        }
-    }
-
-    fn count(&self, verdict: &Verdict, simulated: Duration) {
-        match verdict {
-            Verdict::Valid => {}
-            Verdict::Invalid { .. } => drop(self.invalid.fetch_add(1, Ordering::Relaxed)),
-            Verdict::Unknown { .. } => drop(self.unknown.fetch_add(1, Ordering::Relaxed)),
-        }
-        let passed = u64::try_from(simulated.as_millis()).unwrap_or(u64::MAX);
-        let total = Duration::from_millis(self.milliseconds.fetch_add(passed, Ordering::Relaxed) + passed);
-        let ratio = total.as_secs_f64() / self.begun.elapsed().as_secs_f64().max(1e-9);
-        let (invalid, unknown) = (self.invalid.load(Ordering::Relaxed), self.unknown.load(Ordering::Relaxed));
-        self.bar.inc(1);
-        self.bar.set_message(format!("{invalid} invalid {unknown} unknown  {ratio:.0}x"));
-    }
-
-    /// Prints a result above the line.
-    fn print(&self, text: &str) {
-        self.bar.suspend(|| terminal::print(text));
-    }
-}
-
-impl Drop for SweepProgress {
-    fn drop(&mut self) {
-        logging::set_progress(None);
-        self.bar.finish_and_clear();
+    /// Counts a seed. Returns true if its run is to be kept: it is one of the first that fail, or the first of its kind.
+    fn count(&self, triage: Option<&Triage>) -> bool {
+        let mut failed = self.failed.lock().expect("no holder panics");
+        let alike = triage.map(|it| *failed.entry(it.fingerprint.clone()).and_modify(|count| *count += 1).or_insert(1));
+        let (done, all) = (self.done.fetch_add(1, Ordering::Relaxed) + 1, failed.values().sum::<usize>());
+        self.status.set_step(format!("{done} of {} seeds, {all} not valid", self.seeds));
+        alike.is_some_and(|alike| alike == 1 || all <= MOST_KEPT)
     }
 }
 

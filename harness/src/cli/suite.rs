@@ -2,8 +2,6 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::fs::OpenOptions;
-use std::io::Write as _;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -12,19 +10,19 @@ use anyhow::Context;
 use clap::Args;
 use jiff::{SignedDuration, Timestamp};
 
-use super::heading;
+use super::merge::{self, MergeArgs, SuiteOutput};
 use super::spec_args::fresh_seed;
-use super::status::StatusLine;
 use crate::exit::{Exit, Failure};
 use crate::report::terminal;
 use crate::runner::stop::{self, Stop};
 use crate::spec;
+use crate::status::StatusLine;
 use crate::suite::atlas::{self, Atlas};
 use crate::suite::outcome::TestOutcome;
 use crate::suite::report::{self, SuiteReport, TestRow};
 use crate::suite::run::SuiteRunner;
 use crate::suite::shard::Shard;
-use crate::suite::{Suite, SuiteTest, child, markdown, table};
+use crate::suite::{Suite, SuiteTest, child, table};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -39,11 +37,13 @@ Exit codes, the first that applies:
   0    every test ended as expected";
 
 #[derive(Debug, Args)]
-#[command(after_help = AFTER_HELP)]
+#[command(after_help = AFTER_HELP, args_conflicts_with_subcommands = true, subcommand_negates_reqs = true, disable_help_subcommand = true)]
 pub(super) struct SuiteArgs {
+    #[command(subcommand)]
+    command: Option<SuiteCommand>,
     /// A suite (see `grudge list suites`), or the file of one
-    #[arg(value_name = "SUITE|FILE.toml")]
-    file: PathBuf,
+    #[arg(value_name = "SUITE|FILE.toml", required = true)]
+    file: Option<PathBuf>,
     /// Seed from which the tests' seeds are drawn, unless the file sets them [default: random, printed]
     #[arg(long, value_name = "S", allow_negative_numbers = true)]
     seed: Option<u64>,
@@ -62,26 +62,30 @@ pub(super) struct SuiteArgs {
     /// List the tests with their commands, without running them
     #[arg(long)]
     list: bool,
-    /// Append a summary in Markdown to this file, such as $GITHUB_STEP_SUMMARY
-    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
-    summary: Option<PathBuf>,
-    /// Write the runs' folders below this directory
-    #[arg(long, value_name = "DIR", default_value = "store", help_heading = heading::OUTPUT)]
-    store: PathBuf,
-    /// Print suite.json instead of the table
-    #[arg(long, help_heading = heading::OUTPUT)]
-    json: bool,
+    #[command(flatten)]
+    output: SuiteOutput,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum SuiteCommand {
+    /// Join the shards of one night into one report, and name those that are missing
+    Merge(MergeArgs),
 }
 
 pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
-    let suite = Suite::read(&args.file, args.seed.unwrap_or_else(fresh_seed))?;
+    if let Some(SuiteCommand::Merge(args)) = &args.command {
+        return merge::run(args);
+    }
+    let file = args.file.as_ref().expect("it is required without a subcommand");
+    let suite = Suite::read(file, args.seed.unwrap_or_else(fresh_seed))?;
     let tests = wanted(args, &suite)?;
     if args.list {
         tests.iter().for_each(|test| terminal::print(&format!("{}: {}\n", test.name, test.again)));
         return Ok(Exit::Valid);
     }
+    let earlier = args.output.earlier(&suite.name, args.shard.map(|_| suite.seed))?;
     let (started, begun) = (Timestamp::now(), Instant::now());
-    let folder = report::folder(&args.store, &suite.name, started)?;
+    let folder = report::folder(&args.output.store, &suite.name, started)?;
     terminal::print_status(&format!("{}: {} tests, seed {}\n", suite.name, tests.len(), suite.seed));
     let rows = perform(args, &suite, &tests, &folder)?.into_iter().zip(&tests);
     let rows = rows.map(|(row, test)| row.with_run(&folder, test)).collect();
@@ -93,20 +97,21 @@ pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
         .filter(|(_, test)| test.in_atlas)
         .filter_map(|(row, _)| Some(folder.join(row.run.as_ref()?)));
     report.atlas = suite.atlas.as_ref().map(|settings| Atlas::measure(settings, runs));
-    report.write(&folder)?;
+    report.file = Some(file.display().to_string());
+    let exit = args.output.write(&mut report, earlier, &folder)?;
     write_atlas(args, &suite, &report, &folder)?;
-    if let Some(summary) = &args.summary {
-        append(summary, &markdown::page(&report))
-            .with_context(|| format!("cannot write the summary {}", summary.display()))?;
-    }
-    terminal::print(&if args.json { report.to_json()? } else { table::text(&report, &folder) });
-    Ok(report.exit())
+    Ok(exit)
 }
 
 /// Writes the atlas into the suite's folder, and to its own page if all tests have run and ended as expected.
 fn write_atlas(args: &SuiteArgs, suite: &Suite, report: &SuiteReport, folder: &Path) -> anyhow::Result<()> {
     let (Some(settings), Some(atlas)) = (&suite.atlas, &report.atlas) else { return Ok(()) };
-    let command = format!("grudge suite {} --seed {} --jobs {}", args.file.display(), suite.seed, args.jobs);
+    let command = format!(
+        "grudge suite {} --seed {} --jobs {}",
+        report.file.as_ref().unwrap_or(&suite.name),
+        suite.seed,
+        args.jobs
+    );
     let (day, machine) = (report.started.strftime("%Y-%m-%d"), atlas::hardware());
     let origin = format!(
         "Each row is one run on real processes, under the script `{}`.\nWritten by `{command}` on {day},\nwith {machine}.",
@@ -144,14 +149,14 @@ fn perform(args: &SuiteArgs, suite: &Suite, tests: &[SuiteTest], folder: &Path) 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.context("cannot start threads: is there a limit on processes (ulimit -u)?")?;
     let runner = SuiteRunner { jobs: args.jobs.get(), budget: args.budget.map(spec::to_std).or(suite.budget) };
-    let (status, running) = (StatusLine::new(), RefCell::new(BTreeSet::new()));
+    let (status, running) = (StatusLine::new("starting"), RefCell::new(BTreeSet::new()));
     let show = || status.set_step(Vec::from_iter(running.borrow().iter().cloned()).join(", "));
     let mut ended = 0;
     let say = |row: &TestRow| {
         ended += 1;
         running.borrow_mut().remove(&row.name);
         show();
-        status.print_above(&table::line(row, ended, tests.len()));
+        status.above(|| terminal::print_status(&table::line(row, ended, tests.len())));
     };
     runtime.block_on(async {
         let (stopper, stop) = stop::pair();
@@ -167,10 +172,6 @@ fn perform(args: &SuiteArgs, suite: &Suite, tests: &[SuiteTest], folder: &Path) 
         };
         Ok(runner.run(tests, stop.clone(), begin, say).await)
     })
-}
-
-fn append(file: &Path, text: &str) -> std::io::Result<()> {
-    OpenOptions::new().create(true).append(true).open(file)?.write_all(text.as_bytes())
 }
 
 #[cfg(test)]

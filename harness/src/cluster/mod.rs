@@ -14,6 +14,7 @@ pub(crate) mod observe;
 mod observer;
 pub(crate) mod process;
 pub(crate) mod ready;
+pub(crate) mod recorder;
 pub(crate) mod roles;
 mod spec;
 pub(crate) mod start;

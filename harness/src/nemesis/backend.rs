@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use tokio::sync::watch;
 
 use super::{FailpointStop, NodeCondition};
-use crate::cluster::{Cluster, Crash};
+use crate::cluster::{Cluster, Crash, NodeObserver};
 use crate::fault::{Fault, FaultError, InjectedFault, ProcessState, Receipt};
 
 /// A backend for fault injection: a cluster, or a fake one in a test.
@@ -34,6 +34,11 @@ pub trait Backend: Send + Sync {
 
     /// The nodes that have crashed so far.
     fn crashes(&self) -> Vec<Crash>;
+
+    /// The sources of the nodes' roles and logs, if there are any.
+    fn nodes_observer(&self) -> Option<&NodeObserver> {
+        None
+    }
 
     /// Waits until a machine, or a process that the harness runs for the nodes, is lost, and returns which and why. The
     /// run says nothing about the system then. Waits forever if nothing can be lost without the harness.
@@ -91,6 +96,10 @@ impl Backend for Cluster {
 
     async fn heal_all(&self) -> Result<Vec<Receipt>, FaultError> {
         Cluster::heal_all(self).await
+    }
+
+    fn nodes_observer(&self) -> Option<&NodeObserver> {
+        Some(self.observer())
     }
 
     fn crashes(&self) -> Vec<Crash> {

@@ -28,5 +28,9 @@ pub(super) fn render(results: &Results) -> Result<String> {
 pub(crate) fn document(title: &str, cases: impl Iterator<Item = TestCase>) -> Result<String> {
     let mut suite = TestSuite::new(title);
     suite.add_test_cases(cases);
-    Report::new("grudge").add_test_suite(suite).to_string().context("cannot write junit.xml")
+    let xml = Report::new("grudge").add_test_suite(suite).to_string().context("cannot write junit.xml")?;
+    // Jenkins' schema has `skipped` on a `testsuite`, but not on the root, where it comes first.
+    let parts =
+        xml.split_once(" skipped=\"").and_then(|(before, rest)| Some([before, rest.split_once('"')?.1].concat()));
+    Ok(parts.unwrap_or(xml))
 }

@@ -10,35 +10,22 @@ pub use grudge_workloads::check::{CheckRecord, overall};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::lanes;
 use crate::spec::TestSpec;
 use crate::store::{self, RunFolder};
 
-mod html;
+mod environment;
+mod headline;
+pub(crate) mod html;
 pub(crate) mod junit;
-mod plot;
+pub(crate) mod plot;
 pub mod summary;
 pub mod terminal;
+mod triage;
 
-pub use summary::{FaultSpan, Latency, Operations};
-
-/// The longest history that has plots, in nanoseconds: a day.
-const LONGEST_PLOT: u64 = 86_400 * 1_000_000_000;
-
-/// The plots of any history, as in the report of a run, by name and as SVG. There are none for a history without times,
-/// or for one longer than a day.
-///
-/// # Errors
-/// An invocation and its completion do not match.
-pub fn plots(mut history: History) -> Result<Vec<(&'static str, String)>> {
-    let times = history.events.iter().map(|event| event.time);
-    let (Some(first), Some(last)) = (times.clone().min(), times.max()) else { return Ok(Vec::new()) };
-    if first == last || last - first > LONGEST_PLOT {
-        return Ok(Vec::new());
-    }
-    history.events.iter_mut().for_each(|event| event.time -= first);
-    let plots = plot::all(&history.operations()?, &summary::faults(&history))?;
-    Ok(["latency", "quantiles", "rate"].into_iter().zip(plots).collect())
-}
+pub use environment::Environment;
+pub use summary::{Counts, FaultSpan, Latency, Operations};
+pub use triage::{FailureClass, Triage};
 
 /// The results of one run, as `results.json` holds them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -60,6 +47,12 @@ pub struct Results {
     pub seconds: f64,
     /// The resolved test.
     pub spec: TestSpec,
+    /// The software and the machine.
+    #[serde(default)]
+    pub environment: Environment,
+    /// The kind of failure, unless it is valid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub triage: Option<Triage>,
 }
 
 impl Results {
@@ -69,6 +62,8 @@ impl Results {
     /// Invocations and completions do not match, which cannot happen in the runner's histories.
     pub fn new(spec: TestSpec, started: Timestamp, history: &History, judgements: Vec<CheckRecord>) -> Result<Results> {
         Ok(Results {
+            triage: Triage::of(&spec.name(), &judgements, 0.0),
+            environment: Environment::default(),
             test: spec.name(),
             verdict: overall(&judgements),
             operations: summary::operations(&history.operations()?),
@@ -78,6 +73,30 @@ impl Results {
             seconds: history.events.last().map_or(0.0, |event| event.time as f64 / 1e9),
             spec,
         })
+    }
+
+    /// Adds the environment, which the triage depends on.
+    #[must_use]
+    pub fn in_environment(self, environment: Environment) -> Results {
+        Results { triage: Triage::of(&self.test, &self.judgements, environment.longest_stall), environment, ..self }
+    }
+
+    /// The outcomes of all operations.
+    #[must_use]
+    pub fn total(&self) -> Counts {
+        let mut total = Counts::default();
+        self.operations.values().for_each(|operations| total += operations.counts());
+        total
+    }
+
+    /// A sentence if the run has reached less than half of its rate.
+    #[must_use]
+    pub fn shortfall(&self) -> Option<String> {
+        let reached = self.total().sum() as f64 / self.seconds.min(self.spec.time.as_secs_f64());
+        let asked = self.spec.rate.filter(|asked| reached < asked / 2.0)?;
+        Some(format!(
+            "rate: {reached:.0} of {asked} operations a second; workers were waiting, and more --concurrency may help"
+        ))
     }
 
     /// Reads the results of an earlier run.
@@ -92,7 +111,11 @@ impl Results {
                 path.display()
             )
         })?;
-        serde_json::from_str(&text).with_context(|| format!("{} is malformed", path.display()))
+        let results: Results =
+            serde_json::from_str(&text).with_context(|| format!("{} is malformed", path.display()))?;
+        // Runs of older versions get their triage here.
+        let environment = results.environment.clone();
+        Ok(results.in_environment(environment))
     }
 
     /// Writes `results.json`, `report.html` and `junit.xml` into the run's folder.
@@ -101,7 +124,13 @@ impl Results {
     /// A file cannot be written.
     pub fn write(&self, folder: &RunFolder, history: &History) -> Result<()> {
         store::write(&folder.results(), self.to_json()?.as_bytes())?;
-        store::write(&folder.html(), html::page(self, history)?.as_bytes())?;
+        let run = html::RunView {
+            results: self,
+            calls: &history.operations()?,
+            lanes: &lanes::read(&folder.lanes()),
+            folder: folder.path(),
+        };
+        store::write(&folder.html(), html::page(&run).as_bytes())?;
         store::write(&folder.junit(), junit::render(self)?.as_bytes())
     }
 

@@ -27,8 +27,19 @@ pub struct Operations {
 }
 
 impl Operations {
+    pub(crate) fn counts(&self) -> Counts {
+        Counts { ok: self.ok, fail: self.fail, info: self.info }
+    }
+
+    /// The most frequent errors with their numbers.
+    pub(super) fn frequent_errors(&self, most: usize) -> String {
+        let mut errors: Vec<_> = self.errors.iter().collect();
+        errors.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
+        errors.iter().take(most).map(|(token, count)| format!("{token} {count}")).collect::<Vec<_>>().join(", ")
+    }
+
     /// The four latencies as cells of a table, with this unit.
-    pub(super) fn latency_cells(&self, unit: &str) -> [String; 4] {
+    pub(crate) fn latency_cells(&self, unit: &str) -> [String; 4] {
         match self.latency {
             None => std::array::from_fn(|_| "–".to_owned()),
             Some(Latency { p50, p95, p99, max }) => [p50, p95, p99, max].map(|ms| format!("{ms:.1}{unit}")),
@@ -58,6 +69,18 @@ pub struct Counts {
     pub fail: u64,
     /// Indeterminate operations.
     pub info: u64,
+}
+
+impl Counts {
+    pub(crate) fn sum(self) -> u64 {
+        self.ok + self.fail + self.info
+    }
+}
+
+impl std::ops::AddAssign for Counts {
+    fn add_assign(&mut self, other: Counts) {
+        *self = Counts { ok: self.ok + other.ok, fail: self.fail + other.fail, info: self.info + other.info };
+    }
 }
 
 impl fmt::Display for Counts {

@@ -1,5 +1,6 @@
 //! The summary on the terminal, as text with colours, which are removed if the output is not a terminal.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -12,8 +13,10 @@ use owo_colors::OwoColorize;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{CheckRecord, FaultSpan, Results};
+use super::{CheckRecord, FaultSpan, Operations, Results};
 use crate::fault::Receipt;
+use crate::names::shortened;
+use crate::{logging, store};
 
 /// Maximum length of a receipt in characters; the history has all of it.
 const RECEIPT_WIDTH: usize = 100;
@@ -28,6 +31,21 @@ pub fn print(text: &str) {
         && error.kind() != io::ErrorKind::BrokenPipe
     {
         *PRINT_ERROR.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
+    }
+}
+
+/// Prints a result as JSON.
+pub(crate) fn print_json(result: &impl serde::Serialize) -> anyhow::Result<()> {
+    print(&(serde_json::to_string_pretty(result)? + "\n"));
+    Ok(())
+}
+
+/// Standard output for the content of a file: unchanged, but on a terminal without the sequences that would command it.
+pub(crate) fn data_output() -> Box<dyn io::Write> {
+    if io::IsTerminal::is_terminal(&io::stdout()) {
+        Box::new(anstream::StripStream::new(io::stdout()))
+    } else {
+        Box::new(io::stdout())
     }
 }
 
@@ -56,8 +74,9 @@ pub(crate) fn escaped(text: &str) -> String {
 
 /// Prints the progress of a long command, or the location of its output, on standard error.
 pub fn print_status(text: &str) {
-    let mut err = anstream::stderr();
-    let _ = err.write_all(text.as_bytes());
+    if !logging::is_quiet() {
+        let _ = anstream::stderr().write_all(text.as_bytes());
+    }
 }
 
 /// The summary of a run.
@@ -75,16 +94,11 @@ pub fn summary(results: &Results, folder: Option<&Path>) -> String {
         spec.seed,
         spec.bugs.iter().map(|bug| format!(", bug {}", crate::names::value_name(bug))).collect::<String>()
     );
-    let _ = writeln!(text, "\n{}", operations(results));
-    if !results.faults.is_empty() {
-        let _ = writeln!(text, "\n{}", faults(&results.faults));
-    }
+    text += &tables(&results.operations, &results.faults);
+    text.extend(results.shortfall().map(|shortfall| format!("\n{shortfall}\n")));
     let _ = writeln!(text, "\n{}", judgements(&results.judgements));
-    if let Some(folder) = folder {
-        let page = folder.join("report.html");
-        let here = std::env::current_dir().unwrap_or_default();
-        let _ = writeln!(text, "report: {}", page.strip_prefix(here).unwrap_or(&page).display());
-    }
+    text.extend(results.triage.as_ref().map(|triage| escaped(&format!("triage: {triage}\n"))));
+    text.extend(folder.map(|folder| format!("report: {}\n", store::relative(&folder.join("report.html")))));
     let _ = writeln!(text, "verdict: {}", colored(&results.verdict).bold());
     text
 }
@@ -143,16 +157,19 @@ fn row(event: &Event) -> [String; 10] {
     ]
 }
 
-fn operations(results: &Results) -> Table {
+/// The tables of operations and of faults, each after an empty line.
+pub(crate) fn tables(by_name: &BTreeMap<String, Operations>, spans: &[FaultSpan]) -> String {
+    let tables = [Some(operations(by_name)), (!spans.is_empty()).then(|| faults(spans))];
+    tables.iter().flatten().map(|table| format!("\n{table}\n")).collect()
+}
+
+fn operations(by_name: &BTreeMap<String, Operations>) -> Table {
     let mut table = table();
     table.set_header(["operation", "ok", "fail", "info", "p50 ms", "p95 ms", "p99 ms", "max ms", "errors"]);
-    for (f, operations) in &results.operations {
+    for (f, operations) in by_name {
         let [p50, p95, p99, max] = operations.latency_cells("");
-        let mut errors: Vec<(&String, &u64)> = operations.errors.iter().collect();
-        errors.sort_by_key(|(token, count)| (std::cmp::Reverse(**count), *token));
-        let errors: Vec<String> = errors.iter().take(3).map(|(token, count)| format!("{token} {count}")).collect();
         table.add_row([
-            f.clone(),
+            escaped(f),
             operations.ok.to_string(),
             operations.fail.to_string(),
             operations.info.to_string(),
@@ -160,7 +177,7 @@ fn operations(results: &Results) -> Table {
             p95,
             p99,
             max,
-            escaped(&errors.join(", ")),
+            escaped(&operations.frequent_errors(3)),
         ]);
     }
     for i in 1..=7 {
@@ -222,10 +239,7 @@ pub(super) fn short(value: &Value) -> String {
         Value::String(text) => text.clone(),
         other => other.to_string(),
     };
-    if text.chars().count() <= RECEIPT_WIDTH {
-        return text;
-    }
-    text.chars().take(RECEIPT_WIDTH).chain("…".chars()).collect()
+    shortened(&text, RECEIPT_WIDTH)
 }
 
 #[cfg(test)]

@@ -11,12 +11,14 @@ use grudge_nodes::replica::NodeId;
 use grudge_workloads::check::{Check, CheckRecord, check_all};
 use grudge_workloads::client::Target;
 use grudge_workloads::workload::Workload;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::client::Clients;
+use crate::cluster::recorder::{self, LiveState};
 use crate::nemesis::{Backend, FaultScheduler, Nemesis, NemesisReport};
+use crate::status::StatusLine;
 use crate::store;
 
 pub(crate) mod assertions;
@@ -88,6 +90,8 @@ pub struct RunResult {
     pub history: History,
     /// The results of the workload's checkers and the harness's own.
     pub judgements: Vec<CheckRecord>,
+    /// The longest time for which the harness got no processor.
+    pub longest_stall: Duration,
 }
 
 /// A run that is over and not checked yet.
@@ -98,6 +102,7 @@ pub struct RecordedRun {
     folders: Vec<(String, PathBuf)>,
     outcome: RunOutcome,
     options: CheckOptions,
+    longest_stall: Duration,
 }
 
 impl RecordedRun {
@@ -108,12 +113,14 @@ impl RecordedRun {
     pub async fn judge(self) -> Result<RunResult> {
         // Checkers are busy for long, while the tasks of clients and cluster must go on.
         tokio::task::spawn_blocking(move || {
+            let status = StatusLine::new("reading the history");
             let history = history_file::read(&self.history)?;
+            status.set_step(format!("checking {} events", history.events.len()));
             let mut judgements = check_all(self.checks, &history);
             judgements.extend(checks::replicas(&self.events));
             judgements.extend(assertions::judge(&self.folders));
             judgements.extend(checks::harness(&history, &self.outcome, self.options));
-            Ok(RunResult { history, judgements })
+            Ok(RunResult { history, judgements, longest_stall: self.longest_stall })
         })
         .await
         .context("a checker panicked; this is a bug in grudge; the history is kept")?
@@ -136,14 +143,21 @@ impl Run {
     /// The harness failed; this says nothing about the system.
     pub async fn record(mut self, cluster: &Arc<dyn Backend>, mut stop: Stop) -> Result<RecordedRun> {
         let faults = !self.scheduler.is_empty();
-        let outcome = self.drive(cluster, &mut stop).await?;
+        let (live, last) = watch::channel(LiveState::default());
+        let outcome = self.drive(cluster, &mut stop, live).await?;
+        let longest_stall = last.borrow().longest_stall;
         let Run { workload, recovery, require, history, events, folders, .. } = self;
         let any_of = self.roaming.then_some(self.targets.len());
         let options = CheckOptions { faults, recovery, require, any_of };
-        Ok(RecordedRun { checks: workload.checks, history, events, folders, outcome, options })
+        Ok(RecordedRun { checks: workload.checks, history, events, folders, outcome, options, longest_stall })
     }
 
-    async fn drive(&mut self, cluster: &Arc<dyn Backend>, stop: &mut Stop) -> Result<RunOutcome> {
+    async fn drive(
+        &mut self,
+        cluster: &Arc<dyn Backend>,
+        stop: &mut Stop,
+        live: watch::Sender<LiveState>,
+    ) -> Result<RunOutcome> {
         let (rows, inbox) = mpsc::unbounded_channel();
         let history_file = HistoryFile::create(&self.history)?;
         let (cutter, mut cut) = stop::pair();
@@ -163,7 +177,14 @@ impl Run {
         cut.forward(halt.clone());
         let mut tasks = JoinSet::new();
         tasks.spawn(run_nemesis(nemesis, Arc::clone(cluster), halt));
-        let progress = ProgressLine::new(self.time);
+        let progress = ProgressLine::new(self.time, live.subscribe());
+        let (lanes, start) = (self.history.with_file_name(store::LANES), history_file.moment(Duration::ZERO));
+        let recording = async {
+            match cluster.nodes_observer() {
+                Some(known) => recorder::record(known, &lanes, start, live).await,
+                None => std::future::pending().await,
+            }
+        };
         let monitor = ViolationMonitor::new(&mut self.workload.checks, self.fail_fast);
         let watch = (monitor, cutter);
         let interpreter =
@@ -173,6 +194,7 @@ impl Run {
             // A lost machine or process also ends nodes, which is no crash of theirs.
             biased;
             why = lost => Err(anyhow!("{why}; the history until then is in {history}")),
+            Err(error) = recording => Err(error),
             ended = self.phases(interpreter, &mut tasks, cluster, halted, &mut cut) => ended,
         };
         // After a failure the nemesis, which holds the cluster, may wait for a row of the history that is never

@@ -1,72 +1,90 @@
-//! The progress line, which is shown on a terminal only.
+//! The status line of a run.
 
-use std::io::IsTerminal;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use grudge_checkers::history::Kind;
-use indicatif::{ProgressBar, ProgressStyle};
+use tokio::sync::watch;
 
-use crate::logging;
+use crate::cluster::recorder::LiveState;
 use crate::nemesis::NemesisEvent;
+use crate::status::{StatusLine, TICK};
 
-/// The progress of a run: numbers of outcomes, and the last fault.
+/// The progress of a run: its rate, outcomes, leader, and the faults in force.
 pub(crate) struct ProgressLine {
-    bar: ProgressBar,
-    ok: u64,
-    fail: u64,
-    info: u64,
-    fault: String,
+    status: StatusLine,
+    total: Duration,
+    live: watch::Receiver<LiveState>,
+    /// The numbers of `ok`, `fail` and `info`.
+    counts: [u64; 3],
+    /// The time of the last update, and the number of operations until then.
+    shown: (Duration, u64),
+    faults: BTreeMap<Option<u64>, String>,
 }
 
 impl ProgressLine {
-    /// Shows a line on standard error if that is a terminal, and nothing otherwise.
-    pub(crate) fn new(total: Duration) -> ProgressLine {
-        if !std::io::stderr().is_terminal() {
-            return ProgressLine::hidden();
-        }
-        let bar = ProgressBar::new(total.as_secs().max(1));
-        let style = ProgressStyle::with_template("{elapsed:>4} {wide_bar:.cyan/dim} {msg}")
-            .expect("the template is a constant")
-            .progress_chars("━╸─");
-        bar.set_style(style);
-        logging::set_progress(Some(bar.clone()));
-        ProgressLine { bar, ok: 0, fail: 0, info: 0, fault: String::new() }
+    pub(crate) fn new(total: Duration, live: watch::Receiver<LiveState>) -> ProgressLine {
+        let (counts, shown, faults) = Default::default();
+        ProgressLine { status: StatusLine::new("running"), total, live, counts, shown, faults }
     }
 
-    /// Shows nothing.
-    pub(crate) fn hidden() -> ProgressLine {
-        ProgressLine { bar: ProgressBar::hidden(), ok: 0, fail: 0, info: 0, fault: String::new() }
+    pub(crate) fn tick(&mut self, now: Duration) {
+        if now >= self.shown.0 + 2 * TICK {
+            self.status.set_step(self.text(now));
+            self.shown = (now, self.counts.iter().sum());
+        }
     }
 
-    pub(crate) fn tick(&self, now: Duration) {
-        if self.bar.is_hidden() {
-            return;
-        }
-        self.bar.set_position(now.as_secs());
-        self.bar.set_message(format!("{} ok {} fail {} info  {}", self.ok, self.fail, self.info, self.fault));
+    fn text(&self, now: Duration) -> String {
+        let [ok, fail, info] = self.counts;
+        let rate = (ok + fail + info - self.shown.1) as f64 / (now - self.shown.0).as_secs_f64();
+        let phase =
+            self.total.checked_sub(now).map_or("recovery".to_owned(), |left| format!("{} s left", left.as_secs()));
+        let mut parts = vec![phase, format!("{rate:.0}/s"), format!("{ok} ok {fail} fail {info} info")];
+        parts.extend(self.live.borrow().leaders.iter().map(|node| format!("leader {node}")));
+        parts.extend(self.faults.values().cloned());
+        parts.join(" · ")
     }
 
     pub(crate) fn count(&mut self, kind: Kind) {
         match kind {
             Kind::Invoke => {}
-            Kind::Ok => self.ok += 1,
-            Kind::Fail => self.fail += 1,
-            Kind::Info => self.info += 1,
+            Kind::Ok => self.counts[0] += 1,
+            Kind::Fail => self.counts[1] += 1,
+            Kind::Info => self.counts[2] += 1,
         }
     }
 
     pub(crate) fn nemesis(&mut self, row: &NemesisEvent) {
+        let number = row.value["fault"].as_u64();
         match (row.kind, row.f.split_once('-')) {
-            (Kind::Ok, Some(("start", fault))) => fault.clone_into(&mut self.fault),
-            (Kind::Ok, Some(("stop", _))) => self.fault.clear(),
+            (Kind::Ok, Some(("start", kind))) => {
+                let nodes = row.value["nodes"].as_array().into_iter().flatten().filter_map(|node| node.as_str());
+                self.faults.insert(number, [kind].into_iter().chain(nodes).collect::<Vec<_>>().join(" "));
+            }
+            (Kind::Ok, Some(("stop", _))) => drop(self.faults.remove(&number)),
             _ => {}
         }
     }
 }
 
-impl Drop for ProgressLine {
-    fn drop(&mut self) {
-        logging::set_progress(None);
-        self.bar.finish_and_clear();
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::fault::FaultKind;
+
+    #[test]
+    fn the_end_of_one_fault_leaves_the_other_shown() {
+        let live = watch::channel(LiveState { leaders: ["n2".to_owned()].into(), ..LiveState::default() }).1;
+        let mut line = ProgressLine::new(Duration::from_secs(30), live);
+        for (verb, kind, number) in
+            [("start", FaultKind::Kill, 1), ("start", FaultKind::Pause, 2), ("stop", FaultKind::Kill, 1)]
+        {
+            line.nemesis(&NemesisEvent::result(verb, kind, number, Ok(json!({ "nodes": ["n1"] }))));
+        }
+        [Kind::Ok, Kind::Info].into_iter().for_each(|kind| line.count(kind));
+        assert_eq!(line.text(Duration::from_secs(1)), "29 s left · 2/s · 1 ok 0 fail 1 info · leader n2 · pause n1");
     }
 }

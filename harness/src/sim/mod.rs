@@ -46,15 +46,14 @@ use grudge_nodes::replicated_log::ReplicatedLog;
 use grudge_nodes::service::{HttpReplica, Launcher};
 use grudge_nodes::sim::Violation;
 use grudge_nodes::{kv, znode};
-use grudge_workloads::client_binding::ClientBinding;
-use grudge_workloads::registry::{self, Protocol};
-use grudge_workloads::workload::Workload;
+use grudge_workloads::registry::Protocol;
 use tracing::Level;
 use tracing::subscriber::{NoSubscriber, with_default};
 
 pub(crate) use panics::panic_is_contained;
 
 use crate::exit::Failure;
+use crate::lanes::LaneEvent;
 use crate::nemesis::Schedule;
 use crate::report::{CheckRecord, overall};
 use crate::spec::TestSpec;
@@ -67,6 +66,8 @@ pub struct SimulatedRun {
     pub history: History,
     /// The results of the workload's checkers and the harness's own.
     pub judgements: Vec<CheckRecord>,
+    /// The roles of the nodes, and the failpoints at which they were stopped.
+    pub lanes: Vec<LaneEvent>,
     /// The faults, for a replay.
     pub schedule: Schedule,
     /// Violated invariants of the replicas.
@@ -136,31 +137,31 @@ struct Simulation<'a> {
     node: &'a NodeArgs,
 }
 
-impl Simulation<'_> {
-    fn workload(&self, clients: impl Into<ClientBinding>) -> Result<Workload, Failure> {
-        registry::find(&self.spec.workload, clients, &self.spec.options())
-            .map_err(|error| Failure::BadArguments(error.to_string()))
-    }
-}
-
 impl ReplicaVisitor for Simulation<'_> {
     type Output = Result<SimulatedRun, Failure>;
 
     fn etcd<L: ReplicatedLog>(self) -> Self::Output {
-        run::play::<kv::KvReplica<L>>(self.spec, self.node, self.workload(Protocol::Etcd)?, |node, _| node.kv_config())
+        run::play::<kv::KvReplica<L>>(self.spec, self.node, self.spec.workload_over(Protocol::Etcd)?, |node, _| {
+            node.kv_config()
+        })
     }
 
     fn zookeeper(self) -> Self::Output {
         // A simulated process has its own time, up to an hour, already when it starts. The replica adds that, so that no
         // two processes start in the same millisecond: real ones do not either, because their start takes longer.
-        run::play::<znode::ZkReplica>(self.spec, self.node, self.workload(Protocol::ZooKeeper)?, |node, wall| {
-            node.znode_config(i64::try_from(wall.as_millis()).expect("a clock can be wrong by a day, not by ages"))
-        })
+        run::play::<znode::ZkReplica>(
+            self.spec,
+            self.node,
+            self.spec.workload_over(Protocol::ZooKeeper)?,
+            |node, wall| {
+                node.znode_config(i64::try_from(wall.as_millis()).expect("a clock can be wrong by a day, not by ages"))
+            },
+        )
     }
 
     fn http(self, launcher: Launcher) -> Self::Output {
         launcher.check(&self.node.service_config(Duration::ZERO)).map_err(Failure::BadArguments)?;
-        let workload = self.workload(self.system.client_binding())?;
+        let workload = self.spec.workload_over(self.system.client_binding())?;
         if workload.connect.rest().is_none() {
             return Err(Failure::BadArguments(format!(
                 "the clients of `{}` cannot be simulated; use `grudge test`",

@@ -29,6 +29,7 @@ use super::replica_check::replicas;
 use super::workers::Workers;
 use crate::exit::Failure;
 use crate::fault::Fault;
+use crate::lanes::LaneEvent;
 use crate::nemesis::{
     Action, Decision, FaultScheduler, LeaderDiscovery, NemesisEvent, NemesisReport, RunProgress, StepId, Wait,
 };
@@ -78,6 +79,7 @@ struct SimRun<P: SimReplica> {
     workers: Workers<P>,
     scheduler: FaultScheduler,
     injector: SimInjector,
+    lanes: Vec<LaneEvent>,
     /// The conditions under which the scheduler is asked again.
     wait: Wait,
     /// Set if an event has happened after which the scheduler is always asked.
@@ -106,6 +108,7 @@ impl<P: SimReplica> SimRun<P> {
             workers: Workers::new(workload, limits, world.ids(), injector.names(), spec.concurrency),
             scheduler: spec.scheduler(Some(kind), leaders),
             injector,
+            lanes: Vec::new(),
             wait: Wait::default(),
             has_event: true,
             scheduler_done: false,
@@ -122,6 +125,7 @@ impl<P: SimReplica> SimRun<P> {
         while self.world.now() < PATIENCE && !serving.values().all(|serves| *serves) {
             self.run_world(PATIENCE);
             for (_, node, event) in self.world.take_notices() {
+                self.lanes.extend(LaneEvent::of_replica(Duration::ZERO, &node.to_string(), &event));
                 serving.insert(node, matches!(event, ReplicaEvent::Leading { .. } | ReplicaEvent::Following { .. }));
             }
         }
@@ -232,6 +236,7 @@ impl<P: SimReplica> SimRun<P> {
     }
 
     fn notice(&mut self, node: NodeId, event: &ReplicaEvent) {
+        self.lanes.extend(LaneEvent::of_replica(self.now(), &node.to_string(), event));
         match event {
             ReplicaEvent::Leading { .. } => {
                 self.progress.leaders += 1;
@@ -345,6 +350,6 @@ impl<P: SimReplica> SimRun<P> {
         let mut judgements = check_all(checks, &history);
         judgements.push(replicas(&violations));
         judgements.extend(checks::harness(&history, &outcome, options));
-        SimulatedRun { history, judgements, schedule, violations, simulated, wall: Duration::ZERO }
+        SimulatedRun { history, judgements, lanes: self.lanes, schedule, violations, simulated, wall: Duration::ZERO }
     }
 }

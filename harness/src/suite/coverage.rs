@@ -65,8 +65,7 @@ impl AddAssign for Coverage {
             let sum = self.0.entry(kind).or_default();
             sum.injected += during.injected;
             for (name, counts) in during.operations {
-                let sum = sum.operations.entry(name).or_default();
-                *sum = Counts { ok: sum.ok + counts.ok, fail: sum.fail + counts.fail, info: sum.info + counts.info };
+                *sum.operations.entry(name).or_default() += counts;
             }
         }
     }

@@ -34,7 +34,12 @@ pub fn render(report: &SuiteReport) -> Result<String> {
         case.set_time(row.seconds.map_or(Duration::ZERO, Duration::from_secs_f64));
         case
     });
-    junit::document(&report.title(), cases)
+    let missing = report.missing.iter().zip(report.reruns()).map(|(shard, command)| {
+        let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
+        status.set_message(format!("the shard is missing: {command}"));
+        TestCase::new(format!("shard {shard}"), status)
+    });
+    junit::document(&report.title(), cases.chain(missing))
 }
 
 #[cfg(test)]

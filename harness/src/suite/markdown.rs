@@ -12,9 +12,12 @@ const REASON: usize = 1_000;
 #[must_use]
 pub fn page(report: &SuiteReport) -> String {
     let mut page = format!("## {}\n\n{}, in {:.0} s.\n", report.title(), report.sentence(), report.seconds);
+    page.extend(report.reruns().iter().map(|command| format!("\nA shard is missing:\n\n{}\n", block(command))));
+    page.extend(report.changes.as_ref().map(|changes| format!("\n{}", changes.text())));
     let bad = |row: &&TestRow| !matches!(row.status(), TestStatus::AsExpected | TestStatus::Skipped);
     for row in report.tests.iter().filter(bad) {
         let _ = write!(page, "\n### {}: {}\n\n", row.name, row.verdict());
+        page.extend(row.triage.as_ref().map(|triage| format!("Triage: {} `{}`\n\n", triage.class, triage.fingerprint)));
         if !row.outcome.reason().is_empty() {
             let _ = write!(page, "{}\n\n", block(row.outcome.reason()));
         }

@@ -8,14 +8,17 @@
 //! this machine, or that the file excludes.
 
 pub mod atlas;
+pub mod changes;
 pub mod child;
 pub mod coverage;
 pub mod file;
 pub mod junit;
 pub mod markdown;
+pub(crate) mod merge;
 pub mod outcome;
 pub mod report;
 mod reproduce;
+pub mod row;
 pub mod run;
 pub mod seeds;
 pub mod settings;
@@ -86,7 +89,7 @@ pub enum WhenMissing {
 }
 
 /// A combination that the file excludes.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ExcludedTests {
     /// The combination.
     pub what: String,

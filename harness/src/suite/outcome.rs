@@ -14,6 +14,7 @@ pub enum TestOutcome {
     /// A check found a violation.
     Invalid {
         /// The name of the check.
+        #[serde(default)]
         check: String,
         /// The name of the check and its explanation.
         reason: String,

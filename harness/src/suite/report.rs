@@ -5,19 +5,21 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use jiff::Timestamp;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::atlas::Atlas;
+use super::changes::Changes;
 use super::coverage::Coverage;
-use super::outcome::{Expect, TestOutcome, TestStatus};
+use super::outcome::TestStatus;
+pub use super::row::TestRow;
 use super::shard::Shard;
-use super::{ExcludedTests, Suite, SuiteTest, junit, markdown};
+use super::{ExcludedTests, Suite, junit, markdown};
 use crate::exit::Exit;
-use crate::report::Results;
-use crate::store::{self, RunFolder};
+use crate::names::quoted;
+use crate::store;
 
 /// The report of a suite, as `suite.json` holds it.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct SuiteReport {
     /// The suite's name.
@@ -36,99 +38,17 @@ pub struct SuiteReport {
     /// The combinations that the file excludes.
     pub left_out: Vec<ExcludedTests>,
     /// The table that compares its systems, if it has one.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub atlas: Option<Atlas>,
-}
-
-/// One test and its result.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct TestRow {
-    /// Its name, which is also that of the folder of its run.
-    pub name: String,
-    /// The system.
-    pub system: String,
-    /// The workload.
-    pub workload: String,
-    /// The seed.
-    pub seed: u64,
-    /// The expected outcome.
-    pub expect: Expect,
-    /// The outcome.
-    #[serde(flatten)]
-    pub outcome: TestOutcome,
-    /// Duration in seconds; absent if it was not run.
+    /// The suite's file as the command line has named it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub seconds: Option<f64>,
-    /// The command that runs it by itself.
-    pub again: String,
-    /// The folder of its run, relative to that of the suite; absent if there is none.
+    pub file: Option<String>,
+    /// The shards that a merged report lacks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<Shard>,
+    /// The differences from an earlier night, if one was given.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub run: Option<PathBuf>,
-    /// The operations during its faults.
-    #[serde(skip_serializing_if = "Coverage::is_empty")]
-    pub faults: Coverage,
-}
-
-impl TestRow {
-    /// The row of a test.
-    #[must_use]
-    pub fn new(test: &SuiteTest, outcome: TestOutcome, took: Option<Duration>) -> TestRow {
-        TestRow {
-            name: test.name.clone(),
-            system: test.spec.system.name().to_owned(),
-            workload: test.spec.workload.clone(),
-            seed: test.spec.seed,
-            expect: test.expect.clone(),
-            outcome,
-            seconds: took.map(|took| took.as_secs_f64()),
-            again: test.again.clone(),
-            run: None,
-            faults: Coverage::default(),
-        }
-    }
-
-    /// Adds the run folder, if there is one in the suite's folder, and the operations during its faults.
-    #[must_use]
-    pub fn with_run(self, suite: &Path, test: &SuiteTest) -> TestRow {
-        let runs = Path::new(&test.name).join(test.spec.name());
-        let newest = std::fs::read_link(suite.join(&runs).join("latest"));
-        let run = newest.ok().map(|newest| runs.join(newest));
-        // A run that failed has no results.
-        let results = run.as_ref().and_then(|run| Results::read(&RunFolder::open(&suite.join(run)).ok()?).ok());
-        TestRow { run, faults: results.as_ref().map(Coverage::of).unwrap_or_default(), ..self }
-    }
-
-    /// Compares its outcome with the expected one.
-    #[must_use]
-    pub fn status(&self) -> TestStatus {
-        TestStatus::of(&self.outcome, &self.expect)
-    }
-
-    /// Its outcome, and how that relates to the expected one.
-    #[must_use]
-    pub fn verdict(&self) -> String {
-        let name = self.outcome.name();
-        match (&self.expect, self.status()) {
-            (Expect::Invalid(_), TestStatus::AsExpected) => format!("{name}, as expected"),
-            (expect @ Expect::Invalid(_), TestStatus::Unexpected) => {
-                format!("{name}, expected {}", String::from(expect.clone()))
-            }
-            (Expect::Either(_), TestStatus::AsExpected) if self.outcome != TestOutcome::Valid => {
-                format!("{name}, as known")
-            }
-            _ => name.to_owned(),
-        }
-    }
-
-    /// The same, with the reason if there is one.
-    #[must_use]
-    pub fn verdict_with_reason(&self) -> String {
-        match self.outcome.reason() {
-            "" => self.verdict(),
-            reason => format!("{}: {reason}", self.verdict()),
-        }
-    }
+    pub changes: Option<Changes>,
 }
 
 impl SuiteReport {
@@ -143,6 +63,9 @@ impl SuiteReport {
     ) -> SuiteReport {
         SuiteReport {
             atlas: None,
+            file: None,
+            missing: Vec::new(),
+            changes: None,
             suite: suite.name.clone(),
             started,
             seconds: took.as_secs_f64(),
@@ -156,7 +79,25 @@ impl SuiteReport {
     /// The suite's exit code.
     #[must_use]
     pub fn exit(&self) -> Exit {
-        TestStatus::exit(&self.tests.iter().map(TestRow::status).collect::<Vec<_>>())
+        let missing = self.missing.iter().map(|_| TestStatus::Inconclusive);
+        TestStatus::exit(&self.tests.iter().map(TestRow::status).chain(missing).collect::<Vec<_>>())
+    }
+
+    /// The commands that run the missing shards.
+    #[must_use]
+    pub fn reruns(&self) -> Vec<String> {
+        let suite = quoted(self.file.as_ref().unwrap_or(&self.suite));
+        self.missing.iter().map(|shard| format!("grudge suite {suite} --seed {} --shard {shard}", self.seed)).collect()
+    }
+
+    /// Reads a `suite.json`, given by itself or by its folder.
+    ///
+    /// # Errors
+    /// It is missing or malformed.
+    pub fn read(path: &Path) -> Result<SuiteReport> {
+        let file = if path.is_dir() { &path.join("suite.json") } else { path };
+        let text = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
+        serde_json::from_slice(&text).with_context(|| format!("{} is no report of a suite", file.display()))
     }
 
     /// The number of tests by result, in one sentence.
@@ -226,6 +167,7 @@ pub fn folder(store: &Path, suite: &str, started: Timestamp) -> Result<PathBuf> 
 pub(super) mod tests {
     use super::*;
     use crate::suite::coverage;
+    use crate::suite::outcome::{Expect, TestOutcome};
 
     /// A report with one row of each kind.
     pub(in crate::suite) fn example() -> SuiteReport {
@@ -234,6 +176,7 @@ pub(super) mod tests {
             system: "zab".to_owned(),
             workload: "lock".to_owned(),
             seed: 7,
+            triage: None,
             expect,
             outcome,
             seconds,
@@ -247,6 +190,9 @@ pub(super) mod tests {
         let witness = "linearizable mutex: process 3 acquired at n1 | (events 315 and 318)\n  although <it> is held";
         SuiteReport {
             atlas: None,
+            file: None,
+            missing: Vec::new(),
+            changes: None,
             suite: "nightly".to_owned(),
             started: Timestamp::UNIX_EPOCH,
             seconds: 754.2,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use jiff::SignedDuration;
 
-use crate::names::value_name;
+use crate::names::{quoted, value_name};
 use crate::spec::TestSpec;
 
 /// The argument by which a command line names a test.
@@ -68,14 +68,4 @@ pub(super) fn command(from: &TestSource, spec: &TestSpec) -> String {
 
 fn compact(duration: SignedDuration) -> String {
     format!("{duration:#}").replace(' ', "")
-}
-
-/// Quotes a word for a shell if necessary.
-fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./,:@=".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
 }

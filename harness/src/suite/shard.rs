@@ -5,10 +5,10 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// One of several shares.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Shard {
     /// The share's number, from 0.
     index: usize,
@@ -16,6 +16,11 @@ pub struct Shard {
 }
 
 impl Shard {
+    /// All shares of the same suite.
+    pub fn all(self) -> impl Iterator<Item = Shard> {
+        (0..self.of).map(move |index| Shard { index, ..self })
+    }
+
     /// The indices of the tests in this share, in their order. Each test is in exactly one share, and the total
     /// durations of two shares differ by at most one test.
     #[must_use]
@@ -58,6 +63,12 @@ impl fmt::Display for Shard {
 impl Serialize for Shard {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for Shard {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Shard, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
     }
 }
 

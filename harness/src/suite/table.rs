@@ -25,11 +25,14 @@ pub fn text(report: &SuiteReport, folder: &Path) -> String {
     let mut text = format!("{}  {:.1} s, seed {}\n\n{table}\n\n", report.title().bold(), report.seconds, report.seed);
     for row in report.tests.iter().filter(|row| row.status() != TestStatus::AsExpected) {
         let _ = writeln!(text, "{}: {}", row.name, colored(row, escaped(&row.verdict_with_reason())));
+        text.extend(row.triage.as_ref().map(|triage| escaped(&format!("  triage: {triage}\n"))));
         let _ = writeln!(text, "  reproduce: {}", row.again);
         if let Some(run) = &row.run {
             let _ = writeln!(text, "  run: {}", folder.join(run).display());
         }
     }
+    text.extend(report.changes.as_ref().map(|changes| escaped(&changes.text())));
+    text.extend(report.reruns().iter().map(|command| escaped(&format!("a shard is missing: {command}\n"))));
     for left_out in &report.left_out {
         let _ = writeln!(text, "excluded: {}: {}", left_out.what, left_out.because);
     }

@@ -74,7 +74,7 @@ impl System {
             .roles
             .iter_mut()
             .flat_map(|role| [&mut role.command].into_iter().chain(&mut role.beside).chain(&mut role.init));
-        for line in own.into_iter().chain(roles).chain([&mut self.client]).chain(leader) {
+        for line in own.into_iter().chain(roles).chain([&mut self.client, &mut self.version]).chain(leader) {
             let script = shell::script(line);
             for (index, text) in line.iter_mut().enumerate() {
                 *text = if script == Some(index) { shell::substitute } else { substitute_plain }(text, "{here}", &here);
@@ -111,7 +111,14 @@ pub(crate) fn read<T: DeserializeOwned>(
         if let Some(system) = system(table.get_mut())
             && let Some(like) = system.remove("like")
         {
-            for (key, value) in base_table(like.get_ref().as_str().unwrap_or_default())? {
+            // Another command or PATH may start another program than the one that `version` asks.
+            let mut base = base_table(like.get_ref().as_str().unwrap_or_default())?;
+            if system.contains_key("command")
+                || system.get("environment").is_some_and(|it| it.get_ref().get("PATH").is_some())
+            {
+                base.remove("version");
+            }
+            for (key, value) in base {
                 system.entry(key).or_insert(value);
             }
         }
@@ -171,7 +178,14 @@ mod tests {
     fn a_system_like_another_differs_in_what_its_file_says() {
         let [old, new] = ["etcd", "etcd-3.5.1"].map(|name| System::named(name).expect("built in"));
         assert_eq!(
-            System { name: old.name, about: old.about, needs: old.needs, environment: old.environment, ..new.clone() },
+            System {
+                name: old.name,
+                about: old.about,
+                needs: old.needs,
+                environment: old.environment,
+                version: old.version,
+                ..new.clone()
+            },
             System::named("etcd").expect("built in")
         );
         let path = Path::new("x.toml");

@@ -135,6 +135,9 @@ pub struct System {
     /// Files that are written before a node's first start: paths and contents, both with placeholders.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, String>,
+    /// A command that prints the version of the installed system.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub version: Vec<String>,
     /// Programs and files that must be installed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub needs: Vec<Need>,

@@ -1,6 +1,8 @@
 //! Programs and files that a system requires.
 
 use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +29,24 @@ impl Need {
     }
 }
 
+/// Time limit of the command that prints a version.
+const VERSION_LIMIT: Duration = Duration::from_secs(10);
+
 impl System {
+    /// The first line that its `version` prints; none if it has no such command, or that fails.
+    pub(crate) async fn installed_version(&self) -> Option<String> {
+        let (program, arguments) = self.version.split_first()?;
+        let output =
+            tokio::process::Command::new(program).args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
+        let output =
+            tokio::time::timeout(VERSION_LIMIT, output).await.ok()?.ok().filter(|output| output.status.success())?;
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
+            .trim()
+            .lines()
+            .next()
+            .map(|line| crate::names::shortened(line, 200))
+    }
+
     /// Its requirements that are not installed.
     pub fn missing(&self) -> impl Iterator<Item = &Need> {
         self.needs.iter().filter(|need| !need.is_met())

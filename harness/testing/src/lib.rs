@@ -27,3 +27,11 @@ pub fn skip(need: &str, reason: impl Display) {
         written.unwrap_or_else(|error| panic!("GRUDGE_SKIPPED={}: {error}", path.display()));
     }
 }
+
+/// The reason why `python3` cannot import this module, if it cannot.
+#[must_use]
+pub fn missing_python_module(module: &str) -> Option<String> {
+    let imported = std::process::Command::new("python3").args(["-c", &format!("import {module}")]).output();
+    (!imported.is_ok_and(|output| output.status.success()))
+        .then(|| format!("python3 lacks {module}: pip install -r .ci/requirements.txt"))
+}

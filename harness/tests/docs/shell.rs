@@ -42,7 +42,7 @@ pub fn run_steps(page: &Page, clusters: bool) -> Result<(), String> {
                 let missing = names.iter().find_map(|name| Some((name, missing(name)?)));
                 skipping = missing.is_some();
                 if let Some((name, reason)) = missing {
-                    grudge_testing::skip(name, format!("{}: {reason}", page.name));
+                    grudge_testing::skip(name.split(':').next().unwrap_or(name), format!("{}: {reason}", page.name));
                 }
             }
             Step::Write { file, text } => shell.write(file, text),
@@ -74,8 +74,11 @@ pub fn run_steps(page: &Page, clusters: bool) -> Result<(), String> {
     Ok(())
 }
 
-/// Why a system or a program cannot be used here, if it cannot.
+/// Why a system, a program or a module of Python cannot be used here, if it cannot.
 fn missing(name: &str) -> Option<String> {
+    if let Some(module) = name.strip_prefix("python:") {
+        return grudge_testing::missing_python_module(module);
+    }
     if let Ok(system) = System::named(name) {
         return system.installed().err().map(|error| error.to_string());
     }

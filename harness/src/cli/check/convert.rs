@@ -8,7 +8,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use grudge_checkers::history::{Format, Reading, Recording};
 
-use super::source::HistoryInput;
+use crate::cli::history_input::HistoryInput;
 use crate::exit::{Exit, Failure};
 
 pub(super) fn run(files: &[PathBuf], to: &Path, reading: Reading) -> Result<Exit, Failure> {

@@ -12,7 +12,7 @@ use grudge_checkers::verdict::Verdict;
 use grudge_checkers::{timeline, transactions};
 
 use crate::exit::Failure;
-use crate::report;
+use crate::report::plot::picture::HistoryPlots;
 
 /// Draws the latencies and rates of a history into the folder, and its counterexample: for transactions one cycle of
 /// each kind, as DOT and SVG; otherwise the operations as a timeline in SVG, and their order as DOT.
@@ -32,8 +32,10 @@ pub(super) fn run(
     let mut history = History::default();
     // The verdict reports read errors and events that do not pair.
     let _ = tape.play(&mut |event| history.events.push(event.clone()));
-    for (what, plot) in report::plots(history).unwrap_or_default() {
-        draw(&format!("{what}.svg"), plot)?;
+    if let Ok(drawn) = HistoryPlots::of(history) {
+        for (what, plot) in ["latency", "quantiles", "rate"].into_iter().zip(drawn.plots.chunks(1)) {
+            draw(&format!("{what}.svg"), drawn.svg(plot))?;
+        }
     }
     if let Some(Checker::Transactions(promise)) = checker
         && promise.inference != Inference::Timestamps
@@ -48,7 +50,7 @@ pub(super) fn run(
         let history: History = witness.events.iter().cloned().collect();
         let operations = history.operations().context("the counterexample is not a history")?;
         draw("dot", HistoryGraph::new(&operations).dot())?;
-        draw("svg", timeline::svg(witness))?;
+        draw("svg", timeline::explained(witness, checker))?;
     }
     Ok(())
 }

@@ -19,19 +19,19 @@ use rayon::prelude::*;
 use serde_json::Value;
 
 use self::checked::CheckedHistory;
-use self::source::HistoryInput;
 use super::heading;
-use super::status::StatusLine;
+use super::history_input::{HistoryInput, is_standard_input};
 use crate::exit::{Exit, Failure};
 use crate::report::terminal;
-use crate::{interrupt, spec};
+use crate::status::StatusLine;
+use crate::{bundled, interrupt, spec};
 
 mod bytes;
 mod checked;
 mod convert;
 mod draw;
 mod program;
-mod source;
+mod progress;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -52,7 +52,7 @@ pub(super) struct CheckArgs {
     files: Vec<PathBuf>,
     /// The model or checker to use, such as register, cas-register, mutex, queue, set or list-append; an unknown name
     /// lists all [default: inferred from the operations]
-    #[arg(long, value_name = "M")]
+    #[arg(long, value_name = "M", value_parser = parse_checker)]
     model: Option<Checker>,
     /// Check linearizability by a model of your own: a program that gets each operation as a line of JSON with the state before
     /// it, and answers with the state after it; --initial is the first state
@@ -118,7 +118,7 @@ enum FailedCasArg {
 }
 
 pub(super) fn run(args: &CheckArgs) -> Result<Exit, Failure> {
-    if args.files.iter().filter(|file| source::is_standard_input(file)).count() > 1 {
+    if args.files.iter().filter(|file| is_standard_input(file)).count() > 1 {
         return Err(Failure::BadArguments("`-` (standard input) can be given only once".to_owned()));
     }
     if let Some(to) = &args.to {
@@ -128,11 +128,10 @@ pub(super) fn run(args: &CheckArgs) -> Result<Exit, Failure> {
     if wanted > 1 {
         interrupt::install_handlers().context("cannot install signal handlers")?;
     }
-    let (status, done) = (StatusLine::new(), AtomicUsize::new(0));
-    status.set_step(format!("0 of {wanted} histories checked"));
+    let (status, done) = (StatusLine::new("reading"), AtomicUsize::new(0));
     let files = args.files.par_iter().filter(|_| !interrupt::requested());
     let checked = files.map(|file| {
-        let checked = check_file(file, args);
+        let checked = check_file(file, args, Some(&status).filter(|_| wanted == 1));
         status.set_step(format!("{} of {wanted} histories checked", done.fetch_add(1, Ordering::Relaxed) + 1));
         checked
     });
@@ -167,11 +166,16 @@ pub(super) fn run(args: &CheckArgs) -> Result<Exit, Failure> {
     Err(last)
 }
 
-fn check_file(path: &std::path::Path, args: &CheckArgs) -> Result<CheckedHistory, Failure> {
+fn check_file(
+    path: &std::path::Path,
+    args: &CheckArgs,
+    status: Option<&StatusLine>,
+) -> Result<CheckedHistory, Failure> {
     let begun = Instant::now();
     let source = HistoryInput::new(path)?;
     let invalid = |error| Failure::BadArguments(format!("{}: {error}", source.name()));
-    let recording = Recording::with(|| source.open(), source.format(), args.reading()).map_err(invalid)?;
+    let open = || source.open().map(|input| progress::ShownRead::new(input, status, args.limit));
+    let recording = Recording::with(open, source.format(), args.reading()).map_err(invalid)?;
     let limits = Limits { time: spec::to_std(args.limit), memory: args.memory };
     let parameters = args.parameters(recording.is_jepsen());
     let (checker, mut judgement): (Option<Checker>, Judgement) = match (&args.model_program, args.model) {
@@ -227,6 +231,12 @@ impl CheckArgs {
         };
         Parameters { registers, permits: self.permits }
     }
+}
+
+fn parse_checker(name: &str) -> Result<Checker, String> {
+    name.parse().map_err(|error: String| {
+        error + &bundled::did_you_mean(&bundled::similar(name, Checker::all().map(Checker::name)))
+    })
 }
 
 /// Parses `COLUMN=FIELD`, where the field is one of the schema.

@@ -73,6 +73,10 @@ impl Backend for RemoteCluster {
         healed.into_iter().collect()
     }
 
+    fn nodes_observer(&self) -> Option<&crate::cluster::NodeObserver> {
+        Some(&self.known)
+    }
+
     fn crashes(&self) -> Vec<Crash> {
         self.known.crashes()
     }

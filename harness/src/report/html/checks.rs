@@ -1,16 +1,36 @@
-//! The section with the result of each check, and its counterexample.
+//! The sections with the result of each check, and its counterexample.
 
-use anyhow::Result;
+use grudge_checkers::checker::Checker;
 use grudge_checkers::history::{Event, History, Kind};
 use grudge_checkers::timeline;
+use grudge_checkers::transactions::{self, Promise};
 use grudge_checkers::verdict::{Verdict, Witness};
 use maud::{Markup, PreEscaped, html};
 use serde_json::Value;
 
-use crate::report::{CheckRecord, Results};
+use super::layout::{badge, left_out, table};
+use super::view::RunView;
+use crate::names::shortened;
+use crate::report::CheckRecord;
 
-pub(super) fn section(results: &Results, _: &History) -> Result<Markup> {
-    Ok(html! { section { h2 { "Checks" } @for judged in &results.judgements { (judgement(judged)) } } })
+/// The most events of a counterexample that are shown: its last ones.
+const MOST_EVENTS: usize = 80;
+
+/// The checks that make the verdict.
+pub(super) fn failed(run: &RunView<'_>) -> Markup {
+    section("Findings", run.results.judgements.iter().filter(|judged| has_failed(judged)).collect())
+}
+
+pub(super) fn others(run: &RunView<'_>) -> Markup {
+    section("Checks", run.results.judgements.iter().filter(|judged| !has_failed(judged)).collect())
+}
+
+fn has_failed(judged: &CheckRecord) -> bool {
+    !judged.finding && judged.verdict != Verdict::Valid
+}
+
+fn section(title: &str, checks: Vec<&CheckRecord>) -> Markup {
+    html! { @if !checks.is_empty() { section { h2 { (title) } @for judged in checks { (judgement(judged)) } } } }
 }
 
 fn judgement(judged: &CheckRecord) -> Markup {
@@ -19,48 +39,62 @@ fn judgement(judged: &CheckRecord) -> Markup {
     html! {
         article class=(colour) {
             h3 {
-                span.badge { (judged.verdict.name()) } " " (judged.checker)
+                (badge(judged.verdict.name())) " " (judged.checker)
                 @if judged.finding { span.quiet { " (informational)" } }
             }
+            @if let Some(reason) = judged.verdict.reason() { p.reason { (shortened(reason, 10_000)) } }
+            @if let Verdict::Invalid { witness } = &judged.verdict { (counterexample(&judged.checker, witness)) }
             @for note in &judged.notes { p.quiet { (note) } }
-            @match &judged.verdict {
-                Verdict::Valid => {}
-                Verdict::Unknown { reason } => p { (reason) },
-                Verdict::Invalid { witness } => (self::witness(witness)),
-            }
         }
     }
 }
 
-fn witness(witness: &Witness) -> Markup {
+fn counterexample(check: &str, whole: &Witness) -> Markup {
+    let events = whole.events[whole.events.len().saturating_sub(MOST_EVENTS)..].to_vec();
+    let witness = Witness { key: None, reason: whole.reason.clone(), events };
+    let checker =
+        Checker::all().find(|checker| matches!(checker, Checker::Linearizable(_)) && checker.title() == check);
+    let titles = ["index", "time", "process", "type", "f", "key", "value", "node", "error", "version"];
     html! {
-        p { (witness.reason) }
         @if !witness.events.is_empty() {
-            div.wide { (PreEscaped(timeline::svg(witness))) }
-            div.wide {
-                table {
-                    thead { tr { @for title in
-                        ["index", "time", "process", "type", "f", "key", "value", "node", "error", "version"]
-                        { th { (title) } } } }
-                    tbody { @for event in &witness.events { (row(event)) } }
-                }
+            div.wide { (PreEscaped(timeline::explained(&witness, checker))) }
+            p.quiet {
+                "Events are in their order, not to scale. An arrow means: returned before the other began. "
+                @if checker.is_some() { "Numbers mark a legal order of these operations without the red one. " }
+                "Point at a bar, or reach it with Tab, for its details."
             }
+            @if let Some(svg) = cycle(&witness) { div.wide.cycle tabindex="0" { (PreEscaped(svg)) } }
+            details {
+                summary { "The events" }
+                (table(&titles, html! { @for event in &witness.events { (row(event)) } }))
+            }
+            (left_out(MOST_EVENTS, whole.events.len(), "results.json"))
         }
     }
+}
+
+/// The dependencies between the transactions of a counterexample, if they show its anomaly without any others.
+fn cycle(witness: &Witness) -> Option<String> {
+    let history: History = witness.events.iter().cloned().collect();
+    let all =
+        [Promise::LIST_APPEND, Promise::RW_REGISTER].map(|promise| transactions::analyse(&history, promise).findings);
+    let finding =
+        all.into_iter().flatten().find(|finding| witness.reason.starts_with(&format!("{},", finding.anomaly)));
+    Some(finding?.cycle?.svg())
 }
 
 fn row(event: &Event) -> Markup {
     html! {
-        tr class=(event.kind) {
+        tr {
             td.number { (event.index) }
             td.number { (format!("{:.6} s", event.time as f64 / 1e9)) }
             td.number { (event.process) }
-            td { span.outcome { (event.kind) } }
+            td { (event.kind) }
             td { (event.f) }
             td { (event.key.as_deref().unwrap_or("")) }
-            td { code { (value(event)) } }
+            td { code { (shortened(&value(event), 1000)) } }
             td { (event.node.as_deref().unwrap_or("")) }
-            td { (event.error.as_deref().unwrap_or("")) }
+            td { (shortened(event.error.as_deref().unwrap_or(""), 200)) }
             td.number { @if let Some(version) = event.version { (version) } }
         }
     }

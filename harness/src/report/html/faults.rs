@@ -1,42 +1,72 @@
-//! The section with the faults and their receipts.
+//! The section with the faults: the operations during each kind, and each fault with its receipt.
 
-use anyhow::Result;
-use grudge_checkers::history::History;
+use std::collections::BTreeMap;
+
 use maud::{Markup, html};
 
+use super::layout::{left_out, swatch, table};
+use super::view::RunView;
+use crate::names::shortened;
+use crate::report::plot::band_colour;
+use crate::report::summary::Counts;
 use crate::report::terminal::describe_receipt;
-use crate::report::{FaultSpan, Results, plot};
+use crate::report::{FaultSpan, Results};
 
-pub(super) fn section(results: &Results, _: &History) -> Result<Markup> {
-    Ok(html! { @if !results.faults.is_empty() { section { h2 { "Faults" } (faults(&results.faults)) } } })
-}
+const MOST_FAULTS: usize = 300;
 
-fn faults(spans: &[FaultSpan]) -> Markup {
+pub(super) fn section(RunView { results, .. }: &RunView<'_>) -> Markup {
+    // Of many, those before the violation are shown.
+    let before = results.moment().map_or(0, |moment| results.faults.partition_point(|span| span.start <= moment));
+    let shown = results.faults.iter().skip(before.saturating_sub(MOST_FAULTS)).take(MOST_FAULTS);
     html! {
-        div.wide {
-            table {
-                thead { tr { th { "fault" } th { "from" } th { "to" } th { "operations meanwhile" } th { "proof" } } }
-                tbody {
-                    @for span in spans {
-                        tr {
-                            td.number { (swatch(&span.kind)) " " (span.drawn) }
-                            td.number { (format!("{:.2} s", span.start)) }
-                            td.number { @if let Some(end) = span.end { (format!("{end:.2} s")) } }
-                            td { @for (f, counts) in &span.during { div { (f) ": " (counts) } } }
-                            td {
-                                @if let Some(failure) = span.failure() { strong { (failure) } }
-                                @else { details { summary { (describe_receipt(&span.receipt)) }
-                                    code { (span.receipt) } } }
-                            }
-                        }
-                    }
-                }
+        @if !results.faults.is_empty() {
+            section {
+                h2 { "Faults" }
+                (by_kind(results))
+                (table(&["fault", "from", "to", "ok", "fail", "info", "proof"], html! { @for span in shown { (row(span)) } }))
+                (left_out(MOST_FAULTS, results.faults.len(), "results.json"))
             }
         }
     }
 }
 
-pub(super) fn swatch(kind: &str) -> Markup {
-    let colour = plot::band(kind);
-    html! { i.swatch style=(format!("background:rgb({} {} {} / .55)", colour.0, colour.1, colour.2)) {} }
+fn by_kind(results: &Results) -> Markup {
+    let mut kinds = BTreeMap::<_, BTreeMap<_, Counts>>::new();
+    for span in &results.faults {
+        for (f, counts) in &span.during {
+            *kinds.entry(&span.kind).or_default().entry(f).or_default() += *counts;
+        }
+    }
+    let titles: Vec<_> = ["during"].into_iter().chain(results.operations.keys().map(String::as_str)).collect();
+    let rows = html! {
+        @for (kind, operations) in kinds {
+            tr {
+                th.number scope="row" { (swatch(&band_colour(kind))) " " (kind) }
+                @for f in results.operations.keys() { td.number { (operations.get(f).copied().unwrap_or_default()) } }
+            }
+        }
+    };
+    table(&titles, rows)
+}
+
+fn row(span: &FaultSpan) -> Markup {
+    html! {
+        tr {
+            td { (swatch(&band_colour(&span.kind))) " " (shortened(&span.drawn, 200)) }
+            td.number { (format!("{:.2} s", span.start)) }
+            td.number { @if let Some(end) = span.end { (format!("{end:.2} s")) } }
+            td.number { (span.total(|counts| counts.ok)) }
+            td.number { (span.total(|counts| counts.fail)) }
+            td.number { (span.total(|counts| counts.info)) }
+            td {
+                @if let Some(failure) = span.failure() { strong { (shortened(&failure, 1000)) } }
+                @else {
+                    details {
+                        summary { (shortened(&describe_receipt(&span.receipt), 200)) }
+                        code { (shortened(&span.receipt.to_string(), 1000)) }
+                    }
+                }
+            }
+        }
+    }
 }

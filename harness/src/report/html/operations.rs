@@ -1,34 +1,33 @@
 //! The section with the outcomes and latencies of operations.
 
-use anyhow::Result;
-use grudge_checkers::history::History;
 use maud::{Markup, html};
 
-use crate::report::Results;
+use super::layout::table;
+use super::view::RunView;
+use crate::names::shortened;
 
-pub(super) fn section(results: &Results, _: &History) -> Result<Markup> {
-    Ok(html! { section { h2 { "Operations" } (operations(results)) } })
-}
+const MOST_ERRORS: usize = 10;
 
-fn operations(results: &Results) -> Markup {
-    html! {
-        div.wide {
-            table {
-                thead { tr { @for title in ["operation", "ok", "fail", "info", "p50", "p95", "p99", "max", "errors"]
-                    { th { (title) } } } }
-                tbody {
-                    @for (f, operations) in &results.operations {
-                        tr {
-                            td { (f) }
-                            td.number { (operations.ok) }
-                            td.number { (operations.fail) }
-                            td.number { (operations.info) }
-                            @for cell in operations.latency_cells(" ms") { td.number { (cell) } }
-                            td.quiet { @for (token, count) in &operations.errors { (token) " " (count) " " } }
-                        }
-                    }
+pub(super) fn section(RunView { results, .. }: &RunView<'_>) -> Markup {
+    let rows = html! {
+        @for (f, operations) in &results.operations {
+            tr {
+                th scope="row" { (f) }
+                @for count in [operations.ok, operations.fail, operations.info] { td.number { (count) } }
+                @for cell in operations.latency_cells(" ms") { td.number { (cell) } }
+                td.quiet {
+                    (shortened(&operations.frequent_errors(MOST_ERRORS), 1000))
+                    @if operations.errors.len() > MOST_ERRORS { ", and " (operations.errors.len() - MOST_ERRORS) " more" }
                 }
             }
+        }
+    };
+    html! {
+        section {
+            h2 { "Operations" }
+            (table(&["operation", "ok", "fail", "info", "p50", "p95", "p99", "max", "errors"], rows))
+            p.quiet { "fail: certainly without effect. info: the effect is unknown." }
+            @if let Some(shortfall) = results.shortfall() { p { (shortfall) } }
         }
     }
 }

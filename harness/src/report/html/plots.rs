@@ -1,47 +1,69 @@
-//! The sections with latency and rate over time.
+//! The sections with latency, rate and the nodes on one time axis: of the whole run, and around its violation.
 
-use std::collections::BTreeSet;
+use maud::{Markup, html};
 
-use anyhow::Result;
-use grudge_checkers::history::History;
-use maud::{Markup, PreEscaped, html};
+use super::layout::{left_out, swatch, table};
+use super::view::RunView;
+use crate::lanes::LaneKind;
+use crate::report::plot::{self, Plot, TimeAxis, band_colour, seconds};
 
-use super::faults::swatch;
-use crate::report::{FaultSpan, Results, plot};
+/// The seconds before a violation that are shown closely, and those after it.
+const BEFORE: f64 = 15.0;
+const AFTER: f64 = 5.0;
+const MOST_EVENTS: usize = 200;
 
-pub(super) fn section(results: &Results, history: &History) -> Result<Markup> {
-    let calls = history.operations()?;
-    let [points, quantiles, rate] = plot::all(&calls, &results.faults)?;
-    let plots = [
-        ("Latency of each operation", Legend::Outcomes, points),
-        ("Latency of successful operations", Legend::Quantiles, quantiles),
-        ("Operations per second", Legend::Outcomes, rate),
-    ];
-    Ok(html! {
-        @for (title, legend, svg) in &plots {
-            section { h2 { (title) } (legend.markup(&results.faults)) figure { (PreEscaped(svg)) } }
+pub(super) fn section(run: &RunView<'_>) -> Markup {
+    let whole = run.axis();
+    let near = |moment: f64| TimeAxis { span: (moment - BEFORE).max(0.0)..moment + AFTER, ..run.axis() };
+    html! {
+        @if let Some(near) = whole.moment.filter(|_| whole.span.end > 4.0 * (BEFORE + AFTER)).map(near) {
+            section { h2 { "Around the violation" } (plots(run, &near)) }
         }
-    })
+        section {
+            h2 { "The whole run" }
+            (plots(run, &whole))
+            p.quiet { "Operations and marks that fall on the same spot are drawn once." }
+            (events(run))
+        }
+    }
 }
 
-#[derive(Clone, Copy)]
-enum Legend {
-    Outcomes,
-    Quantiles,
+fn plots(run: &RunView<'_>, axis: &TimeAxis<'_>) -> Markup {
+    html! {
+        p.legend {
+            @for kind in axis.bands().keys() { span { (swatch(&band_colour(kind))) " " (kind) } }
+            @if let Some(moment) = axis.moment { span { (format!("┊ the violation, at {moment:.2} s")) } }
+        }
+        (figure(&plot::lanes::plot(axis, run.results.spec.nodes, run.lanes)))
+        @for plot in &plot::of_operations(axis, run.calls) { (figure(plot)) }
+    }
 }
 
-impl Legend {
-    fn markup(self, faults: &[FaultSpan]) -> Markup {
-        let kinds: BTreeSet<&str> = faults.iter().map(|span| span.kind.as_str()).collect();
-        html! {
-            p.legend {
-                @match self {
-                    Legend::Outcomes => {
-                        span { i.dot.ok {} " ok" } span { i.dot.fail {} " fail" } span { i.dot.info {} " info" }
-                    }
-                    Legend::Quantiles => { span { i.dot.ok {} " median" } span { i.dot.high {} " 99th percentile" } }
-                }
-                @for kind in kinds { span { (swatch(kind)) " " (kind) } }
+pub(super) fn figure(plot: &Plot) -> Markup {
+    html! {
+        figure {
+            figcaption.legend { b { (plot.title) } @for (name, colour) in &plot.legend { span { (swatch(colour)) " " (name) } } }
+            (plot.svg)
+        }
+    }
+}
+
+/// The lanes as text, up to the violation.
+fn events(run: &RunView<'_>) -> Markup {
+    let moment = run.results.moment();
+    let until = run.lanes.iter().take_while(|event| moment.is_none_or(|moment| seconds(event.time) <= moment + 0.2));
+    let events: Vec<_> = until.filter(|event| event.kind != LaneKind::Failpoint).collect();
+    let rows = html! {
+        @for event in &events[events.len().saturating_sub(MOST_EVENTS)..] {
+            tr { td.number { (format!("{:.1} s", seconds(event.time))) } td { (event.node) } td { code { (event.words()) } } }
+        }
+    };
+    html! {
+        @if !events.is_empty() {
+            details {
+                summary { "The last roles and log lines" @if moment.is_some() { " before the violation" } }
+                (table(&["time", "node", "event"], rows))
+                (left_out(MOST_EVENTS, events.len(), "nodes.csv"))
             }
         }
     }

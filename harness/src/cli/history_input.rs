@@ -5,7 +5,7 @@ use std::io::{self, Read, Seek};
 use std::path::{Path, PathBuf};
 
 use flate2::read::MultiGzDecoder;
-use grudge_checkers::history::Format;
+use grudge_checkers::history::{Format, History, Recording, Tape};
 use tempfile::NamedTempFile;
 
 use crate::exit::Failure;
@@ -16,7 +16,7 @@ pub(super) struct HistoryInput {
     name: String,
     path: PathBuf,
     /// The temporary file with the content of a pipe.
-    _spooled: Option<NamedTempFile>,
+    spooled: Option<NamedTempFile>,
 }
 
 pub(super) fn is_standard_input(path: &Path) -> bool {
@@ -41,17 +41,58 @@ impl HistoryInput {
         if metadata.len() > LARGEST {
             return Err(bad(&name, &too_large()));
         }
-        let source = HistoryInput { name, path: path.to_owned(), _spooled: None };
+        let source = HistoryInput { name, path: path.to_owned(), spooled: None };
         match source.open() {
             Ok(_) => Ok(source),
             Err(error) => Err(bad(&source.name, &error)),
         }
     }
 
+    /// The same, where a run's folder stands for its history.
+    pub(super) fn of_run(path: &Path) -> Result<HistoryInput, Failure> {
+        HistoryInput::new(&if path.is_dir() { path.join("history.csv") } else { path.to_owned() })
+    }
+
+    /// Its events, to be read any number of times.
+    pub(super) fn recording(&self) -> Result<Recording<impl Fn() -> io::Result<Box<dyn Read>>>, Failure> {
+        Recording::new(|| self.open(), self.format()).map_err(|error| self.invalid(error))
+    }
+
+    /// All its events. Of a damaged history it returns those before the damage, with a warning.
+    pub(super) fn whole(&self) -> Result<History, Failure> {
+        let mut history = History::default();
+        match self.recording()?.play(&mut |event| history.events.push(event.clone())) {
+            Err(damage) if history.events.is_empty() => return Err(self.invalid(damage)),
+            Err(damage) => tracing::warn!("{}: {damage}; only the events before that are shown", self.name),
+            Ok(()) => {}
+        }
+        Ok(history)
+    }
+
+    /// The error for something in its content.
+    pub(super) fn invalid(&self, error: impl std::fmt::Display) -> Failure {
+        Failure::BadArguments(format!("{}: {error}", self.name))
+    }
+
+    /// The file for something that is made of it: the wanted one, or one beside it with that extension.
+    pub(super) fn output(&self, wanted: Option<&Path>, extension: &str) -> Result<PathBuf, Failure> {
+        let beside = self.spooled.is_none().then(|| self.path.with_extension(extension));
+        let file = wanted
+            .map(Path::to_owned)
+            .or(beside)
+            .ok_or_else(|| self.invalid("name the file to write with --output"))?;
+        let problem = match file.symlink_metadata() {
+            Ok(there) if !there.is_file() => "it is no regular file",
+            Ok(_) if file.canonicalize().ok() == self.path.canonicalize().ok() => "it is the history itself",
+            _ => return Ok(file),
+        };
+        Err(Failure::BadArguments(format!("cannot write {}: {problem}; name another with --output", file.display())))
+    }
+
     fn spooled<R: Read>(name: String, open: impl FnOnce() -> io::Result<R>) -> Result<HistoryInput, Failure> {
         let spooled = open().and_then(spool).map_err(|error| bad(&name, &error))?;
         let path = spooled.path().to_owned();
-        Ok(HistoryInput { name, path, _spooled: Some(spooled) })
+        Ok(HistoryInput { name, path, spooled: Some(spooled) })
     }
 
     pub(super) fn name(&self) -> &str {

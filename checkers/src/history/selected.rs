@@ -1,0 +1,43 @@
+//! A part of a history's operations.
+
+use rustc_hash::FxHashSet;
+
+use super::{Event, Kind, Process, ReadError, Tape, rules};
+
+/// The operations whose calls are wanted, each with its completion, and all events of the nemesis.
+pub(super) struct SelectedTape<'a> {
+    pub tape: &'a dyn Tape,
+    pub wanted: &'a dyn Fn(&Event) -> bool,
+}
+
+impl Tape for SelectedTape<'_> {
+    fn play(&self, each: &mut dyn FnMut(&Event)) -> Result<(), ReadError> {
+        let (mut dropped, mut declarations, mut begun) = (FxHashSet::default(), Vec::new(), false);
+        self.tape.play(&mut |event| {
+            let was_dropped = dropped.remove(&event.process);
+            if event.kind == Kind::Invoke && event.process != Process::Nemesis && !(self.wanted)(event) {
+                dropped.insert(event.process);
+                // The rules of the whole history move to its new first event.
+                declarations.extend(rules::declarations(event).filter(|_| !begun).cloned());
+            } else if event.kind == Kind::Invoke || !was_dropped {
+                match declarations.is_empty() {
+                    true => each(event),
+                    false => each(&Event {
+                        extra: [std::mem::take(&mut declarations), event.extra.clone()].concat(),
+                        ..event.clone()
+                    }),
+                }
+            }
+            begun = true;
+        })
+    }
+
+    fn pick(&self, positions: &[usize]) -> Result<Vec<Event>, ReadError> {
+        let (mut picked, mut position) = (Vec::new(), 0);
+        self.play(&mut |event| {
+            picked.extend((positions.get(picked.len()) == Some(&position)).then(|| event.clone()));
+            position += 1;
+        })?;
+        Ok(picked)
+    }
+}

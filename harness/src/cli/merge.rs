@@ -1,0 +1,97 @@
+//! `grudge suite merge`, and the output that it shares with `grudge suite`.
+
+use std::fs::OpenOptions;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use clap::Args;
+use jiff::Timestamp;
+
+use super::heading;
+use crate::exit::{Exit, Failure};
+use crate::report::terminal;
+use crate::suite::changes::Changes;
+use crate::suite::report::{self, SuiteReport};
+use crate::suite::{markdown, merge, table};
+
+const AFTER_HELP: &str = "\
+Example:
+  grudge suite merge store --seed 7 --against store
+
+The exit code is that of the whole suite, and 2 if only a shard is missing.";
+
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct MergeArgs {
+    /// Folders below which the shards have written their suite.json
+    #[arg(required = true, value_name = "DIR")]
+    shards: Vec<PathBuf>,
+    /// The seed of the night [default: that of the newest shard]
+    #[arg(long, value_name = "S")]
+    seed: Option<u64>,
+    #[command(flatten)]
+    output: SuiteOutput,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct SuiteOutput {
+    /// List the tests that are new, mended, still failing or slower since an earlier night: its suite.json, or a store
+    #[arg(long, value_name = "PATH", help_heading = heading::OUTPUT)]
+    against: Option<PathBuf>,
+    /// Append a summary in Markdown to this file, such as $GITHUB_STEP_SUMMARY
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
+    summary: Option<PathBuf>,
+    /// Write the suite's folder below this directory
+    #[arg(long, value_name = "DIR", default_value = "store", help_heading = heading::OUTPUT)]
+    pub store: PathBuf,
+    /// Print suite.json instead of the table
+    #[arg(long, help_heading = heading::OUTPUT)]
+    json: bool,
+}
+
+pub(super) fn run(args: &MergeArgs) -> Result<Exit, Failure> {
+    let mut shards = merge::find(&args.shards)?;
+    shards.retain(|(_, report)| report.shard.is_some() && args.seed.is_none_or(|seed| seed == report.seed));
+    let none = || {
+        Failure::BadArguments(
+            "no finished shard of that night was found: name the --store of `grudge suite --shard`".to_owned(),
+        )
+    };
+    let mut report = merge::newest_night(shards).ok_or_else(none)?;
+    let earlier = args.output.earlier(&report.suite, Some(report.seed))?;
+    let folder = report::folder(&args.output.store, &report.suite, Timestamp::now())?;
+    report.tests.iter_mut().flat_map(|row| &mut row.run).for_each(|run| *run = merge::relative(run, &folder));
+    args.output.write(&mut report, earlier, &folder)
+}
+
+impl SuiteOutput {
+    /// The last night of `--against`. In a store, the other shards of this night are passed over by their seed.
+    pub(super) fn earlier(&self, suite: &str, seed_of_shards: Option<u64>) -> Result<Option<SuiteReport>, Failure> {
+        let Some(path) = &self.against else { return Ok(None) };
+        let mut reports = merge::find(std::slice::from_ref(path))?;
+        reports.retain(|(_, report)| path.is_file() || (report.suite == suite && Some(report.seed) != seed_of_shards));
+        if reports.is_empty() {
+            tracing::warn!("{} has no earlier night of `{suite}`, so nothing is compared", path.display());
+        }
+        Ok(merge::newest_night(reports))
+    }
+
+    /// Writes and prints a report.
+    pub(super) fn write(
+        &self,
+        report: &mut SuiteReport,
+        earlier: Option<SuiteReport>,
+        folder: &Path,
+    ) -> Result<Exit, Failure> {
+        report.changes = earlier.map(|earlier| Changes::between(earlier.started, &earlier.tests, &report.tests));
+        report.write(folder)?;
+        if let Some(summary) = &self.summary {
+            let file = OpenOptions::new().create(true).append(true).open(summary);
+            file.and_then(|mut file| file.write_all(markdown::page(report).as_bytes()))
+                .with_context(|| format!("cannot write the summary {}", summary.display()))?;
+        }
+        terminal::print(&if self.json { report.to_json()? } else { table::text(report, folder) });
+        Ok(report.exit())
+    }
+}

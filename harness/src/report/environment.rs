@@ -1,0 +1,41 @@
+//! The software and the machine of a run.
+
+use serde::{Deserialize, Serialize};
+
+/// The software and the machine of a run. Runs of older versions have none.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub struct Environment {
+    /// The version of Grudge, with its commit if `make` has built it.
+    pub grudge: Option<String>,
+    /// The release of the kernel below the harness.
+    pub kernel: Option<String>,
+    /// The first line that the `version` of the system's file has printed.
+    pub system: Option<String>,
+    /// Set for a run in simulation.
+    pub simulated: bool,
+    /// The longest time in seconds for which the harness got no processor.
+    pub longest_stall: f64,
+}
+
+impl Environment {
+    /// This program on this machine.
+    #[must_use]
+    pub fn here() -> Environment {
+        let commit =
+            option_env!("GRUDGE_COMMIT").filter(|commit| !commit.is_empty()).map(|commit| format!(" ({commit})"));
+        let kernel =
+            std::fs::read_to_string("/proc/sys/kernel/osrelease").map(|release| format!("Linux {}", release.trim()));
+        Environment {
+            grudge: Some(format!("{}{}", env!("CARGO_PKG_VERSION"), commit.unwrap_or_default())),
+            kernel: kernel.ok(),
+            ..Environment::default()
+        }
+    }
+
+    /// The versions that are known, with their titles.
+    pub(crate) fn versions(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let all = [("system", &self.system), ("Grudge", &self.grudge), ("kernel", &self.kernel)];
+        all.into_iter().filter_map(|(title, version)| Some((title, version.as_deref()?)))
+    }
+}

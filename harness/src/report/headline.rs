@@ -1,0 +1,106 @@
+//! The reason of a verdict in one sentence, which joins a contradiction with the faults of its time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use grudge_checkers::verdict::{Verdict, Witness};
+use serde::Deserialize;
+
+use super::plot::seconds;
+use super::{FaultSpan, Results, triage};
+use crate::fault::Receipt;
+use crate::names::shortened;
+
+/// The most characters of a reason in the sentence.
+const LONGEST: usize = 500;
+
+impl Results {
+    /// The counterexample that decides the verdict.
+    fn witness(&self) -> Option<&Witness> {
+        match &triage::decisive(&self.judgements)?.1.verdict {
+            Verdict::Invalid { witness } => Some(witness),
+            _ => None,
+        }
+    }
+
+    /// The second of the run at which its counterexample was complete.
+    #[must_use]
+    pub fn moment(&self) -> Option<f64> {
+        Some(seconds(self.witness()?.events.last()?.time))
+    }
+
+    /// The reason of the verdict. It says which faults were in force, not that they were the cause.
+    #[must_use]
+    pub fn headline(&self) -> String {
+        let faults: Vec<&FaultSpan> = self.faults.iter().filter(|span| span.was_in_force()).collect();
+        let Some((_, judged)) = triage::decisive(&self.judgements) else {
+            return format!(
+                "No check found a violation in {} operations under {} faults.",
+                self.total().sum(),
+                faults.len()
+            );
+        };
+        let reason =
+            shortened(judged.verdict.reason().and_then(|reason| reason.lines().next()).unwrap_or_default(), LONGEST);
+        match self.witness().and_then(|witness| circumstances(witness, &faults)) {
+            Some(circumstances) => format!("{circumstances}: {reason}."),
+            None => format!("{}: {reason}.", judged.checker),
+        }
+    }
+}
+
+/// The last two faults during a counterexample, with those of its last node preferred; otherwise the last one before it.
+fn circumstances(witness: &Witness, faults: &[&FaultSpan]) -> Option<String> {
+    let (first, last) = (seconds(witness.events.first()?.time), witness.events.last()?);
+    let begun = faults.iter().rev().filter(|span| span.start <= seconds(last.time));
+    let mut during: Vec<_> = begun.clone().filter(|span| span.end.is_none_or(|end| end >= first)).collect();
+    during.sort_by_key(|span| !last.node.as_ref().is_some_and(|node| span.targets().contains(node)));
+    let words: Vec<_> = during.iter().take(2).map(|span| span.in_words()).collect();
+    let more = if during.len() > 2 { format!(" (and {} more faults)", during.len() - 2) } else { String::new() };
+    let at = format!("at {:.1} s", seconds(last.time));
+    Some(match begun.max_by(|one, other| one.start.total_cmp(&other.start)) {
+        None => format!("Before any fault, {at}"),
+        Some(earlier) if words.is_empty() => format!("{}, and later, {at}", earlier.in_words()),
+        Some(_) => format!("{}{more}, and {at}", words.join(", ")),
+    })
+}
+
+impl FaultSpan {
+    /// True if it has a receipt.
+    pub(crate) fn was_in_force(&self) -> bool {
+        !self.receipt.is_null()
+    }
+
+    /// For each node, the others to or from which its packets were dropped.
+    fn lost_peers(&self) -> BTreeMap<String, BTreeSet<String>> {
+        let summary = Receipt::deserialize(&self.receipt).map(|receipt| receipt.summary()).unwrap_or_default();
+        let mut peers = BTreeMap::<_, BTreeSet<_>>::new();
+        for (from, to) in summary.split(' ').filter_map(|link| link.split_once('→')).flat_map(|(a, b)| [(a, b), (b, a)])
+        {
+            peers.entry(from.to_owned()).or_default().insert(to.to_owned());
+        }
+        peers
+    }
+
+    /// The nodes that it has hit. Those of a partition are the ones that have lost the most peers.
+    pub(crate) fn targets(&self) -> Vec<String> {
+        let peers = self.lost_peers();
+        match peers.values().map(BTreeSet::len).max() {
+            Some(most) => peers.into_iter().filter(|(_, lost)| lost.len() == most).map(|(node, _)| node).collect(),
+            None => Vec::deserialize(&self.receipt["nodes"]).unwrap_or_default(),
+        }
+    }
+
+    /// `n4 was cut off from 26.6 s to 30.0 s`
+    pub(crate) fn in_words(&self) -> String {
+        let (targets, peers) = (self.targets(), self.lost_peers());
+        let (nodes, were) = (targets.join(" and "), if targets.len() == 1 { "was" } else { "were" });
+        let what = match self.kind.as_str() {
+            _ if targets.is_empty() => format!("`{}` was in force", self.drawn),
+            "partition" if targets.len() < peers.len() => format!("{nodes} {were} cut off"),
+            "kill" => format!("{nodes} {were} down"),
+            "pause" => format!("{nodes} {were} paused"),
+            _ => format!("{nodes} had the fault `{}`", self.drawn),
+        };
+        format!("{what} from {:.1} s {}", self.start, self.end.map_or("on".to_owned(), |end| format!("to {end:.1} s")))
+    }
+}

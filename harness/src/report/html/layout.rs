@@ -1,0 +1,46 @@
+//! The parts that reports and the pages of `grudge serve` share.
+
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+
+/// A page loads nothing and runs nothing, whatever text gets into it.
+pub(crate) const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; form-action 'self'; base-uri 'none'";
+
+pub(crate) fn document(title: &str, header: Markup, main: Markup) -> String {
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta http-equiv="Content-Security-Policy" content=(POLICY);
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (title) }
+                style { (PreEscaped(include_str!("style.css"))) }
+            }
+            body { header { (header) } main { (main) } }
+        }
+    };
+    page.into_string()
+}
+
+/// A verdict in its colour.
+pub(crate) fn badge(verdict: &str) -> Markup {
+    html! { span.badge.(verdict) { (verdict) } }
+}
+
+pub(crate) fn swatch(colour: &str) -> Markup {
+    html! { i.swatch style={ "background:" (colour) } {} }
+}
+
+/// A table that scrolls sideways on a narrow screen, also by keyboard.
+pub(crate) fn table(titles: &[impl AsRef<str>], rows: Markup) -> Markup {
+    html! {
+        div.wide tabindex="0" {
+            table { thead { tr { @for title in titles { th scope="col" { (title.as_ref()) } } } } tbody { (rows) } }
+        }
+    }
+}
+
+/// The note that only some of the rows are shown, if that is so.
+pub(crate) fn left_out(shown: usize, all: usize, file: &str) -> Markup {
+    html! { @if shown < all { p.quiet { (shown) " of " (all) " are shown; " code { (file) } " has all." } } }
+}

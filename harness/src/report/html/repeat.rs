@@ -1,0 +1,27 @@
+//! The section with the versions of a run, and the commands that repeat it.
+
+use maud::{Markup, html};
+
+use super::view::RunView;
+use crate::names::{quoted, shortened};
+use crate::store;
+
+pub(super) fn section(RunView { results, folder, .. }: &RunView<'_>) -> Markup {
+    let run = quoted(&store::relative(folder));
+    let sim = if results.environment.simulated { " --sim" } else { "" };
+    let real = if results.spec.system.replica().is_some() { "" } else { " --real" };
+    html! {
+        section {
+            h2 { "Run it again" }
+            dl {
+                dt { "the same faults" } dd { code { "grudge replay " (run) (sim) } }
+                @if results.verdict.name() == "invalid" { dt { "a smaller test" } dd { code { "grudge shrink " (run) (real) } } }
+                @for (title, version) in results.environment.versions() { dt { (title) } dd { (version) } }
+            }
+            details {
+                summary { "The test, as in " code { "test.toml" } }
+                pre { (shortened(&toml::to_string_pretty(&results.spec).unwrap_or_default(), 50_000)) }
+            }
+        }
+    }
+}

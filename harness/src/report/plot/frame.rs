@@ -1,0 +1,130 @@
+//! The frame that all plots share: the time axis, the bands of faults, and the moment of a violation.
+//!
+//! Data is drawn [`WIDTH`] wide and stretched to the page. Text is placed by percentages, so it keeps its size on a phone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use maud::{Markup, html};
+
+use crate::fault::FaultKind;
+use crate::report::summary::FaultSpan;
+
+pub(super) const WIDTH: f64 = 1000.0;
+/// The height of the labels below a plot.
+const FOOT: u32 = 20;
+
+// Colours of medium brightness, which show on a light and on a dark page.
+pub(super) const GREEN: &str = "#2ea067";
+pub(super) const AMBER: &str = "#dc911e";
+pub(super) const RED: &str = "#d6485c";
+pub(super) const BLUE: &str = "#4c84e0";
+pub(super) const GREY: &str = "#8a919c";
+
+/// The colour of a fault; grey for a kind that this version does not know.
+pub(crate) fn band_colour(kind: &str) -> String {
+    let (red, green, blue) = FaultKind::named(kind).map_or((150, 150, 150), |kind| kind.about().colour);
+    format!("#{red:02x}{green:02x}{blue:02x}")
+}
+
+/// A drawing with its caption.
+pub(crate) struct Plot {
+    pub title: &'static str,
+    /// Names with their colours.
+    pub legend: Vec<(&'static str, &'static str)>,
+    pub height: u32,
+    pub svg: Markup,
+}
+
+/// The time that plots show, with what is marked in all of them.
+pub(crate) struct TimeAxis<'a> {
+    /// In seconds; not empty.
+    pub span: Range<f64>,
+    pub faults: &'a [FaultSpan],
+    pub moment: Option<f64>,
+}
+
+impl TimeAxis<'_> {
+    pub(super) fn length(&self) -> f64 {
+        self.span.end - self.span.start
+    }
+
+    pub(super) fn x(&self, second: f64) -> f64 {
+        ((second - self.span.start) / self.length()).clamp(0.0, 1.0) * WIDTH
+    }
+
+    pub(super) fn contains(&self, second: f64) -> bool {
+        (self.span.start..=self.span.end).contains(&second)
+    }
+
+    /// The left edge and the width of a period, if any of it is shown.
+    pub(super) fn extent(&self, start: f64, end: Option<f64>) -> Option<(u32, u32)> {
+        let end = end.unwrap_or(self.span.end);
+        let [left, right] = [start, end].map(|second| self.x(second).round() as u32);
+        (start <= self.span.end && end >= self.span.start).then(|| (left, right.saturating_sub(left).max(1)))
+    }
+
+    /// The extents of the faults that are shown, by kind.
+    pub(crate) fn bands(&self) -> BTreeMap<&str, BTreeSet<(u32, u32)>> {
+        let mut bands = BTreeMap::<_, BTreeSet<_>>::new();
+        for span in self.faults.iter().filter(|span| span.was_in_force()) {
+            if let Some(extent) = self.extent(span.start, span.end) {
+                bands.entry(span.kind.as_str()).or_default().insert(extent);
+            }
+        }
+        bands
+    }
+
+    /// Puts data of that height into the frame. Each of `levels` is a horizontal line with a label above it.
+    pub(super) fn frame(&self, title: &'static str, height: u32, levels: &[(f64, String)], data: Markup) -> Plot {
+        let percent = |second| format!("{:.2}%", self.x(second) / WIDTH * 100.0);
+        let svg = html! {
+            svg xmlns="http://www.w3.org/2000/svg" role="img" aria-label=(title) width="100%" height=(height + FOOT)
+                font-family="sans-serif" font-size="12" fill="currentColor" {
+                svg width="100%" height=(height) viewBox={ "0 0 " (WIDTH) " " (height) } preserveAspectRatio="none" {
+                    @for (kind, extents) in self.bands() {
+                        path fill=(band_colour(kind)) fill-opacity=".16"
+                            d={ @for (x, width) in extents { "M" (x) " 0h" (width) "v" (height) "H" (x) "z" } } {}
+                    }
+                    (data)
+                }
+                @for (y, label) in levels {
+                    line x2="100%" y1=(y.round()) y2=(y.round()) stroke=(GREY) stroke-opacity=".3" {}
+                    text x="3" y=(y.round() - 3.0) { (label) }
+                }
+                @for (second, label) in ticks(&self.span, 7.0).filter(|tick| self.x(tick.0) < 0.93 * WIDTH) {
+                    @let x = percent(second);
+                    line x1=(x) x2=(x) y2=(height + 12) stroke=(GREY) stroke-opacity=".3" {}
+                    text x=(x) dx="3" y=(height + 14) { (label) " s" }
+                }
+                @if let Some(x) = self.moment.map(percent) {
+                    line.moment x1=(x) x2=(x) y2=(height) stroke="currentColor" stroke-width="2" stroke-dasharray="4 3" {}
+                }
+            }
+        };
+        Plot { title, legend: Vec::new(), height: height + FOOT, svg }
+    }
+}
+
+/// The smallest of 1, 2 and 5 times a power of ten that is not below this.
+pub(super) fn round_step(least: f64) -> f64 {
+    let power = 10_f64.powf(least.log10().floor());
+    [1.0, 2.0, 5.0].map(|factor| factor * power).into_iter().find(|step| *step >= least).unwrap_or(10.0 * power)
+}
+
+/// At most so many round numbers in a range, each with its text.
+pub(super) fn ticks(range: &Range<f64>, most: f64) -> impl Iterator<Item = (f64, String)> {
+    let step = round_step((range.end - range.start) / most);
+    let decimals = (-step.log10()).ceil().max(0.0) as usize;
+    let values =
+        ((range.start / step).ceil() as u64..(range.end / step).ceil() as u64).map(move |nth| nth as f64 * step);
+    values.map(move |value| (value, format!("{value:.decimals$}")))
+}
+
+/// A line that keeps its width when the plot is stretched.
+pub(super) fn stroke(colour: &str, width: u32, path: &str) -> Markup {
+    html! {
+        path d=(path) fill="none" stroke=(colour) stroke-width=(width) stroke-linecap="round" stroke-linejoin="round"
+            vector-effect="non-scaling-stroke" {}
+    }
+}

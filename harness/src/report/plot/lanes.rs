@@ -1,0 +1,76 @@
+//! A lane for each node, with three rows: its role, its faults, and marks for its log lines and failpoints.
+
+use std::collections::BTreeMap;
+
+use maud::html;
+
+use super::frame::{AMBER, BLUE, GREEN, GREY, Plot, RED, TimeAxis, WIDTH, band_colour};
+use super::seconds;
+use crate::lanes::{self, LaneEvent, LaneKind};
+use crate::names::shortened;
+
+const PITCH: u32 = 48;
+/// The most boxes in the plot. Those of a row that begin in the same slot are drawn as one.
+const MOST_BOXES: usize = 5_000;
+const KINDS: [(LaneKind, &str, &str); 6] = [
+    (LaneKind::Leader, "leader", GREEN),
+    (LaneKind::Follower, "follower", "#a9c4ee"),
+    (LaneKind::Leaderless, "no leader", AMBER),
+    (LaneKind::Unreachable, "no answer", RED),
+    (LaneKind::Failpoint, "failpoint", BLUE),
+    (LaneKind::Log, "log line", GREY),
+];
+
+/// The top and the height of each row within a lane.
+const ROLES: (u32, u32) = (17, 12);
+const FAULTS: (u32, u32) = (30, 8);
+const MARKS: (u32, u32) = (39, 7);
+
+struct LaneBox {
+    extent: (u32, u32),
+    colour: String,
+    words: String,
+    /// The number of others that it stands for.
+    more: usize,
+}
+
+pub(crate) fn plot(axis: &TimeAxis<'_>, nodes: usize, events: &[LaneEvent]) -> Plot {
+    let tops: BTreeMap<_, _> =
+        (0..nodes.min(100) as u32).map(|index| (format!("n{}", index + 1), index * PITCH)).collect();
+    let (slot, mut boxes) = ((3 * tops.len() * WIDTH as usize).div_ceil(MOST_BOXES).max(1) as u32, BTreeMap::new());
+    let mut add = |node: &str, (top, height): (u32, u32), (start, end), colour: &str, words: &str| {
+        let (Some(lane), Some(extent)) = (tops.get(node), axis.extent(start, end)) else { return };
+        let new = LaneBox { extent, colour: colour.to_owned(), words: shortened(words, 140), more: 0 };
+        let place = (lane + top, height, extent.0 / slot);
+        let kept = match boxes.remove(&place) {
+            Some(old @ LaneBox { more, .. }) => {
+                LaneBox { more: more + 1, ..if old.extent.1 < extent.1 { new } else { old } }
+            }
+            None => new,
+        };
+        boxes.insert(place, kept);
+    };
+    let marks = events.iter().filter(|event| !event.kind.is_role()).map(|mark| (mark, Some(mark.time)));
+    for (event, end) in lanes::roles(events).into_iter().chain(marks) {
+        let (start, row) = (seconds(event.time), if event.kind.is_role() { ROLES } else { MARKS });
+        let colour = KINDS.iter().find(|kind| kind.0 == event.kind).map_or(GREY, |kind| kind.2);
+        add(&event.node, row, (start, end.map(seconds)), colour, &format!("{start:.1} s: {}", event.words()));
+    }
+    for span in axis.faults.iter().filter(|span| span.was_in_force()) {
+        let (colour, words) = (band_colour(&span.kind), span.in_words());
+        span.targets().iter().for_each(|node| add(node, FAULTS, (span.start, span.end), &colour, &words));
+    }
+    let data = html! {
+        @for ((y, height, _), LaneBox { extent: (x, width), colour, words, more }) in boxes {
+            rect x=(x) y=(y) width=(width.saturating_sub(1).max(2)) height=(height) fill=(colour) {
+                title { (words) @if more > 0 { " (and " (more) " more)" } }
+            }
+        }
+    };
+    let levels: Vec<_> = tops.iter().map(|(node, top)| (f64::from(top + ROLES.0), node.clone())).collect();
+    let shown = KINDS.iter().filter(|kind| events.iter().any(|event| event.kind == kind.0));
+    let lanes = TimeAxis { span: axis.span.clone(), faults: &[], moment: axis.moment };
+    let plot =
+        lanes.frame("Nodes: last known role, faults, and what they logged", tops.len() as u32 * PITCH, &levels, data);
+    Plot { legend: shown.map(|kind| (kind.1, kind.2)).collect(), ..plot }
+}

@@ -1,0 +1,16 @@
+//! Plots over the time of a run, as SVG. Their size does not grow with the number of operations.
+
+mod frame;
+pub(super) mod lanes;
+mod operations;
+pub(crate) mod picture;
+
+pub(super) use frame::band_colour;
+pub(crate) use frame::{Plot, TimeAxis};
+pub(crate) use operations::of_operations;
+pub(super) use operations::waits;
+
+/// A time of a history in seconds.
+pub(crate) fn seconds(nanoseconds: u64) -> f64 {
+    nanoseconds as f64 / 1e9
+}

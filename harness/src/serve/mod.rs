@@ -1,0 +1,55 @@
+//! `grudge serve`: a store as web pages. It only reads, and its pages have no scripts.
+
+mod compare;
+mod defects;
+mod files;
+mod page;
+mod runs;
+mod site;
+mod suites;
+mod trends;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::header::{CONTENT_SECURITY_POLICY, HOST, X_CONTENT_TYPE_OPTIONS};
+use axum::http::uri::Authority;
+use axum::http::{HeaderValue, StatusCode};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use tokio::net::TcpListener;
+
+use crate::report::html::layout::POLICY;
+pub(crate) use site::Site;
+
+/// Serves until the program ends.
+pub(crate) async fn serve(site: Site, listener: TcpListener) -> std::io::Result<()> {
+    let pages = Router::new()
+        .route("/", get(runs::list))
+        .route("/defects", get(defects::list))
+        .route("/trends", get(trends::by_day))
+        .route("/suites", get(suites::grids))
+        .route("/compare", get(compare::side_by_side))
+        .route("/files/{*path}", get(files::show))
+        .route("/archive/{*path}", get(files::archive))
+        .fallback(async || page::Refusal::missing("There is no such page."))
+        .layer(from_fn_with_state(listener.local_addr()?.ip().is_loopback(), guard));
+    axum::serve(listener, pages.with_state(Arc::new(site))).await
+}
+
+/// On loopback, a request under a foreign name comes from a web page whose domain was pointed here (DNS rebinding).
+async fn guard(State(loopback): State<bool>, request: Request, next: Next) -> Response {
+    let host = request.headers().get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    let is_local = |host: &str| host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    if loopback && !host.is_some_and(|host| is_local(host.host())) {
+        return (StatusCode::FORBIDDEN, "On loopback, grudge serve answers only as localhost or by its address.")
+            .into_response();
+    }
+    let mut response = next.run(request).await;
+    let headers = [(CONTENT_SECURITY_POLICY, POLICY), (X_CONTENT_TYPE_OPTIONS, "nosniff")];
+    response.headers_mut().extend(headers.map(|(name, value)| (name, HeaderValue::from_static(value))));
+    response
+}

@@ -1,0 +1,59 @@
+//! The store that is served, with its catalog.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{Mutex, watch};
+
+use super::page::Refusal;
+use crate::catalog::Catalog;
+
+/// The time for which a page waits for a fresh catalog. With a large store it shows the one before.
+const PATIENCE: Duration = Duration::from_millis(300);
+
+pub(crate) struct Site {
+    store: PathBuf,
+    catalog: watch::Sender<Arc<Catalog>>,
+    /// Held during a refresh.
+    refreshing: Arc<Mutex<()>>,
+}
+
+impl Site {
+    /// Reads the store for the first time.
+    pub(crate) fn open(store: &Path) -> std::io::Result<Site> {
+        let store = store.canonicalize()?;
+        store.read_dir()?;
+        let catalog = watch::Sender::new(Arc::new(Catalog::default().refreshed(&store)));
+        Ok(Site { store, catalog, refreshing: Arc::default() })
+    }
+
+    pub(super) async fn catalog(&self) -> Arc<Catalog> {
+        if let Ok(turn) = Arc::clone(&self.refreshing).try_lock_owned() {
+            let (store, catalog, before) = (self.store.clone(), self.catalog.clone(), self.catalog.borrow().clone());
+            let refresh = tokio::task::spawn_blocking(move || {
+                catalog.send_replace(Arc::new(before.refreshed(&store)));
+                drop(turn);
+            });
+            let _ = tokio::time::timeout(PATIENCE, refresh).await;
+        }
+        self.catalog.borrow().clone()
+    }
+
+    /// The file or folder at a path of a request. With all links resolved it must lie in the store, and there in the
+    /// folder of a run or a suite.
+    pub(super) fn resolve(&self, path: &str) -> Result<PathBuf, Refusal> {
+        let belongs = |path: &PathBuf| {
+            let mut inside = path.ancestors().take_while(|folder| folder.starts_with(&self.store));
+            inside.any(|folder| crate::store::is_run(folder) || crate::store::is_suite(folder))
+        };
+        let found = self.store.join(path).canonicalize().ok().filter(belongs);
+        found.ok_or_else(|| Refusal::missing("The store has no such file. Its run may have been pruned."))
+    }
+
+    /// True for the report of a run, and not for a file of that name that a node has written.
+    pub(super) fn is_report(&self, file: &Path) -> bool {
+        let runs = file.ancestors().filter(|folder| folder.starts_with(&self.store) && crate::store::is_run(folder));
+        runs.last().is_some_and(|run| run.join("report.html") == file)
+    }
+}

@@ -1,0 +1,113 @@
+//! One test of a suite with its result.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::SuiteTest;
+use super::coverage::Coverage;
+use super::outcome::{Expect, TestOutcome, TestStatus};
+use crate::report::{Results, Triage};
+use crate::store::RunFolder;
+
+/// One test and its result.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct TestRow {
+    /// Its name, which is also that of the folder of its run.
+    pub name: String,
+    /// The system.
+    pub system: String,
+    /// The workload.
+    pub workload: String,
+    /// The seed.
+    pub seed: u64,
+    /// The expected outcome.
+    pub expect: Expect,
+    /// The outcome.
+    #[serde(flatten)]
+    pub outcome: TestOutcome,
+    /// Duration in seconds; absent if it was not run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seconds: Option<f64>,
+    /// The command that runs it by itself.
+    pub again: String,
+    /// The folder of its run, relative to that of the suite; absent if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub run: Option<PathBuf>,
+    /// The operations during its faults.
+    #[serde(default, skip_serializing_if = "Coverage::is_empty")]
+    pub faults: Coverage,
+    /// The kind of failure, unless it is valid or was not run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub triage: Option<Triage>,
+}
+
+impl TestRow {
+    /// The row of a test.
+    #[must_use]
+    pub fn new(test: &SuiteTest, outcome: TestOutcome, took: Option<Duration>) -> TestRow {
+        TestRow {
+            triage: matches!(outcome, TestOutcome::Broken { .. })
+                .then(|| Triage::of_harness(&test.spec.name(), outcome.reason())),
+            name: test.name.clone(),
+            system: test.spec.system.name().to_owned(),
+            workload: test.spec.workload.clone(),
+            seed: test.spec.seed,
+            expect: test.expect.clone(),
+            outcome,
+            seconds: took.map(|took| took.as_secs_f64()),
+            again: test.again.clone(),
+            run: None,
+            faults: Coverage::default(),
+        }
+    }
+
+    /// Adds the run folder, if there is one in the suite's folder, and the operations during its faults.
+    #[must_use]
+    pub fn with_run(self, suite: &Path, test: &SuiteTest) -> TestRow {
+        let runs = Path::new(&test.name).join(test.spec.name());
+        let newest = std::fs::read_link(suite.join(&runs).join("latest"));
+        let run = newest.ok().map(|newest| runs.join(newest));
+        // A run that failed has no results.
+        let results = run.as_ref().and_then(|run| Results::read(&RunFolder::open(&suite.join(run)).ok()?).ok());
+        TestRow {
+            run,
+            faults: results.as_ref().map(Coverage::of).unwrap_or_default(),
+            triage: self.triage.or(results.and_then(|results| results.triage)),
+            ..self
+        }
+    }
+
+    /// Compares its outcome with the expected one.
+    #[must_use]
+    pub fn status(&self) -> TestStatus {
+        TestStatus::of(&self.outcome, &self.expect)
+    }
+
+    /// Its outcome, and how that relates to the expected one.
+    #[must_use]
+    pub fn verdict(&self) -> String {
+        let name = self.outcome.name();
+        match (&self.expect, self.status()) {
+            (Expect::Invalid(_), TestStatus::AsExpected) => format!("{name}, as expected"),
+            (expect @ Expect::Invalid(_), TestStatus::Unexpected) => {
+                format!("{name}, expected {}", String::from(expect.clone()))
+            }
+            (Expect::Either(_), TestStatus::AsExpected) if self.outcome != TestOutcome::Valid => {
+                format!("{name}, as known")
+            }
+            _ => name.to_owned(),
+        }
+    }
+
+    /// The same, with the reason if there is one.
+    #[must_use]
+    pub fn verdict_with_reason(&self) -> String {
+        match self.outcome.reason() {
+            "" => self.verdict(),
+            reason => format!("{}: {reason}", self.verdict()),
+        }
+    }
+}

@@ -1,0 +1,74 @@
+"""Uses a report or `grudge serve` in Chromium: browser.py report|site ADDRESS"""
+
+import shutil
+import sys
+import tarfile
+
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import expect, sync_playwright
+
+expect.set_options(timeout=60_000)
+
+
+def assert_usable(page):
+    """Light on a desk and dark on a phone, the page fits the screen and axe-core finds nothing serious."""
+    for scheme, width in [("dark", 390), ("light", 1280)]:
+        page.emulate_media(color_scheme=scheme)
+        page.set_viewport_size({"width": width, "height": 800})
+        assert page.evaluate("document.documentElement.scrollWidth") <= width, f"{page.url} is wider than {width}"
+        found = Axe().run(page).response["violations"]
+        serious = [(it["id"], it["nodes"][0]["html"]) for it in found if it["impact"] in ("serious", "critical")]
+        assert not serious, (page.url, scheme, serious)
+
+
+def report(page):
+    expect(page.locator("h1")).to_contain_text("invalid")
+    expect(page.locator(".headline")).to_contain_text("cut off")
+    assert_usable(page)
+    details = page.locator("svg .details").first
+    expect(details).to_be_hidden()
+    for _ in range(5):
+        page.keyboard.press("Tab")
+        if details.is_visible():
+            break
+    expect(details).to_be_visible()
+
+
+def site(page):
+    home = page.url
+    expect(page.locator("tbody tr")).to_have_count(3)
+    assert_usable(page)
+
+    page.get_by_label("verdict").select_option("invalid")
+    page.get_by_role("button", name="Filter").click()
+    expect(page.locator("tbody tr")).to_have_count(2)
+    for box in page.get_by_role("checkbox").all():
+        box.check()
+    page.get_by_role("button", name="Compare").click()
+    expect(page.locator("tr.differs", has_text="recovery")).to_have_count(1)
+    assert_usable(page)
+
+    for name in ["Trends", "Defects"]:
+        page.get_by_role("link", name=name).click()
+        expect(page.locator("h1")).to_have_text(name)
+        assert_usable(page)
+    # Both invalid runs are one defect, and its last link opens a report.
+    expect(page.locator("tbody tr")).to_have_count(1)
+    page.locator("tbody a").last.click()
+    expect(page.locator(".headline")).to_contain_text("cut off")
+
+    page.goto(home)
+    with page.expect_download() as download:
+        page.get_by_role("link", name="archive").first.click()
+    with tarfile.open(download.value.path()) as archive:
+        assert any(name.endswith("/history.csv") for name in archive.getnames())
+
+
+with sync_playwright() as playwright:
+    # No name resolves, so that the browser reaches nothing but the server.
+    offline = "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"
+    browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=[offline, "--no-proxy-server"])
+    page = browser.new_page()
+    page.set_default_timeout(60_000)
+    page.goto(sys.argv[2])
+    {"report": report, "site": site}[sys.argv[1]](page)
