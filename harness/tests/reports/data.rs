@@ -29,6 +29,14 @@ fn a_perfetto_trace_has_every_operation() {
 }
 
 #[test]
+fn perfettos_trace_processor_opens_a_trace_without_errors() {
+    let store = Store::new();
+    let run = store.add_invalid(30);
+    store.run(&format!("export {run} --to perfetto"), 0);
+    store.browse("trace", &run);
+}
+
+#[test]
 fn an_otlp_trace_has_every_operation() {
     assert_read_back("otlp", "opentelemetry.proto");
 }
