@@ -8,6 +8,7 @@
 # make bench   how many simulated seconds pass in a second, checkers included; the checkers by themselves; a hooked clock;
 #              the layer under a disk
 # make bench-network   how long a partition takes until it is proven, and what the packets' switch costs
+# make bench-replicas  the built-in replicas beside ZooKeeper and etcd: an hour, as root; ONLY=rates for one scenario
 # make bench-runner    how many operations a second the runner records, by itself, and that its memory does not grow
 # make fuzz    random histories against programs that try everything: CASES a model, on all cores
 
@@ -25,7 +26,7 @@ GRUDGE := target/release/grudge
 DEMO_GRUDGE := target/demo/grudge
 DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
 
-.PHONY: demo test vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-network bench-runner fuzz alone build proto fmt clippy doc deps cargo iptables
+.PHONY: demo test vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-network bench-replicas bench-runner fuzz alone build proto fmt clippy doc deps cargo iptables
 
 demo: cargo
 	cargo build --profile demo --locked --bin grudge
@@ -48,6 +49,9 @@ bench-clock: cargo
 
 bench-network: cargo
 	cargo bench -p grudge --locked --bench network
+
+bench-replicas: cargo
+	cargo bench -p grudge --locked --bench replicas -- $(ONLY)
 
 bench-runner: cargo
 	cargo bench -p grudge --locked --bench runner

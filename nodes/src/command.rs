@@ -20,6 +20,7 @@ use crate::kind::{ReplicaKind, ReplicaVisitor};
 use crate::replica::{NodeId, Replica};
 use crate::replicated_log::ReplicatedLog;
 use crate::service::{self, Launcher, ServiceConfig};
+use crate::snapshot::PIECE_BYTES;
 use crate::{etcd, kv, zab, znode, zookeeper};
 
 /// Exit code of a replica that broke an invariant.
@@ -87,6 +88,15 @@ pub struct NodeArgs {
     /// Number of applied entries after which raft, multi-paxos or zab takes a snapshot [default: the protocol's own]
     #[arg(long, value_name = "ENTRIES", value_parser = clap::value_parser!(u64).range(1..))]
     pub snapshot_after: Option<u64>,
+    /// Size of the pieces in which they write and send a snapshot
+    #[arg(long, value_name = "BYTES", default_value_t = PIECE_BYTES as u32, value_parser = clap::value_parser!(u32).range(1..=1 << 24))]
+    pub snapshot_piece: u32,
+    /// Old revisions that raft and multi-paxos keep: a number, or a time such as 5m [default: all, as etcd]
+    #[arg(long, value_name = "N|TIME")]
+    pub keep_history: Option<kv::HistoryLimit>,
+    /// A file with a secret that all members share; peers that do not know it are refused
+    #[arg(long, value_name = "FILE")]
+    pub peer_secret_file: Option<PathBuf>,
     /// A setting of the protocol, such as w=3 for a quorum (see docs/protocols.md); can be repeated
     #[arg(long = "set", value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub settings: Vec<(String, String)>,
@@ -108,11 +118,10 @@ fn parse_setting(text: &str) -> Result<(String, String), &'static str> {
 pub fn run(args: &NodeArgs) -> anyhow::Result<()> {
     log_to_stderr();
     let id = args.check()?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .context("cannot start the runtime")?;
+    // The allocator asks for huge pages, with which each barely used region takes 2 MB. A refusal only costs memory.
+    let _ = nix::sys::prctl::set_thp_disable(true);
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start the runtime")?;
     let stop = args.protocol.visit(NodeProcess { args, id, runtime: &runtime })?;
     // Front ends may still wait for clients.
     runtime.shutdown_background();
@@ -176,7 +185,11 @@ where
     let peer_listener = driver::listen("peers", peers[&id]).await?;
     let client_listener = driver::listen("clients", args.client).await?;
     let (cluster, data, events) = (args.cluster.clone(), args.data.clone(), args.events.clone());
-    let options = driver::DriverOptions { cluster, id, data, listener: peer_listener, peers, events };
+    let read = |path: &PathBuf| {
+        driver::PeerSecret::read(path).with_context(|| format!("cannot read the secret in {}", path.display()))
+    };
+    let secret = args.peer_secret_file.as_ref().map(read).transpose()?;
+    let options = driver::DriverOptions { cluster, id, data, listener: peer_listener, peers, secret, events };
     let mut driver: Driver<R> = driver::start(options, config)?;
     tracing::info!(node = %id, client = %args.client, seed = args.seed, bugs = ?args.bugs, "serving");
     let mut front = tokio::spawn(serve(driver.handle(), client_listener));
@@ -251,8 +264,13 @@ impl NodeArgs {
         let id = NodeId(self.id);
         let peers = self.addresses().into_keys().collect();
         let compaction = self.snapshot_after.map(kv::Compaction::every).unwrap_or_default();
-        let mut config =
-            kv::KvConfig { bugs: self.bugs.clone(), compaction, ..kv::KvConfig::new(id, peers, self.own_seed()) };
+        let mut config = kv::KvConfig {
+            bugs: self.bugs.clone(),
+            compaction,
+            piece_bytes: self.snapshot_piece as usize,
+            history: self.keep_history,
+            ..kv::KvConfig::new(id, peers, self.own_seed())
+        };
         if let Some(tick) = self.tick() {
             let log = &mut config.timeouts.log;
             (log.heartbeat, log.election_min, log.election_max) = (tick, tick * 4, tick * 8);
@@ -298,7 +316,7 @@ impl NodeArgs {
             config = config.snapshot_after(transactions);
         }
         let tick = self.tick().unwrap_or(config.tick);
-        znode::ZkConfig { tick, ..config }
+        znode::ZkConfig { tick, piece_bytes: self.snapshot_piece as usize, ..config }
     }
 }
 

@@ -12,9 +12,9 @@ pub(crate) struct LogGrowth {
 }
 
 impl LogGrowth {
-    /// Counts from a snapshot on.
-    pub(crate) fn after(snapshot: &[u8]) -> LogGrowth {
-        LogGrowth { applied: 0, snapshot: snapshot.len() }
+    /// Counts from a snapshot of so many bytes on.
+    pub(crate) fn after(snapshot: usize) -> LogGrowth {
+        LogGrowth { applied: 0, snapshot }
     }
 
     /// Counts an entry that was applied.
@@ -22,10 +22,11 @@ impl LogGrowth {
         self.applied += entry.len() + ENTRY_OVERHEAD;
     }
 
-    /// True if the log is larger than this, and than the last snapshot: then the cost of snapshots for each entry does
-    /// not grow with the state (Ongaro, "Consensus: bridging theory and practice", 2014, section 5.1.2).
+    /// True if the log is larger than this, and than a quarter of the last snapshot. So the cost of snapshots for each
+    /// entry does not grow with the state (Ongaro, "Consensus: bridging theory and practice", 2014, section 5.1.2), and
+    /// the log and the values that only the snapshot still has take at most half as much memory as the state.
     pub(crate) fn exceeds(&self, bytes: usize) -> bool {
-        self.applied > bytes.max(self.snapshot)
+        self.applied > bytes.max(self.snapshot / 4)
     }
 }
 
@@ -36,12 +37,12 @@ mod tests {
     #[test]
     fn a_large_state_waits_for_a_large_log() {
         let entries_until_due = |state: usize| {
-            let mut growth = LogGrowth::after(&vec![0; state]);
+            let mut growth = LogGrowth::after(state);
             (1..100).find(|_| {
                 growth.add(&[0; 1000]);
                 growth.exceeds(3000)
             })
         };
-        assert_eq!([0, 2000, 20_000].map(entries_until_due), [3, 3, 20].map(Some));
+        assert_eq!([0, 8000, 80_000].map(entries_until_due), [3, 3, 20].map(Some));
     }
 }

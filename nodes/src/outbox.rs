@@ -4,13 +4,21 @@
 use std::collections::VecDeque;
 
 use crate::failpoint::Failpoint;
-use crate::replica::{Output, Replica, ReplicaEvent};
+use crate::replica::{Output, Replica, ReplicaEvent, Time};
+use crate::snapshot::Checkpoint;
+
+/// A write that takes longer has stalled. It is also the interval of keep-alive messages.
+const STALL: Time = Time::from_millis(25);
+/// After a stall of this length no keep-alive messages are sent, so that a leader with a broken disk is replaced.
+const LONGEST_STALL: Time = Time::from_secs(1);
+/// With so many waiting outputs, further messages are dropped, as the network might do.
+pub(crate) const MOST_OUTPUTS: usize = 1 << 18;
 
 /// A write to the log. Writes go to the disk at once and in order, numbered from 1.
 #[derive(Debug)]
 pub(crate) enum LogWrite<T> {
     Append(Vec<T>),
-    Rewrite(Vec<T>),
+    Rewrite(Checkpoint<T>),
 }
 
 /// Output that is ready to take effect.
@@ -38,6 +46,8 @@ pub(crate) struct Outbox<R: Replica> {
     written: u64,
     durable: u64,
     hold: HaltState<R>,
+    /// The time since which outputs wait for the oldest write, and that of the next [`Outbox::overtaking`].
+    waiting: Option<(Time, Time)>,
 }
 
 #[derive(Debug)]
@@ -59,7 +69,7 @@ enum HaltState<R: Replica> {
 
 impl<R: Replica> Outbox<R> {
     pub(crate) fn new() -> Self {
-        Outbox { queue: VecDeque::new(), written: 0, durable: 0, hold: HaltState::None }
+        Outbox { queue: VecDeque::new(), written: 0, durable: 0, hold: HaltState::None, waiting: None }
     }
 
     /// Queues an output. `armed` tells whether a failpoint that is pushed is armed.
@@ -70,8 +80,9 @@ impl<R: Replica> Outbox<R> {
         }
         let write = match output {
             Output::Persist(records) => LogWrite::Append(records),
-            Output::Rewrite(records) => LogWrite::Rewrite(records),
+            Output::Rewrite(checkpoint) => LogWrite::Rewrite(checkpoint),
             Output::Event(ReplicaEvent::Reached(point)) if armed(point) => return self.push_halt(point),
+            Output::Send { .. } if self.queue.len() >= MOST_OUTPUTS => return PushResult::Queued,
             other if self.queue.is_empty() => return PushResult::Ready(ReadyOutput::Output(other)),
             other => {
                 self.queue.push_back(QueueEntry::Output(other));
@@ -95,7 +106,35 @@ impl<R: Replica> Outbox<R> {
 
     /// Records that all writes up to and including this number are durable.
     pub(crate) fn persisted(&mut self, upto: u64) {
-        self.durable = self.durable.max(upto);
+        (self.durable, self.waiting) = (self.durable.max(upto), None);
+    }
+
+    /// Takes the outputs that need not wait for a write that has stalled. Called after each step.
+    pub(crate) fn overtaking(&mut self, now: Time, replica: &R) -> Vec<Output<R>> {
+        if self.queue.is_empty() || !matches!(self.hold, HaltState::None) {
+            self.waiting = None;
+            return Vec::new();
+        }
+        let (since, next) = self.waiting.get_or_insert((now, now + STALL));
+        if now < *next {
+            return Vec::new();
+        }
+        *next = now + STALL;
+        let alive = replica.keep_alive().into_iter().filter(|_| now < *since + LONGEST_STALL);
+        let mut outputs: Vec<_> = alive.map(|(to, message)| Output::Send { to, message }).collect();
+        self.queue.retain(|entry| match entry {
+            QueueEntry::Output(Output::Reply { client, reply }) if R::may_overtake(reply) => {
+                outputs.push(Output::Reply { client: *client, reply: reply.clone() });
+                false
+            }
+            _ => true,
+        });
+        outputs
+    }
+
+    /// The time at which [`Outbox::overtaking`] may have something.
+    pub(crate) fn wake(&self) -> Time {
+        self.waiting.map_or(Time::MAX, |(_, next)| next)
     }
 
     /// Takes the next output that is not waiting for a write.

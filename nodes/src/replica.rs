@@ -10,14 +10,18 @@
 //! barriers: later outputs wait until that write is durable. "Durable before acknowledged" is therefore expressed as an
 //! order: push the write, then the acknowledgement. Output that need not wait for the disk, such as a leader's
 //! proposals to its followers, is pushed before the write.
+//!
+//! A disk that stalls would so silence its replica. Then [`Replica::may_overtake`] and [`Replica::keep_alive`] apply.
 
 use std::fmt::Debug;
 use std::time::Duration;
 
+use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::failpoint::Failpoint;
+use crate::snapshot::Checkpoint;
 
 /// Time since the driver started the replica. Monotonic; in the simulator it may start at any value.
 pub type Time = Duration;
@@ -81,8 +85,8 @@ pub enum Output<R: Replica> {
     },
     /// Append records to the write-ahead log.
     Persist(Vec<R::Record>),
-    /// Replace the whole write-ahead log by these records, atomically: compaction.
-    Rewrite(Vec<R::Record>),
+    /// Replace the whole write-ahead log by a checkpoint, atomically.
+    Rewrite(Checkpoint<R::Record>),
     /// Report an event, for the node's log and the invariants.
     Event(ReplicaEvent),
 }
@@ -139,6 +143,19 @@ pub trait Replica: Sized + Debug + Send + 'static {
 
     /// Starts a replica from the durable records of its earlier lives, oldest first; there are none on the first start.
     fn recover(config: Self::Config, now: Time, records: Vec<Self::Record>) -> Self;
+
+    /// Completes [`Replica::recover`] with the pieces of the last [`Checkpoint`].
+    fn recover_pieces(&mut self, _pieces: Vec<Bytes>) {}
+
+    /// True for a reply that is right whether or not the writes before it become durable.
+    fn may_overtake(_reply: &Self::Reply) -> bool {
+        false
+    }
+
+    /// Messages that keep peers from timing out while the disk stalls. They must promise nothing.
+    fn keep_alive(&self) -> Vec<(NodeId, Self::Message)> {
+        Vec::new()
+    }
 
     /// Handles one input and appends the resulting outputs to `out`.
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Vec<Output<Self>>);

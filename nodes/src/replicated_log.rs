@@ -28,6 +28,9 @@ pub trait ReplicatedLog: Debug + Send + Sized + 'static {
     /// A message between members.
     type Message: Clone + Debug + Send + Serialize + DeserializeOwned + 'static;
 
+    /// True if entries are applied only once they are durable at a majority, and not by counting on a write in flight.
+    const APPLIES_DURABLE: bool = false;
+
     /// Starts a member from the durable records of its earlier lives.
     fn recover(config: LogConfig, now: Time, records: Vec<Self::Record>) -> Self;
 
@@ -69,14 +72,19 @@ pub trait ReplicatedLog: Debug + Send + Sized + 'static {
     fn read(&mut self) -> Result<ReadId, NoLeader>;
 
     /// Replaces the log up to an applied index by the service's state. Returns false, without calling `state`, if there
-    /// is nothing to replace.
+    /// is nothing to replace. The [`LogEffect::Rewrite`] that follows has nothing new, since it may never be written.
     fn compact(&mut self, applied: Index, state: impl FnOnce() -> Bytes) -> bool;
 
-    /// The snapshot in a message, if it has one. The service decodes it before the log receives the message.
+    /// The snapshot in a message, if it has one. The service completes it before the log receives the message.
     fn snapshot_in(message: &Self::Message) -> Option<&Snapshot>;
 
     /// Handles a message from another member.
     fn receive(&mut self, now: Time, from: NodeId, message: Self::Message);
+
+    /// See [`Replica::keep_alive`](crate::replica::Replica::keep_alive).
+    fn keep_alive(&self) -> Vec<(NodeId, Self::Message)> {
+        Vec::new()
+    }
 
     /// Handles timeouts.
     fn tick(&mut self, now: Time);
@@ -190,7 +198,7 @@ pub struct Snapshot {
     pub last: Position,
     /// The digest of the log up to that entry, see `raft::RaftLog`.
     pub chain: u64,
-    /// The encoded state, opaque to the log.
+    /// The encoded state or its [head](crate::snapshot), opaque to the log.
     pub data: Bytes,
 }
 

@@ -44,7 +44,7 @@ impl Definition for DiskFault {
         missing: || doctor::missing(doctor::fuse),
         ..About::new(
             "disk",
-            "Make disks slow or full, fail reads, writes or fsyncs, or flip bits (the last three not in simulation)",
+            "Make disks slow or full, fail reads, fsyncs or writes, or flip bits (the last two not in simulation)",
             (205, 133, 63),
         )
     };
@@ -77,9 +77,8 @@ impl Definition for DiskFault {
     fn check_backend(&self, backend: BackendKind) -> Result<(), String> {
         let real_only = match self.trouble {
             DiskDefect::WriteError => "a write error",
-            DiskDefect::FsyncError => "an fsync error",
             DiskDefect::Flip => "a flipped bit",
-            DiskDefect::Slow(_) | DiskDefect::Full | DiskDefect::ReadError => return Ok(()),
+            DiskDefect::Slow(_) | DiskDefect::Full | DiskDefect::ReadError | DiskDefect::FsyncError => return Ok(()),
         };
         match backend {
             BackendKind::Simulation => Err(format!("{real_only} {}", backend.lacks_it())),
@@ -109,7 +108,8 @@ impl Definition for DiskFault {
             DiskDefect::Slow(by) => node.disk.slower = node.disk.slower.max(simulated_fsyncs(by)),
             DiskDefect::Full => node.disk.full = true,
             DiskDefect::ReadError => node.disk.read_error = true,
-            DiskDefect::WriteError | DiskDefect::FsyncError | DiskDefect::Flip => {}
+            DiskDefect::FsyncError => node.disk.fsync_error = true,
+            DiskDefect::WriteError | DiskDefect::Flip => {}
         }
     }
 }

@@ -142,7 +142,7 @@ impl SimInjector {
         }
         let stays_down = match world.death(id(node)) {
             // A node would die of the same cause again.
-            Some(Death::DiskFull) => wanted.disk.full,
+            Some(Death::FsyncFailed) => wanted.disk.fsync_error,
             Some(Death::DiskUnreadable) => wanted.disk.read_error,
             _ => false,
         };

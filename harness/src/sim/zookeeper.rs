@@ -302,7 +302,7 @@ pub(super) fn changed(answer: OpResult) -> Result<Stat, ZooKeeperError> {
 
 pub(super) fn found(answer: OpResult) -> Result<(Vec<u8>, Stat), ZooKeeperError> {
     match answer {
-        OpResult::Data(data, answer) => Ok((data.unwrap_or_default(), stat(&answer))),
+        OpResult::Data(data, answer) => Ok((data.unwrap_or_default().into(), stat(&answer))),
         _ => Err(ZooKeeperError::BadReply(Effect::None)),
     }
 }

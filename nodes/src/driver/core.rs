@@ -1,11 +1,11 @@
-//! The thread that owns the replica.
+//! The task that owns the replica.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::StopReason;
 use super::disk::WriteQueue;
@@ -13,12 +13,17 @@ use super::halt::FailpointFile;
 use super::handle::{ClientInbox, FromClient};
 use super::peers::PeerQueues;
 use crate::events;
-use crate::outbox::{Outbox, PushResult, ReadyOutput};
+use crate::failpoint::Failpoint;
+use crate::outbox::{LogWrite, MOST_OUTPUTS, Outbox, PushResult, ReadyOutput};
 use crate::replica::{ClientId, Input, NodeId, Output, Replica, ReplicaEvent};
-use crate::wal::WalError;
+use crate::wal::{Recovered, WalError};
 
-/// Maximum number of outputs that wait for the disk; beyond it no new input is accepted.
+/// Maximum number of outputs that wait for the disk; beyond it no request of a client is accepted.
 const MAX_QUEUED_OUTPUTS: usize = 16_384;
+/// The time after which the replica lets the network tasks run, although it has more inputs.
+const TURN: Duration = Duration::from_millis(2);
+/// The time for which a replica that stops waits for its disk.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Minimum time between two ticks.
 const SHORTEST_TICK: Duration = Duration::from_millis(1);
 
@@ -33,10 +38,16 @@ pub(super) struct Inbox<R: Replica> {
     pub(super) asked: oneshot::Receiver<()>,
 }
 
-pub(super) struct ReplicaThread<R: Replica> {
+pub(super) struct ReplicaTask<R: Replica> {
     id: NodeId,
     started: Instant,
     outbox: Outbox<R>,
+    /// Empty between steps; kept for its capacity.
+    outputs: Vec<Output<R>>,
+    /// The writes of this turn, which share an fsync.
+    batch: Vec<LogWrite<R::Record>>,
+    /// The armed failpoint that was just reached.
+    halt: Option<Failpoint>,
     writes: WriteQueue<R::Record>,
     peers: PeerQueues<R::Message>,
     clients: BTreeMap<ClientId, mpsc::Sender<R::Reply>>,
@@ -53,7 +64,45 @@ enum WakeReason<R: Replica> {
     Asked,
 }
 
-impl<R: Replica> ReplicaThread<R> {
+/// The order of the sources is by urgency: completed writes release outputs, timers must be on time, and peers come
+/// before clients. `queued` is the number of outputs that wait for the disk.
+impl<R: Replica> Inbox<R> {
+    /// The next event, if there is one. This costs much less than [`Inbox::next`].
+    fn ready(&mut self, tick_due: bool, queued: usize) -> Option<WakeReason<R>> {
+        if let Ok(synced) = self.synced.try_recv() {
+            Some(WakeReason::Synced(synced))
+        } else if tick_due {
+            Some(WakeReason::Input(Input::Tick))
+        } else if queued >= MAX_QUEUED_OUTPUTS {
+            None
+        } else if let Ok((from, message)) = self.messages.try_recv() {
+            Some(WakeReason::Input(Input::Message { from, message }))
+        } else if let Ok(client) = self.clients.gone.try_recv() {
+            Some(WakeReason::Gone(client))
+        } else {
+            self.clients.requests.try_recv().ok().map(WakeReason::Client)
+        }
+    }
+
+    /// Waits for the next event.
+    async fn next(&mut self, wake: Instant, queued: usize) -> WakeReason<R> {
+        tokio::select! {
+            biased;
+            _ = &mut self.asked => WakeReason::Asked,
+            Some(synced) = self.synced.recv() => WakeReason::Synced(synced),
+            // A timer fires only when the runtime gets a turn.
+            () = std::future::ready(()), if Instant::now() >= wake => WakeReason::Input(Input::Tick),
+            () = sleep_until(wake) => WakeReason::Input(Input::Tick),
+            Some((from, message)) = self.messages.recv(), if queued < MOST_OUTPUTS => {
+                WakeReason::Input(Input::Message { from, message })
+            }
+            Some(client) = self.clients.gone.recv() => WakeReason::Gone(client),
+            Some(what) = self.clients.requests.recv(), if queued < MAX_QUEUED_OUTPUTS => WakeReason::Client(what),
+        }
+    }
+}
+
+impl<R: Replica> ReplicaTask<R> {
     pub(super) fn new(
         id: NodeId,
         writes: WriteQueue<R::Record>,
@@ -61,33 +110,68 @@ impl<R: Replica> ReplicaThread<R> {
         failpoint_file: FailpointFile,
         events: Option<events::EventWriter>,
     ) -> Self {
-        let (outbox, clients) = (Outbox::new(), BTreeMap::new());
-        ReplicaThread { id, started: Instant::now(), outbox, writes, peers, clients, failpoint_file, events }
+        let (outputs, batch, halt, clients) = Default::default();
+        ReplicaTask {
+            id,
+            started: Instant::now(),
+            outbox: Outbox::new(),
+            outputs,
+            batch,
+            halt,
+            writes,
+            peers,
+            clients,
+            failpoint_file,
+            events,
+        }
     }
 
     /// Runs the replica until it ends, and closes its log.
-    pub(super) async fn run(mut self, config: R::Config, records: Vec<R::Record>, inbox: Inbox<R>) -> StopReason {
-        let stop = match self.steps(config, records, inbox).await {
-            Ok(never) => match never {},
-            Err(stop) => stop,
-        };
-        self.writes.close();
+    pub(super) async fn run(
+        mut self,
+        config: R::Config,
+        stored: Recovered<R::Record>,
+        mut inbox: Inbox<R>,
+    ) -> StopReason {
+        let Err(stop) = self.steps(config, stored, &mut inbox).await;
+        self.flush();
+        drop(self);
+        if timeout(CLOSE_TIMEOUT, async { while inbox.synced.recv().await.is_some() {} }).await.is_err() {
+            tracing::warn!("stopping although a write is not finished");
+        }
         stop
     }
 
     async fn steps(
         &mut self,
         config: R::Config,
-        records: Vec<R::Record>,
-        mut inbox: Inbox<R>,
+        stored: Recovered<R::Record>,
+        inbox: &mut Inbox<R>,
     ) -> Result<std::convert::Infallible, StopReason> {
-        let now = self.started.elapsed();
-        let mut replica = catch_panic(|| R::recover(config, now, records))?;
-        let mut ticked = self.started;
+        let mut replica = catch_panic(|| R::recover(config, Duration::ZERO, stored.records))?;
+        catch_panic(|| replica.recover_pieces(stored.pieces))?;
+        self.started = Instant::now();
+        let (mut ticked, mut turn) = (self.started, self.started);
         loop {
-            let wanted = self.started.checked_add(replica.wake()).unwrap_or_else(|| ticked + LONGEST_TICK);
-            let wake = wanted.max(ticked + SHORTEST_TICK);
-            match self.next(&mut inbox, wake).await {
+            while let Some(point) = self.halt.take() {
+                self.halt_at(point).await;
+            }
+            let wanted = self.started.checked_add(replica.wake().min(self.outbox.wake()));
+            let wake = wanted.unwrap_or_else(|| ticked + LONGEST_TICK).max(ticked + SHORTEST_TICK);
+            let (now, queued) = (Instant::now(), self.outbox.len());
+            let reason = match (now < turn + TURN).then(|| inbox.ready(now >= wake, queued)) {
+                Some(Some(reason)) => reason,
+                idle => {
+                    self.flush();
+                    if idle.is_none() {
+                        tokio::task::yield_now().await;
+                    }
+                    let reason = inbox.next(wake, queued).await;
+                    turn = Instant::now();
+                    reason
+                }
+            };
+            match reason {
                 WakeReason::Input(input) => {
                     let is_tick = matches!(input, Input::Tick);
                     self.step(&mut replica, input)?;
@@ -118,41 +202,27 @@ impl<R: Replica> ReplicaThread<R> {
         }
     }
 
-    /// Waits for the next event. The order is by urgency: completed writes release outputs, timers must be on time, and
-    /// peers come before clients.
-    async fn next(&self, inbox: &mut Inbox<R>, wake: Instant) -> WakeReason<R> {
-        let room = self.outbox.len() < MAX_QUEUED_OUTPUTS;
-        tokio::select! {
-            biased;
-            _ = &mut inbox.asked => WakeReason::Asked,
-            Some(synced) = inbox.synced.recv() => WakeReason::Synced(synced),
-            // A timer fires only when the runtime gets a turn, which may be after 128 more inputs.
-            () = std::future::ready(()), if Instant::now() >= wake => WakeReason::Input(Input::Tick),
-            () = sleep_until(wake) => WakeReason::Input(Input::Tick),
-            Some(client) = inbox.clients.gone.recv() => WakeReason::Gone(client),
-            Some((from, message)) = inbox.messages.recv(), if room => WakeReason::Input(Input::Message { from, message }),
-            Some(what) = inbox.clients.requests.recv(), if room => WakeReason::Client(what),
-        }
-    }
-
     fn step(&mut self, replica: &mut R, input: Input<R>) -> Result<(), StopReason> {
         let now = self.started.elapsed();
-        let mut outputs = Vec::new();
+        let mut outputs = std::mem::take(&mut self.outputs);
         catch_panic(|| {
             replica.step(now, input, &mut outputs);
             replica.check()
         })?
         .map_err(StopReason::Broken)?;
-        self.push(outputs);
-        self.release();
+        self.push(outputs.drain(..));
+        self.outputs = outputs;
+        for output in self.outbox.overtaking(now, replica) {
+            self.emit(ReadyOutput::Output(output));
+        }
         Ok(())
     }
 
-    fn push(&mut self, outputs: Vec<Output<R>>) {
+    fn push(&mut self, outputs: impl IntoIterator<Item = Output<R>>) {
         for output in outputs {
             match self.outbox.push(output, |point| self.failpoint_file.is_armed(point)) {
                 PushResult::Ready(ready) => self.emit(ready),
-                PushResult::Write(write) => self.writes.queue(write),
+                PushResult::Write(write) => self.batch.push(write),
                 PushResult::Queued => {}
             }
         }
@@ -162,7 +232,6 @@ impl<R: Replica> ReplicaThread<R> {
         while let Some(ready) = self.outbox.pop() {
             self.emit(ready);
         }
-        self.write_events();
     }
 
     fn emit(&mut self, ready: ReadyOutput<R>) {
@@ -173,14 +242,18 @@ impl<R: Replica> ReplicaThread<R> {
             ReadyOutput::Output(Output::Persist(_) | Output::Rewrite(_)) => {
                 unreachable!("an outbox turns writes into barriers")
             }
-            ReadyOutput::Halt(point) => {
-                self.report(&ReplicaEvent::Reached(point));
-                self.write_events();
-                self.failpoint_file.stop_process(point, || self.peers.is_drained());
-                let held = self.outbox.resume();
-                self.push(held);
-            }
+            ReadyOutput::Halt(point) => self.halt = Some(point),
         }
+    }
+
+    /// Stops the process at a failpoint, and continues with the outputs after it.
+    async fn halt_at(&mut self, point: Failpoint) {
+        self.report(&ReplicaEvent::Reached(point));
+        self.flush();
+        let peers = &self.peers;
+        self.failpoint_file.stop_process(point, || peers.is_drained()).await;
+        let held = self.outbox.resume();
+        self.push(held);
     }
 
     fn report(&mut self, event: &ReplicaEvent) {
@@ -190,7 +263,12 @@ impl<R: Replica> ReplicaThread<R> {
         }
     }
 
-    fn write_events(&mut self) {
+    /// Hands the writes of this turn to the disk, and writes its events.
+    fn flush(&mut self) {
+        if !self.batch.is_empty() {
+            // A disk thread that has ended has reported why.
+            let _ = self.writes.send(std::mem::take(&mut self.batch));
+        }
         if let Some(Err(error)) = self.events.as_mut().map(events::EventWriter::flush) {
             tracing::error!(%error, "no more events are written down");
             self.events = None;

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::thread::JoinHandle;
+use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -11,29 +11,16 @@ use tokio::sync::mpsc::UnboundedSender;
 use crate::outbox::LogWrite;
 use crate::wal::{Wal, WalError};
 
-/// The queue of writes to the disk thread.
-pub(super) struct WriteQueue<T> {
-    queue: Option<Sender<LogWrite<T>>>,
-    thread: Option<JoinHandle<()>>,
-}
+/// The time after which a write to a full disk is tried again.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-impl<T> WriteQueue<T> {
-    /// Queues a write. After a failure it is dropped, and never reported durable.
-    pub(super) fn queue(&self, write: LogWrite<T>) {
-        if let Some(queue) = &self.queue {
-            let _ = queue.send(write);
-        }
-    }
+/// The queue of writes. The thread ends when it is dropped, and after a failure.
+pub(super) type WriteQueue<T> = Sender<Vec<LogWrite<T>>>;
 
-    /// Waits until all queued writes are done and the log is closed.
-    pub(super) fn close(&mut self) {
-        self.queue = None;
-        if let Some(thread) = self.thread.take()
-            && thread.join().is_err()
-        {
-            tracing::error!("the disk thread panicked");
-        }
-    }
+struct DiskThread<T> {
+    wal: Wal<T>,
+    /// Dropped after the log, so that its receiver learns when the directory is free.
+    synced: UnboundedSender<Result<u64, WalError>>,
 }
 
 /// Starts the disk thread. It reports the number of the last durable write, or the failure that ended it.
@@ -42,42 +29,53 @@ pub(super) fn start<T: Serialize + DeserializeOwned + Send + 'static>(
     synced: UnboundedSender<Result<u64, WalError>>,
 ) -> io::Result<WriteQueue<T>> {
     let (queue, writes) = channel();
-    let thread = std::thread::Builder::new().name("disk".to_owned()).spawn(move || run(wal, &writes, &synced))?;
-    Ok(WriteQueue { queue: Some(queue), thread: Some(thread) })
+    std::thread::Builder::new().name("disk".to_owned()).spawn(move || DiskThread { wal, synced }.run(&writes))?;
+    Ok(queue)
 }
 
-fn run<T: Serialize + DeserializeOwned>(
-    mut wal: Wal<T>,
-    writes: &Receiver<LogWrite<T>>,
-    synced: &UnboundedSender<Result<u64, WalError>>,
-) {
-    let mut done = 0;
-    while let Ok(first) = writes.recv() {
-        let group: Vec<LogWrite<T>> = std::iter::once(first).chain(writes.try_iter()).collect();
-        done += group.len() as u64;
-        let result = write(&mut wal, group).map(|()| done);
-        let failed = result.is_err();
-        if synced.send(result).is_err() || failed {
-            return;
-        }
-    }
-}
-
-fn write<T: Serialize + DeserializeOwned>(wal: &mut Wal<T>, group: Vec<LogWrite<T>>) -> Result<(), WalError> {
-    let mut appended = Vec::new();
-    for write in group {
-        match write {
-            LogWrite::Append(records) => appended.extend(records),
-            LogWrite::Rewrite(records) => {
-                // A rewrite replaces all earlier records.
-                appended.clear();
-                wal.rewrite(&records)?;
+impl<T: Serialize + DeserializeOwned + Send + 'static> DiskThread<T> {
+    fn run(mut self, writes: &Receiver<Vec<LogWrite<T>>>) {
+        let mut done = 0;
+        while let Ok(mut group) = writes.recv() {
+            group.extend(writes.try_iter().flatten());
+            done += group.len() as u64;
+            let result = self.write(group).map(|()| done);
+            let failed = result.is_err();
+            if self.synced.send(result).is_err() || failed {
+                return;
             }
         }
     }
-    if appended.is_empty() {
-        return Ok(());
+
+    fn write(&mut self, group: Vec<LogWrite<T>>) -> Result<(), WalError> {
+        let mut appended = Vec::new();
+        for write in group {
+            match write {
+                LogWrite::Append(records) => appended.extend(records),
+                LogWrite::Rewrite(checkpoint) if checkpoint.redundant => {
+                    self.with_room(|wal| wal.append(&appended))?;
+                    appended.clear();
+                    self.wal.compact(checkpoint)?;
+                }
+                LogWrite::Rewrite(checkpoint) => {
+                    appended.clear();
+                    self.with_room(|wal| wal.rewrite(&checkpoint))?;
+                }
+            }
+        }
+        self.with_room(|wal| wal.append(&appended))?;
+        self.wal.sync()
     }
-    wal.append(&appended)?;
-    wal.sync()
+
+    /// Repeats a write while the disk is full and the replica runs.
+    fn with_room(&mut self, write: impl Fn(&mut Wal<T>) -> Result<(), WalError>) -> Result<(), WalError> {
+        let mut result = write(&mut self.wal);
+        let Err(error @ WalError::Full(_)) = &result else { return result };
+        tracing::error!(%error, "the disk is full: nothing is acknowledged until it has room");
+        while matches!(result, Err(WalError::Full(_))) && !self.synced.is_closed() {
+            std::thread::sleep(RETRY_INTERVAL);
+            result = write(&mut self.wal);
+        }
+        result.inspect(|()| tracing::info!("the disk has room again"))
+    }
 }

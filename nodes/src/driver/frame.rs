@@ -2,18 +2,18 @@
 
 use std::io;
 
-use bytes::{BufMut, BytesMut};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
+use crate::encoding;
 use crate::replica::NodeId;
 
 /// Maximum length of a frame in bytes.
 const LONGEST: usize = 64 << 20;
 /// Maximum length of the first frame, whose sender is not known yet.
 const LONGEST_HANDSHAKE: usize = 4 << 10;
-const MAGIC: [u8; 8] = *b"grudge/1";
+const MAGIC: [u8; 8] = *b"grudge/2";
 
 /// The first frame of a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,16 +58,14 @@ impl Handshake {
 }
 
 /// Appends a frame.
-pub(crate) fn put<T: Serialize>(bytes: &mut BytesMut, value: &T) -> Result<(), String> {
-    let body = postcard::to_stdvec(value).map_err(|error| error.to_string())?;
-    match u32::try_from(body.len()) {
-        Ok(length) if body.len() <= LONGEST => {
-            bytes.put_u32_le(length);
-            bytes.put_slice(&body);
-            Ok(())
-        }
-        _ => Err(format!("{} bytes are too long for a frame: at most {LONGEST} are allowed", body.len())),
+pub(crate) fn put<T: Serialize>(bytes: &mut Vec<u8>, value: &T) -> Result<(), String> {
+    let length = encoding::size(value);
+    if length > LONGEST {
+        return Err(format!("{length} bytes are too long for a frame: at most {LONGEST} are allowed"));
     }
+    bytes.extend((length as u32).to_le_bytes());
+    encoding::append(bytes, value);
+    Ok(())
 }
 
 /// Reads a frame; `None` at the end of the stream.
@@ -88,8 +86,8 @@ async fn get_at_most<T: DeserializeOwned>(
     if length > longest {
         return Err(bad(format!("a frame of {length} bytes is too long: at most {longest} are allowed")));
     }
-    // Memory is allocated for received bytes, not for the announced length.
-    let mut body = Vec::new();
+    // Beyond the usual sizes, memory is allocated for received bytes, not for the announced length.
+    let mut body = Vec::with_capacity(length.min(2 << 20));
     stream.take(length as u64).read_to_end(&mut body).await?;
     if body.len() < length {
         return Ok(None);

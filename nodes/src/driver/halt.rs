@@ -19,7 +19,7 @@ const FILE: &str = "halt";
 /// Maximum time to wait until earlier messages have been sent.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(50);
 /// Time between two checks of the queues.
-const POLL_INTERVAL: Duration = Duration::from_micros(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 #[derive(Debug)]
 pub(super) struct FailpointFile {
@@ -69,10 +69,12 @@ impl FailpointFile {
     }
 
     /// Stops this process until it receives SIGCONT. `is_drained` tells whether all earlier messages have been sent.
-    pub(super) fn stop_process(&mut self, point: Failpoint, is_drained: impl Fn() -> bool) {
+    pub(super) async fn stop_process(&mut self, point: Failpoint, is_drained: impl Fn() -> bool) {
         let began = Instant::now();
+        // The network tasks share this thread.
+        tokio::task::yield_now().await;
         while !is_drained() && began.elapsed() < DRAIN_TIMEOUT {
-            std::thread::sleep(POLL_INTERVAL);
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         if let Err(error) = std::fs::remove_file(&self.path) {
             tracing::warn!(path = %self.path.display(), %error, "cannot remove the file that arms a failpoint");

@@ -2,8 +2,8 @@
 //!
 //! # Structure
 //!
-//! - A *core* thread owns the replica and its clock. Only this thread calls [`Replica::step`], and it carries out the
-//!   outputs in order (`core.rs`).
+//! - A *core* task owns the replica and its clock. Only this task calls [`Replica::step`], and it carries out the
+//!   outputs in order (`core.rs`). It shares one thread with the network: a step costs less than waking another thread.
 //! - A *disk* thread owns the write-ahead log. It writes all queued records with a single fsync (group commit), and
 //!   then notifies the core (`disk.rs`).
 //! - Tasks send frames between peers over TCP. Since the network may lose messages, a full queue drops them, and a
@@ -15,7 +15,7 @@
 //! # Termination
 //!
 //! The driver ends on request, when the disk fails (a replica that cannot persist must not acknowledge), and when the
-//! replica breaks an invariant (its further behaviour would prove nothing). See [`StopReason`].
+//! replica breaks an invariant (its further behaviour would prove nothing). See [`StopReason`]. On a full disk it waits.
 
 mod core;
 mod disk;
@@ -23,6 +23,7 @@ pub(crate) mod frame;
 pub(crate) mod halt;
 mod handle;
 mod peers;
+mod secret;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -37,6 +38,7 @@ use crate::replica::{NodeId, Replica};
 use crate::wal::{Wal, WalError};
 
 pub use handle::{ClientSession, Handle, Replies, Requests, Stopped};
+pub use secret::PeerSecret;
 
 /// Capacity of the queues to the core; senders wait while they are full.
 const QUEUE: usize = 1_024;
@@ -54,6 +56,8 @@ pub struct DriverOptions {
     pub listener: TcpListener,
     /// The addresses of its peers. An entry for the replica itself is ignored.
     pub peers: BTreeMap<NodeId, SocketAddr>,
+    /// The secret that peers must know, if any.
+    pub secret: Option<PeerSecret>,
     /// The file to which it appends its [events], if any.
     pub events: Option<PathBuf>,
 }
@@ -103,7 +107,7 @@ pub enum StopReason {
 pub struct Driver<R: Replica> {
     handle: Handle<R>,
     ask: Option<oneshot::Sender<()>>,
-    stopped: oneshot::Receiver<StopReason>,
+    stopped: tokio::task::JoinHandle<StopReason>,
     network: peers::PeerTasks,
 }
 
@@ -123,7 +127,7 @@ pub async fn listen(whom: &'static str, address: SocketAddr) -> Result<TcpListen
     })
 }
 
-/// Starts a replica from its data directory. Must be called inside a tokio runtime, which carries the network.
+/// Starts a replica from its data directory. Must be called inside a tokio runtime.
 ///
 /// # Errors
 /// See [`StartError`].
@@ -137,17 +141,11 @@ pub fn start<R: Replica>(options: DriverOptions, config: R::Config) -> Result<Dr
     let (handle, clients) = handle::channel(QUEUE);
     let (synced_in, synced) = mpsc::unbounded_channel();
     let (ask, asked) = oneshot::channel();
-    let (stop, stopped) = oneshot::channel();
     let writes = disk::start(wal, synced_in)?;
     let (network, peers) = peers::start::<R>(options, messages_in);
-    let core = core::ReplicaThread::<R>::new(id, writes, peers, halt, events);
+    let core = core::ReplicaTask::<R>::new(id, writes, peers, halt, events);
     let inbox = core::Inbox { messages, clients, synced, asked };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-    std::thread::Builder::new().name("replica".to_owned()).spawn(move || {
-        let end = runtime.block_on(core.run(config, recovered.records, inbox));
-        // There is no receiver if the driver was dropped.
-        let _ = stop.send(end);
-    })?;
+    let stopped = tokio::spawn(core.run(config, recovered, inbox));
     Ok(Driver { handle, ask: Some(ask), stopped, network })
 }
 
@@ -162,7 +160,7 @@ impl<R: Replica> Driver<R> {
     pub async fn stopped(&mut self) -> StopReason {
         match (&mut self.stopped).await {
             Ok(stop) => stop,
-            Err(_) => StopReason::Broken("the replica's thread panicked".to_owned()),
+            Err(_) => StopReason::Broken("the replica's task panicked".to_owned()),
         }
     }
 

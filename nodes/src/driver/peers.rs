@@ -14,7 +14,6 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use bytes::BytesMut;
 use futures::stream::{FuturesUnordered, StreamExt};
 use nix::sys::socket::{setsockopt, sockopt};
 use serde::Serialize;
@@ -25,8 +24,8 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
-use super::DriverOptions;
 use super::frame::{self, Handshake};
+use super::{DriverOptions, PeerSecret};
 use crate::replica::{NodeId, Replica};
 
 /// Time without an acknowledgement after which a connection is closed.
@@ -35,8 +34,8 @@ const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout of one attempt to connect; longer than any realistic round trip.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Capacity of the queue to one peer; further messages are dropped.
-const QUEUE: usize = 4_096;
+/// Capacity of the queue to one peer; further messages are dropped. The windows of Raft and ZAB fit into it.
+const QUEUE: usize = 1 << 16;
 /// Maximum time that a message waits for a connection. Older ones are dropped, as the protocol has sent newer ones
 /// since.
 const MAX_MESSAGE_AGE: Duration = Duration::from_millis(200);
@@ -94,13 +93,19 @@ pub(super) fn start<R: Replica>(
     for (&to, &address) in options.peers.iter().filter(|&(&to, _)| to != options.id) {
         let (queue_in, queue) = mpsc::channel(QUEUE);
         queues.insert(to, queue_in);
-        tasks.spawn(send_to_peer(Handshake::new(options.cluster.clone(), options.id, to, boot), address, queue));
+        tasks.spawn(send_to_peer(
+            Handshake::new(options.cluster.clone(), options.id, to, boot),
+            options.secret.clone(),
+            address,
+            queue,
+        ));
     }
     let known = queues.keys().copied().collect();
     let state = Arc::new(PeerListener {
         cluster: options.cluster,
         id: options.id,
         known,
+        secret: options.secret,
         connections_by_peer: Mutex::default(),
     });
     tasks.spawn(accept_peers(state, options.listener, messages));
@@ -110,16 +115,42 @@ pub(super) fn start<R: Replica>(
 /// Sends all messages for one peer, with a new connection whenever one is lost. Never returns.
 async fn send_to_peer<M: Serialize>(
     hello: Handshake,
+    secret: Option<PeerSecret>,
     address: SocketAddr,
     mut queue: mpsc::Receiver<(Instant, M)>,
 ) -> Infallible {
     loop {
-        let stream = connect(address).await;
+        let mut stream = tokio::select! {
+            stream = connect(address) => stream,
+            never = expire(&mut queue) => match never {},
+        };
         tracing::debug!(peer = %hello.to, %address, "connected");
-        let error = write_frames(stream, &hello, &mut queue).await;
+        let error = match greet(&mut stream, &hello, secret.as_ref()).await {
+            Ok(()) => write_frames(stream, &mut queue).await,
+            Err(error) => error,
+        };
         tracing::debug!(peer = %hello.to, %address, %error, "connection lost");
         sleep(RETRY_INTERVAL / 2).await;
     }
+}
+
+/// Drops the messages that have waited too long for a connection. Never returns.
+async fn expire<M>(queue: &mut mpsc::Receiver<(Instant, M)>) -> Infallible {
+    loop {
+        let old = queue.len();
+        sleep(MAX_MESSAGE_AGE).await;
+        (0..old).for_each(|_| drop(queue.try_recv()));
+    }
+}
+
+/// Sends the handshake, and proves that this node knows the secret.
+async fn greet(stream: &mut TcpStream, hello: &Handshake, secret: Option<&PeerSecret>) -> io::Result<()> {
+    tune(stream)?;
+    let mut bytes = Vec::new();
+    append(&mut bytes, hello);
+    stream.write_all(&bytes).await?;
+    let Some(secret) = secret else { return Ok(()) };
+    timeout(CONNECT_TIMEOUT, secret.prove(stream, hello)).await?
 }
 
 /// Connects to an address, and retries until it succeeds.
@@ -141,23 +172,16 @@ async fn connect(address: SocketAddr) -> TcpStream {
 }
 
 /// Writes queued messages until the connection fails, and returns the error.
-async fn write_frames<M: Serialize>(
-    stream: TcpStream,
-    hello: &Handshake,
-    queue: &mut mpsc::Receiver<(Instant, M)>,
-) -> io::Error {
-    if let Err(error) = tune(&stream) {
-        return error;
-    }
+async fn write_frames<M: Serialize>(stream: TcpStream, queue: &mut mpsc::Receiver<(Instant, M)>) -> io::Error {
     let connected = Instant::now();
     let (mut answers, mut stream) = stream.into_split();
-    let mut bytes = BytesMut::new();
-    append(&mut bytes, hello);
+    let mut bytes = Vec::new();
     let mut nothing = [0; 1];
     loop {
-        if let Err(error) = stream.write_all_buf(&mut bytes).await {
+        if let Err(error) = stream.write_all(&bytes).await {
             return error;
         }
+        bytes.clear();
         tokio::select! {
             // A peer sends nothing on this connection, so it is closed when it becomes readable.
             read = answers.read(&mut nothing) => {
@@ -176,7 +200,7 @@ async fn write_frames<M: Serialize>(
     }
 }
 
-fn append<T: Serialize>(bytes: &mut BytesMut, value: &T) {
+fn append<T: Serialize>(bytes: &mut Vec<u8>, value: &T) {
     if let Err(error) = frame::put(bytes, value) {
         tracing::error!(error, "cannot encode a message");
     }
@@ -193,6 +217,7 @@ struct PeerListener {
     cluster: String,
     id: NodeId,
     known: Vec<NodeId>,
+    secret: Option<PeerSecret>,
     /// Each peer's latest life and the task of its connection. A new connection ends the previous one.
     connections_by_peer: Mutex<BTreeMap<NodeId, (u64, AbortHandle)>>,
 }
@@ -248,6 +273,11 @@ async fn read_frames<M: DeserializeOwned>(
     hello.check(&state.cluster, state.id).map_err(bad)?;
     if !state.known.contains(&hello.from) {
         return Err(bad(format!("node {} is not a member: add its address with --peer", hello.from)));
+    }
+    if let Some(secret) = &state.secret
+        && !matches!(timeout(HANDSHAKE_TIMEOUT, secret.verify(&mut stream, &hello)).await, Ok(Ok(())))
+    {
+        return Err(bad("it does not know the secret: give all members the same --peer-secret-file".to_owned()));
     }
     let before = state
         .connections_by_peer

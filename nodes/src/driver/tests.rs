@@ -89,7 +89,7 @@ impl Replica for Toy {
                 Ask::Panic => panic!("an invariant of the toy"),
                 Ask::Break => self.durable.push(0),
                 Ask::Rewrite => {
-                    out.push(Output::Rewrite(self.durable.clone()));
+                    out.push(Output::Rewrite(self.durable.clone().into()));
                     out.push(Output::Reply { client, reply: Vec::new() });
                 }
                 Ask::Point(number) => {
@@ -129,8 +129,9 @@ fn toy(id: u64, data: &Path, listener: TcpListener, peers: &[(u64, SocketAddr)])
     let peers: BTreeMap<NodeId, SocketAddr> = peers.iter().map(|&(id, address)| (NodeId(id), address)).collect();
     let config = Config { peers: peers.keys().copied().filter(|peer| peer.0 != id).collect() };
     let events = Some(data.join(format!("{id}.events")));
+    let secret = PeerSecret::read(&data.join(format!("{id}.secret"))).ok();
     let data = data.join(id.to_string());
-    start(DriverOptions { cluster: "toys".to_owned(), id: NodeId(id), data, listener, peers, events }, config)
+    start(DriverOptions { cluster: "toys".to_owned(), id: NodeId(id), data, listener, peers, secret, events }, config)
 }
 
 async fn alone(data: &Path) -> Driver<Toy> {
@@ -204,10 +205,10 @@ async fn bytes_of_strangers_do_no_harm() {
     let peers = [(1, first), (2, second)];
     let hearer = toy(2, dir.path(), two, &peers).expect("a toy starts");
     let frame = |hello: Handshake, then: &[u8]| {
-        let mut bytes = bytes::BytesMut::new();
+        let mut bytes = Vec::new();
         frame::put(&mut bytes, &hello).expect("a short frame");
         bytes.extend_from_slice(then);
-        bytes.to_vec()
+        bytes
     };
     let hello = |cluster: &str, from, to| Handshake::new(cluster.to_owned(), NodeId(from), NodeId(to), 1);
     let say = [1, 0, 0, 0, 66];
@@ -230,6 +231,27 @@ async fn bytes_of_strangers_do_no_harm() {
         let closed = timeout(LONG, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await;
         assert!(closed.is_ok(), "a stranger's connection stays open: {bytes:?}");
     }
+    let speaker = toy(1, dir.path(), one, &peers).expect("a toy starts");
+    ask(&speaker, Ask::Add(7)).await;
+    assert_eq!(ask(&hearer, Ask::Hear(7)).await, [7]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_peers_that_know_the_secret_are_heard() {
+    let dir = tempfile::tempdir().expect("a directory");
+    for (file, secret) in [("1.secret", "ours"), ("2.secret", "ours\n"), ("other", "theirs")] {
+        std::fs::write(dir.path().join(file), secret).expect("it can be written");
+    }
+    let ((one, first), (two, second)) = (socket().await, socket().await);
+    let peers = [(1, first), (2, second)];
+    let hearer = toy(2, dir.path(), two, &peers).expect("a toy starts");
+    let (hello, mut bytes) = (Handshake::new("toys".to_owned(), NodeId(1), NodeId(2), 1), Vec::new());
+    frame::put(&mut bytes, &hello).expect("a short frame");
+    let mut stream = TcpStream::connect(second).await.expect("it listens");
+    stream.write_all(&bytes).await.expect("it reads");
+    let other = PeerSecret::read(&dir.path().join("other")).expect("it was written");
+    other.prove(&mut stream, &hello).await.expect("it is challenged");
+    assert!(timeout(LONG, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await.is_ok(), "it stays open");
     let speaker = toy(1, dir.path(), one, &peers).expect("a toy starts");
     ask(&speaker, Ask::Add(7)).await;
     assert_eq!(ask(&hearer, Ask::Hear(7)).await, [7]);

@@ -11,6 +11,7 @@
 
 pub(crate) mod convert;
 mod error;
+mod large;
 mod service;
 mod watch;
 
@@ -64,6 +65,7 @@ where
     Server::builder()
         .http2_keepalive_interval(Some(PING))
         .http2_keepalive_timeout(Some(PING))
+        .layer(tower::util::MapResponseLayer::new(large::stream_body))
         .add_service(KvServer::new(service.clone()).max_decoding_message_size(MAX_REQUEST_BYTES + OVERHEAD))
         .add_service(WatchServer::new(service.clone()))
         .add_service(LeaseServer::new(service.clone()))

@@ -4,14 +4,16 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures::Stream;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::Members;
 use super::api::etcdserverpb as wire;
+use super::api::etcdserverpb::response_op::Response::{ResponseDeleteRange, ResponseRange, ResponseTxn};
 use super::convert;
 use super::error::{status, stopped, unimplemented};
+use super::large::respond;
 use crate::driver::Handle;
 use crate::kv::api::{KvHeader, KvReply, KvRequest, KvResponse, ResponseWithHeader};
 use crate::replica::Replica;
@@ -20,16 +22,24 @@ use crate::replica::Replica;
 const VERSION: &str = "3.4.0+grudge";
 /// Capacity of the queue of keep-alive answers to a client.
 const KEEP_ALIVE_QUEUE: usize = 16;
+/// The bytes of unanswered writes at which further ones wait. It bounds a write to the log, which heartbeats wait for.
+const WRITE_BYTES: usize = 4 << 20;
 
 pub(super) struct EtcdService<R: Replica> {
     pub handle: Handle<R>,
     members: Arc<Members>,
     cluster_id: u64,
+    writes: Arc<Semaphore>,
 }
 
 impl<R: Replica> Clone for EtcdService<R> {
     fn clone(&self) -> Self {
-        EtcdService { handle: self.handle.clone(), members: Arc::clone(&self.members), cluster_id: self.cluster_id }
+        EtcdService {
+            handle: self.handle.clone(),
+            members: Arc::clone(&self.members),
+            cluster_id: self.cluster_id,
+            writes: Arc::clone(&self.writes),
+        }
     }
 }
 
@@ -41,7 +51,11 @@ where
 {
     pub(super) fn new(handle: Handle<R>, members: Members) -> Self {
         let cluster_id = u64::from(crc32fast::hash(members.cluster.as_bytes()));
-        EtcdService { handle, members: Arc::new(members), cluster_id }
+        EtcdService { handle, members: Arc::new(members), cluster_id, writes: Arc::new(Semaphore::new(WRITE_BYTES)) }
+    }
+
+    async fn admit(&self, write: &impl prost::Message) -> SemaphorePermit<'_> {
+        self.writes.acquire_many(write.encoded_len().min(WRITE_BYTES) as u32).await.expect("it is never closed")
     }
 
     async fn ask(&self, request: KvRequest) -> Result<(wire::ResponseHeader, KvResponse), Status> {
@@ -82,12 +96,13 @@ where
 {
     async fn range(&self, call: Request<wire::RangeRequest>) -> GrpcResult<wire::RangeResponse> {
         match self.ask(KvRequest::Range(convert::range(call.into_inner())?)).await? {
-            (header, KvResponse::Range(response)) => Ok(Response::new(convert::range_response(header, response))),
+            (header, KvResponse::Range(response)) => respond(convert::range_response(header, response), ResponseRange),
             (_, other) => Err(mismatch(&other)),
         }
     }
 
     async fn put(&self, call: Request<wire::PutRequest>) -> GrpcResult<wire::PutResponse> {
+        let _room = self.admit(call.get_ref()).await;
         match self.ask(KvRequest::Put(convert::put(call.into_inner()))).await? {
             (header, KvResponse::Put(response)) => Ok(Response::new(convert::put_response(header, response))),
             (_, other) => Err(mismatch(&other)),
@@ -97,15 +112,16 @@ where
     async fn delete_range(&self, call: Request<wire::DeleteRangeRequest>) -> GrpcResult<wire::DeleteRangeResponse> {
         match self.ask(KvRequest::DeleteRange(convert::delete_range(call.into_inner()))).await? {
             (header, KvResponse::DeleteRange(response)) => {
-                Ok(Response::new(convert::delete_range_response(header, response)))
+                respond(convert::delete_range_response(header, response), ResponseDeleteRange)
             }
             (_, other) => Err(mismatch(&other)),
         }
     }
 
     async fn txn(&self, call: Request<wire::TxnRequest>) -> GrpcResult<wire::TxnResponse> {
+        let _room = self.admit(call.get_ref()).await;
         match self.ask(KvRequest::Txn(convert::txn(call.into_inner())?)).await? {
-            (header, KvResponse::Txn(response)) => Ok(Response::new(convert::txn_response(header, response))),
+            (header, KvResponse::Txn(response)) => respond(convert::txn_response(header, response), ResponseTxn),
             (_, other) => Err(mismatch(&other)),
         }
     }

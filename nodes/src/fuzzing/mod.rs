@@ -21,6 +21,7 @@ use crate::driver::halt;
 use crate::etcd::api::etcdserverpb as wire;
 use crate::etcd::convert;
 use crate::replica::{ClientId, Input, NodeId, Output, Replica, Time};
+use crate::snapshot::{SnapshotState, decode_head, encode_head};
 use crate::zookeeper::wire::{decode_connect, decode_request, encode_reply};
 use crate::{events, kv, raft, wal, zab, znode};
 
@@ -69,8 +70,8 @@ impl<R: Replica> FuzzedReplica<R> {
                         self.writes += 1;
                         inputs.push_back(Input::Persisted(self.writes));
                     }
-                    Output::Rewrite(records) => {
-                        self.records = records;
+                    Output::Rewrite(checkpoint) => {
+                        self.records = checkpoint.records;
                         self.writes += 1;
                         inputs.push_back(Input::Persisted(self.writes));
                     }
@@ -213,7 +214,7 @@ pub fn peer_frames(bytes: &[u8]) {
         while let Some(Ok(Some(_))) = frame::get::<M>(stream).now_or_never() {}
     }
     read::<kv::KvMessage>(bytes);
-    read::<zab::ZabMessage>(bytes);
+    read::<znode::ZkMessage>(bytes);
 }
 
 /// The file of a write-ahead log. Its records survive a round trip.
@@ -236,15 +237,18 @@ pub fn replicated(bytes: &[u8]) {
     if let Some(command) = kv::Command::decode(bytes) {
         assert_eq!(kv::Command::decode(&command.encode()), Some(command));
     }
-    if let Some(state) = kv::KvState::decode(bytes) {
-        assert_eq!(kv::KvState::decode(&state.encode()), Some(state));
-    }
     if let Ok(txn) = znode::SessionTxn::decode(bytes) {
         assert_eq!(znode::SessionTxn::decode(&txn.encode()), Ok(txn));
     }
-    if let Ok(state) = znode::ZkState::decode(bytes) {
-        assert_eq!(znode::ZkState::decode(&state.encode()), Ok(state));
+    for again in [encoded_again::<kv::KvState>, encoded_again::<znode::ZkState>] {
+        if let Some(head) = again(bytes) {
+            assert_eq!(again(&head), Some(head));
+        }
     }
+}
+
+fn encoded_again<S: SnapshotState>(head: &[u8]) -> Option<bytes::Bytes> {
+    decode_head::<S>(head).map(|(state, _)| encode_head(&state, usize::MAX).0)
 }
 
 /// Lines of an event file, of a halt file, and members as the command line writes them.

@@ -1,7 +1,5 @@
 //! Valid input for the entry points.
 
-use bytes::BytesMut;
-
 use super::*;
 use crate::driver::frame;
 use crate::zookeeper::jute::JuteWriter;
@@ -144,7 +142,7 @@ fn raft_run() -> (Vec<(u8, kv::KvMessage)>, Vec<raft::RaftRecord>) {
     run::<kv::KvReplica>(kv_config, &[grant, put(1), put(2), put(3), kv::api::KvRequest::Leases, put(1), put(2)])
 }
 
-fn zab_run() -> (Vec<(u8, zab::ZabMessage)>, Vec<zab::ZabRecord>) {
+fn zab_run() -> (Vec<(u8, znode::ZkMessage)>, Vec<zab::ZabRecord>) {
     let connection = zookeeper_client().remove(0);
     let mut frames = parts(&connection).map(|(_, frame)| frame);
     let (connect, _) = decode_connect(frames.next().expect("it begins")).expect("it is well-formed");
@@ -180,12 +178,12 @@ pub fn zab_peer() -> Vec<Vec<u8>> {
 #[must_use]
 pub fn peer_frames() -> Vec<Vec<u8>> {
     fn connection<M: Serialize>(messages: &[(u8, M)]) -> Vec<u8> {
-        let mut bytes = BytesMut::new();
+        let mut bytes = Vec::new();
         frame::put(&mut bytes, &Handshake::new("grudge".to_owned(), NodeId(1), VICTIM, 1)).expect("it is short");
         for (_, message) in &messages[messages.len().saturating_sub(20)..] {
             frame::put(&mut bytes, message).expect("it is short");
         }
-        bytes.to_vec()
+        bytes
     }
     vec![connection(&raft_run().0), connection(&zab_run().0)]
 }

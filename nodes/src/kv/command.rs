@@ -26,7 +26,7 @@ pub(crate) enum Operation {
 
 impl Command {
     pub(crate) fn encode(&self) -> Bytes {
-        postcard::to_allocvec(self).expect("a command has nothing that cannot be encoded").into()
+        crate::encoding::encode(self)
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::HistoryLimit;
 use crate::bugs::Bug;
 use crate::replica::NodeId;
 use crate::replicated_log::LogTimeouts;
@@ -21,6 +22,10 @@ pub struct KvConfig {
     pub bugs: Vec<Bug>,
     /// Compaction of the log.
     pub compaction: Compaction,
+    /// The size of the pieces of a snapshot in bytes.
+    pub piece_bytes: usize,
+    /// The old revisions that are kept; without a limit, all until a client compacts them.
+    pub history: Option<HistoryLimit>,
 }
 
 impl KvConfig {
@@ -34,6 +39,8 @@ impl KvConfig {
             timeouts: KvTimeouts::default(),
             bugs: Vec::new(),
             compaction: Compaction::default(),
+            piece_bytes: crate::snapshot::PIECE_BYTES,
+            history: None,
         }
     }
 }
@@ -67,8 +74,7 @@ pub struct Compaction {
 /// The size of the log that triggers a compaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CompactionTrigger {
-    /// More encoded bytes than this, and more than the state takes: so the cost for each entry does not depend on the
-    /// size of the state.
+    /// More encoded bytes than this; more still if the state is large.
     Bytes(usize),
     /// This number of applied entries since the last snapshot.
     Entries(u64),

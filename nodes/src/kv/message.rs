@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::api::KvResponse;
 use crate::raft::RaftMessage;
 use crate::request_id::RequestId;
+use crate::snapshot::TransferMessage;
 
 /// A message between replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +27,8 @@ pub enum KvMessage<M = RaftMessage> {
         /// The response.
         response: LeaseResponse,
     },
+    /// A part of the transfer of a snapshot.
+    Transfer(TransferMessage),
 }
 
 /// A request about the time of a lease, which only the leader tracks.

@@ -23,6 +23,7 @@
 //! Membership changes, users and roles, alarms.
 
 pub mod api;
+mod auto_compaction;
 mod command;
 mod config;
 mod lease;
@@ -38,6 +39,7 @@ mod watch;
 mod write_set;
 
 pub use crate::request_id::RequestId;
+pub use auto_compaction::HistoryLimit;
 pub(crate) use command::Command;
 pub use config::{Compaction, CompactionTrigger, KvConfig, KvTimeouts};
 pub use message::{KvMessage, LeaseRequest, LeaseResponse};

@@ -3,13 +3,18 @@
 //! The revision of a change consists of the number of its transaction and its position in it. Compaction and watches
 //! use the index of changes by revision.
 
-use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::api::{Error, KeySpan, KvPair, KvRangeRequest, KvRangeResponse, Projection, SortDirection, SortField};
+use crate::snapshot::{SharedMap, SnapshotState};
+
+/// The number of changes whose old versions one call of [`Mvcc::purge`] frees.
+const PURGED_AT_ONCE: usize = 1_000;
+/// About the bytes of a version in a snapshot, without its key and value.
+const VERSION_OVERHEAD: usize = 16;
 
 /// The number of a transaction, and the position of a change in it, from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -26,7 +31,7 @@ struct KeyVersion {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct LiveValue {
+pub(crate) struct LiveValue {
     value: Bytes,
     create_revision: i64,
     version: i64,
@@ -34,6 +39,10 @@ struct LiveValue {
 }
 
 impl KeyVersion {
+    fn size(&self, key: &Bytes) -> usize {
+        key.len() + self.live.as_ref().map_or(0, |live| live.value.len()) + VERSION_OVERHEAD
+    }
+
     fn key_value(&self, key: &Bytes) -> Option<KvPair> {
         self.live.as_ref().map(|live| KvPair {
             key: key.clone(),
@@ -53,20 +62,24 @@ pub(crate) struct WriteTxn {
 }
 
 /// The multi-version store.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mvcc {
     revision: i64,
     /// The oldest revision that can be read.
     compacted: i64,
     /// The versions of each key, oldest first, never empty.
-    keys: BTreeMap<Bytes, Vec<KeyVersion>>,
-    changes: BTreeMap<Revision, Bytes>,
+    keys: SharedMap<Bytes, Vec<KeyVersion>>,
+    /// Those before `compacted` wait for [`Mvcc::purge`].
+    changes: SharedMap<Revision, Bytes>,
+    /// The size of all versions.
+    bytes: usize,
+    purging: bool,
 }
 
 impl Default for Mvcc {
     /// An empty store at revision 1, as in etcd.
     fn default() -> Self {
-        Mvcc { revision: 1, compacted: 0, keys: BTreeMap::new(), changes: BTreeMap::new() }
+        Mvcc { revision: 1, compacted: 0, keys: SharedMap::new(), changes: SharedMap::new(), bytes: 0, purging: false }
     }
 }
 
@@ -89,6 +102,7 @@ impl Mvcc {
     /// A key after and before one of these changes. A deleted key has version 0.
     pub(crate) fn change(&self, at: Revision, key: &Bytes) -> Option<(KvPair, Option<KvPair>)> {
         let versions = self.keys.get(key)?;
+        let versions = &versions[superseded(versions, self.compacted)..];
         let index = versions.binary_search_by_key(&at, |version| version.at).ok()?;
         let deleted = || KvPair { key: key.clone(), mod_revision: at.main, ..KvPair::default() };
         Some((
@@ -112,8 +126,18 @@ impl Mvcc {
     fn record(&mut self, txn: &mut WriteTxn, key: &Bytes, live: Option<LiveValue>) {
         let at = txn.next;
         txn.next.sub += 1;
-        self.changes.insert(at, key.clone());
-        self.keys.entry(key.clone()).or_default().push(KeyVersion { at, live });
+        self.push(key.clone(), KeyVersion { at, live });
+    }
+
+    fn push(&mut self, key: Bytes, version: KeyVersion) {
+        self.bytes += version.size(&key);
+        if version.at.main >= self.compacted {
+            self.changes.insert_cow(version.at, key.clone());
+        }
+        match self.keys.get_mut_cow(&key) {
+            Some(versions) => versions.push(version),
+            None => drop(self.keys.insert_cow(key, vec![version])),
+        }
     }
 
     /// Writes a key whose present value is `before`.
@@ -137,7 +161,7 @@ impl Mvcc {
     }
 
     /// The keys of a span at a revision, in order.
-    pub(crate) fn visible(&self, span: &KeySpan, revision: i64) -> impl Iterator<Item = KvPair> {
+    pub(crate) fn visible<'a>(&'a self, span: &'a KeySpan, revision: i64) -> impl Iterator<Item = KvPair> {
         let bounds: (Bound<&[u8]>, Bound<&[u8]>) = match span {
             KeySpan::Key(key) => (Bound::Included(key), Bound::Included(key)),
             KeySpan::Range(start, end) => (Bound::Included(start), Bound::Excluded(end.max(start))),
@@ -163,26 +187,23 @@ impl Mvcc {
     pub(crate) fn range(&self, request: &KvRangeRequest) -> Result<KvRangeResponse, Error> {
         self.check_revision(request.revision)?;
         let revision = if request.revision > 0 { request.revision } else { i64::MAX };
-        let found = self.visible(&request.span, revision);
+        let mut found = self.visible(&request.span, revision).fuse();
         if request.projection == Projection::CountOnly {
             return Ok(KvRangeResponse { count: length(found.count()), ..KvRangeResponse::default() });
         }
-        let mut kvs: Vec<KvPair> = found.collect();
-        let count = length(kvs.len());
+        let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
+        let sorted = request.target == SortField::Key && request.order != SortDirection::Descend;
+        let mut kvs: Vec<KvPair> = found.by_ref().take(if sorted { limit } else { usize::MAX }).collect();
+        let count = kvs.len() + found.count();
         sort(&mut kvs, request.order, request.target);
-        let limit = usize::try_from(request.limit).unwrap_or(0);
-        let more = limit > 0 && kvs.len() > limit;
-        if more {
-            kvs.truncate(limit);
-        }
+        kvs.truncate(limit);
         if request.projection == Projection::KeysOnly {
             kvs.iter_mut().for_each(|kv| kv.value = Bytes::new());
         }
-        Ok(KvRangeResponse { kvs, more, count })
+        Ok(KvRangeResponse { kvs, more: count > limit, count: length(count) })
     }
 
-    /// Discards all versions superseded at or before a revision. Visits only keys that changed since the last
-    /// compaction.
+    /// Discards all versions superseded at or before a revision. If they are many, [`Mvcc::purge`] frees the rest.
     pub(crate) fn compact(&mut self, revision: i64) -> Result<(), Error> {
         if revision > self.revision {
             return Err(Error::FutureRevision);
@@ -191,23 +212,87 @@ impl Mvcc {
             return Err(Error::Compacted);
         }
         self.compacted = revision;
-        // The changes of the revision itself stay, deletions too: a watch may begin with them (etcd issue 19179).
-        let kept = self.changes.split_off(&Revision { main: revision, sub: 0 });
-        let earlier = std::mem::replace(&mut self.changes, kept);
-        for key in
-            earlier.values().chain(self.changes.range(..Revision { main: revision + 1, sub: 0 }).map(|(_, key)| key))
-        {
-            let Some(versions) = self.keys.get_mut(key) else { continue };
-            let old = versions.partition_point(|version| version.at.main < revision);
-            // A read at the revision needs the newest of the old versions, unless it is a deletion or superseded.
-            let survivor = versions[..old].last().is_some_and(|version| version.live.is_some())
-                && versions.get(old).is_none_or(|next| next.at.main > revision);
-            versions.drain(..old - usize::from(survivor));
+        self.purge();
+        Ok(())
+    }
+
+    /// True while compacted versions take memory.
+    pub(crate) fn is_purging(&self) -> bool {
+        self.purging
+    }
+
+    /// Frees some of the compacted versions. No reader sees a difference.
+    pub(crate) fn purge(&mut self) {
+        let changes = self.changes_from(i64::MIN).take_while(|(at, _)| at.main <= self.compacted).take(PURGED_AT_ONCE);
+        let changes: Vec<_> = changes.map(|(at, key)| (at, key.clone())).collect();
+        self.purging = changes.len() == PURGED_AT_ONCE && changes[0].0.main < self.compacted;
+        for (at, key) in changes {
+            // The changes of the revision itself stay, deletions too: a watch may begin with them (etcd issue 19179).
+            if at.main < self.compacted {
+                self.changes.remove_cow(&at);
+            }
+            let Some(versions) = self.keys.get_mut_cow(&key) else { continue };
+            self.bytes -= versions.drain(..superseded(versions, self.compacted)).map(|it| it.size(&key)).sum::<usize>();
+            versions.shrink_to(2 * versions.len());
             if versions.is_empty() {
-                self.keys.remove(key);
+                self.keys.remove_cow(&key);
             }
         }
-        Ok(())
+    }
+}
+
+/// The number of a key's oldest versions that no read from this revision on can see.
+fn superseded(versions: &[KeyVersion], revision: i64) -> usize {
+    let old = versions.partition_point(|version| version.at.main < revision);
+    // A read at the revision needs the newest of the old versions, unless it is a deletion or superseded.
+    let survivor = versions[..old].last().is_some_and(|version| version.live.is_some())
+        && versions.get(old).is_none_or(|next| next.at.main > revision);
+    old - usize::from(survivor)
+}
+
+/// The lists are empty, except in format version 1.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct MvccHead {
+    revision: i64,
+    compacted: i64,
+    keys: Vec<(Bytes, Vec<KeyVersion>)>,
+    changes: Vec<(Revision, Bytes)>,
+}
+
+impl SnapshotState for Mvcc {
+    type Head = MvccHead;
+    type Key = (Bytes, Revision);
+    type Value = Option<LiveValue>;
+
+    fn head(&self) -> MvccHead {
+        MvccHead { revision: self.revision, compacted: self.compacted, keys: Vec::new(), changes: Vec::new() }
+    }
+
+    fn from_head(MvccHead { revision, compacted, keys, .. }: MvccHead) -> Option<Mvcc> {
+        let mut store = Mvcc { revision, compacted, ..Mvcc::default() };
+        for (key, versions) in keys {
+            versions.into_iter().try_for_each(|version| store.insert((key.clone(), version.at), version.live))?;
+        }
+        Some(store)
+    }
+
+    fn items_after(&self, after: Option<&Self::Key>) -> impl Iterator<Item = (Self::Key, Self::Value)> {
+        let first = after.map(|(key, _)| key.clone()).unwrap_or_default();
+        self.keys.range(first..).flat_map(move |(key, versions)| {
+            let sent =
+                after.filter(|after| after.0 == key).map_or(0, |(_, at)| versions.partition_point(|it| it.at <= *at));
+            let rest = &versions[sent.max(superseded(versions, self.compacted))..];
+            rest.iter().map(|version| ((key.clone(), version.at), version.live.clone()))
+        })
+    }
+
+    fn insert(&mut self, (key, at): Self::Key, live: Self::Value) -> Option<()> {
+        let follows = self.keys.get(&key).and_then(|versions| versions.last()).is_none_or(|last| last.at < at);
+        follows.then(|| self.push(key, KeyVersion { at, live }))
+    }
+
+    fn size(&self) -> usize {
+        self.bytes
     }
 }
 

@@ -1,25 +1,30 @@
 //! A replica: the consensus and the state machine joined.
 
+mod compaction;
 mod leases;
 
 use std::collections::BTreeMap;
+
+use bytes::Bytes;
 
 use super::api::Consistency;
 use super::api::{
     Error, KvHeader, KvRangeRequest, KvReply, KvRequest, KvResponse, KvStatus, MAX_REQUEST_BYTES, ResponseWithHeader,
 };
+use super::auto_compaction::AutoCompaction;
 use super::command::{Command, Operation};
 use super::lease::Countdown;
 use super::message::{KvMessage, LeaseRequest, LeaseResponse};
 use super::pending::{ForwardedRequest, PendingRead, PendingReads, Proposal, ReadRequest, Requester};
 use super::watch::Watchers;
-use super::{CompactionTrigger, KvConfig, KvState, txn};
+use super::{KvConfig, KvState, txn};
 use crate::bugs::Bug;
 use crate::log_growth::LogGrowth;
 use crate::raft::Raft;
 use crate::replica::{self, ClientId, Input, NodeId, ReplicaEvent, Time};
-use crate::replicated_log::{Entry, Index, LogConfig, LogEffect, Position, ReplicatedLog, Snapshot, Term};
+use crate::replicated_log::{Entry, Index, LogConfig, LogEffect, Position, ReplicatedLog, Term};
 use crate::request_id::RequestId;
+use crate::snapshot::Snapshots;
 
 type KvOutput<L> = replica::Output<KvReplica<L>>;
 
@@ -44,8 +49,8 @@ pub struct KvReplica<L: ReplicatedLog = Raft> {
     countdown: Option<Countdown>,
     /// The position of the snapshot that the state started from; reported in the first step.
     restored: Option<u64>,
-    /// The decoded state of the snapshot that was just received.
-    received_snapshot: Option<(Position, KvState)>,
+    snapshots: Snapshots<KvState, L::Message>,
+    auto_compaction: AutoCompaction,
 }
 
 impl<L: ReplicatedLog> KvReplica<L> {
@@ -181,15 +186,10 @@ impl<L: ReplicatedLog> KvReplica<L> {
 
     fn on_message(&mut self, now: Time, from: NodeId, message: KvMessage<L::Message>, out: &mut Vec<KvOutput<L>>) {
         match message {
-            KvMessage::Log(message) => {
-                if let Some(snapshot) = L::snapshot_in(&message) {
-                    let Some(state) = KvState::decode(&snapshot.data) else {
-                        tracing::warn!(%from, "dropped a snapshot that cannot be decoded");
-                        return;
-                    };
-                    self.received_snapshot = Some((snapshot.last, state));
-                }
-                self.log.receive(now, from, message);
+            KvMessage::Log(message) => self.on_log_message(now, from, message, out),
+            KvMessage::Transfer(message) => {
+                let effect = self.snapshots.receive(now, from, message);
+                self.transfer(now, effect, out);
             }
             KvMessage::LeaseRequest { id, request } => {
                 if self.is_leader()
@@ -215,10 +215,10 @@ impl<L: ReplicatedLog> KvReplica<L> {
             match effect {
                 LogEffect::Send { to, message } => out.push(KvOutput::Send { to, message: KvMessage::Log(message) }),
                 LogEffect::Persist(records) => out.push(KvOutput::Persist(records)),
-                LogEffect::Rewrite(records) => out.push(KvOutput::Rewrite(records)),
+                LogEffect::Rewrite(records) => out.push(KvOutput::Rewrite(self.snapshots.checkpoint(records))),
                 LogEffect::Event(event) => out.push(KvOutput::Event(event)),
                 LogEffect::Apply(entry) => self.apply(now, &entry, out),
-                LogEffect::Restore(snapshot) => self.restore(&snapshot, out),
+                LogEffect::Restore(snapshot) => self.restore(snapshot.last, out),
                 LogEffect::ReadReady { id, index } => self.reads.ready(id, index),
                 LogEffect::LeaderChanged => self.on_leader_change(now, out),
             }
@@ -237,7 +237,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
         self.growth.add(&entry.data);
         // Kv-index-early (etcd issue 13766): takes a snapshot between updating the index and applying the entry.
         if self.has_bug(Bug::KvIndexEarly) {
-            self.compact();
+            self.compact(now);
         }
         out.push(KvOutput::Event(ReplicaEvent::Applied { position: entry.at.index, digest: entry.digest() }));
         self.begin_countdown(now, entry.at.term);
@@ -261,18 +261,6 @@ impl<L: ReplicatedLog> KvReplica<L> {
         for (client, response) in self.watchers.responses(self.state.store()) {
             self.reply(client, Ok(KvResponse::Watch(response)), out);
         }
-    }
-
-    fn restore(&mut self, snapshot: &Snapshot, out: &mut Vec<KvOutput<L>>) {
-        let (last, state) = self.received_snapshot.take().expect("a snapshot is decoded before the consensus sees it");
-        assert_eq!(last, snapshot.last, "the consensus restores what it was just handed");
-        (self.applied, self.state, self.countdown) = (last, state, None);
-        self.growth = LogGrowth::after(&snapshot.data);
-        // The snapshot does not show whether it contains these proposals.
-        self.fail_proposals_before(last.term + 1, Error::Timeout, out);
-        out.push(KvOutput::Event(ReplicaEvent::Restored { position: last.index }));
-        self.watchers.restored(self.state.store());
-        self.serve_watches(out);
     }
 
     fn fail_proposals_before(&mut self, term: Term, error: Error, out: &mut Vec<KvOutput<L>>) {
@@ -351,22 +339,9 @@ impl<L: ReplicatedLog> KvReplica<L> {
             self.reply(client, Err(Error::Timeout), out);
         }
         self.expire_leases(now, out);
-    }
-
-    /// Replaces the log by a snapshot of the state if it is large enough.
-    fn compact(&mut self) -> bool {
-        let snapshot = self.log.snapshot();
-        let due = match self.config.compaction.trigger {
-            CompactionTrigger::Bytes(bytes) => self.growth.exceeds(bytes),
-            CompactionTrigger::Entries(most) => {
-                self.applied.index >= snapshot.map_or(0, |snapshot| snapshot.last.index) + most
-            }
-        };
-        due && self.log.compact(self.applied.index, || {
-            let state = self.state.encode();
-            self.growth = LogGrowth::after(&state);
-            state
-        })
+        self.compact_history(now);
+        let effect = self.snapshots.tick(now);
+        self.transfer(now, effect, out);
     }
 
     fn status(&self) -> KvStatus {
@@ -400,24 +375,43 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
         };
         let log = L::recover(log_config, now, records);
         let snapshot = log.snapshot();
-        let state =
-            snapshot.map(|snapshot| KvState::decode(&snapshot.data).expect("it was decoded before it was kept"));
+        let snapshots = Snapshots::recover(config.piece_bytes, snapshot.map(|it| (it.last.index, &it.data)));
         KvReplica {
             watchers: Watchers::new(config.bugs.clone()),
             config,
             effects: Vec::new(),
-            growth: snapshot.map(|snapshot| LogGrowth::after(&snapshot.data)).unwrap_or_default(),
+            growth: LogGrowth::default(),
             applied: snapshot.map_or_else(Position::default, |snapshot| snapshot.last),
             restored: snapshot.map(|snapshot| snapshot.last.index),
             log,
-            state: state.unwrap_or_default(),
+            state: KvState::default(),
             requests: 0,
             proposals: BTreeMap::new(),
             reads: PendingReads::default(),
             forwarded: BTreeMap::new(),
             countdown: None,
-            received_snapshot: None,
+            snapshots,
+            auto_compaction: AutoCompaction::default(),
         }
+    }
+
+    fn recover_pieces(&mut self, pieces: Vec<Bytes>) {
+        self.snapshots.recover_pieces(pieces);
+        if self.restored.is_some() {
+            self.load_snapshot();
+        }
+    }
+
+    fn may_overtake(reply: &KvReply) -> bool {
+        match reply.as_ref().map(|reply| &reply.response) {
+            Ok(KvResponse::Status(_)) | Err(Error::NoLeader | Error::Timeout) => true,
+            Ok(KvResponse::Range(_)) => L::APPLIES_DURABLE,
+            _ => false,
+        }
+    }
+
+    fn keep_alive(&self) -> Vec<(NodeId, Self::Message)> {
+        self.log.keep_alive().into_iter().map(|(to, message)| (to, KvMessage::Log(message))).collect()
     }
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Vec<KvOutput<L>>) {
@@ -431,8 +425,7 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
             Input::Persisted(n) => self.log.persisted(n),
         }
         self.perform(now, out);
-        self.received_snapshot = None;
-        if self.compact() {
+        if self.compact(now) {
             self.perform(now, out);
         }
     }
@@ -441,6 +434,8 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
         let deadlines = [
             self.proposals.first_key_value().map(|(_, proposal)| proposal.deadline),
             self.reads.deadline(),
+            self.snapshots.wake(),
+            self.state.store().is_purging().then_some(Time::ZERO),
             self.forwarded.first_key_value().map(|(_, forwarded)| forwarded.deadline),
             self.countdown.as_ref().filter(|_| self.is_leader()).and_then(Countdown::next),
         ];

@@ -1,20 +1,18 @@
 //! The state machine: keys, leases and applied requests. It is deterministic.
 
-use bytes::Bytes;
-use serde::{Deserialize, Serialize};
-
 use super::api::{
     Error, KeySpan, KvDeleteRequest, KvDeleteResponse, KvPutRequest, KvPutResponse, KvRangeRequest, KvRangeResponse,
     KvResponse, KvTxnRequest, KvTxnResponse, MAX_LEASE_TTL, OpResponse,
 };
 use super::command::{Command, Operation};
 use super::lease::Leases;
-use super::mvcc::{Mvcc, WriteTxn};
+use super::mvcc::{Mvcc, MvccHead, WriteTxn};
 use super::txn::{self, TxnPlan, TxnStep};
 use crate::request_id::AppliedRequests;
+use crate::snapshot::SnapshotState;
 
 /// The replicated state.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KvState {
     store: Mvcc,
     leases: Leases,
@@ -36,12 +34,11 @@ impl KvState {
         &self.leases
     }
 
-    pub(crate) fn encode(&self) -> Bytes {
-        postcard::to_allocvec(self).expect("the state has nothing that cannot be encoded").into()
-    }
-
-    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        postcard::from_bytes(bytes).ok()
+    /// Frees some of the compacted versions, if there are any.
+    pub(crate) fn purge(&mut self) {
+        if self.store.is_purging() {
+            self.store.purge();
+        }
     }
 
     /// Applies a command; returns none if it was applied before.
@@ -176,5 +173,31 @@ impl KvState {
             });
         }
         Ok(KvTxnResponse { succeeded: plan.succeeded, responses })
+    }
+}
+
+impl SnapshotState for KvState {
+    type Head = (MvccHead, Leases, AppliedRequests);
+    type Key = <Mvcc as SnapshotState>::Key;
+    type Value = <Mvcc as SnapshotState>::Value;
+
+    fn head(&self) -> Self::Head {
+        (self.store.head(), self.leases.clone(), self.applied.clone())
+    }
+
+    fn from_head((store, leases, applied): Self::Head) -> Option<KvState> {
+        Some(KvState { store: Mvcc::from_head(store)?, leases, applied })
+    }
+
+    fn items_after(&self, key: Option<&Self::Key>) -> impl Iterator<Item = (Self::Key, Self::Value)> {
+        self.store.items_after(key)
+    }
+
+    fn insert(&mut self, key: Self::Key, value: Self::Value) -> Option<()> {
+        self.store.insert(key, value)
+    }
+
+    fn size(&self) -> usize {
+        self.store.size()
     }
 }

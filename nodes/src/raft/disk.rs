@@ -10,7 +10,7 @@ use crate::replicated_log::Index;
 pub(crate) struct StepOutput {
     pub(crate) before_write: Vec<RaftEffect>,
     pub(crate) records: Vec<RaftRecord>,
-    /// Rewrite the whole log instead of appending the records.
+    /// Rewrite the whole log after appending the records.
     pub(crate) rewrite: bool,
     pub(crate) after_write: Vec<RaftEffect>,
 }
@@ -28,10 +28,6 @@ impl StepOutput {
 
     pub(crate) fn record(&mut self, record: RaftRecord) {
         self.records.push(record);
-    }
-
-    pub(crate) fn rewrite(&mut self) {
-        self.rewrite = true;
     }
 }
 

@@ -124,6 +124,15 @@ impl Raft {
         self.set_leader(Some(leader));
     }
 
+    /// Postpones the timeout for this peer. It confirms no read, and makes no leader known.
+    pub(super) fn on_keep_alive(&mut self, from: NodeId) {
+        if let RoleState::Leader(leading) = &mut self.state {
+            leading.followers.entry(from).and_modify(|progress| progress.heard = self.now);
+        } else if self.leader == Some(from) {
+            self.follow(from);
+        }
+    }
+
     /// Steps down if no majority was heard for the maximum election timeout. Another member may lead by now, and
     /// clients should ask there.
     pub(super) fn check_quorum(&mut self) {

@@ -19,6 +19,8 @@ pub struct RaftLog {
 struct LogSlot {
     entry: Entry,
     chain: u64,
+    /// The size of all entries before it, counted from any earlier one.
+    offset: usize,
 }
 
 /// Approximate size in bytes of an entry's metadata in a record.
@@ -86,7 +88,17 @@ impl RaftLog {
         assert!(entry.at.term >= self.last().term, "terms in a log never fall");
         let before = self.slots.last().map_or(self.base_chain, |slot| slot.chain);
         let chain = mix(before, entry.digest());
-        self.slots.push(LogSlot { entry, chain });
+        self.slots.push(LogSlot { entry, chain, offset: self.offset_after(self.last().index) });
+    }
+
+    /// The size of the entries in memory after one index, up to another.
+    pub(crate) fn bytes_between(&self, after: Index, through: Index) -> usize {
+        self.offset_after(through).saturating_sub(self.offset_after(after))
+    }
+
+    fn offset_after(&self, index: Index) -> usize {
+        let end = self.slot(index).map(|slot| slot.offset + size(&slot.entry));
+        end.or(self.slots.first().map(|slot| slot.offset)).unwrap_or(0)
     }
 
     /// Removes all entries after this index.

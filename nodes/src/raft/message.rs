@@ -82,6 +82,8 @@ pub enum MessageBody {
         /// The index that must be applied before the read is served.
         index: Index,
     },
+    /// Between a leader and a follower: the sender lives, but its other messages wait for its disk.
+    KeepAlive,
 }
 
 /// The result of adding entries to the receiver's log.

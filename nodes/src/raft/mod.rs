@@ -34,8 +34,7 @@
 //!
 //! # Not supported
 //!
-//! Membership changes, leadership transfer, lease-based reads, and snapshots in chunks: a snapshot is sent as one
-//! message.
+//! Membership changes, leadership transfer, and lease-based reads.
 
 use bytes::Bytes;
 use rand::{RngExt, SeedableRng};
@@ -65,6 +64,9 @@ pub use role::RaftRole;
 
 use disk::{StepOutput, WriteTracker};
 use role::RoleState;
+
+/// One step applies at most so many entries, of so many bytes, so that a long log does not delay heartbeats.
+const APPLIED_AT_ONCE: (Index, usize) = (4_096, 2 << 20);
 
 /// One member of the cluster.
 #[derive(Debug)]
@@ -102,6 +104,8 @@ pub struct Raft {
 impl ReplicatedLog for Raft {
     type Record = RaftRecord;
     type Message = RaftMessage;
+
+    const APPLIES_DURABLE: bool = true;
 
     fn recover(config: LogConfig, now: Time, records: Vec<RaftRecord>) -> Self {
         let (mut life, mut term, mut vote, mut log) = (0, 0, None, RaftLog::default());
@@ -200,7 +204,7 @@ impl ReplicatedLog for Raft {
         }
         let last = Position { index: applied, term };
         self.log.compact(Snapshot { last, chain, data: state() }, self.keep_entries);
-        self.output.rewrite();
+        self.output.rewrite = true;
         self.reached(Failpoint::RaftSnapshotTaken);
         true
     }
@@ -239,11 +243,17 @@ impl ReplicatedLog for Raft {
             MessageBody::Append { prev, entries, commit, round } => self.on_append(from, prev, entries, commit, round),
             MessageBody::Install { snapshot, round } => self.on_install(from, snapshot, round),
             MessageBody::AppendReply { outcome, round } => self.on_append_reply(from, outcome, round),
+            MessageBody::KeepAlive => self.on_keep_alive(from),
             MessageBody::Propose { data } => self.on_propose(data),
             MessageBody::ReadIndex { id } => self.on_read_index(id),
             MessageBody::ReadIndexReply { id, index } => self.on_read_index_reply(id, index),
             MessageBody::PreVote { .. } | MessageBody::PreVoteReply { .. } => {}
         }
+    }
+
+    fn keep_alive(&self) -> Vec<(NodeId, RaftMessage)> {
+        let peers = self.others.iter().filter(|peer| self.is_leader() || self.leader == Some(**peer));
+        peers.map(|peer| (*peer, RaftMessage { term: self.term, body: MessageBody::KeepAlive })).collect()
     }
 
     fn tick(&mut self, now: Time) {
@@ -258,6 +268,7 @@ impl ReplicatedLog for Raft {
 
     fn wake(&self) -> Time {
         match &self.state {
+            _ if self.delivered < self.commit => self.now,
             RoleState::Leader(leading) => leading.heartbeat_at,
             _ => self.deadline,
         }
@@ -278,18 +289,15 @@ impl ReplicatedLog for Raft {
         let acknowledge_early = self.has_bug(Bug::RaftNoFsync);
         let records = std::mem::take(&mut self.output.records);
         out.append(&mut self.output.before_write);
-        let write = if std::mem::take(&mut self.output.rewrite) {
-            Some(RaftEffect::Rewrite(self.all_records()))
-        } else {
-            (!records.is_empty()).then_some(RaftEffect::Persist(records))
-        };
-        if write.is_some() {
-            self.disk.issued(self.log.last().index);
-        }
         if acknowledge_early {
             out.append(&mut self.output.after_write);
         }
-        out.extend(write);
+        let append = (!records.is_empty()).then_some(RaftEffect::Persist(records));
+        let rewrite = std::mem::take(&mut self.output.rewrite).then(|| RaftEffect::Rewrite(self.all_records()));
+        for write in append.into_iter().chain(rewrite) {
+            self.disk.issued(self.log.last().index);
+            out.push(write);
+        }
         out.append(&mut self.output.after_write);
     }
 
@@ -381,7 +389,10 @@ impl Raft {
     /// Delivers committed entries to the state machine. They need not wait for this member's disk, since a majority has
     /// them.
     fn deliver(&mut self) {
-        while self.delivered < self.commit {
+        let (before, (entries, bytes)) = (self.delivered, APPLIED_AT_ONCE);
+        while self.delivered < self.commit.min(before.saturating_add(entries))
+            && self.log.bytes_between(before, self.delivered) < bytes
+        {
             self.delivered += 1;
             let entry = self.log.entry(self.delivered).expect("committed entries stay until they were applied");
             self.output.push_before_write(RaftEffect::Apply(entry.clone()));

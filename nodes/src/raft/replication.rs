@@ -13,8 +13,8 @@ use crate::replicated_log::{Entry, Index, Position, Snapshot};
 
 /// Maximum size in bytes of the entries in one message.
 const BATCH_BYTES: usize = 1 << 20;
-/// Maximum number of entries in flight to one follower.
-const WINDOW: Index = 16_384;
+/// No batch is sent to a follower to which so many bytes are in flight. Heartbeats queue behind them.
+const WINDOW_BYTES: usize = 2 << 20;
 
 /// A leader's view of a follower.
 #[derive(Debug)]
@@ -52,7 +52,10 @@ impl Progress {
             self.mode = ProgressMode::Probe;
             bodies.push(MessageBody::Install { snapshot, round });
         }
-        while self.mode == ProgressMode::Stream && self.next <= log.last().index && self.next - self.matched <= WINDOW {
+        while self.mode == ProgressMode::Stream
+            && self.next <= log.last().index
+            && log.bytes_between(self.matched, self.next - 1) < WINDOW_BYTES
+        {
             let entries = log.batch(self.next, BATCH_BYTES);
             let prev = position_before(log, self.next);
             self.next += entries.len() as Index;
@@ -240,7 +243,8 @@ impl Raft {
             }
             self.log.install(snapshot.clone());
             (self.commit, self.delivered) = (snapshot.last.index, snapshot.last.index);
-            self.output.rewrite();
+            self.output.records.clear();
+            self.output.rewrite = true;
             self.output.push_before_write(RaftEffect::Restore(snapshot));
             self.reached(Failpoint::RaftSnapshotInstalled);
         }

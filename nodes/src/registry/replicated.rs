@@ -15,7 +15,7 @@ use crate::replicated_log::{
 use crate::request_id::{AppliedRequests, RequestId};
 use crate::service::{HttpRequest, HttpResponse, Io, Service, encode};
 
-/// The log is replaced by a snapshot when it is larger than the last one, and than so many bytes.
+/// A log of at most so many bytes is not replaced by a snapshot.
 const SMALLEST_LOG: usize = 32 << 10;
 /// Number of entries before a snapshot that stay in memory.
 const KEEP_ENTRIES: u64 = 64;
@@ -103,7 +103,7 @@ impl<M: StateMachine> Replicated<M> {
 
     fn restore(&mut self, io: &mut Io<impl Service>, snapshot: &Snapshot) {
         (self.state, self.requests) = Self::decode(snapshot).expect("it was decoded before the log saw it");
-        (self.applied, self.growth) = (snapshot.last, LogGrowth::after(&snapshot.data));
+        (self.applied, self.growth) = (snapshot.last, LogGrowth::after(snapshot.data.len()));
         io.report(ReplicaEvent::Restored { position: snapshot.last.index });
     }
 
@@ -138,7 +138,7 @@ impl<M: StateMachine> Replicated<M> {
         let due = self.growth.exceeds(SMALLEST_LOG);
         let snapshot = || {
             let state = encode(&(&self.state, &self.requests));
-            self.growth = LogGrowth::after(&state);
+            self.growth = LogGrowth::after(state.len());
             state
         };
         if due && self.log.compact(self.applied.index, snapshot) {

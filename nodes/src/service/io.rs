@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{HttpReplica, HttpRequest, HttpResponse, Service, ServiceConfig};
 use crate::bugs::Bug;
+use crate::encoding::encode;
 use crate::replica::{ClientId, NodeId, Output, ReplicaEvent, Time};
 use crate::request_id::RequestId;
 
@@ -147,7 +148,7 @@ impl<S: Service> Io<S> {
     pub fn rewrite(&mut self, records: Vec<S::Record>) {
         self.log_bytes = 0;
         let records = [vec![self.start_record()], self.encode_records(records)].concat();
-        self.outputs.push(Output::Rewrite(records));
+        self.outputs.push(Output::Rewrite(records.into()));
     }
 
     fn encode_records(&mut self, records: impl IntoIterator<Item = S::Record>) -> Vec<Bytes> {
@@ -242,10 +243,4 @@ impl<S: Service> Io<S> {
         let next = [self.deadlines.first(), self.timers.keys().next()];
         next.into_iter().flatten().map(|(time, _)| *time).min().unwrap_or(Time::MAX)
     }
-}
-
-pub(crate) fn encode(value: &impl Serialize) -> Bytes {
-    postcard::to_extend(value, Vec::with_capacity(128))
-        .expect("messages and records have nothing that cannot be encoded")
-        .into()
 }

@@ -23,10 +23,11 @@ use serde::de::DeserializeOwned;
 pub use self::config::ServiceConfig;
 pub use self::host::{HttpReplica, Launcher};
 pub use self::http::{HttpRequest, HttpResponse};
-pub(crate) use self::io::{Io, encode};
+pub(crate) use self::io::Io;
 pub(crate) use self::json::Json;
 pub(crate) use self::probe::Probe;
 pub(crate) use self::server::serve;
+pub(crate) use crate::encoding::encode;
 use crate::replica::{NodeId, Time};
 use crate::request_id::RequestId;
 

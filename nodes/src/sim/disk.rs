@@ -2,20 +2,26 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::chaos::Crash;
 use crate::outbox::LogWrite;
+use crate::wal::Recovered;
+
+/// The number of fsyncs of the log that pass while a snapshot with pieces is written.
+const SNAPSHOT_FSYNCS: u32 = 10;
 
 /// The faults of a disk, which can be combined. The default is none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskFaults {
     /// Additional duration of an fsync, as a multiple of the normal one.
     pub slower: u32,
-    /// The next write fails and ends the process, as a full disk does with the real driver. A prefix of the written
-    /// records remains. A restarted process fails at its first write.
+    /// Writes wait until the disk has room again.
     pub full: bool,
+    /// The next fsync fails and ends the process. A prefix of the written records remains.
+    pub fsync_error: bool,
     /// The log cannot be read, so the node fails to restart.
     pub read_error: bool,
     /// The next power loss always keeps a part of the writes that were not fsynced. Without this, it mostly keeps none.
@@ -24,7 +30,9 @@ pub struct DiskFaults {
 
 #[derive(Debug)]
 pub(super) struct SimDisk<T> {
-    durable: Vec<T>,
+    durable: Recovered<T>,
+    /// The log without the snapshot that is being written, and the number of fsyncs until that is durable.
+    uncompacted: Option<(Recovered<T>, u32)>,
     /// The writes of this life that are not durable, oldest first. The first one has the number `synced + 1`.
     volatile: VecDeque<LogWrite<T>>,
     synced: u64,
@@ -33,13 +41,14 @@ pub(super) struct SimDisk<T> {
     faults: DiskFaults,
 }
 
-/// The disk is full.
-pub(super) struct NoSpace;
+/// An fsync has failed.
+pub(super) struct FsyncError;
 
 impl<T: Clone> SimDisk<T> {
     pub(super) fn new() -> Self {
         SimDisk {
-            durable: Vec::new(),
+            durable: Recovered::default(),
+            uncompacted: None,
             volatile: VecDeque::new(),
             synced: 0,
             syncing: None,
@@ -70,15 +79,16 @@ impl<T: Clone> SimDisk<T> {
     }
 
     /// Ends the running fsync. Returns the number of the last durable write of this life.
-    pub(super) fn end_sync(&mut self) -> Result<u64, NoSpace> {
-        if self.faults.full {
-            return Err(NoSpace);
+    pub(super) fn end_sync(&mut self) -> Result<u64, FsyncError> {
+        if self.faults.fsync_error {
+            return Err(FsyncError);
         }
+        self.uncompacted = self.uncompacted.take().and_then(|(log, left)| Some((log, left.checked_sub(1)?)));
         let last = self.syncing.take().unwrap_or(self.synced);
         while self.synced < last {
             let write = self.volatile.pop_front().expect("a fsync covers only queued writes");
             self.synced += 1;
-            apply(&mut self.durable, write);
+            self.apply(write);
         }
         Ok(self.synced)
     }
@@ -86,7 +96,9 @@ impl<T: Clone> SimDisk<T> {
     /// Crashes the machine or the process, which decides what the next life will read.
     pub(super) fn crash(&mut self, how: Crash, rng: &mut ChaCha8Rng) {
         let written = match (how, self.syncing) {
-            (Crash::Kill, Some(last)) if !self.faults.full => usize::try_from(last - self.synced).unwrap_or(usize::MAX),
+            (Crash::Kill, Some(last)) if !self.faults.full && !self.faults.fsync_error => {
+                usize::try_from(last - self.synced).unwrap_or(usize::MAX)
+            }
             (Crash::Kill | Crash::PowerLoss, _) => 0,
         };
         let records: usize = self.volatile.iter().skip(written).map(pieces).sum();
@@ -101,19 +113,42 @@ impl<T: Clone> SimDisk<T> {
             self.faults.torn_tail = false;
         }
         self.keep(written, rest);
+        if let Some((log, _)) = self.uncompacted.take()
+            && rng.random_bool(0.5)
+        {
+            self.durable = log;
+        }
+    }
+
+    fn apply(&mut self, write: LogWrite<T>) {
+        match write {
+            LogWrite::Append(records) => {
+                if let Some((log, _)) = &mut self.uncompacted {
+                    log.records.extend_from_slice(&records);
+                }
+                self.durable.records.extend(records);
+            }
+            LogWrite::Rewrite(checkpoint) => {
+                let (pieces, late) =
+                    (checkpoint.encode_pieces().collect(), checkpoint.redundant && checkpoint.pieces.is_some());
+                let before =
+                    std::mem::replace(&mut self.durable, Recovered { records: checkpoint.records, pieces, torn: 0 });
+                self.uncompacted = late.then_some((before, SNAPSHOT_FSYNCS));
+            }
+        }
     }
 
     /// Keeps the first `written` writes, and `pieces_left` pieces of the later ones.
     fn keep(&mut self, written: usize, mut pieces_left: usize) {
         for (at, write) in std::mem::take(&mut self.volatile).into_iter().enumerate() {
             if at < written {
-                apply(&mut self.durable, write);
+                self.apply(write);
             } else if pieces_left >= pieces(&write) {
                 pieces_left -= pieces(&write);
-                apply(&mut self.durable, write);
+                self.apply(write);
             } else {
                 if let LogWrite::Append(records) = write {
-                    self.durable.extend(records.into_iter().take(pieces_left));
+                    self.apply(LogWrite::Append(records.into_iter().take(pieces_left).collect()));
                 }
                 break;
             }
@@ -124,7 +159,11 @@ impl<T: Clone> SimDisk<T> {
 
     /// The durable records, from which a new life starts.
     pub(super) fn records(&self) -> &[T] {
-        &self.durable
+        &self.durable.records
+    }
+
+    pub(super) fn snapshot_pieces(&self) -> Vec<Bytes> {
+        self.durable.pieces.clone()
     }
 }
 
@@ -133,12 +172,5 @@ fn pieces<T>(write: &LogWrite<T>) -> usize {
     match write {
         LogWrite::Append(records) => records.len(),
         LogWrite::Rewrite(_) => 1,
-    }
-}
-
-fn apply<T>(durable: &mut Vec<T>, write: LogWrite<T>) {
-    match write {
-        LogWrite::Append(records) => durable.extend(records),
-        LogWrite::Rewrite(records) => *durable = records,
     }
 }

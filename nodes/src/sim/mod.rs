@@ -11,11 +11,11 @@
 //! # Faults
 //!
 //! - **Network**: messages are delayed, lost, repeated and reordered, on all links or on some; links are cut, also in
-//!   one direction. A message may reach a later life of its receiver.
+//!   one direction. A message may reach a later life of its receiver. With a bandwidth, size costs time.
 //! - **Disks**: a write is volatile until an fsync, which takes virtual time and covers all writes queued when it
 //!   began. A power loss keeps the fsynced writes and at most a prefix of the rest; the kill of a process keeps all
-//!   writes that the operating system has accepted, whether they were reported durable or not. Disks are slow, full, or
-//!   cannot be read (see [`DiskFaults`]).
+//!   writes that the operating system has accepted, whether they were reported durable or not. Either may lose a large
+//!   snapshot that is being written. Disks are slow, full, fail an fsync, or cannot be read (see [`DiskFaults`]).
 //! - **Processes**: crash, restart, pause, and a halt exactly at an armed [`Failpoint`](crate::failpoint::Failpoint).
 //!   Outputs that wait for a write are lost with their process.
 //! - **Clocks**: each machine has two (see [`ClockId`]). The monotonic clock starts at a random value in each life, and

@@ -7,7 +7,10 @@ use rand_chacha::ChaCha8Rng;
 
 use super::options::Packets;
 use super::rng_streams::RngStream;
-use crate::replica::NodeId;
+use crate::replica::{NodeId, Time};
+
+/// A message that would wait longer for a busy link is dropped.
+const LONGEST_QUEUE: Duration = Duration::from_secs(1);
 
 /// One direction of a link between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,6 +32,7 @@ pub(super) struct SimNetwork {
 #[derive(Debug)]
 struct SimLink {
     cut: bool,
+    busy_until: Time,
     /// Overrides the network's default.
     packets: Option<Packets>,
     rng: ChaCha8Rng,
@@ -45,7 +49,9 @@ pub(super) struct Copies {
 impl SimNetwork {
     pub(super) fn new(seed: u64, nodes: &[NodeId], usual: Packets) -> Self {
         let pairs = nodes.iter().flat_map(|&from| nodes.iter().map(move |&to| RngStream::Link { from, to }));
-        let links = pairs.map(|link| SimLink { cut: false, packets: None, rng: link.stream(seed) }).collect();
+        let links = pairs
+            .map(|link| SimLink { cut: false, busy_until: Time::ZERO, packets: None, rng: link.stream(seed) })
+            .collect();
         SimNetwork { nodes: nodes.len(), links, usual }
     }
 
@@ -66,6 +72,15 @@ impl SimNetwork {
     /// Overrides the packet options for one direction of a link; `None` restores the default.
     pub(super) fn set_packets(&mut self, from: NodeId, to: NodeId, packets: Option<Packets>) {
         self.link(from, to).packets = packets;
+    }
+
+    /// Queues a message that takes this time on the wire. Returns when it has been sent; none if the queue is full.
+    pub(super) fn occupy(&mut self, from: NodeId, to: NodeId, now: Time, time: Duration) -> Option<Time> {
+        let link = self.link(from, to);
+        (link.busy_until <= now + LONGEST_QUEUE).then(|| {
+            link.busy_until = link.busy_until.max(now) + time;
+            link.busy_until
+        })
     }
 
     /// Draws the copies of a message. The number of random draws is the same for each message.

@@ -98,6 +98,8 @@ pub struct SimOptions {
     pub nodes: u64,
     /// The behaviour of messages between nodes, unless a fault overrides it.
     pub packets: Packets,
+    /// The bytes a second of each link between nodes, if size is to cost time.
+    pub bandwidth: Option<f64>,
     /// The delay between a remote client and its node.
     pub clients: DurationRange,
     /// The duration of an fsync.
@@ -119,6 +121,7 @@ impl Default for SimOptions {
         SimOptions {
             nodes: 3,
             packets: Packets { late_probability: 0.02, loss: 0.01, duplicate: 0.01, ..Packets::calm() },
+            bandwidth: None,
             clients: DurationRange::micros(100, 2_000),
             fsync: DurationRange::micros(100, 5_000),
             tick_late: DurationRange::micros(0, 1_000),

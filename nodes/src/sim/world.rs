@@ -93,8 +93,8 @@ struct Process<R: Replica> {
 pub enum Death {
     /// An injected crash.
     Crash(Crash),
-    /// A write failed because the disk was full.
-    DiskFull,
+    /// An fsync failed.
+    FsyncFailed,
     /// The log could not be read at a restart.
     DiskUnreadable,
     /// The replica panicked or broke an invariant of its own. It never restarts.
@@ -121,7 +121,7 @@ enum ProcessInput<R: Replica> {
     Message { from: NodeId, message: R::Message },
     Request { client: ClientId, request: R::Request },
     Persisted(u64),
-    DiskFull,
+    FsyncFailed,
 }
 
 impl<R: Replica> World<R> {

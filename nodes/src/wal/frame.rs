@@ -1,15 +1,20 @@
-//! The encoding of one record.
+//! The encoding of a file: a header, then frames. The checksum of a frame's header covers its offset, so payload bytes
+//! that look like a frame are not mistaken for one.
+
+use std::path::Path;
 
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-use super::WalError;
+use super::error::{WalError, corrupt};
 
 const MAGIC: [u8; 9] = *b"grudgewal";
-const VERSION: [u8; 3] = [0, 0, 1];
+const VERSION: [u8; 3] = [0, 0, 2];
+/// A log in one file, which is read as the first segment. Its header has its initial length in place of a position.
+const VERSION_1: [u8; 3] = [0, 0, 1];
 const NAME: usize = MAGIC.len() + VERSION.len();
 
-/// Length in bytes of the file header: magic, version, initial length of the file (8), and the checksum of all that
-/// (4).
+/// Length in bytes of the file header: magic, version, position in the log (8), and the checksum of all that (4).
 pub(super) const FILE_HEADER: usize = NAME + 12;
 
 /// Length in bytes of a frame's header: length (4), checksum of the payload (4), watermark (8), checksum of the frame's
@@ -25,68 +30,78 @@ pub(super) enum Parsed<'a> {
 
 /// Appends a frame to `bytes`, which will be written at offset `base`.
 pub(super) fn write<T: Serialize>(bytes: &mut Vec<u8>, base: u64, watermark: u64, record: &T) -> Result<(), WalError> {
-    let payload = postcard::to_stdvec(record).map_err(|error| WalError::Record(error.to_string()))?;
-    if payload.len() > LONGEST {
-        return Err(WalError::Record(format!(
-            "a record of {} bytes is too long: at most {LONGEST} are allowed",
-            payload.len()
-        )));
-    }
-    let length = u32::try_from(payload.len()).expect("the longest payload fits");
-    let offset = base + bytes.len() as u64;
     let start = bytes.len();
-    bytes.extend_from_slice(&length.to_le_bytes());
-    bytes.extend_from_slice(&crc32fast::hash(&payload).to_le_bytes());
-    bytes.extend_from_slice(&watermark.to_le_bytes());
-    let sum = header_sum(offset, &bytes[start..]);
-    bytes.extend_from_slice(&sum.to_le_bytes());
-    bytes.extend_from_slice(&payload);
+    bytes.resize(start + HEADER, 0);
+    crate::encoding::append(bytes, record);
+    let (header, payload) = bytes[start..].split_at_mut(HEADER);
+    if payload.len() > LONGEST {
+        return Err(WalError::Record(format!("{} bytes are too long: at most {LONGEST} are allowed", payload.len())));
+    }
+    header[..4].copy_from_slice(&(payload.len() as u32).to_le_bytes());
+    header[4..8].copy_from_slice(&crc32fast::hash(payload).to_le_bytes());
+    header[8..16].copy_from_slice(&watermark.to_le_bytes());
+    let sum = header_sum(base + start as u64, &header[..16]);
+    header[16..].copy_from_slice(&sum.to_le_bytes());
     Ok(())
 }
 
-/// Decodes the frame at offset `at` of a file.
-pub(super) fn parse(file: &[u8], at: usize) -> Parsed<'_> {
-    let Some(header) = file.get(at..at + HEADER) else { return Parsed::Bad("a frame ends early") };
-    let word = |from: usize| u32::from_le_bytes(header[from..from + 4].try_into().expect("four bytes"));
-    if word(16) != header_sum(at as u64, &header[..16]) {
-        return Parsed::Bad("a frame's header has a wrong checksum");
+/// Checks the header of the frame with which these bytes begin, at that offset of a file.
+pub(super) fn payload_length(bytes: &[u8], offset: u64) -> Result<usize, &'static str> {
+    let header = bytes.get(..HEADER).ok_or("a frame ends early")?;
+    if u32::from_le_bytes(field(header, 16)) != header_sum(offset, &header[..16]) {
+        return Err("a frame's header has a wrong checksum");
     }
-    let watermark = u64::from_le_bytes(header[8..16].try_into().expect("eight bytes"));
-    let start = at + HEADER;
-    let Some(payload) = start.checked_add(word(0) as usize).and_then(|end| file.get(start..end)) else {
-        return Parsed::Bad("a record ends early");
-    };
-    if crc32fast::hash(payload) != word(4) {
-        return Parsed::Bad("a record has a wrong checksum");
-    }
-    Parsed::Frame { payload, watermark }
+    Ok(u32::from_le_bytes(field(header, 0)) as usize)
 }
 
-/// Encodes the header of a file with an initial length of `length` bytes.
-pub(super) fn file_header(length: u64) -> [u8; FILE_HEADER] {
-    let mut header = [0; FILE_HEADER];
-    header[..MAGIC.len()].copy_from_slice(&MAGIC);
-    header[MAGIC.len()..NAME].copy_from_slice(&VERSION);
-    header[NAME..NAME + 8].copy_from_slice(&length.to_le_bytes());
-    let sum = crc32fast::hash(&header[..NAME + 8]);
-    header[NAME + 8..].copy_from_slice(&sum.to_le_bytes());
+/// Checks the frame with which these bytes begin, at that offset of a file.
+pub(super) fn parse(bytes: &[u8], offset: u64) -> Parsed<'_> {
+    match payload_length(bytes, offset).and_then(|length| bytes[HEADER..].get(..length).ok_or("a record ends early")) {
+        Err(what) => Parsed::Bad(what),
+        Ok(payload) if crc32fast::hash(payload) != u32::from_le_bytes(field(bytes, 4)) => {
+            Parsed::Bad("a record has a wrong checksum")
+        }
+        Ok(payload) => Parsed::Frame { payload, watermark: u64::from_le_bytes(field(bytes, 8)) },
+    }
+}
+
+pub(super) fn decode<T: DeserializeOwned>(path: &Path, offset: u64, payload: &[u8]) -> Result<T, WalError> {
+    postcard::from_bytes(payload).map_err(|error| {
+        corrupt(path, offset, format!("a record has a correct checksum, but cannot be decoded: {error}"))
+    })
+}
+
+/// The header of a file.
+pub(super) struct FileHeader {
+    /// Its position in the log.
+    pub start: u64,
+    /// The length that was durable when it got its name.
+    pub initial_length: u64,
+}
+
+/// Encodes the header of a file at this position of the log.
+pub(super) fn file_header(start: u64) -> Vec<u8> {
+    let mut header = [&MAGIC[..], &VERSION, &start.to_le_bytes()].concat();
+    header.extend(crc32fast::hash(&header).to_le_bytes());
     header
 }
 
-/// Decodes the file header. Returns the initial length, or an error that says what is wrong.
-pub(super) fn parse_file_header(file: &[u8]) -> Result<u64, String> {
-    let Some(header) = file.get(..FILE_HEADER) else { return Err(format!("it has only {} bytes", file.len())) };
-    if header[..MAGIC.len()] != MAGIC {
-        return Err("it does not begin with a log's signature".to_owned());
+pub(super) fn parse_file_header(path: &Path, file: &[u8]) -> Result<FileHeader, WalError> {
+    let foreign = |what: &str| Err(WalError::Foreign { path: path.to_owned(), what: what.to_owned() });
+    let Some(header) = file.get(..FILE_HEADER) else { return foreign(&format!("it has only {} bytes", file.len())) };
+    let number = u64::from_le_bytes(field(header, NAME));
+    let is_whole = crc32fast::hash(&header[..NAME + 8]).to_le_bytes() == field(header, NAME + 8);
+    match field(header, MAGIC.len()) {
+        _ if !header.starts_with(&MAGIC) => foreign("it does not begin with a log's signature"),
+        VERSION | VERSION_1 if !is_whole => foreign("its header has a wrong checksum"),
+        VERSION => Ok(FileHeader { start: number, initial_length: FILE_HEADER as u64 }),
+        VERSION_1 => Ok(FileHeader { start: 0, initial_length: number }),
+        other => foreign(&format!("version {other:?}, this program writes {VERSION:?}")),
     }
-    if header[MAGIC.len()..NAME] != VERSION {
-        return Err(format!("version {:?}, this program writes {VERSION:?}", &header[MAGIC.len()..NAME]));
-    }
-    let length = u64::from_le_bytes(header[NAME..NAME + 8].try_into().expect("eight bytes"));
-    if header != file_header(length) {
-        return Err("its header has a wrong checksum".to_owned());
-    }
-    Ok(length)
+}
+
+fn field<const N: usize>(header: &[u8], at: usize) -> [u8; N] {
+    *header[at..].first_chunk().expect("the length of the header was checked")
 }
 
 fn header_sum(offset: u64, header: &[u8]) -> u32 {

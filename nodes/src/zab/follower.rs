@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::core::{PeerCore, StepDown, step_down};
 use super::link::LinkEndpoint;
 use super::message::{Frame, FrameBody, Packet, Txn, Vote};
+use super::synchronisation::DIFF_BYTES;
 use super::{ZabEffect, ZabError, ZabRecord, ZabStatus, Zxid};
 use crate::bugs::Bug;
 use crate::failpoint::Failpoint;
@@ -26,8 +27,9 @@ enum FollowerPhase {
 #[derive(Debug)]
 pub(super) struct Follower {
     pub(super) vote: Vote,
-    endpoint: LinkEndpoint,
+    pub(super) endpoint: LinkEndpoint,
     phase: FollowerPhase,
+    /// The time of the start, or of the last packet of the leader's history.
     since: Time,
     /// The leader's history, kept in memory until NEWLEADER arrives, as in Apache's learner. Used by the planted bugs
     /// `zab-epoch-before-log` and `zab-newleader-ack-early`, otherwise empty.
@@ -81,6 +83,11 @@ impl Follower {
                 FollowerPhase::Synchronisation(_),
                 packet @ (Packet::Trunc { .. } | Packet::Snap { .. } | Packet::Diff { .. }),
             ) => {
+                self.since = now;
+                if packet.size() >= DIFF_BYTES {
+                    // More is to come, and only a frame of this end moves the leader's window.
+                    self.endpoint.ping(0, out);
+                }
                 if core.config.has(Bug::ZabEpochBeforeLog) || core.config.has(Bug::ZabNewleaderAckEarly) {
                     self.deferred.push(packet);
                     return Ok(());

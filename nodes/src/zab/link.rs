@@ -17,6 +17,12 @@ use crate::replica::{NodeId, Time};
 
 /// Maximum number of packets that are retransmitted before the first of them is acknowledged.
 const WINDOW: u64 = 64;
+/// No packet is sent while so many bytes are in flight. Heartbeats queue behind them.
+const WINDOW_BYTES: usize = 2 << 20;
+/// For each so many bytes in flight, a retransmission waits another tick.
+const BYTES_PER_TICK: usize = 1 << 20;
+/// A follower for which so many bytes of proposals wait is too slow. It has to join again.
+const MOST_BACKLOG: usize = 256 << 20;
 /// Maximum number of packets that wait for a missing one.
 const MAX_OUT_OF_ORDER: usize = 4096;
 
@@ -26,7 +32,12 @@ pub(super) struct LinkEndpoint {
     direction: Direction,
     follower: Nonce,
     leader: Option<Nonce>,
+    /// Packets that wait for room in the window, and the size of the proposals among them.
+    unsent: VecDeque<Packet>,
+    backlog: usize,
+    /// Packets in flight, and their size.
     unacknowledged: VecDeque<Packet>,
+    in_flight: usize,
     /// All packets below this number have arrived at the other end.
     acknowledged: u64,
     /// The time since which the oldest unacknowledged packet has been the oldest.
@@ -59,7 +70,10 @@ impl LinkEndpoint {
             direction,
             follower,
             leader,
+            unsent: VecDeque::new(),
+            backlog: 0,
             unacknowledged: VecDeque::new(),
+            in_flight: 0,
             acknowledged: 0,
             waiting_since: now,
             sent_at: now,
@@ -77,15 +91,27 @@ impl LinkEndpoint {
         frame.follower == self.follower && frame.leader.is_some() && answers
     }
 
-    /// Sends a packet.
+    /// Sends a packet, as soon as the window has room.
     pub(super) fn send(&mut self, now: Time, packet: Packet, out: &mut Vec<ZabEffect>) {
-        if self.unacknowledged.is_empty() {
-            self.waiting_since = now;
-            self.sent_at = now;
+        self.backlog += backlog_size(&packet);
+        self.unsent.push_back(packet);
+        self.fill_window(now, out);
+    }
+
+    fn fill_window(&mut self, now: Time, out: &mut Vec<ZabEffect>) {
+        while self.in_flight < WINDOW_BYTES
+            && let Some(packet) = self.unsent.pop_front()
+        {
+            if self.unacknowledged.is_empty() {
+                self.waiting_since = now;
+                self.sent_at = now;
+            }
+            self.backlog -= backlog_size(&packet);
+            self.in_flight += packet.size();
+            let number = self.acknowledged + self.unacknowledged.len() as u64;
+            self.unacknowledged.push_back(packet.clone());
+            self.frame(FrameBody::Packet { number, packet }, out);
         }
-        let number = self.acknowledged + self.unacknowledged.len() as u64;
-        self.unacknowledged.push_back(packet.clone());
-        self.frame(FrameBody::Packet { number, packet }, out);
     }
 
     /// Sends a heartbeat.
@@ -115,7 +141,7 @@ impl LinkEndpoint {
         self.leader = frame.leader;
         let arrived = frame.received.saturating_sub(self.acknowledged).min(self.unacknowledged.len() as u64);
         if arrived > 0 {
-            self.unacknowledged.drain(..arrived as usize);
+            self.in_flight -= self.unacknowledged.drain(..arrived as usize).map(|packet| packet.size()).sum::<usize>();
             self.acknowledged += arrived;
             self.waiting_since = now;
             self.sent_at = now;
@@ -128,6 +154,11 @@ impl LinkEndpoint {
         }
     }
 
+    /// True if the packet of this number has not been taken yet.
+    pub(super) fn awaits(&self, number: u64) -> bool {
+        number >= self.received
+    }
+
     /// Takes the next packet in order, if it has arrived.
     pub(super) fn next(&mut self) -> Option<Packet> {
         let packet = self.out_of_order.remove(&self.received)?;
@@ -137,9 +168,11 @@ impl LinkEndpoint {
 
     /// Retransmits packets that are considered lost: all unacknowledged ones after a tick without an acknowledgement,
     /// or at once while the other end has not replied at all. At most one window of them is in flight, which moves with
-    /// each acknowledgement, so that a follower catches up with a leader that continues to send.
+    /// each acknowledgement, so that a follower catches up with a leader that continues to send. Then sends the packets
+    /// for which acknowledgements have made room.
     pub(super) fn retransmit(&mut self, now: Time, config: &ZabConfig, out: &mut Vec<ZabEffect>) {
-        let patience = if self.leader.is_none() { Time::ZERO } else { config.tick };
+        let ticks = 1 + (self.in_flight / BYTES_PER_TICK) as u32;
+        let patience = if self.leader.is_none() { Time::ZERO } else { config.tick * ticks };
         if !self.unacknowledged.is_empty() && now >= self.sent_at + patience {
             self.sent_at = now;
             self.lost = self.acknowledged + self.unacknowledged.len() as u64;
@@ -152,13 +185,21 @@ impl LinkEndpoint {
             self.frame(FrameBody::Packet { number, packet }, out);
         }
         self.repeated = first.max(end);
+        self.fill_window(now, out);
     }
 
-    /// True if the other end has been silent, or has acknowledged nothing, for longer than `sync_limit` ticks.
+    /// True if the other end is too slow, or for longer than `sync_limit` ticks was silent or acknowledged nothing.
     pub(super) fn is_dead(&self, now: Time, config: &ZabConfig) -> bool {
         let limit = config.tick * config.sync_limit;
-        now > self.heard + limit || !self.unacknowledged.is_empty() && now > self.waiting_since + limit
+        self.backlog > MOST_BACKLOG
+            || now > self.heard + limit
+            || !self.unacknowledged.is_empty() && now > self.waiting_since + limit
     }
+}
+
+/// Other large packets are the log's own transactions, and take no further memory.
+fn backlog_size(packet: &Packet) -> usize {
+    if matches!(packet, Packet::Proposal(_)) { packet.size() } else { 0 }
 }
 
 /// Replies to a frame of an unknown link with a close.

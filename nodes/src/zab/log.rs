@@ -10,6 +10,9 @@ use bytes::Bytes;
 use super::message::{Summary, Txn};
 use super::{ZabRecord, Zxid};
 
+/// Maximum size in bytes of the transactions that stay in memory although a snapshot contains them.
+const RETAIN_BYTES: usize = 16 << 20;
+
 #[derive(Debug, Default)]
 pub(super) struct ZabLog {
     pub(super) life: u64,
@@ -125,7 +128,12 @@ impl ZabLog {
 
     /// Adds a snapshot of this peer's own state, and discards the transactions before it except for the last `retain`.
     pub(super) fn compact(&mut self, zxid: Zxid, state: Bytes, retain: usize) {
-        let forget = self.index_after(zxid).saturating_sub(retain);
+        let (end, mut bytes) = (self.index_after(zxid), 0);
+        let retained = self.txns.range(..end).rev().take(retain).take_while(|txn| {
+            bytes += txn.payload.len();
+            bytes <= RETAIN_BYTES
+        });
+        let forget = end - retained.count();
         if let Some(txn) = self.txns.drain(..forget).next_back() {
             self.base = txn.zxid;
         }

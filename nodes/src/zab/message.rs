@@ -171,6 +171,20 @@ pub enum Packet {
     App(Bytes),
 }
 
+impl Packet {
+    /// About the bytes that it takes in a queue.
+    pub(super) fn size(&self) -> usize {
+        let payload = match self {
+            Packet::Snap { state: bytes, .. } | Packet::Proposal(Txn { payload: bytes, .. }) | Packet::App(bytes) => {
+                bytes.len()
+            }
+            Packet::Diff { txns } => txns.iter().map(|txn| txn.payload.len()).sum(),
+            _ => 0,
+        };
+        size_of::<Frame>() + payload
+    }
+}
+
 /// A transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Txn {

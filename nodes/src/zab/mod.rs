@@ -42,8 +42,7 @@
 //!
 //! # Not supported
 //!
-//! Observers, dynamic reconfiguration, weighted and hierarchical quorums, authentication of peers, and snapshots in
-//! chunks: a snapshot is sent as one message.
+//! Observers, dynamic reconfiguration, and weighted and hierarchical quorums.
 
 mod api;
 mod broadcast;
@@ -68,7 +67,7 @@ use self::election::Election;
 use self::follower::Follower;
 use self::leader::Leader;
 use self::log::ZabLog;
-use self::message::{Direction, Frame, Notification, PeerState, Vote};
+use self::message::{Direction, Frame, FrameBody, Notification, Packet, PeerState, Vote};
 use crate::bugs::Bug;
 use crate::failpoint::Failpoint;
 use crate::replica::{NodeId, Time};
@@ -315,6 +314,20 @@ impl Zab {
     pub fn barrier(&mut self, token: u64, out: &mut Vec<ZabEffect>) -> Result<(), ZabError> {
         let ZabRole::Leading(leader) = &mut self.role else { return Err(ZabError::NotLeading) };
         leader.barrier(&self.core, token, out)
+    }
+
+    /// The snapshot of the log.
+    #[must_use]
+    pub fn snapshot(&self) -> Option<&(Zxid, Bytes)> {
+        self.core.log.snapshot()
+    }
+
+    /// The snapshot in a message, if this peer waits for its sender's history.
+    #[must_use]
+    pub fn snapshot_in(&self, from: NodeId, message: &ZabMessage) -> Option<(Zxid, Bytes)> {
+        let (ZabRole::Following(follower), ZabMessage::Frame(frame)) = (&self.role, message) else { return None };
+        let FrameBody::Packet { number, packet: Packet::Snap { zxid, state } } = &frame.body else { return None };
+        (follower.accepts(from, frame) && follower.endpoint.awaits(*number)).then(|| (*zxid, state.clone()))
     }
 
     /// The last delivered transaction.

@@ -23,7 +23,7 @@ use crate::failpoint::Failpoint;
 use crate::replica::{NodeId, Time};
 
 /// Approximate size in bytes of the payloads in one DIFF packet.
-const DIFF_BYTES: usize = 256 * 1024;
+pub(super) const DIFF_BYTES: usize = 256 * 1024;
 
 impl Leader {
     /// Begins the phase after a quorum has promised: the leader's history becomes that of the epoch.

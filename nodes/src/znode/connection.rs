@@ -75,10 +75,8 @@ impl ZkConnection {
 
     /// The session, if it is open and the next request may be forwarded.
     pub(crate) fn forwarding_session(&self) -> Option<SessionId> {
-        let syncing = self
-            .queue
-            .iter()
-            .any(|pending| matches!(pending, PendingRequest::Sync { .. } | PendingRequest::Synced { .. }));
+        // Nothing is queued after a sync.
+        let syncing = matches!(self.queue.back(), Some(PendingRequest::Sync { .. } | PendingRequest::Synced { .. }));
         match self.phase {
             ConnectionPhase::Open(session) if !syncing => Some(session),
             ConnectionPhase::New | ConnectionPhase::Opening { .. } | ConnectionPhase::Open(_) => None,

@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::op::WriteOp;
@@ -192,9 +191,4 @@ impl LeaderState {
         self.owners.remove(&session);
         self.ending.remove(&session);
     }
-}
-
-/// Encodes a message between servers.
-pub(crate) fn encode<T: Serialize>(message: &T) -> Bytes {
-    postcard::to_stdvec(message).expect("what servers say has no unserialisable part").into()
 }

@@ -58,7 +58,7 @@ impl ZkService {
                 if *watch {
                     self.watches.arm(client, path, WatchTarget::Data);
                 }
-                Ok(OpResult::Data(data.map(<[u8]>::to_vec), stat))
+                Ok(OpResult::Data(data, stat))
             }
             ReadOp::GetChildren { path, watch, answer } => {
                 let (names, stat) = tree.children(path).ok_or(ErrorCode::NoNode)?;

@@ -22,6 +22,7 @@ mod connection;
 mod error;
 mod leader;
 mod local;
+mod nodes;
 mod op;
 mod path;
 mod replica;
@@ -36,7 +37,7 @@ pub use op::{
     ChildrenAnswer, ClientOp, Connect, Create, CreateAnswer, CreateMode, EventKind, LocalOp, NodeOp, OpResult, ReadOp,
     ServerMode, ServerStatus, SetWatches, WatchKind, WriteOp, ZkReply, ZkRequest,
 };
-pub use replica::{ZkConfig, ZkReplica};
+pub use replica::{ZkConfig, ZkMessage, ZkReplica};
 pub use session::{Password, Session, SessionId, SessionTracker, negotiate};
 pub use tree::{Acl, Stat, Tree};
 pub(crate) use txn::{SessionTxn, ZkState};

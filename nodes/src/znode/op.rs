@@ -1,5 +1,6 @@
 //! Requests and replies of the client protocol as types, without their encoding.
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::error::ErrorCode;
@@ -48,6 +49,7 @@ pub struct Create {
     /// Its path; of a sequential node, the path without the number.
     pub path: String,
     /// Its first data. The protocol tells none from empty.
+    #[serde(with = "serde_bytes")]
     pub data: Option<Vec<u8>>,
     /// Its access control list.
     pub acl: Vec<Acl>,
@@ -74,6 +76,7 @@ pub enum NodeOp {
         /// Path of the node.
         path: String,
         /// The new data.
+        #[serde(with = "serde_bytes")]
         data: Option<Vec<u8>>,
         /// The data version it must have.
         version: i32,
@@ -314,7 +317,7 @@ pub enum OpResult {
     /// A stat: exists, set-data, set-ACL.
     Stat(Stat),
     /// Data and stat.
-    Data(Option<Vec<u8>>, Stat),
+    Data(Option<Bytes>, Stat),
     /// Names or paths: get-children, get-ephemerals.
     Names(Vec<String>),
     /// Names and the parent's stat.

@@ -3,10 +3,14 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
 use super::op::{ZkReply, ZkRequest};
 use super::service::{ServiceEffect, ZkService};
-use super::txn::digest;
-use crate::replica::{Input, Output, Replica, ReplicaEvent, Time};
+use super::txn::{ZkState, digest};
+use crate::replica::{Input, NodeId, Output, Replica, ReplicaEvent, Time};
+use crate::snapshot::{PIECE_BYTES, Snapshots, TransferEffect, TransferMessage};
 use crate::zab::{self, Zab};
 
 /// The configuration of a server.
@@ -22,13 +26,22 @@ pub struct ZkConfig {
     pub seed: u64,
     /// The maximal number of transactions between two snapshots; the minimum is half of it.
     pub snap_count: u32,
+    /// The size of the pieces of a snapshot in bytes.
+    pub piece_bytes: usize,
 }
 
 impl ZkConfig {
-    /// The default limits: sessions of 1 to 10 seconds, a snapshot after at most 100,000 transactions.
+    /// The default limits: sessions of 1 to 10 seconds, and snapshots by the size of the log.
     #[must_use]
     pub fn new(zab: zab::ZabConfig, wall_ms: i64, seed: u64) -> ZkConfig {
-        ZkConfig { zab, tick: Duration::from_millis(500), wall_ms, seed, snap_count: 100_000 }
+        ZkConfig {
+            zab,
+            tick: Duration::from_millis(500),
+            wall_ms,
+            seed,
+            snap_count: u32::MAX,
+            piece_bytes: PIECE_BYTES,
+        }
     }
 
     /// Takes a snapshot after at most this many transactions. A tenth of them stay in memory, so a peer that is further
@@ -41,11 +54,24 @@ impl ZkConfig {
     }
 }
 
+/// A message between servers.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum ZkMessage {
+    /// A message of the broadcast.
+    Zab(zab::ZabMessage),
+    /// A part of the transfer of a snapshot.
+    Transfer(TransferMessage),
+}
+
 /// A server of a ZooKeeper cluster.
+///
+/// While it fetches the pieces of a SNAP, its part of the broadcast stands still, as if paused. If that takes longer than
+/// the link lasts, it installs the snapshot all the same, joins again, and gets a DIFF.
 #[derive(Debug)]
 pub struct ZkReplica {
     zab: Zab,
     service: ZkService,
+    snapshots: Snapshots<ZkState, zab::ZabMessage>,
 }
 
 impl ZkReplica {
@@ -63,6 +89,21 @@ impl ZkReplica {
     #[cfg(test)]
     pub(super) fn service(&self) -> &ZkService {
         &self.service
+    }
+
+    fn is_fetching(&self) -> bool {
+        self.snapshots.wake().is_some()
+    }
+
+    fn on_message(&mut self, now: Time, from: NodeId, message: ZkMessage) -> Option<TransferEffect<zab::ZabMessage>> {
+        match message {
+            ZkMessage::Transfer(message) => self.snapshots.receive(now, from, message),
+            ZkMessage::Zab(_) if self.is_fetching() => None,
+            ZkMessage::Zab(message) => match self.zab.snapshot_in(from, &message) {
+                Some((zxid, head)) => self.snapshots.offered(now, from, (zxid.0, head), message),
+                None => Some(TransferEffect::Deliver(from, message)),
+            },
+        }
     }
 
     /// Performs the effects of the service and the broadcast on each other until there are none left.
@@ -86,9 +127,12 @@ impl ZkReplica {
             }
         }
         // Only now has the service applied all that the broadcast has delivered.
-        if let Some(state) = self.service.snapshot() {
+        if self.snapshots.may_take(now)
+            && let Some(state) = self.service.snapshot()
+            && self.zab.log_len() > 0
+        {
             let mut effects = Vec::new();
-            self.zab.compact(state, &mut effects);
+            self.zab.compact(self.snapshots.take(self.zab.delivered().0, state), &mut effects);
             for effect in effects {
                 self.perform_zab_effect(now, effect, &mut from_service, out);
             }
@@ -126,16 +170,16 @@ impl ZkReplica {
         out: &mut Vec<Output<Self>>,
     ) {
         match effect {
-            zab::ZabEffect::Send { to, message } => out.push(Output::Send { to, message }),
+            zab::ZabEffect::Send { to, message } => out.push(Output::Send { to, message: ZkMessage::Zab(message) }),
             zab::ZabEffect::Persist(records) => out.push(Output::Persist(records)),
-            zab::ZabEffect::Rewrite(records) => out.push(Output::Rewrite(records)),
+            zab::ZabEffect::Rewrite(records) => out.push(Output::Rewrite(self.snapshots.checkpoint(records))),
             zab::ZabEffect::Deliver { zxid, payload, replayed } => {
                 out.push(Output::Event(ReplicaEvent::Applied { position: zxid.0, digest: digest(&payload) }));
                 self.service.deliver(now, zxid.0 as i64, &payload, replayed, from_service);
             }
-            zab::ZabEffect::Restore { zxid, state } => {
+            zab::ZabEffect::Restore { zxid, .. } => {
                 out.push(Output::Event(ReplicaEvent::Restored { position: zxid.0 }));
-                self.service.restore(zxid.0 as i64, &state);
+                self.service.restore(zxid.0 as i64, self.snapshots.state_at(zxid.0));
             }
             zab::ZabEffect::FromFollower { link, app } => {
                 self.service.receive_from_follower(now, link, &app, from_service)
@@ -154,32 +198,51 @@ impl ZkReplica {
 impl Replica for ZkReplica {
     type Config = ZkConfig;
     type Record = zab::ZabRecord;
-    type Message = zab::ZabMessage;
+    type Message = ZkMessage;
     type Request = ZkRequest;
     type Reply = ZkReply;
 
     fn recover(config: ZkConfig, now: Time, records: Vec<zab::ZabRecord>) -> ZkReplica {
-        ZkReplica { zab: Zab::recover(config.zab.clone(), now, records), service: ZkService::new(config, now) }
+        let zab = Zab::recover(config.zab.clone(), now, records);
+        let snapshots = Snapshots::recover(config.piece_bytes, zab.snapshot().map(|(zxid, head)| (zxid.0, head)));
+        ZkReplica { zab, service: ZkService::new(config, now), snapshots }
+    }
+
+    fn recover_pieces(&mut self, pieces: Vec<Bytes>) {
+        self.snapshots.recover_pieces(pieces);
+    }
+
+    fn may_overtake(reply: &ZkReply) -> bool {
+        matches!(reply, ZkReply::Status(_))
     }
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Vec<Output<Self>>) {
-        let (mut from_zab, mut from_service) = (Vec::new(), Vec::new());
+        let (mut from_zab, mut from_service, mut transfer) = (Vec::new(), Vec::new(), None);
         match input {
+            Input::Tick if self.is_fetching() => transfer = self.snapshots.tick(now),
             Input::Tick => {
                 self.zab.step(now, zab::ZabInput::Tick, &mut from_zab);
                 self.service.tick(now, &mut from_service);
             }
-            Input::Message { from, message } => {
-                self.zab.step(now, zab::ZabInput::Message { from, message }, &mut from_zab);
-            }
+            Input::Message { from, message } => transfer = self.on_message(now, from, message),
             Input::Request { client, request } => self.service.request(now, client, request, &mut from_service),
             Input::Persisted(n) => self.zab.step(now, zab::ZabInput::Persisted(n), &mut from_zab),
+        }
+        match transfer {
+            Some(TransferEffect::Send(to, message)) => {
+                out.push(Output::Send { to, message: ZkMessage::Transfer(message) })
+            }
+            Some(TransferEffect::Deliver(from, message)) => {
+                self.zab.step(now, zab::ZabInput::Message { from, message }, &mut from_zab);
+                self.snapshots.follow(self.zab.snapshot().map(|(zxid, head)| (zxid.0, head)), self.zab.delivered().0);
+            }
+            None => {}
         }
         self.perform_all(now, from_zab, from_service, out);
     }
 
     fn wake(&self) -> Time {
-        self.zab.wake().min(self.service.wake())
+        self.snapshots.wake().unwrap_or_else(|| self.zab.wake().min(self.service.wake()))
     }
 
     fn check(&self) -> Result<(), String> {

@@ -28,19 +28,21 @@ use rand_chacha::ChaCha8Rng;
 
 use super::connection::{ConnectionPhase, PendingRequest, ZkConnection};
 use super::error::ErrorCode;
-use super::leader::{LeaderAction, LeaderReply, LeaderRequest, LeaderState, RequestingServer, encode};
+use super::leader::{LeaderAction, LeaderReply, LeaderRequest, LeaderState, RequestingServer};
 use super::op::{ClientOp, Connect, OpResult, ServerMode, ServerStatus, WriteOp, ZkReply, ZkRequest};
 use super::replica::ZkConfig;
 use super::session::{Password, SessionId, negotiate};
 use super::txn::{Replay, RequestOrigin, SessionTxn, ZkState};
 use super::watch::Watches;
 use crate::bugs::Bug;
+use crate::encoding::encode;
 use crate::log_growth::LogGrowth;
 use crate::replica::{ClientId, Time};
+use crate::snapshot::SnapshotState;
 use crate::zab::{self, FollowerLink};
 
-/// A log of more bytes than this and than the last snapshot is replaced, however few transactions it has.
-const LARGE_LOG: usize = 32 << 20;
+/// The size of a log that is replaced, however few transactions it has; more if the state is large.
+const LARGE_LOG: usize = 4 << 20;
 
 /// An effect for [`ZkReplica`](super::ZkReplica) to perform.
 #[derive(Debug)]
@@ -83,7 +85,7 @@ pub(crate) struct ZkService {
     growth: LogGrowth,
     /// The state in the middle of the last transaction; only with the seeded bug `zab-multi-zxid`.
     half_applied: Option<ZkState>,
-    /// A transaction or snapshot that cannot be decoded.
+    /// A broken invariant.
     defect: Option<String>,
 }
 
@@ -129,13 +131,14 @@ impl ZkService {
 
     /// Checks the invariants.
     pub(crate) fn check(&self) -> Result<(), String> {
-        if let Some(defect) = &self.defect {
-            return Err(defect.clone());
-        }
-        let bug = self.config.zab.bugs.contains(&Bug::ZabEphemeralReplay);
-        match self.state.tree.owners().find(|owner| !self.state.sessions.contains_key(owner)) {
-            Some(owner) if !bug => Err(format!("ephemeral nodes outlive their session {owner}")),
-            _ => Ok(()),
+        self.defect.clone().map_or(Ok(()), Err)
+    }
+
+    /// Records a defect if this session has ended and still owns nodes.
+    fn check_owner(&mut self, owner: SessionId) {
+        let orphans = !self.state.sessions.contains_key(&owner) && self.state.tree.ephemerals(owner).next().is_some();
+        if orphans && !self.config.zab.bugs.contains(&Bug::ZabEphemeralReplay) {
+            self.defect = Some(format!("ephemeral nodes outlive their session {owner}"));
         }
     }
 
@@ -226,12 +229,10 @@ impl ZkService {
     }
 
     /// Replaces the state by a snapshot, received from another server or read from the own log.
-    pub(crate) fn restore(&mut self, zxid: i64, state: &[u8]) {
-        self.growth = LogGrowth::after(state);
-        match ZkState::decode(state) {
-            Ok(state) => self.state = ZkState { zxid, ..state },
-            Err(error) => self.defect = Some(format!("the snapshot of {zxid:#x} cannot be read: {error}")),
-        }
+    pub(crate) fn restore(&mut self, zxid: i64, state: Option<&ZkState>) {
+        let Some(state) = state else { return self.defect = Some(format!("the snapshot of {zxid:#x} is incomplete")) };
+        (self.state, self.growth) = (ZkState { zxid, ..state.clone() }, LogGrowth::after(state.size()));
+        state.tree.owners().for_each(|owner| self.check_owner(owner));
         self.until_snapshot = draw_snapshot(&self.config, &mut self.rng);
     }
 
@@ -263,6 +264,7 @@ impl ZkService {
                 out.push(ServiceEffect::Reply { client, reply: ZkReply::Event { kind, path } });
             }
         }
+        self.check_owner(txn.session);
         self.track_session(now, &txn);
         if let Some(RequestOrigin { node, life, ticket }) = txn.origin
             && (node, life) == (self.config.zab.id, self.life)
@@ -276,15 +278,14 @@ impl ZkService {
         }
     }
 
-    /// Encodes a snapshot if one is due. Called when all committed transactions are delivered.
-    pub(crate) fn snapshot(&mut self) -> Option<Bytes> {
+    /// The state for a snapshot, if one is due. Called when all committed transactions are delivered.
+    pub(crate) fn snapshot(&mut self) -> Option<ZkState> {
         if self.until_snapshot > 0 && !self.growth.exceeds(LARGE_LOG) {
             return None;
         }
         self.until_snapshot = draw_snapshot(&self.config, &mut self.rng);
-        let state = self.half_applied.take().map_or_else(|| self.state.encode(), |half| half.encode());
-        self.growth = LogGrowth::after(&state);
-        Some(state)
+        self.growth = LogGrowth::after(self.state.size());
+        Some(self.half_applied.take().unwrap_or_else(|| self.state.clone()))
     }
 
     /// True if a snapshot is due in the middle of this transaction: the seeded bug `zab-multi-zxid`.

@@ -3,12 +3,15 @@
 //! A deterministic value: the same changes with the same zxids and times give the same tree, bit by bit, on every
 //! server. A change that fails with an [`ErrorCode`] has no effect. Access control lists are stored, not enforced.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::mem::replace;
+use std::sync::Arc;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::error::ErrorCode;
+use super::nodes::{Znode, Znodes};
 use super::op::Create;
 use super::path;
 use super::session::SessionId;
@@ -59,63 +62,6 @@ impl Acl {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Znode {
-    data: Option<Vec<u8>>,
-    acl: Vec<Acl>,
-    czxid: i64,
-    mzxid: i64,
-    pzxid: i64,
-    ctime: i64,
-    mtime: i64,
-    version: i32,
-    aversion: i32,
-    owner: Option<SessionId>,
-    /// Number of children ever created: the number of the next sequential child.
-    creates: i32,
-    children: BTreeSet<String>,
-}
-
-impl Znode {
-    fn new(zxid: i64, time: i64, data: Option<Vec<u8>>, acl: Vec<Acl>, owner: Option<SessionId>) -> Znode {
-        Znode {
-            data,
-            acl,
-            czxid: zxid,
-            mzxid: zxid,
-            pzxid: zxid,
-            ctime: time,
-            mtime: time,
-            version: 0,
-            aversion: 0,
-            owner,
-            creates: 0,
-            children: BTreeSet::new(),
-        }
-    }
-
-    fn stat(&self) -> Stat {
-        let children = count(self.children.len());
-        Stat {
-            czxid: self.czxid,
-            mzxid: self.mzxid,
-            ctime: self.ctime,
-            mtime: self.mtime,
-            version: self.version,
-            cversion: self.creates.wrapping_mul(2).wrapping_sub(children),
-            aversion: self.aversion,
-            ephemeral_owner: self.owner.map_or(0, |SessionId(id)| id),
-            data_length: count(self.data.as_ref().map_or(0, Vec::len)),
-            num_children: children,
-            pzxid: self.pzxid,
-        }
-    }
-}
-
-fn count(n: usize) -> i32 {
-    i32::try_from(n).unwrap_or(i32::MAX)
-}
-
 /// Returns the value before.
 fn increment(counter: &mut i32) -> i32 {
     replace(counter, counter.wrapping_add(1))
@@ -130,18 +76,15 @@ fn check_version(expected: i32, actual: i32) -> Result<(), ErrorCode> {
 enum Undo {
     Node(Option<Znode>),
     Children { creates: i32, pzxid: i64 },
-    Data { data: Option<Vec<u8>>, version: i32, mzxid: i64, mtime: i64 },
-    Acl { acl: Vec<Acl>, aversion: i32 },
+    Data { data: Option<Bytes>, version: i32, mzxid: i64, mtime: i64 },
+    Acl { acl: Arc<[Acl]>, aversion: i32 },
 }
 
 /// All znodes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tree {
-    nodes: BTreeMap<String, Znode>,
-    /// The ephemeral nodes of each session; derived from `nodes`.
-    ephemerals: BTreeMap<SessionId, BTreeSet<String>>,
+    pub(super) nodes: Znodes,
     /// The former values of nodes changed by a multi in progress, newest last.
-    #[serde(skip)]
     undo: Option<Vec<(String, Undo)>>,
 }
 
@@ -155,11 +98,15 @@ impl Tree {
     /// The tree of a new cluster: the root and the nodes that ZooKeeper reserves.
     #[must_use]
     pub fn new() -> Tree {
-        let mut tree = Tree { nodes: BTreeMap::new(), ephemerals: BTreeMap::new(), undo: None };
+        let mut nodes = Znodes::default();
         for path in ["/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"] {
-            tree.put(path, Some(Znode::new(0, 0, None, Acl::open(), None)));
+            nodes.add(path.into(), Znode::new(0, 0, None, &Acl::open(), None));
         }
-        tree
+        Tree::of(nodes)
+    }
+
+    pub(super) fn of(nodes: Znodes) -> Tree {
+        Tree { nodes, undo: None }
     }
 
     /// Creates a node and returns its path and stat. An ephemeral node belongs to `session`.
@@ -185,7 +132,7 @@ impl Tree {
         };
         let parent = self.nodes.get(parent_path).ok_or(ErrorCode::NoNode)?;
         let full = if sequential { format!("{}{:010}", create.path, parent.creates) } else { create.path.clone() };
-        if self.nodes.contains_key(&full) {
+        if self.nodes.get(&full).is_some() {
             return Err(ErrorCode::NodeExists);
         }
         if parent.owner.is_some() {
@@ -196,9 +143,10 @@ impl Tree {
             pzxid: replace(&mut parent.pzxid, zxid),
         });
         let owner = create.mode.is_ephemeral().then_some(session);
-        let node = Znode::new(zxid, time, create.data.clone(), create.acl.clone(), owner);
+        let node = Znode::new(zxid, time, create.data.clone().map(Bytes::from), &create.acl, owner);
         let stat = node.stat();
-        self.put(&full, Some(node));
+        self.nodes.add(full.as_str().into(), node);
+        self.remember(&full, Undo::Node(None));
         Ok((full, stat))
     }
 
@@ -211,14 +159,15 @@ impl Tree {
         let (parent, _) = path::split(path).ok_or(ErrorCode::BadArguments)?;
         let node = self.nodes.get(path).ok_or(ErrorCode::NoNode)?;
         check_version(version, node.version)?;
-        if !node.children.is_empty() {
+        if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
         }
         self.change(parent, |parent| Undo::Children {
             creates: parent.creates,
             pzxid: replace(&mut parent.pzxid, zxid),
         });
-        self.put(path, None);
+        let node = self.nodes.remove(path);
+        self.remember(path, Undo::Node(Some(node)));
         Ok(())
     }
 
@@ -237,7 +186,7 @@ impl Tree {
         path::validate(path)?;
         self.check(path, version)?;
         Ok(self.change(path, |node| Undo::Data {
-            data: replace(&mut node.data, data),
+            data: replace(&mut node.data, data.map(Bytes::from)),
             version: increment(&mut node.version),
             mzxid: replace(&mut node.mzxid, zxid),
             mtime: replace(&mut node.mtime, time),
@@ -256,7 +205,7 @@ impl Tree {
         let node = self.nodes.get(path).ok_or(ErrorCode::NoNode)?;
         check_version(version, node.aversion)?;
         Ok(self.change(path, |node| Undo::Acl {
-            acl: replace(&mut node.acl, acl),
+            acl: replace(&mut node.acl, acl.into()),
             aversion: increment(&mut node.aversion),
         }))
     }
@@ -271,7 +220,7 @@ impl Tree {
 
     /// Deletes the ephemeral nodes of a session that has ended, and returns their paths.
     pub fn end_session(&mut self, zxid: i64, session: SessionId) -> Vec<String> {
-        let paths: Vec<String> = self.ephemerals.get(&session).into_iter().flatten().cloned().collect();
+        let paths: Vec<String> = self.ephemerals(session).map(str::to_owned).collect();
         for path in &paths {
             self.delete(zxid, path, -1).expect("an ephemeral node is there and has no children");
         }
@@ -302,45 +251,42 @@ impl Tree {
 
     /// A node's data and stat.
     #[must_use]
-    pub fn data(&self, path: &str) -> Option<(Option<&[u8]>, Stat)> {
-        self.nodes.get(path).map(|node| (node.data.as_deref(), node.stat()))
+    pub fn data(&self, path: &str) -> Option<(Option<Bytes>, Stat)> {
+        self.nodes.get(path).map(|node| (node.data.clone(), node.stat()))
     }
 
     /// A node's children by name, sorted, and its stat.
     #[must_use]
     pub fn children(&self, path: &str) -> Option<(Vec<String>, Stat)> {
-        self.nodes.get(path).map(|node| (node.children.iter().cloned().collect(), node.stat()))
+        self.nodes.get(path).map(|node| (self.nodes.below(path, 1).map(str::to_owned).collect(), node.stat()))
     }
 
     /// A node's access control list and stat.
     #[must_use]
     pub fn acl(&self, path: &str) -> Option<(&[Acl], Stat)> {
-        self.nodes.get(path).map(|node| (node.acl.as_slice(), node.stat()))
+        self.nodes.get(path).map(|node| (&*node.acl, node.stat()))
     }
 
     /// The paths of a session's ephemeral nodes, sorted.
     pub fn ephemerals(&self, session: SessionId) -> impl Iterator<Item = &str> {
-        self.ephemerals.get(&session).into_iter().flatten().map(String::as_str)
+        self.nodes.ephemerals().get(&session).into_iter().flatten().map(Arc::as_ref)
     }
 
     /// The number of ephemeral nodes.
     #[must_use]
     pub fn ephemeral_count(&self) -> usize {
-        self.ephemerals.values().map(BTreeSet::len).sum()
+        self.nodes.ephemerals().values().map(BTreeSet::len).sum()
     }
 
     /// The sessions that own ephemeral nodes.
     pub fn owners(&self) -> impl Iterator<Item = SessionId> {
-        self.ephemerals.keys().copied()
+        self.nodes.ephemerals().keys().copied()
     }
 
     /// The number of nodes below a node.
     #[must_use]
     pub fn descendants(&self, path: &str) -> Option<usize> {
-        self.nodes.get(path)?;
-        let prefix = path::join(path, "");
-        let below = self.nodes.range(prefix.clone()..).take_while(|(other, _)| other.starts_with(&prefix));
-        Some(below.filter(|(other, _)| *other != path).count())
+        self.nodes.get(path).map(|_| self.nodes.below(path, usize::MAX).count())
     }
 
     /// The number of nodes.
@@ -352,69 +298,32 @@ impl Tree {
     /// Always false: the root exists.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.nodes.is_empty()
-    }
-
-    fn existing(&mut self, path: &str) -> &mut Znode {
-        self.nodes.get_mut(path).expect("the caller has seen that the node is there")
+        self.len() == 0
     }
 
     /// Changes an existing node, and returns its new stat.
     fn change(&mut self, path: &str, change: impl FnOnce(&mut Znode) -> Undo) -> Stat {
-        let node = self.existing(path);
-        let (before, stat) = (change(node), node.stat());
-        if let Some(undo) = &mut self.undo {
-            undo.push((path.to_owned(), before));
-        }
+        let (before, stat) = self.nodes.update(path, |node| (change(node), node.stat()));
+        self.remember(path, before);
         stat
     }
 
-    fn restore(&mut self, path: &str, before: Undo) {
-        match before {
-            Undo::Node(node) => self.put(path, node),
-            Undo::Children { creates, pzxid } => {
-                let node = self.existing(path);
-                (node.creates, node.pzxid) = (creates, pzxid);
-            }
-            Undo::Data { data, version, mzxid, mtime } => {
-                let node = self.existing(path);
-                (node.data, node.version, node.mzxid, node.mtime) = (data, version, mzxid, mtime);
-            }
-            Undo::Acl { acl, aversion } => {
-                let node = self.existing(path);
-                (node.acl, node.aversion) = (acl, aversion);
-            }
+    fn remember(&mut self, path: &str, before: Undo) {
+        if let Some(undo) = &mut self.undo {
+            undo.push((path.to_owned(), before));
         }
     }
 
-    /// Inserts or removes the node at a path, also among the children of its parent and the ephemeral nodes.
-    fn put(&mut self, path: &str, node: Option<Znode>) {
-        if let Some((parent, name)) = path::split(path) {
-            let children = &mut self.existing(parent).children;
-            if node.is_some() {
-                children.insert(name.to_owned());
-            } else {
-                children.remove(name);
+    fn restore(&mut self, path: &str, before: Undo) {
+        let nodes = &mut self.nodes;
+        match before {
+            Undo::Node(None) => drop(nodes.remove(path)),
+            Undo::Node(Some(node)) => nodes.add(path.into(), node),
+            Undo::Children { creates, pzxid } => nodes.update(path, |it| (it.creates, it.pzxid) = (creates, pzxid)),
+            Undo::Data { data, version, mzxid, mtime } => {
+                nodes.update(path, |it| (it.data, it.version, it.mzxid, it.mtime) = (data, version, mzxid, mtime));
             }
-        }
-        let owner = node.as_ref().and_then(|node| node.owner);
-        let before = match node {
-            Some(node) => self.nodes.insert(path.to_owned(), node),
-            None => self.nodes.remove(path),
-        };
-        if let Some(session) = before.as_ref().and_then(|node| node.owner)
-            && let Some(owned) = self.ephemerals.get_mut(&session)
-        {
-            owned.remove(path);
-            if owned.is_empty() {
-                self.ephemerals.remove(&session);
-            }
-        }
-        if let Some(session) = owner {
-            self.ephemerals.entry(session).or_default().insert(path.to_owned());
-        }
-        if let Some(undo) = &mut self.undo {
-            undo.push((path.to_owned(), Undo::Node(before)));
+            Undo::Acl { acl, aversion } => nodes.update(path, |it| (it.acl, it.aversion) = (acl, aversion)),
         }
     }
 }

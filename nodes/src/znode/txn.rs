@@ -9,10 +9,12 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::error::ErrorCode;
+use super::nodes::{Znodes, ZnodesHead};
 use super::op::{CreateAnswer, EventKind, NodeOp, OpResult, WriteOp};
 use super::session::{Session, SessionId};
 use super::tree::Tree;
 use crate::replica::NodeId;
+use crate::snapshot::{SnapshotState, encode_head};
 
 /// The server that received a request from a client, and answers it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,7 +38,7 @@ pub(crate) struct SessionTxn {
 
 impl SessionTxn {
     pub(crate) fn encode(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a transaction has no unserialisable part").into()
+        crate::encoding::encode(self)
     }
 
     pub(crate) fn decode(payload: &[u8]) -> Result<SessionTxn, postcard::Error> {
@@ -69,7 +71,7 @@ pub(crate) struct TreeChange {
 }
 
 /// The replicated state: the tree and the sessions.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ZkState {
     pub(crate) tree: Tree,
     pub(crate) sessions: BTreeMap<SessionId, Session>,
@@ -77,18 +79,36 @@ pub(crate) struct ZkState {
     pub(crate) zxid: i64,
 }
 
+impl SnapshotState for ZkState {
+    type Head = (ZnodesHead, BTreeMap<SessionId, Session>, i64);
+    type Key = <Znodes as SnapshotState>::Key;
+    type Value = <Znodes as SnapshotState>::Value;
+
+    fn head(&self) -> Self::Head {
+        (self.tree.nodes.head(), self.sessions.clone(), self.zxid)
+    }
+
+    fn from_head((nodes, sessions, zxid): Self::Head) -> Option<ZkState> {
+        Some(ZkState { tree: Tree::of(Znodes::from_head(nodes)?), sessions, zxid })
+    }
+
+    fn items_after(&self, key: Option<&Self::Key>) -> impl Iterator<Item = (Self::Key, Self::Value)> {
+        self.tree.nodes.items_after(key)
+    }
+
+    fn insert(&mut self, key: Self::Key, value: Self::Value) -> Option<()> {
+        self.tree.nodes.insert(key, value)
+    }
+
+    fn size(&self) -> usize {
+        self.tree.nodes.size()
+    }
+}
+
 impl ZkState {
-    pub(crate) fn encode(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("the state has no unserialisable part").into()
-    }
-
-    pub(crate) fn decode(bytes: &[u8]) -> Result<ZkState, postcard::Error> {
-        postcard::from_bytes(bytes)
-    }
-
     /// A digest of the tree, the sessions and the last zxid.
     pub(crate) fn digest(&self) -> u64 {
-        digest(&self.encode())
+        digest(&encode_head(self, usize::MAX).0)
     }
 
     /// Applies the transaction of this zxid.
@@ -186,7 +206,7 @@ fn apply_op(
     }
 }
 
-/// FNV-1a, 64 bits: enough to detect states that differ and should not.
+/// A checksum and the length: enough to detect states that differ and should not.
 pub(crate) fn digest(bytes: &[u8]) -> u64 {
-    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3))
+    u64::from(crc32fast::hash(bytes)) << 32 | bytes.len() as u64
 }

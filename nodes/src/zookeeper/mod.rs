@@ -4,7 +4,7 @@
 //! the connections.
 
 mod four_letter;
-pub(crate) mod jute;
+pub mod jute;
 mod server;
 pub(crate) mod wire;
 

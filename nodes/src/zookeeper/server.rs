@@ -14,19 +14,19 @@ use futures::FutureExt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, BufWriter};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::task::JoinSet;
 
 use super::four_letter::{FourLetterCommand, ServerCounters, answer};
 use super::jute::Malformed;
 use super::wire::{ReadOnlyField, decode_connect, decode_request, encode_reply};
 use crate::driver::{Handle, Replies, Requests, Stopped};
-use crate::znode::{ZkReplica, ZkReply, ZkRequest};
+use crate::znode::{ClientOp, LocalOp, ReadOp, ZkReplica, ZkReply, ZkRequest};
 
 /// The largest frame that is read, in bytes, as ZooKeeper's `jute.maxbuffer`.
 const MAX_FRAME: usize = 1_048_575;
-/// The number of unanswered requests at which no more are read from a connection.
-const MAX_OUTSTANDING: usize = 1_000;
+/// The [`weight`] of the unanswered requests at which no more are read from a connection.
+const MAX_OUTSTANDING: u32 = 1_024;
 /// Time limit for the first message of a connection.
 const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause after a failure to accept a client, most likely because file descriptors are exhausted.
@@ -202,20 +202,23 @@ async fn session(
     let mut conversation = shared.handle.connect().await?;
     let requests = &conversation.requests;
     requests.send(ZkRequest::Connect(connect)).await?;
-    let outstanding = Semaphore::new(MAX_OUTSTANDING);
+    let outstanding = Semaphore::new(MAX_OUTSTANDING as usize);
+    // Answers come in the order of the requests, and each releases the permit of its own.
+    let (permits_in, mut permits) = mpsc::unbounded_channel();
     let end = tokio::select! {
-        end = read(input, requests, &outstanding, shared) => end,
-        end = write(output, &mut conversation.replies, &outstanding, field, shared) => end,
+        end = read(input, requests, &outstanding, &permits_in, shared) => end,
+        end = write(output, &mut conversation.replies, &mut permits, field, shared) => end,
     };
     requests.send(ZkRequest::Disconnected).await?;
     end
 }
 
 /// Forwards requests until the client disconnects.
-async fn read(
+async fn read<'a>(
     input: &mut BufReader<OwnedReadHalf>,
     requests: &Requests<ZkReplica>,
-    outstanding: &Semaphore,
+    outstanding: &'a Semaphore,
+    permits: &mpsc::UnboundedSender<SemaphorePermit<'a>>,
     shared: &ServerContext,
 ) -> Result<(), ConnectionError> {
     loop {
@@ -223,12 +226,23 @@ async fn read(
         let frame = read_body(input, length).await?;
         let (xid, op) = decode_request(&frame)?;
         shared.received.fetch_add(1, Ordering::Relaxed);
-        // Each request has one answer, which gives the permit back. The semaphore is never closed.
-        if let Ok(permit) = outstanding.acquire().await {
-            permit.forget();
-        }
+        let permit = outstanding.acquire_many(weight(&op, frame.len())).await.expect("it is never closed");
+        permits.send(permit).expect("the receiver lives as long as the session");
         requests.send(ZkRequest::Op { xid, op }).await?;
     }
+}
+
+/// The share of [`MAX_OUTSTANDING`] that a request of so many bytes takes. It bounds the memory that waits for a client
+/// that does not read: data is shared with the tree until it is replaced, but lists are copied.
+fn weight(op: &ClientOp, bytes: usize) -> u32 {
+    let answer = match op {
+        ClientOp::Local(LocalOp::Read(ReadOp::GetData { .. })) => 16,
+        ClientOp::Local(LocalOp::Read(
+            ReadOp::GetChildren { .. } | ReadOp::GetAcl { .. } | ReadOp::GetEphemerals { .. },
+        )) => 256,
+        _ => 1,
+    };
+    answer + (bytes / 2_048) as u32
 }
 
 async fn read_body(input: &mut BufReader<OwnedReadHalf>, length: i32) -> Result<Vec<u8>, ConnectionError> {
@@ -243,7 +257,7 @@ async fn read_body(input: &mut BufReader<OwnedReadHalf>, length: i32) -> Result<
 async fn write(
     output: &mut BufWriter<OwnedWriteHalf>,
     replies: &mut Replies<ZkReplica>,
-    outstanding: &Semaphore,
+    permits: &mut mpsc::UnboundedReceiver<SemaphorePermit<'_>>,
     field: ReadOnlyField,
     shared: &ServerContext,
 ) -> Result<(), ConnectionError> {
@@ -258,7 +272,7 @@ async fn write(
         let frame = match &next {
             Some(reply) => {
                 if matches!(reply, ZkReply::Answer { .. }) {
-                    outstanding.add_permits(1);
+                    drop(permits.try_recv());
                 }
                 encode_reply(reply, field)
             }

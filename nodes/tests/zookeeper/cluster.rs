@@ -55,6 +55,7 @@ impl Cluster {
 
     fn run(&mut self, id: NodeId, peers: TcpListener, clients: TcpListener) {
         let options = driver::DriverOptions {
+            secret: None,
             cluster: "test".into(),
             id,
             data: self.data.path().join(id.to_string()),

@@ -85,11 +85,11 @@ fn a_log_that_is_compacted_again_and_again_keeps_its_promises() {
         let compaction = Some(sorts[usize::from(seed % 2 == 0)]);
         let (world, _) = run(seed, &Run { setup: Setup { compaction, ..Setup::default() }, ..Run::of(3) })?;
         compacted += world.live().iter().filter(|(_, replica)| replica.log().snapshot().is_some()).count();
-        installed += world.trace().matches("Install {").count();
+        installed += world.trace().matches("Piece(").count();
         Ok(())
     });
     assert!(compacted > 0, "nobody compacted anything");
-    assert!(installed > 0, "nobody was sent a snapshot");
+    assert!(installed > 0, "nobody was sent a snapshot in pieces");
 }
 
 #[test]

@@ -32,6 +32,7 @@ pub(super) fn world(seed: u64, options: SimOptions, setup: Setup) -> World<KvRep
         let mut config = KvConfig::new(id, peers.clone(), seed);
         config.bugs.clone_from(&setup.bugs);
         config.compaction = setup.compaction.unwrap_or(config.compaction);
+        config.piece_bytes = if seed.is_multiple_of(3) { 300 } else { config.piece_bytes };
         config.timeouts.request = CLIENT_TIMEOUT / 2;
         config
     };

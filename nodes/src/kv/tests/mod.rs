@@ -7,6 +7,7 @@ mod failpoint_scripts;
 mod history;
 mod lease_clients;
 mod leases;
+mod limits;
 mod other_log;
 mod requests;
 mod semantics;

@@ -7,6 +7,7 @@ use crate::kv::api::*;
 use crate::kv::command::{Command, Operation};
 use crate::replica::NodeId;
 use crate::request_id::RequestId;
+use crate::snapshot::{SnapshotState, decode_head, written_and_read};
 
 fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
@@ -179,9 +180,9 @@ fn a_read_at_a_revision_never_changes_until_compaction() {
 fn compaction_drops_old_versions() {
     let mut state = with(&[("a", "1"), ("a", "2"), ("b", "1")]);
     ok(&mut state, Operation::DeleteRange(delete(key("b"))));
-    let large = state.encode().len();
+    let large = state.size();
     ok(&mut state, Operation::Compact { revision: 5 });
-    assert!(state.encode().len() < large);
+    assert!(state.size() < large);
     assert_eq!(all(&state), ["a=2 2/3/2 0"]);
     ok(&mut state, Operation::Put(put("a", "3")));
     ok(&mut state, Operation::Compact { revision: 6 });
@@ -326,9 +327,9 @@ fn a_state_survives_its_encoding_and_repeated_commands() {
     let mut state = with(&[("a", "1"), ("b", "2")]);
     let command = Command { id: id(1), operation: Operation::Put(put("a", "3")) };
     assert!(matches!(state.apply(&command), Some(Ok(_))));
-    let mut again = KvState::decode(&state.encode()).expect("it was just encoded");
+    let mut again = written_and_read(&state);
     assert_eq!(again, state);
     assert_eq!(again.apply(&command), None, "what was applied is in the snapshot too");
     assert_eq!(again, state);
-    assert_eq!(KvState::decode(b"\xff\xff"), None);
+    assert_eq!(decode_head::<KvState>(b"\xff\xff"), None);
 }

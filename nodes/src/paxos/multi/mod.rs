@@ -18,7 +18,7 @@
 //!
 //! # Left out
 //!
-//! Changes of membership, leases for reads, and snapshots in several messages.
+//! Changes of membership, and leases for reads.
 
 mod leader;
 mod message;

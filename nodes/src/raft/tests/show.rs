@@ -30,6 +30,7 @@ pub(super) fn message(message: &RaftMessage) -> String {
         MessageBody::Append { prev, entries, commit, round } => {
             format!("append after {} {} commit {commit} round {round}", position(*prev), list(entries, entry))
         }
+        MessageBody::KeepAlive => "keep-alive".to_owned(),
         MessageBody::Install { snapshot, round } => format!("install {} round {round}", position(snapshot.last)),
         MessageBody::AppendReply { outcome: AppendOutcome::Accepted { matched }, round } => {
             format!("accepted {matched} round {round}")

@@ -151,7 +151,7 @@ impl<R: Scripted> Lockstep<R> {
                     disk.extend(records);
                     *writes += 1;
                 }
-                Output::Rewrite(records) => (*disk, *writes) = (records, *writes + 1),
+                Output::Rewrite(checkpoint) => (*disk, *writes) = (checkpoint.records, *writes + 1),
                 Output::Event(ReplicaEvent::Leading { epoch }) => self.printed.push(format!("{id} leads in {epoch}")),
                 Output::Event(_) => {}
             }

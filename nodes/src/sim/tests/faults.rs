@@ -8,7 +8,7 @@ use super::*;
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
 const SECOND: Duration = Duration::from_secs(1);
-const WELL: DiskFaults = DiskFaults { slower: 0, full: false, read_error: false, torn_tail: false };
+const WELL: DiskFaults = DiskFaults { slower: 0, full: false, fsync_error: false, read_error: false, torn_tail: false };
 
 fn calm(nodes: u64) -> World<Toy> {
     let fsync = DurationRange::millis(10, 10);
@@ -99,18 +99,18 @@ fn a_slow_disk_answers_late() {
 }
 
 #[test]
-fn a_full_disk_ends_the_process() {
+fn a_failed_fsync_ends_the_process() {
     let mut world = calm(2);
     world.request(N1, 1);
     run(&mut world, SECOND);
-    world.disk(N1, DiskFaults { full: true, ..WELL });
+    world.disk(N1, DiskFaults { fsync_error: true, ..WELL });
     run(&mut world, SECOND);
     assert_eq!(world.death(N1), None, "it writes nothing");
     world.take_replies();
     for _ in 0..2 {
         world.request(N1, 2);
         run(&mut world, SECOND);
-        assert_eq!(world.death(N1), Some(Death::DiskFull));
+        assert_eq!(world.death(N1), Some(Death::FsyncFailed));
         assert!(world.replies().is_empty(), "answered although nothing is durable");
         world.restart(N1);
         assert_eq!(world.death(N1), None, "it starts");
@@ -228,7 +228,7 @@ fn everything(seed: u64) -> String {
             1 => world.set_clock_rate(node, ClockId::Monotonic, 3_000 * round as i64 - 300_000),
             4 => world.jump_clock(node, ClockId::Wall, Jump::Backward(Duration::from_millis(round))),
             5 => world.jump_clock(node, ClockId::Monotonic, Jump::Forward(Duration::from_millis(round))),
-            7 => world.disk(node, DiskFaults { full: true, ..WELL }),
+            7 => world.disk(node, DiskFaults { fsync_error: true, ..WELL }),
             9 => world.disk(node, DiskFaults { torn_tail: true, ..WELL }),
             11 => world.packets(Some(Packets { loss: 0.2, duplicate: 0.2, ..Packets::calm() })),
             13 => world.packets(None),
@@ -252,7 +252,7 @@ fn one_seed_gives_one_history_in_any_thread() {
         let threads: Vec<_> = [3, 3, 4].map(|seed| scope.spawn(move || everything(seed))).into_iter().collect();
         threads.into_iter().map(|thread| thread.join().expect("the toy is right")).collect()
     });
-    for word in ["dead", "cut", "paused", "halted", "clock jumps", "clock runs", "DiskFull", "loss: 0.2", "Reply"] {
+    for word in ["dead", "cut", "paused", "halted", "clock jumps", "clock runs", "FsyncFailed", "loss: 0.2", "Reply"] {
         assert!(runs[0].contains(word), "no {word} in the run");
     }
     assert!(runs[0] == runs[1], "two runs of one seed differ");

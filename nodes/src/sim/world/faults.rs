@@ -51,7 +51,12 @@ impl<R: Replica> World<R> {
         let (life, count) = (place.life, records.len());
         self.trace.note(self.now, Some(node), || TraceLine::Started { life, records: count });
         let config = (self.configure)(node, life, wall);
-        match catch_unwind(AssertUnwindSafe(|| R::recover(config, shows, records))) {
+        let recover = || {
+            let mut replica = R::recover(config, shows, records);
+            replica.recover_pieces(self.nodes[at].disk.snapshot_pieces());
+            replica
+        };
+        match catch_unwind(AssertUnwindSafe(recover)) {
             Ok(replica) => {
                 self.nodes[at].process = Some(Process {
                     replica,
@@ -80,7 +85,7 @@ impl<R: Replica> World<R> {
         node.death = Some(death);
         let how = match death {
             Death::Crash(how) => how,
-            Death::DiskFull | Death::DiskUnreadable | Death::Broken => Crash::Kill,
+            Death::FsyncFailed | Death::DiskUnreadable | Death::Broken => Crash::Kill,
         };
         node.disk.crash(how, &mut node.crashes);
         let process = node.process.take();
@@ -235,7 +240,7 @@ fn interleave_sources<R: Replica>(waiting: VecDeque<ProcessInput<R>>, rng: &mut 
     for stimulus in waiting {
         let source = match &stimulus {
             ProcessInput::Tick => InputSource::Timer,
-            ProcessInput::Persisted(_) | ProcessInput::DiskFull => InputSource::Disk,
+            ProcessInput::Persisted(_) | ProcessInput::FsyncFailed => InputSource::Disk,
             ProcessInput::Message { from, .. } => InputSource::Peer(*from),
             ProcessInput::Request { client, .. } => InputSource::Client(*client),
         };

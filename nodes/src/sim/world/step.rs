@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use super::super::disk::NoSpace;
+use super::super::disk::FsyncError;
 use super::super::options::Transport;
 use super::super::trace::TraceLine;
 use super::failpoints::count_hit;
@@ -13,6 +13,8 @@ use crate::replica::{Input, NodeId, Output, Replica, ReplicaEvent};
 
 /// Minimum time until a tick. Virtual time must advance even if a replica requests a tick at once.
 const SHORTEST_TICK: Duration = Duration::from_micros(10);
+/// The time after which a write to a full disk is tried again.
+const DISK_RETRY: Duration = Duration::from_millis(100);
 
 impl<R: Replica> World<R> {
     /// Passes an input on to a process. It waits while the process is stopped.
@@ -54,7 +56,7 @@ impl<R: Replica> World<R> {
                 }
                 Input::Persisted(upto)
             }
-            ProcessInput::DiskFull => return self.die(at, Death::DiskFull),
+            ProcessInput::FsyncFailed => return self.die(at, Death::FsyncFailed),
         };
         self.step(at, input);
     }
@@ -85,6 +87,11 @@ impl<R: Replica> World<R> {
         }
         self.push(at, outputs.drain(..));
         self.outputs = outputs;
+        if let Some(process) = &mut self.nodes[at].process {
+            for output in process.outbox.overtaking(now, &process.replica) {
+                self.emit(at, ReadyOutput::Output(output));
+            }
+        }
         self.sync(at);
         self.schedule_tick(at);
         self.assert_invariants();
@@ -129,12 +136,18 @@ impl<R: Replica> World<R> {
         if from == to || to.0 == 0 || to.0 > self.options.nodes {
             return self.record_violation(format!("{from} sent a message to {to}, which is not its peer: {message:?}"));
         }
+        let on_wire = |rate| Duration::from_secs_f64(crate::encoding::size(&message) as f64 / rate);
+        let sent = self
+            .options
+            .bandwidth
+            .map_or(Some(self.now), |rate| self.network.occupy(from, to, self.now, on_wire(rate)));
+        let Some(sent) = sent else { return self.trace.note(self.now, Some(from), || TraceLine::Lost { to }) };
         let copies = self.network.copies(from, to);
         if let Some(delay) = copies.second {
-            self.schedule(self.now + delay, SimEvent::Deliver { from, to, message: message.clone() });
+            self.schedule(sent + delay, SimEvent::Deliver { from, to, message: message.clone() });
         }
         match copies.first {
-            Some(delay) => self.schedule(self.now + delay, SimEvent::Deliver { from, to, message }),
+            Some(delay) => self.schedule(sent + delay, SimEvent::Deliver { from, to, message }),
             None => self.trace.note(self.now, Some(from), || TraceLine::Lost { to }),
         }
     }
@@ -166,9 +179,13 @@ impl<R: Replica> World<R> {
 
     /// Ends an fsync. It ends even while the process is stopped; only the notification waits.
     pub(super) fn synced(&mut self, at: usize) {
+        let SimNode { disk, id, life, process, .. } = &self.nodes[at];
+        if disk.faults().full && process.is_some() {
+            return self.schedule(self.now + DISK_RETRY, SimEvent::Synced { node: *id, life: *life });
+        }
         let what = match self.nodes[at].disk.end_sync() {
             Ok(upto) => ProcessInput::Persisted(upto),
-            Err(NoSpace) => ProcessInput::DiskFull,
+            Err(FsyncError) => ProcessInput::FsyncFailed,
         };
         self.deliver_input(at, what);
     }

@@ -108,7 +108,7 @@ impl CounterApp {
         match effect {
             ZabEffect::Send { to, message } => out.push(Output::Send { to, message }),
             ZabEffect::Persist(records) => out.push(Output::Persist(records)),
-            ZabEffect::Rewrite(records) => out.push(Output::Rewrite(records)),
+            ZabEffect::Rewrite(records) => out.push(Output::Rewrite(records.into())),
             ZabEffect::Status(status) => out.push(Output::Event(status.into())),
             ZabEffect::Reached(point) => out.push(Output::Event(ReplicaEvent::Reached(point))),
             ZabEffect::Deliver { zxid, payload, .. } => {

@@ -33,7 +33,8 @@ fn world(seed: u64, nodes: u64, bugs: &[Bug]) -> World<ZkReplica> {
     let configure = move |id: NodeId, life| {
         let zab = zab::ZabConfig { bugs: bugs.clone(), retain: 20, ..zab::ZabConfig::new(id, peers.clone()) };
         let snap_count = if seed.is_multiple_of(2) { 40 } else { 100_000 };
-        ZkConfig { snap_count, ..ZkConfig::new(zab, 1_700_000_000_000, seed ^ (id.0 << 32) ^ life) }
+        let piece_bytes = if seed.is_multiple_of(4) { 200 } else { crate::snapshot::PIECE_BYTES };
+        ZkConfig { snap_count, piece_bytes, ..ZkConfig::new(zab, 1_700_000_000_000, seed ^ (id.0 << 32) ^ life) }
     };
     World::new(seed, configure, SimOptions::nodes(nodes))
 }

@@ -1,6 +1,7 @@
 //! A leading server over a simulated broadcast, whose commits the tests can hold back.
 
 mod chaos;
+mod limits;
 mod properties;
 mod serving;
 mod sessions;

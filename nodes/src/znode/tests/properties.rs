@@ -4,6 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::bugs::Bug;
+use crate::snapshot::{decode_head, written_and_read};
 use crate::znode::txn::{Replay, SessionTxn, ZkState};
 use CreateMode::{Ephemeral, EphemeralSequential, Persistent, PersistentSequential};
 
@@ -73,7 +74,7 @@ proptest! {
         apply(&mut whole, &txns, 1);
         let mut first = ZkState::default();
         apply(&mut first, &txns[..cut], 1);
-        let mut second = ZkState::decode(&first.encode()).expect("a snapshot is read back");
+        let mut second = written_and_read(&first);
         prop_assert_eq!(&second, &first);
         apply(&mut second, &txns[cut..], cut as i64 + 1);
         prop_assert_eq!(whole.digest(), second.digest());
@@ -91,7 +92,7 @@ proptest! {
         let mut effects = Vec::new();
         server.service.receive_from_leader(server.now, &bytes, &mut effects);
         server.service.deliver(server.now, server.zxid + 1, &bytes, false, &mut effects);
-        server.service.restore(server.zxid + 2, &bytes);
+        server.service.restore(server.zxid + 2, decode_head(&bytes).map(|(state, _)| state).as_ref());
     }
 }
 

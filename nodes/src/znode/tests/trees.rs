@@ -91,7 +91,7 @@ fn a_stat_has_the_zxids_and_times_of_changes() {
         num_children: 1,
         pzxid: base + 5,
     };
-    assert_eq!(server.call(client, get("/a", false)), Ok(OpResult::Data(Some(b"data".to_vec()), expected)));
+    assert_eq!(server.call(client, get("/a", false)), Ok(OpResult::Data(Some("data".into()), expected)));
     let Ok(OpResult::Stat(stat)) = server.call(client, exists("/a/e", false)) else { panic!("the ephemeral is there") };
     assert_eq!(stat.ephemeral_owner, session.0);
 }

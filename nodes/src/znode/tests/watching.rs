@@ -23,7 +23,7 @@ fn a_watch_fires_once_and_before_the_new_data_is_read() {
     server.hold();
     server.send(writer, set("/a", "1"));
     server.send(writer, set("/a", "2"));
-    assert!(matches!(server.call(reader, get("/a", false)), Ok(OpResult::Data(Some(old), _)) if old == b"x"));
+    assert!(matches!(server.call(reader, get("/a", false)), Ok(OpResult::Data(Some(old), _)) if old == "x"));
     server.release();
     let read = server.send(reader, get("/a", false));
     let heard = server.take_replies(reader);

@@ -1,9 +1,12 @@
 //! Tests with damage of every kind at every byte: the log returns a prefix or an error, never an altered record.
 
+mod snapshots;
+
 use std::path::Path;
 
 use proptest::prelude::*;
 
+use super::frame::FILE_HEADER;
 use super::*;
 
 type Log = Wal<Vec<u8>>;
@@ -20,12 +23,12 @@ fn record(number: u8) -> Vec<u8> {
 fn three_batches(dir: &Path) -> (Vec<Vec<u8>>, Vec<u64>) {
     let (mut wal, _) = open(dir);
     let mut records = Vec::new();
-    let mut ends = vec![wal.size()];
+    let mut ends = vec![wal.active.end];
     for batch in 0..3 {
         let new: Vec<Vec<u8>> = (0..3).map(|at| record(batch * 3 + at + 1)).collect();
         wal.append(&new).expect("room on the disk");
         wal.sync().expect("a disk that works");
-        ends.push(wal.size());
+        ends.push(wal.active.end);
         records.extend(new);
     }
     (records, ends)
@@ -50,9 +53,10 @@ fn the_last_batch_is_not_known_to_be_durable() {
     let (mut wal, _) = open(dir.path());
     let sizes = [1, 2].map(|number| {
         wal.append(&[record(number), record(number)]).and_then(|()| wal.sync()).expect("room on the disk");
-        wal.size()
+        wal.active.end
     });
-    let file = parse::<Vec<u8>>(&wal.path, &std::fs::read(&wal.path).expect("a log")).expect("a whole log");
+    let file =
+        parse::<Vec<u8>>(&wal.active.path, &std::fs::read(&wal.active.path).expect("a log")).expect("a whole log");
     assert_eq!([file.durable, file.end], sizes);
 }
 
@@ -67,7 +71,7 @@ fn a_file_cut_anywhere_loses_only_its_tail() {
         assert!(records.starts_with(&recovered.records), "cut at {length}: not a prefix");
         let batches = ends.iter().filter(|&&end| end <= length as u64).count() - 1;
         assert!(recovered.records.len() >= batches * 3, "cut at {length}: a whole batch is lost");
-        assert_eq!(recovered.torn + wal.size(), length as u64);
+        assert_eq!(recovered.torn > 0, wal.active.end < length as u64);
         let kept = recovered.records.len();
         wal.append(&[vec![99]]).expect("room on the disk");
         drop(wal);
@@ -107,7 +111,7 @@ fn pages_that_reached_the_disk_out_of_order_are_a_torn_tail() {
     let (mut wal, _) = open(dir.path());
     wal.append(&[record(1)]).expect("room on the disk");
     wal.sync().expect("a disk that works");
-    let hole = usize::try_from(wal.size()).expect("a small file");
+    let hole = usize::try_from(wal.active.end).expect("a small file");
     wal.append(&[record(2)]).expect("room on the disk");
     wal.append(&[record(3)]).expect("room on the disk");
     drop(wal);
@@ -134,37 +138,6 @@ fn a_client_cannot_smuggle_a_frame_in() {
 }
 
 #[test]
-fn a_rewrite_replaces_all_and_its_leftovers_do_no_harm() {
-    let dir = tempfile::tempdir().expect("a directory");
-    three_batches(dir.path());
-    let (mut wal, _) = open(dir.path());
-    wal.rewrite(&[record(20), record(21)]).expect("room on the disk");
-    wal.append(&[record(22)]).expect("room on the disk");
-    wal.sync().expect("a disk that works");
-    drop(wal);
-    std::fs::write(dir.path().join(NEW), b"a rewrite that was interrupted").expect("room on the disk");
-    let (_, recovered) = open(dir.path());
-    assert_eq!(recovered.records, [record(20), record(21), record(22)]);
-    assert!(!dir.path().join(NEW).exists());
-}
-
-#[test]
-fn damage_to_a_rewritten_log_is_an_error_also_at_its_end() {
-    let dir = tempfile::tempdir().expect("a directory");
-    open(dir.path()).0.rewrite(&[record(20), record(21)]).expect("room on the disk");
-    let whole = std::fs::read(dir.path().join(LOG)).expect("the log is there");
-    for at in FILE_HEADER..whole.len() {
-        let mut damaged = whole.clone();
-        damaged[at] ^= 16;
-        for damaged in [&damaged, &whole[..at]] {
-            std::fs::write(dir.path().join(LOG), damaged).expect("room on the disk");
-            let refused = Log::open(dir.path()).expect_err("damaged");
-            assert!(matches!(refused, WalError::Corrupt { offset, .. } if offset <= at as u64), "byte {at}: {refused}");
-        }
-    }
-}
-
-#[test]
 fn a_directory_has_one_log_at_a_time() {
     let dir = tempfile::tempdir().expect("a directory");
     let (wal, _) = open(dir.path());
@@ -177,7 +150,7 @@ fn a_directory_has_one_log_at_a_time() {
 #[test]
 fn what_is_no_log_is_not_touched() {
     let dir = tempfile::tempdir().expect("a directory");
-    for content in [&b""[..], b"short", b"something else entirely", b"grudgewal\0\0\x02 of the far and distant future"]
+    for content in [&b""[..], b"short", b"something else entirely", b"grudgewal\0\0\x03 of the far and distant future"]
     {
         std::fs::write(dir.path().join(LOG), content).expect("room on the disk");
         let refused = Log::open(dir.path()).expect_err("not a log");
@@ -186,16 +159,36 @@ fn what_is_no_log_is_not_touched() {
     }
 }
 
-#[test]
-fn a_full_disk_is_said_and_final() {
+/// The results of an append to this file, and of the same append to the log's own file.
+fn append_twice(file: std::io::Result<File>) -> [Result<(), WalError>; 2] {
     let dir = tempfile::tempdir().expect("a directory");
     let (mut wal, _) = open(dir.path());
-    wal.file = OpenOptions::new().write(true).open("/dev/full").expect("Linux has /dev/full");
-    let refused = wal.append(&[record(1)]).expect_err("no room");
-    assert!(refused.to_string().contains("No space left on device"), "{refused}");
-    assert!(matches!(wal.append(&[record(2)]), Err(WalError::Broken(_))));
-    assert!(matches!(wal.sync(), Err(WalError::Broken(_))));
-    assert!(matches!(wal.rewrite(&[]), Err(WalError::Broken(_))));
+    let mut file = file.expect("Linux has this device");
+    [(); 2].map(|()| {
+        std::mem::swap(&mut wal.active.file, &mut file);
+        wal.append(&[record(1)])
+    })
+}
+
+#[test]
+fn a_write_to_a_full_disk_can_be_repeated() {
+    assert!(matches!(append_twice(File::options().write(true).open("/dev/full")), [Err(WalError::Full(_)), Ok(())]));
+}
+
+#[test]
+fn any_other_failed_write_is_final() {
+    assert!(matches!(append_twice(File::open("/dev/null")), [Err(WalError::Io { .. }), Err(WalError::Broken(_))]));
+}
+
+#[test]
+fn zeros_ahead_of_the_records_are_no_torn_tail() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (mut wal, _) = open(dir.path());
+    (0..200).for_each(|_| wal.append(&[vec![7; 1000]]).expect("room on the disk"));
+    assert!(wal.active.file.metadata().expect("it is open").len() > wal.active.end);
+    drop(wal);
+    let (_, recovered) = open(dir.path());
+    assert_eq!((recovered.records.len(), recovered.torn), (200, 0));
 }
 
 proptest! {
@@ -216,13 +209,13 @@ proptest! {
                 0 => { wal.sync().expect("a disk that works"); durable = all.len(); }
                 1 => {
                     all = vec![bytes];
-                    wal.rewrite(&all).expect("room on the disk");
+                    wal.rewrite(&all.clone().into()).expect("room on the disk");
                     durable = 1;
                 }
                 _ => { wal.append(std::slice::from_ref(&bytes)).expect("room on the disk"); all.push(bytes); }
             }
         }
-        let from = usize::try_from(wal.durable).expect("a small file");
+        let from = usize::try_from(wal.active.durable).expect("a small file");
         drop(wal);
         let mut file = std::fs::read(dir.path().join(LOG)).expect("the log is there");
         let start = from + at.index(file.len() - from + 1);

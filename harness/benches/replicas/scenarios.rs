@@ -1,0 +1,106 @@
+//! The measurements. Each has a new cluster, and does the same number of operations on every system.
+
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use futures::future::LocalBoxFuture;
+
+use crate::load::{Load, fill};
+use crate::testbed::Testbed;
+
+pub type Figures = Vec<(&'static str, f64)>;
+type Scenario = fn(&Testbed) -> LocalBoxFuture<'_, Result<Figures>>;
+
+pub const SCENARIOS: [(&str, Scenario); 7] = [
+    ("rates", |it| Box::pin(rates(it))),
+    ("wide", |it| Box::pin(wide(it))),
+    ("laggard", |it| Box::pin(laggard(it))),
+    ("scale", |it| Box::pin(scale(it))),
+    ("megabytes", |it| {
+        Box::pin(elections(it, Load { clients: 16, operations: 320, keys: 16, size: Some(1_000_000), ..WRITES }))
+    }),
+    ("restart", |it| Box::pin(restart(it))),
+    ("steady", |it| {
+        Box::pin(elections(
+            it,
+            Load { clients: 10, operations: 300_000, interval: Some(Duration::from_millis(20)), ..WRITES },
+        ))
+    }),
+];
+
+const WRITES: Load = Load { clients: 64, operations: 64_000, keys: 10_000, size: Some(100), interval: None };
+const READS: Load = Load { size: None, ..WRITES };
+
+async fn rates(testbed: &Testbed) -> Result<Figures> {
+    fill(testbed, 0..WRITES.keys, 100).await?;
+    // A JVM compiles its code in the first round.
+    for load in [WRITES, READS] {
+        load.run(testbed).await?;
+    }
+    let (writes, reads) = (WRITES.run(testbed).await?, READS.run(testbed).await?);
+    let single = Load { clients: 1, operations: 4_000, ..WRITES }.run(testbed).await?;
+    Ok(vec![
+        ("writes a second, 64 clients", writes.rate),
+        ("their p99, ms", writes.p99),
+        ("writes a second, 1 client", single.rate),
+        ("their p99, ms", single.p99),
+        ("reads a second, 64 clients", reads.rate),
+        ("their p99, ms", reads.p99),
+        ("memory, MB", testbed.memory()?),
+    ])
+}
+
+/// One transaction that creates many keys beside 20,000 others. etcd takes at most 128 operations in one.
+async fn wide(testbed: &Testbed) -> Result<Figures> {
+    fill(testbed, 0..20_000, 100).await?;
+    let (mut client, count, begun) =
+        (testbed.connect(0).await?, if testbed.is_zookeeper { 1_000 } else { 128 }, Instant::now());
+    client.create(20_000..20_000 + count, &"new".into()).await?;
+    Ok(vec![("creates", count as f64), ("their time, ms", begun.elapsed().as_secs_f64() * 1e3)])
+}
+
+/// A follower misses 200 MB. Then enough is overwritten for every node to take a snapshot.
+async fn laggard(testbed: &Testbed) -> Result<Figures> {
+    fill(testbed, 0..1, 1_000).await?;
+    let (term, killed) = (testbed.term().await?, testbed.kill(&testbed.nodes[2..]).await?);
+    fill(testbed, 1..200_000, 1_000).await?;
+    let back = testbed.restart(killed, 199_999).await?;
+    let writes = Load { operations: 100_000, keys: 200_000, size: Some(1_000), ..WRITES }.run(testbed).await?;
+    Ok(vec![
+        ("back after, s", back),
+        ("longest write, ms", writes.longest),
+        ("elections", testbed.term().await? - term),
+        ("memory, MB", testbed.memory()?),
+    ])
+}
+
+/// The rate of writes with few keys, and with 1,000,000 znodes or 500,000 keys.
+async fn scale(testbed: &Testbed) -> Result<Figures> {
+    let (keys, load) = (if testbed.is_zookeeper { 1_000_000 } else { 500_000 }, Load { operations: 256_000, ..WRITES });
+    fill(testbed, 0..load.keys, 100).await?;
+    let (term, few) = (testbed.term().await?, load.run(testbed).await?);
+    fill(testbed, load.keys..keys, 100).await?;
+    let many = Load { keys, ..load }.run(testbed).await?;
+    Ok(vec![
+        ("writes a second, few keys", few.rate),
+        ("with many keys, percent of that", 100.0 * many.rate / few.rate),
+        ("elections", testbed.term().await? - term),
+        ("memory, MB", testbed.memory()?),
+    ])
+}
+
+async fn elections(testbed: &Testbed, load: Load) -> Result<Figures> {
+    fill(testbed, 0..load.keys, 100).await?;
+    let (term, writes) = (testbed.term().await?, load.run(testbed).await?);
+    Ok(vec![
+        ("writes a second", writes.rate),
+        ("longest write, ms", writes.longest),
+        ("elections", testbed.term().await? - term),
+    ])
+}
+
+/// All nodes are killed with 500 MB.
+async fn restart(testbed: &Testbed) -> Result<Figures> {
+    fill(testbed, 0..125_000, 4_000).await?;
+    Ok(vec![("serves after, s", testbed.restart(testbed.kill(&testbed.nodes).await?, 124_999).await?)])
+}

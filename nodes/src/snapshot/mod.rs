@@ -1,0 +1,146 @@
+//! Snapshots of any size, for every replicated log.
+//!
+//! A snapshot is a clone of the state that shares its memory with the original, so taking one does not stop the service
+//! (Ongaro, "Consensus: bridging theory and practice", 2014, section 5.1.1). The log keeps, writes and sends only its
+//! *head*. The items follow in *pieces* ([`state`]), which are encoded when they are needed:
+//!
+//! - The storage layer writes them behind the log's records, on a thread of its own ([`Checkpoint`]).
+//! - A replica that is sent a head fetches the pieces one by one, and only then shows the message to its log
+//!   ([`transfer`]). To the protocol that is a delayed message, so its proof of safety is not affected.
+
+mod state;
+mod transfer;
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::replica::Time;
+use state::{Cursor, add_piece, encode_piece};
+pub(crate) use state::{SharedMap, SnapshotState, decode_head, encode_head};
+use transfer::Download;
+pub(crate) use transfer::TransferEffect;
+pub use transfer::TransferMessage;
+
+/// The usual size of a piece. It takes milliseconds to decode, and 42 ms on a link of 100 Mbit/s.
+pub const PIECE_BYTES: usize = 512 << 10;
+
+/// The replacement of a whole write-ahead log.
+#[derive(Clone, Debug)]
+pub struct Checkpoint<T> {
+    /// The new records.
+    pub records: Vec<T>,
+    /// The pieces of the snapshot whose head is among the records.
+    pub pieces: Option<Arc<dyn Pieces>>,
+    /// Set if it says nothing that the records before it do not. Then it may be written late or never, and those
+    /// records can stand in for it.
+    pub redundant: bool,
+}
+
+impl<T> From<Vec<T>> for Checkpoint<T> {
+    fn from(records: Vec<T>) -> Self {
+        Checkpoint { records, pieces: None, redundant: false }
+    }
+}
+
+impl<T> Checkpoint<T> {
+    pub(crate) fn encode_pieces(&self) -> impl Iterator<Item = Bytes> {
+        self.pieces.iter().flat_map(|pieces| pieces.encode())
+    }
+}
+
+/// The pieces of a snapshot.
+pub trait Pieces: Debug + Send + Sync {
+    /// Encodes one after the other.
+    fn encode(&self) -> Box<dyn Iterator<Item = Bytes> + '_>;
+}
+
+/// A state at a position of the log.
+#[derive(Clone, Debug)]
+struct FrozenState<S> {
+    position: u64,
+    state: S,
+    /// The place of the piece after the head, if there is one.
+    first: Option<Cursor>,
+}
+
+#[derive(Debug)]
+struct StatePieces<S> {
+    frozen: FrozenState<S>,
+    piece_bytes: usize,
+    /// To free a large state takes longer than a step may, so the writer of the pieces does it.
+    _replaced: Option<FrozenState<S>>,
+}
+
+impl<S: SnapshotState> Pieces for StatePieces<S> {
+    fn encode(&self) -> Box<dyn Iterator<Item = Bytes> + '_> {
+        let piece = |at: &Option<Cursor>| Some(encode_piece(&self.frozen.state, at.as_ref()?, self.piece_bytes));
+        Box::new(std::iter::successors(piece(&self.frozen.first), move |(_, next)| piece(next)).map(|(piece, _)| piece))
+    }
+}
+
+/// The state behind the snapshot of a log whose messages are `M`, and the one that is being fetched.
+#[derive(Debug)]
+pub(crate) struct Snapshots<S, M> {
+    piece_bytes: usize,
+    current: Option<FrozenState<S>>,
+    replaced: Option<FrozenState<S>>,
+    /// Set from a snapshot of the own state until its checkpoint.
+    taken: bool,
+    download: Option<Download<S, M>>,
+    /// Until then a peer needs the current snapshot, or the entries after it.
+    needed_until: Time,
+}
+
+impl<S: SnapshotState, M> Snapshots<S, M> {
+    /// Starts from the position and the head of the snapshot that the log has recovered.
+    pub(crate) fn recover(piece_bytes: usize, stored: Option<(u64, &Bytes)>) -> Self {
+        let current = stored.map(|(position, head)| {
+            let (state, first) = decode_head(head).expect("a stored snapshot can be decoded");
+            FrozenState { position, state, first }
+        });
+        Snapshots { piece_bytes, current, replaced: None, taken: false, download: None, needed_until: Time::ZERO }
+    }
+
+    /// Completes the recovered snapshot.
+    pub(crate) fn recover_pieces(&mut self, pieces: Vec<Bytes>) {
+        let Some(FrozenState { state, first, .. }) = &mut self.current else { return };
+        let add = |_, piece: Bytes| add_piece(state, &piece).expect("a stored piece can be decoded");
+        assert_eq!(pieces.into_iter().fold(first.clone(), add), None, "a stored snapshot has all its pieces");
+    }
+
+    /// The state of the log's snapshot, if that is at this position.
+    pub(crate) fn state_at(&self, position: u64) -> Option<&S> {
+        self.current.as_ref().filter(|frozen| frozen.position == position).map(|frozen| &frozen.state)
+    }
+
+    /// False while a peer catches up by the current snapshot: with a new one it would have to begin again.
+    pub(crate) fn may_take(&self, now: Time) -> bool {
+        now >= self.needed_until
+    }
+
+    /// Takes a snapshot, and returns its head for the log.
+    pub(crate) fn take(&mut self, position: u64, state: S) -> Bytes {
+        let (head, first) = encode_head(&state, self.piece_bytes);
+        (self.replaced, self.taken) = (self.current.replace(FrozenState { position, state, first }), true);
+        head
+    }
+
+    /// Adds the pieces to the records by which the log replaces its own.
+    pub(crate) fn checkpoint<T>(&mut self, records: Vec<T>) -> Checkpoint<T> {
+        let (piece_bytes, _replaced) = (self.piece_bytes, self.replaced.take());
+        let frozen = self.current.as_ref().filter(|frozen| frozen.first.is_some()).cloned();
+        let pieces = frozen.map(|frozen| Arc::new(StatePieces { frozen, piece_bytes, _replaced }) as _);
+        Checkpoint { records, pieces, redundant: std::mem::take(&mut self.taken) }
+    }
+}
+
+/// A state after it was written and read in pieces of one item each.
+#[cfg(test)]
+pub(crate) fn written_and_read<S: SnapshotState>(state: &S) -> S {
+    let mut writer = Snapshots::<S, ()>::recover(1, None);
+    let mut reader = Snapshots::<S, ()>::recover(1, Some((7, &writer.take(7, state.clone()))));
+    reader.recover_pieces(writer.checkpoint::<()>(Vec::new()).encode_pieces().collect());
+    reader.state_at(7).expect("it was recovered").clone()
+}

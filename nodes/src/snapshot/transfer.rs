@@ -1,0 +1,138 @@
+//! The transfer of a snapshot. The receiver asks for one piece at a time, so the sender keeps no state for it, and other
+//! messages wait behind one piece at most.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::state::{Cursor, add_piece, encode_piece};
+use super::{FrozenState, SnapshotState, Snapshots, decode_head};
+use crate::replica::{NodeId, Time};
+
+/// The waits for a piece, each after a request. Then the download rests until the snapshot is offered again.
+const WAITS: [Duration; 3] = [Duration::from_millis(200), Duration::from_millis(400), Duration::from_millis(800)];
+/// The time that a peer has to store a snapshot and to ask for the entries after it: this, and a second for each
+/// [`STORED_PER_SECOND`] bytes.
+const GRACE: Duration = Duration::from_secs(1);
+const STORED_PER_SECOND: f64 = 50e6;
+
+/// A message about the snapshot at a position of the log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TransferMessage {
+    position: u64,
+    at: Cursor,
+    step: TransferStep,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum TransferStep {
+    Fetch,
+    Piece(Bytes),
+    /// The sender has another snapshot by now.
+    Gone,
+}
+
+/// An action that the caller must carry out.
+#[derive(Debug)]
+pub(crate) enum TransferEffect<M> {
+    Send(NodeId, TransferMessage),
+    /// The snapshot in this message of that peer is complete. Pass it to the log, then call [`Snapshots::follow`].
+    Deliver(NodeId, M),
+}
+
+#[derive(Debug)]
+pub(super) struct Download<S, M> {
+    head: Bytes,
+    frozen: FrozenState<S>,
+    /// None when all pieces have arrived.
+    next: Option<Cursor>,
+    /// The latest message with this head, and its sender.
+    offer: Option<(NodeId, M)>,
+    /// The number of requests for the next piece, and the end of the wait for it.
+    requests: usize,
+    deadline: Option<Time>,
+}
+
+impl<S, M> Download<S, M> {
+    /// Asks for the next piece, or delivers the offer.
+    fn proceed(&mut self, now: Time) -> Option<TransferEffect<M>> {
+        self.deadline = None;
+        let Some(at) = self.next.clone() else {
+            return self.offer.take().map(|(from, message)| TransferEffect::Deliver(from, message));
+        };
+        self.deadline = Some(now + *WAITS.get(self.requests)?);
+        self.requests += 1;
+        let request = TransferMessage { position: self.frozen.position, at, step: TransferStep::Fetch };
+        Some(TransferEffect::Send(self.offer.as_ref()?.0, request))
+    }
+}
+
+impl<S: SnapshotState, M> Snapshots<S, M> {
+    /// Handles a message of the log that has the head of a snapshot.
+    pub(crate) fn offered(
+        &mut self,
+        now: Time,
+        from: NodeId,
+        (position, head): (u64, Bytes),
+        message: M,
+    ) -> Option<TransferEffect<M>> {
+        let download = match &mut self.download {
+            Some(same) if same.frozen.position == position && same.head == head => same,
+            Some(newer) if newer.frozen.position > position && newer.deadline.is_some() => return None,
+            other => {
+                let Some((state, first)) = decode_head(&head) else {
+                    tracing::warn!(%from, "dropped a snapshot that cannot be decoded");
+                    return None;
+                };
+                let (next, frozen) = (first.clone(), FrozenState { position, state, first });
+                other.insert(Download { head, frozen, next, offer: None, requests: 0, deadline: None })
+            }
+        };
+        (download.offer, download.requests) = (Some((from, message)), download.requests.min(WAITS.len() - 1));
+        download.deadline.is_none().then(|| download.proceed(now))?
+    }
+
+    /// Handles a message of a transfer, in either direction.
+    pub(crate) fn receive(&mut self, now: Time, from: NodeId, message: TransferMessage) -> Option<TransferEffect<M>> {
+        let TransferMessage { position, at, step } = message;
+        if step == TransferStep::Fetch {
+            let step = self.serve(now, position, &at).map_or(TransferStep::Gone, TransferStep::Piece);
+            return Some(TransferEffect::Send(from, TransferMessage { position, at, step }));
+        }
+        let mut download =
+            self.download.take_if(|it| it.frozen.position == position && it.next.as_ref() == Some(&at))?;
+        let TransferStep::Piece(piece) = step else { return None };
+        let Some(next) = add_piece(&mut download.frozen.state, &piece) else {
+            tracing::warn!(%from, "dropped a snapshot with a piece that cannot be decoded");
+            return None;
+        };
+        self.download.insert(Download { next, requests: 0, ..download }).proceed(now)
+    }
+
+    fn serve(&mut self, now: Time, position: u64, at: &Cursor) -> Option<Bytes> {
+        let state = self.state_at(position)?;
+        let (piece, _) = encode_piece(state, at, self.piece_bytes);
+        self.needed_until = now + GRACE + Duration::from_secs_f64(state.size() as f64 / STORED_PER_SECOND);
+        Some(piece)
+    }
+
+    /// The time for the next [`Snapshots::tick`], while pieces are being fetched.
+    pub(crate) fn wake(&self) -> Option<Time> {
+        self.download.as_ref()?.deadline
+    }
+
+    /// Asks again for a piece that has not come.
+    pub(crate) fn tick(&mut self, now: Time) -> Option<TransferEffect<M>> {
+        self.download.as_mut().filter(|it| it.deadline.is_some_and(|deadline| deadline <= now))?.proceed(now)
+    }
+
+    /// Adopts the download if the log has installed it, and drops it if the state has passed it.
+    pub(crate) fn follow(&mut self, stored: Option<(u64, &Bytes)>, applied: u64) {
+        let installed = self.download.take_if(|it| it.next.is_none() && stored == Some((it.frozen.position, &it.head)));
+        if let Some(download) = installed {
+            (self.replaced, self.taken) = (self.current.replace(download.frozen), false);
+        }
+        self.download.take_if(|download| download.frozen.position < applied);
+    }
+}

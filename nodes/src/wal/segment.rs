@@ -1,0 +1,137 @@
+//! One file of the log.
+//!
+//! Each frame has a *watermark*: the length of the file that was known to be durable when the frame was written. It
+//! distinguishes a torn tail from corruption. A crash may tear anything written since the last fsync, with pages in any
+//! order. So a bad frame is cut off with all that follows it, unless the watermark of a later valid frame says that
+//! these bytes were durable. In that case they had been acknowledged, and the log refuses to open.
+
+use std::fs::{self, File, OpenOptions};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::directory::{LOG, NEW_LOG};
+use super::error::{WalError, corrupt, io_error, write_error};
+use super::frame::{self, FILE_HEADER, FileHeader, HEADER, Parsed};
+
+/// Once a segment has this size, so many zeros are written ahead of small appends. An fdatasync that changes neither the
+/// size nor the blocks of a file need not wait for the journal of the file system.
+const ZEROS: usize = 128 << 10;
+
+/// The segment to which records are appended.
+#[derive(Debug)]
+pub(super) struct ActiveSegment {
+    pub path: PathBuf,
+    pub file: File,
+    /// Its position: the bytes of all segments before it.
+    pub start: u64,
+    /// The lengths of its durable frames, of all frames, and of the file with the zeros after them.
+    pub durable: u64,
+    pub end: u64,
+    zeroed: u64,
+}
+
+impl ActiveSegment {
+    /// Creates an empty one as [`NEW_LOG`], for the caller to rename.
+    pub(super) fn create(dir: &Path, start: u64) -> Result<ActiveSegment, WalError> {
+        let (new, end) = (dir.join(NEW_LOG), FILE_HEADER as u64);
+        let file = File::create(&new).map_err(write_error(&new))?;
+        file.write_all_at(&frame::file_header(start), 0).and_then(|()| file.sync_all()).map_err(write_error(&new))?;
+        Ok(ActiveSegment { path: dir.join(LOG), file, start, durable: end, end, zeroed: end })
+    }
+
+    /// Opens the file, and cuts off a torn tail. Also returns its records and the length of that tail.
+    pub(super) fn open<T: DeserializeOwned>(path: PathBuf) -> Result<(ActiveSegment, Vec<T>, u64), WalError> {
+        let bytes = fs::read(&path).map_err(io_error("read", &path))?;
+        let LogFile { records, start, durable, end } = parse(&path, &bytes)?;
+        let file = OpenOptions::new().write(true).open(&path).map_err(io_error("open", &path))?;
+        file.set_len(end).map_err(io_error("truncate the incomplete end of", &path))?;
+        // Returned records must be durable, also if the last fsync of the previous process failed or never came.
+        file.write_all_at(&bytes[durable as usize..end as usize], durable).map_err(io_error("write to", &path))?;
+        file.sync_all().map_err(io_error("fsync", &path))?;
+        let torn = bytes[end as usize..].iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1);
+        Ok((ActiveSegment { path, file, start, durable: end, end, zeroed: end }, records, torn))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.end == FILE_HEADER as u64
+    }
+
+    pub(super) fn append<T: Serialize>(&mut self, records: &[T]) -> Result<(), WalError> {
+        let mut bytes = Vec::new();
+        records.iter().try_for_each(|record| frame::write(&mut bytes, self.end, self.durable, record))?;
+        self.file.write_all_at(&bytes, self.end).map_err(write_error(&self.path))?;
+        self.end += bytes.len() as u64;
+        if self.end > self.zeroed.max(ZEROS as u64) && bytes.len() < ZEROS / 4 {
+            self.zeroed = self.end + ZEROS as u64;
+            // The log is whole without them.
+            let _ = self.file.write_all_at(&vec![0; ZEROS], self.end);
+        }
+        Ok(())
+    }
+
+    pub(super) fn sync(&mut self) -> Result<(), WalError> {
+        if self.durable < self.end {
+            self.file.sync_data().map_err(io_error("fsync", &self.path))?;
+            self.durable = self.end;
+        }
+        Ok(())
+    }
+}
+
+/// Reads a segment that is no longer active, and must reach from one position to another.
+pub(super) fn read_sealed<T: DeserializeOwned>(path: &Path, start: u64, next: u64) -> Result<Vec<T>, WalError> {
+    let file = parse(path, &fs::read(path).map_err(io_error("read", path))?)?;
+    if (file.start, Some(file.end)) != (start, next.checked_sub(start)) {
+        return Err(corrupt(path, file.end, "its records end before the next segment begins"));
+    }
+    Ok(file.records)
+}
+
+/// Returns the bytes of a first segment with these records.
+pub(crate) fn encode_file<T: Serialize>(records: &[T]) -> Result<Vec<u8>, WalError> {
+    let mut bytes = frame::file_header(0);
+    records.iter().try_for_each(|record| frame::write(&mut bytes, 0, 0, record)).map(|()| bytes)
+}
+
+/// A decoded segment.
+pub(crate) struct LogFile<T> {
+    pub(crate) records: Vec<T>,
+    start: u64,
+    /// The length of the part that is known to be durable; at most `end`.
+    pub(super) durable: u64,
+    /// The length without the torn tail.
+    pub(crate) end: u64,
+}
+
+/// Decodes a segment.
+pub(crate) fn parse<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<LogFile<T>, WalError> {
+    let FileHeader { start, initial_length } = frame::parse_file_header(path, bytes)?;
+    let (mut records, mut at, mut durable) = (Vec::new(), FILE_HEADER, initial_length);
+    while at < bytes.len() {
+        match frame::parse(&bytes[at..], at as u64) {
+            Parsed::Frame { payload, watermark } => {
+                durable = durable.max(watermark.min(at as u64));
+                records.push(frame::decode(path, at as u64, payload)?);
+                at += HEADER + payload.len();
+            }
+            Parsed::Bad(what) if was_durable(bytes, at) => return Err(corrupt(path, at as u64, what)),
+            Parsed::Bad(_) => break,
+        }
+    }
+    if (at as u64) < initial_length {
+        return Err(corrupt(path, at as u64, format!("the file was created with {initial_length} bytes")));
+    }
+    Ok(LogFile { records, start, durable, end: at as u64 })
+}
+
+/// True if a valid frame after the invalid one at `bad` has a watermark beyond `bad`, so that the invalid one was
+/// durable.
+fn was_durable(bytes: &[u8], bad: usize) -> bool {
+    (bad + 1..bytes.len()).any(|at| match frame::parse(&bytes[at..], at as u64) {
+        Parsed::Frame { watermark, .. } => watermark > bad as u64,
+        Parsed::Bad(_) => false,
+    })
+}
