@@ -8,7 +8,7 @@
 # make bench   how many simulated seconds pass in a second, checkers included; the checkers by themselves; a hooked clock;
 #              the layer under a disk
 # make bench-network   how long a partition takes until it is proven, and what the packets' switch costs
-# make bench-replicas  the built-in replicas beside ZooKeeper and etcd: an hour, as root; ONLY=rates for one scenario
+# make bench-replicas  the built-in replicas beside ZooKeeper and etcd: most of an hour, as root; ONLY=rates for one scenario
 # make bench-runner    how many operations a second the runner records, by itself, and that its memory does not grow
 # make fuzz    random histories against programs that try everything: CASES a model, on all cores
 

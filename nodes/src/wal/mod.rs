@@ -213,6 +213,8 @@ fn read_before_active<T: DeserializeOwned>(
                 base = (position, contents);
                 break;
             }
+            // Nothing is before it that could stand in.
+            Err(error) if position == 0 => return Err(error),
             Err(error) => damaged.push((path, error)),
         }
     }

@@ -90,6 +90,14 @@ fn nothing_stands_in_for_a_received_snapshot_also_if_a_crash_left_older_files() 
 }
 
 #[test]
+fn an_empty_log_does_not_stand_in_for_the_first_snapshot() {
+    let dir = tempfile::tempdir().expect("a directory");
+    open(dir.path()).0.rewrite(&up_to(1, false)).expect("room on the disk");
+    let first = files(dir.path(), SNAPSHOT).remove(0);
+    with_each_damage(&first, |at| assert_refused(dir.path(), &first, at));
+}
+
+#[test]
 fn a_sealed_segment_has_no_torn_tail() {
     let dir = four_numbers(true);
     fs::remove_file(&files(dir.path(), SNAPSHOT)[1]).expect("it is there");
