@@ -39,7 +39,7 @@ fn a_suite_reports_verdicts_in_every_format() {
     assert!(page.starts_with("what was there\n## small"), "it is appended: {page}");
     let kept = fs::read_dir(store.join("suite-small")).expect("a folder").flatten().next().expect("the suite's");
     let junit = fs::read_to_string(kept.path().join("junit.xml")).expect("junit.xml was written");
-    assert!(junit.contains("tests=\"2\" failures=\"0\" errors=\"0\""), "{junit}");
+    assert!(junit.contains("tests=\"2\" skipped=\"0\" failures=\"0\" errors=\"0\""), "{junit}");
     let run = kept.path().join("raft-stale-read-3/raft-register/latest");
     for file in ["history.csv", "results.json", "report.html"] {
         assert!(run.join(file).is_file(), "{file} of each run is kept");

@@ -29,7 +29,10 @@ pub(crate) fn document(title: &str, cases: impl Iterator<Item = TestCase>) -> Re
     let mut suite = TestSuite::new(title);
     suite.add_test_cases(cases);
     let xml = Report::new("grudge").add_test_suite(suite).to_string().context("cannot write junit.xml")?;
-    // Jenkins' schema has `skipped` on a `testsuite`, but not on the root, where it comes first.
+    // Jenkins' schema forbids `skipped` on the root, where it comes first. Other programs may read it there.
+    if std::env::var_os("GRUDGE_JUNIT").is_none_or(|form| form != "strict") {
+        return Ok(xml);
+    }
     let parts =
         xml.split_once(" skipped=\"").and_then(|(before, rest)| Some([before, rest.split_once('"')?.1].concat()));
     Ok(parts.unwrap_or(xml))

@@ -1,4 +1,4 @@
-//! `report.html`.
+//! `report.html` and `junit.xml`.
 
 use std::fmt::Write;
 
@@ -37,4 +37,14 @@ fn a_counterexample_can_be_read_in_a_browser() {
     let store = Store::new();
     let run = store.add_invalid(30);
     store.browse("report", &format!("file://{}/report.html", store.path(&run).display()));
+}
+
+#[test]
+fn strict_junit_lacks_only_the_attribute_that_jenkins_forbids() {
+    let store = Store::new();
+    let run = store.add_valid();
+    let usual = store.read(&format!("{run}/junit.xml"));
+    crate::command(&store.path(&run), "report .").env("GRUDGE_JUNIT", "strict").output().expect("the binary was built");
+    let strict = store.read(&format!("{run}/junit.xml"));
+    assert!(strict != usual && strict == usual.replacen(" skipped=\"0\"", "", 1), "{strict}");
 }
