@@ -51,7 +51,8 @@ impl ActiveSegment {
         // Returned records must be durable, also if the last fsync of the previous process failed or never came.
         file.write_all_at(&bytes[durable as usize..end as usize], durable).map_err(io_error("write to", &path))?;
         file.sync_all().map_err(io_error("fsync", &path))?;
-        let torn = bytes[end as usize..].iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1);
+        let tail = &bytes[end as usize..];
+        let torn = if tail.iter().all(|byte| *byte == 0) { 0 } else { tail.len() as u64 };
         Ok((ActiveSegment { path, file, start, durable: end, end, zeroed: end }, records, torn))
     }
 

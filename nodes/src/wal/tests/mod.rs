@@ -71,7 +71,7 @@ fn a_file_cut_anywhere_loses_only_its_tail() {
         assert!(records.starts_with(&recovered.records), "cut at {length}: not a prefix");
         let batches = ends.iter().filter(|&&end| end <= length as u64).count() - 1;
         assert!(recovered.records.len() >= batches * 3, "cut at {length}: a whole batch is lost");
-        assert_eq!(recovered.torn > 0, wal.active.end < length as u64);
+        assert_eq!(recovered.torn + wal.active.end, length as u64);
         let kept = recovered.records.len();
         wal.append(&[vec![99]]).expect("room on the disk");
         drop(wal);
@@ -159,25 +159,30 @@ fn what_is_no_log_is_not_touched() {
     }
 }
 
-/// The results of an append to this file, and of the same append to the log's own file.
-fn append_twice(file: std::io::Result<File>) -> [Result<(), WalError>; 2] {
-    let dir = tempfile::tempdir().expect("a directory");
-    let (mut wal, _) = open(dir.path());
-    let mut file = file.expect("Linux has this device");
-    [(); 2].map(|()| {
-        std::mem::swap(&mut wal.active.file, &mut file);
-        wal.append(&[record(1)])
-    })
+/// Appends a record to this file in place of the log's own.
+fn append_to(wal: &mut Log, file: std::io::Result<File>) -> Result<(), WalError> {
+    let own = std::mem::replace(&mut wal.active.file, file.expect("Linux has this device"));
+    let result = wal.append(&[record(1)]);
+    wal.active.file = own;
+    result
 }
 
 #[test]
 fn a_write_to_a_full_disk_can_be_repeated() {
-    assert!(matches!(append_twice(File::options().write(true).open("/dev/full")), [Err(WalError::Full(_)), Ok(())]));
+    let dir = tempfile::tempdir().expect("a directory");
+    let (mut wal, _) = open(dir.path());
+    assert!(matches!(append_to(&mut wal, File::options().write(true).open("/dev/full")), Err(WalError::Full(_))));
+    wal.append(&[record(1)]).expect("there is room again");
 }
 
 #[test]
 fn any_other_failed_write_is_final() {
-    assert!(matches!(append_twice(File::open("/dev/null")), [Err(WalError::Io { .. }), Err(WalError::Broken(_))]));
+    let dir = tempfile::tempdir().expect("a directory");
+    let (mut wal, _) = open(dir.path());
+    assert!(matches!(append_to(&mut wal, File::open("/dev/null")), Err(WalError::Io { .. })));
+    assert!(matches!(wal.append(&[record(1)]), Err(WalError::Broken(_))));
+    assert!(matches!(wal.sync(), Err(WalError::Broken(_))));
+    assert!(matches!(wal.rewrite(&Vec::new().into()), Err(WalError::Broken(_))));
 }
 
 #[test]

@@ -98,6 +98,17 @@ fn an_empty_log_does_not_stand_in_for_the_first_snapshot() {
 }
 
 #[test]
+fn damage_to_a_rewritten_log_of_version_1_is_an_error_also_at_its_end() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (path, file) = (dir.path().join(LOG), encode_file(&[record(20), record(21)]).expect("they are short"));
+    let header = [&b"grudgewal\0\0\x01"[..], &(file.len() as u64).to_le_bytes()].concat();
+    let checksum = crc32fast::hash(&header).to_le_bytes();
+    fs::write(&path, [&header[..], &checksum, &file[FILE_HEADER..]].concat()).expect("room on the disk");
+    assert_eq!(open(dir.path()).1.records, [record(20), record(21)]);
+    with_each_damage(&path, |at| assert_refused(dir.path(), &path, at));
+}
+
+#[test]
 fn a_sealed_segment_has_no_torn_tail() {
     let dir = four_numbers(true);
     fs::remove_file(&files(dir.path(), SNAPSHOT)[1]).expect("it is there");
@@ -131,6 +142,7 @@ fn a_crash_after_any_step_of_a_compaction_loses_nothing() {
         assert!(steps[..done].iter().all(|step| step()));
         add(&mut open(dir).0, 5);
         assert_eq!(open(dir).1.records.concat(), [1, 2, 3, 4, 5], "after {done} steps");
+        assert!(!dir.join(NEW_LOG).exists() && !dir.join(NEW_SNAPSHOT).exists(), "after {done} steps");
     }
 }
 
