@@ -179,7 +179,7 @@ impl Entry {
     /// A digest of the term and the data.
     #[must_use]
     pub(crate) fn digest(&self) -> u64 {
-        mix(mix(0, self.at.term), u64::from(crc32fast::hash(&self.data)) << 32 | self.data.len() as u64)
+        mix(mix(0, self.at.term), crate::encoding::digest(&self.data))
     }
 }
 

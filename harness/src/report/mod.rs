@@ -70,7 +70,7 @@ impl Results {
             faults: summary::faults(history),
             judgements,
             started,
-            seconds: history.events.last().map_or(0.0, |event| event.time as f64 / 1e9),
+            seconds: history.events.last().map_or(0.0, |event| plot::seconds(event.time)),
             spec,
         })
     }

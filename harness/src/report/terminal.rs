@@ -16,6 +16,7 @@ use serde_json::Value;
 use super::{CheckRecord, FaultSpan, Operations, Results};
 use crate::fault::Receipt;
 use crate::names::shortened;
+use crate::report::plot::seconds;
 use crate::{logging, store};
 
 /// Maximum length of a receipt in characters; the history has all of it.
@@ -145,7 +146,7 @@ pub fn witness(witness: &Witness) -> String {
 fn row(event: &Event) -> [String; 10] {
     [
         event.index.to_string(),
-        format!("{:.6}", event.time as f64 / 1e9),
+        format!("{:.6}", seconds(event.time)),
         event.process.to_string(),
         event.kind.to_string(),
         event.f.clone(),

@@ -159,17 +159,17 @@ impl<R: Replica> ReplicaTask<R> {
             let wanted = self.started.checked_add(replica.wake().min(self.outbox.wake()));
             let wake = wanted.unwrap_or_else(|| ticked + LONGEST_TICK).max(ticked + SHORTEST_TICK);
             let (now, queued) = (Instant::now(), self.outbox.len());
-            let reason = match (now < turn + TURN).then(|| inbox.ready(now >= wake, queued)) {
-                Some(Some(reason)) => reason,
-                idle => {
-                    self.flush();
-                    if idle.is_none() {
-                        tokio::task::yield_now().await;
-                    }
-                    let reason = inbox.next(wake, queued).await;
-                    turn = Instant::now();
-                    reason
+            let has_turn = now < turn + TURN;
+            let reason = if has_turn && let Some(reason) = inbox.ready(now >= wake, queued) {
+                reason
+            } else {
+                self.flush();
+                if !has_turn {
+                    tokio::task::yield_now().await;
                 }
+                let reason = inbox.next(wake, queued).await;
+                turn = Instant::now();
+                reason
             };
             match reason {
                 WakeReason::Input(input) => {

@@ -6,6 +6,7 @@ use std::fmt::Debug;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::encoding::encode;
 use crate::log_growth::LogGrowth;
 use crate::raft::{Raft, RaftMessage, RaftRecord};
 use crate::replica::{NodeId, ReplicaEvent};
@@ -13,7 +14,7 @@ use crate::replicated_log::{
     Entry, Index, LogConfig, LogEffect, LogTimeouts, Position, ReadId, ReplicatedLog, Snapshot,
 };
 use crate::request_id::{AppliedRequests, RequestId};
-use crate::service::{HttpRequest, HttpResponse, Io, Service, encode};
+use crate::service::{HttpRequest, HttpResponse, Io, Service};
 
 /// A log of at most so many bytes is not replaced by a snapshot.
 const SMALLEST_LOG: usize = 32 << 10;

@@ -22,11 +22,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::bugs::Bug;
+use crate::encoding::encode;
 use crate::replica::{NodeId, ReplicaEvent, Time};
 use crate::replica_info::ReplicaInfo;
 use crate::request_id::{AppliedRequests, RequestId};
 use crate::service::registers::RegisterOp;
-use crate::service::{Handled, HttpRequest, HttpResponse, Io, Service, encode};
+use crate::service::{Handled, HttpRequest, HttpResponse, Io, Service};
 
 pub(crate) const INFO: ReplicaInfo =
     ReplicaInfo { systems: &["primary-backup"], bugs: &[Bug::PrimaryBackupLocalRead], ..ReplicaInfo::WITH_LEADER };

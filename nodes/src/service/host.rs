@@ -6,7 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::io::{Envelope, Stored};
-use super::{HttpRequest, HttpResponse, Io, Service, ServiceConfig, encode};
+use super::{HttpRequest, HttpResponse, Io, Service, ServiceConfig};
+use crate::encoding::encode;
 use crate::replica::{Input, Output, Replica, Time};
 use crate::request_id::{AppliedRequests, RequestId};
 

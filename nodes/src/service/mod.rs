@@ -27,7 +27,6 @@ pub(crate) use self::io::Io;
 pub(crate) use self::json::Json;
 pub(crate) use self::probe::Probe;
 pub(crate) use self::server::serve;
-pub(crate) use crate::encoding::encode;
 use crate::replica::{NodeId, Time};
 use crate::request_id::RequestId;
 

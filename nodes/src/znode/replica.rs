@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::op::{ZkReply, ZkRequest};
 use super::service::{ServiceEffect, ZkService};
-use super::txn::{ZkState, digest};
+use super::txn::ZkState;
+use crate::encoding::digest;
 use crate::replica::{Input, NodeId, Output, Replica, ReplicaEvent, Time};
 use crate::snapshot::{PIECE_BYTES, Snapshots, TransferEffect, TransferMessage};
 use crate::zab::{self, Zab};

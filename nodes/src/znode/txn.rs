@@ -13,6 +13,7 @@ use super::nodes::{Znodes, ZnodesHead};
 use super::op::{CreateAnswer, EventKind, NodeOp, OpResult, WriteOp};
 use super::session::{Session, SessionId};
 use super::tree::Tree;
+use crate::encoding::{digest, encode};
 use crate::replica::NodeId;
 use crate::snapshot::{SnapshotState, encode_head};
 
@@ -38,7 +39,7 @@ pub(crate) struct SessionTxn {
 
 impl SessionTxn {
     pub(crate) fn encode(&self) -> Bytes {
-        crate::encoding::encode(self)
+        encode(self)
     }
 
     pub(crate) fn decode(payload: &[u8]) -> Result<SessionTxn, postcard::Error> {
@@ -204,9 +205,4 @@ fn apply_op(
         NodeOp::SetAcl { path, acl, version } => tree.set_acl(path, acl.clone(), *version).map(OpResult::Stat),
         NodeOp::Check { path, version } => tree.check(path, *version).map(|()| OpResult::Checked),
     }
-}
-
-/// A checksum and the length: enough to detect states that differ and should not.
-pub(crate) fn digest(bytes: &[u8]) -> u64 {
-    u64::from(crc32fast::hash(bytes)) << 32 | bytes.len() as u64
 }

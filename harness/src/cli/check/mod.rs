@@ -173,7 +173,7 @@ fn check_file(
 ) -> Result<CheckedHistory, Failure> {
     let begun = Instant::now();
     let source = HistoryInput::new(path)?;
-    let invalid = |error| Failure::BadArguments(format!("{}: {error}", source.name()));
+    let invalid = |error| source.invalid(error);
     let open = || source.open().map(|input| progress::ShownRead::new(input, status, args.limit));
     let recording = Recording::with(open, source.format(), args.reading()).map_err(invalid)?;
     let limits = Limits { time: spec::to_std(args.limit), memory: args.memory };

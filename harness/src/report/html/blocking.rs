@@ -14,7 +14,7 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
     let windows = blocking_windows(run.calls);
     let measured = windows.iter().filter(|window| window.length() > 0);
     let waits: Vec<_> =
-        measured.map(|window| (window.last.invoke.time as f64 / 1e9, window.length() as f64 / 1e9)).collect();
+        measured.map(|window| (plot::seconds(window.last.invoke.time), plot::seconds(window.length()))).collect();
     html! {
         section {
             h2 { "Transfers in doubt" }

@@ -12,6 +12,7 @@ use super::layout::{badge, left_out, table};
 use super::view::RunView;
 use crate::names::shortened;
 use crate::report::CheckRecord;
+use crate::report::plot::seconds;
 
 /// The most events of a counterexample that are shown: its last ones.
 const MOST_EVENTS: usize = 80;
@@ -87,7 +88,7 @@ fn row(event: &Event) -> Markup {
     html! {
         tr {
             td.number { (event.index) }
-            td.number { (format!("{:.6} s", event.time as f64 / 1e9)) }
+            td.number { (format!("{:.6} s", seconds(event.time))) }
             td.number { (event.process) }
             td { (event.kind) }
             td { (event.f) }

@@ -13,8 +13,9 @@ use serde::{Deserialize, Serialize};
 use super::Nacos;
 use super::state::{InstanceAddress, InstanceChange, Instances, ServiceName, Services};
 use crate::bugs::Bug;
+use crate::encoding::encode;
 use crate::replica::{NodeId, Time};
-use crate::service::{HttpResponse, Io, encode};
+use crate::service::{HttpResponse, Io};
 use crate::swim::{Health, Swim};
 
 /// Time for which changes are collected before they are sent.

@@ -8,8 +8,8 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::command::NodeArgs;
+use crate::encoding::encode;
 use crate::replica::{ClientId, Input, NodeId, Output, Replica, ReplicaEvent, Time};
-use crate::service::encode;
 
 const STEP: Duration = Duration::from_millis(1);
 
