@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::service::{HttpResponse, Json};
+use crate::service::Json;
 
 /// The check that says whether gossip finds a node alive.
 pub(super) const SERF_HEALTH: &str = "serfHealth";
@@ -57,12 +57,13 @@ impl Catalog {
         self.nodes.get(node)?.checks.get(check)
     }
 
-    /// Adds services and checks to a node. With `keep_node`, one that exists keeps its document.
-    pub fn register(&mut self, name: String, new: CatalogNode, keep_node: bool) -> Result<(), HttpResponse> {
+    /// Adds services and checks to a node. With `keep_node`, one that exists keeps its document. The error is
+    /// the unknown service of a check.
+    pub fn register(&mut self, name: String, new: CatalogNode, keep_node: bool) -> Result<(), String> {
         let exists =
             |id: &String| self.nodes.get(&name).into_iter().chain([&new]).any(|node| node.services.contains_key(id));
         if let Some(check) = new.checks.values().find(|check| !check.service.is_empty() && !exists(&check.service)) {
-            return Err(HttpResponse::text(404, format!("there is no service with the ID {:?}", check.service)));
+            return Err(check.service.clone());
         }
         let Some(node) = self.nodes.get_mut(&name) else {
             self.nodes.insert(name, new);

@@ -3,36 +3,20 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::replicated_log::Index;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct KvEntry {
     pub value: Bytes,
-    flags: u64,
+    pub flags: u64,
     /// The holder of its lock.
     pub session: Option<String>,
-    lock_index: u64,
-    created: Index,
+    pub lock_index: u64,
+    pub created: Index,
     pub modified: Index,
-}
-
-impl KvEntry {
-    pub fn render(&self, key: &str) -> Value {
-        let value = (!self.value.is_empty()).then(|| BASE64_STANDARD.encode(&self.value));
-        let mut entry = json!({
-            "Key": key, "Value": value, "Flags": self.flags, "LockIndex": self.lock_index,
-            "CreateIndex": self.created, "ModifyIndex": self.modified,
-        });
-        if let Some(session) = &self.session {
-            entry["Session"] = json!(session);
-        }
-        entry
-    }
 }
 
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]

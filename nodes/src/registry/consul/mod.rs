@@ -34,7 +34,7 @@ use serde::{Deserialize, Serialize};
 
 use self::catalog::{CheckStatus, SERF_HEALTH};
 use self::state::{ConsulChange, ConsulCommand, ConsulState, Topic};
-use super::replicated::{Replicated, no_leader};
+use super::replicated::Replicated;
 use super::watchers::Watchers;
 use crate::bugs::Bug;
 use crate::raft::{RaftMessage, RaftRecord};
@@ -84,35 +84,6 @@ fn node_name(node: NodeId) -> String {
 }
 
 impl Consul {
-    /// Sends a request to the leader, unless it has come from another node or this one leads.
-    fn forward(&self, io: &mut Io<Self>, id: RequestId, request: &HttpRequest) -> Handled {
-        let leader = self.raft.log.leader().filter(|leader| *leader != io.me && id.node == io.me);
-        io.forward(leader.ok_or_else(no_leader)?, id, request);
-        Ok(None)
-    }
-
-    /// Serves a read in the mode that it asks for.
-    fn read(&mut self, io: &mut Io<Self>, id: RequestId, request: &HttpRequest) -> Handled {
-        let falls_back = io.has_bug(Bug::ConsulStaleFallback) && self.raft.log.leader().is_none();
-        let consistent = request.param("consistent").is_some();
-        if request.param("stale").is_some() || falls_back || !consistent && self.raft.is_established() {
-            Ok(Some(self.answer(request)))
-        } else if consistent || self.raft.log.is_leader() && id.node == io.me {
-            self.raft.read(id, request).map(|()| None)
-        } else {
-            self.forward(io, id, request)
-        }
-    }
-
-    fn wake(&mut self, io: &mut Io<Self>, id: RequestId) {
-        if let Some(request) = self.watchers.remove(id) {
-            io.hold(id, Duration::ZERO);
-            if let Ok(Some(response)) | Err(response) = self.read(io, id, &request) {
-                io.reply(id, response);
-            }
-        }
-    }
-
     /// The commands that time and gossip call for. They come again in each sweep until they are applied.
     fn sweep(&mut self, io: &Io<Self>) -> Vec<ConsulCommand> {
         let (state, me, mut commands) = (&self.raft.state, node_name(io.me), Vec::new());
@@ -188,17 +159,12 @@ impl Service for Consul {
     fn settle(&mut self, io: &mut Io<Self>) -> Time {
         let news = self.raft.settle(io);
         news.reads.iter().for_each(|(id, request)| io.reply(*id, self.answer(request)));
-        let mut woken = if news.restored { self.watchers.all() } else { Vec::new() };
+        self.wake_watchers(io, &news);
         for change in news.changes {
-            match change {
-                ConsulChange::LockDelay(key, delay) => drop(self.lock_delays.insert(key, io.now.saturating_add(delay))),
-                ConsulChange::Of(_) if self.watchers.is_empty() => {}
-                ConsulChange::Of(topic) => {
-                    woken.extend(topic.with_prefixes().iter().flat_map(|topic| self.watchers.of(topic)))
-                }
+            if let ConsulChange::LockDelay(key, delay) = change {
+                self.lock_delays.insert(key, io.now.saturating_add(delay));
             }
         }
-        woken.into_iter().for_each(|id| io.after(Duration::ZERO, id));
         self.raft.log.wake()
     }
 

@@ -4,13 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::catalog::{Catalog, CatalogItem, CatalogNode, CheckStatus};
 use super::kv::{KvEntry, KvOp, KvTable, Verb};
-use crate::registry::replicated::StateMachine;
 use crate::replicated_log::Index;
-use crate::service::HttpResponse;
 
 /// A part of the state for whose change a query can wait.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,15 +16,6 @@ pub(super) enum Topic {
     Prefix(String),
     Sessions,
     Catalog,
-}
-
-impl Topic {
-    /// All topics that change with this one.
-    pub fn with_prefixes(self) -> Vec<Topic> {
-        let Topic::Key(key) = &self else { return vec![self] };
-        let prefixes = (0..=key.len()).filter_map(|end| key.get(..end));
-        prefixes.map(|prefix| Topic::Prefix(prefix.to_owned())).chain([self.clone()]).collect()
-    }
 }
 
 pub(super) enum ConsulChange {
@@ -51,27 +39,28 @@ pub(super) struct ConsulSession {
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum ConsulCommand {
-    /// Answered with true or false.
     Kv(KvOp),
     Txn(Vec<KvOp>),
     CreateSession(String, ConsulSession),
     EndSession(String),
-    Register {
-        node: String,
-        new: CatalogNode,
-        keep_node: bool,
-    },
-    Deregister {
-        node: String,
-        item: CatalogItem,
-        must_exist: bool,
-    },
-    SetStatus {
-        node: String,
-        check: String,
-        status: CheckStatus,
-        output: String,
-    },
+    Register { node: String, new: CatalogNode, keep_node: bool },
+    Deregister { node: String, item: CatalogItem, must_exist: bool },
+    SetStatus { node: String, check: String, status: CheckStatus, output: String },
+}
+
+pub(super) enum Outcome {
+    /// False if the condition of a single write does not hold.
+    Done(bool),
+    Entries(Vec<(String, KvEntry)>),
+    Session(String),
+}
+
+pub(super) enum Refusal {
+    Operation { place: usize, key: String, why: &'static str },
+    UnknownSession(String),
+    UnknownService(String),
+    Unhealthy,
+    NotFound,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -110,10 +99,10 @@ impl ConsulState {
 }
 
 /// The application of one command.
-struct Applying<'a> {
-    state: &'a mut ConsulState,
-    index: Index,
-    changes: &'a mut Vec<ConsulChange>,
+pub(super) struct Applying<'a> {
+    pub state: &'a mut ConsulState,
+    pub index: Index,
+    pub changes: &'a mut Vec<ConsulChange>,
 }
 
 impl Applying<'_> {
@@ -126,20 +115,16 @@ impl Applying<'_> {
         self.changes.push(ConsulChange::Of(topic));
     }
 
-    /// Performs all operations, or none and returns the place of the one that failed, with the reason.
-    fn transact(&mut self, ops: &[KvOp]) -> Result<Vec<(String, KvEntry)>, (usize, &'static str)> {
+    /// Performs all operations or none.
+    fn transact(&mut self, ops: &[KvOp]) -> Result<Vec<(String, KvEntry)>, Refusal> {
         let (mut results, mut undo) = (Vec::new(), Vec::new());
         for (place, op) in ops.iter().enumerate() {
-            let lacks_session = self.state.lacks_session(op);
-            match if lacks_session {
-                Err("cannot be locked by an invalid session")
-            } else {
-                self.state.kv.perform(self.index, op, &mut undo)
-            } {
+            let valid = (!self.state.lacks_session(op)).then_some(op).ok_or("cannot be locked by an invalid session");
+            match valid.and_then(|op| self.state.kv.perform(self.index, op, &mut undo)) {
                 Ok(entries) => results.extend(entries),
                 Err(why) => {
                     self.state.kv.roll_back(undo);
-                    return Err((place, why));
+                    return Err(Refusal::Operation { place, key: op.key.clone(), why });
                 }
             }
         }
@@ -176,66 +161,37 @@ impl Applying<'_> {
         Vec::from_iter(failed.map(|(id, _)| id.clone())).iter().for_each(|id| self.end_session(id));
     }
 
-    fn command(&mut self, command: ConsulCommand) -> Result<HttpResponse, HttpResponse> {
-        let unknown = || HttpResponse::text(404, "there is no service or check with this ID");
+    pub fn command(&mut self, command: ConsulCommand) -> Result<Outcome, Refusal> {
+        let state = &mut *self.state;
         match command {
-            ConsulCommand::Kv(op) if self.state.lacks_session(&op) => {
-                return Err(HttpResponse::text(500, format!("invalid session {:?}", op.session)));
-            }
-            ConsulCommand::Kv(op) => return Ok(HttpResponse::json(self.transact(&[op]).is_ok())),
-            ConsulCommand::Txn(ops) => {
-                let results =
-                    self.transact(&ops).map_err(|(place, why)| refused_transaction(place, &ops[place], why))?;
-                let results = Vec::from_iter(results.iter().map(|(key, entry)| json!({ "KV": entry.render(key) })));
-                return Ok(HttpResponse::json(json!({ "Results": results, "Errors": null })));
-            }
-            ConsulCommand::CreateSession(_, session) if !self.state.is_healthy(&session) => {
-                return Err(HttpResponse::text(500, "the session's node or one of its checks is missing or critical"));
-            }
+            ConsulCommand::Kv(op) if state.lacks_session(&op) => return Err(Refusal::UnknownSession(op.session)),
+            ConsulCommand::Kv(op) => return Ok(Outcome::Done(self.transact(&[op]).is_ok())),
+            ConsulCommand::Txn(ops) => return self.transact(&ops).map(Outcome::Entries),
+            ConsulCommand::CreateSession(_, session) if !state.is_healthy(&session) => return Err(Refusal::Unhealthy),
             ConsulCommand::CreateSession(id, session) => {
-                self.state.sessions.insert(id.clone(), ConsulSession { created: self.index, ..session });
+                state.sessions.insert(id.clone(), ConsulSession { created: self.index, ..session });
                 self.changed(Topic::Sessions);
-                return Ok(HttpResponse::json(json!({ "ID": id })));
+                return Ok(Outcome::Session(id));
             }
             ConsulCommand::EndSession(id) => self.end_session(&id),
             ConsulCommand::Register { node, new, keep_node } => {
-                self.state.catalog.register(node, new, keep_node)?;
+                state.catalog.register(node, new, keep_node).map_err(Refusal::UnknownService)?;
                 self.catalog_changed();
             }
-            ConsulCommand::Deregister { node, item, must_exist } => match self.state.catalog.deregister(&node, &item) {
+            ConsulCommand::Deregister { node, item, must_exist } => match state.catalog.deregister(&node, &item) {
                 true => self.catalog_changed(),
-                false if must_exist => return Err(unknown()),
+                false if must_exist => return Err(Refusal::NotFound),
                 false => {}
             },
             ConsulCommand::SetStatus { node, check, status, output } => {
-                let check = self
-                    .state
-                    .catalog
-                    .nodes
-                    .get_mut(&node)
-                    .and_then(|node| node.checks.get_mut(&check))
-                    .ok_or_else(unknown)?;
+                let node = state.catalog.nodes.get_mut(&node);
+                let check = node.and_then(|node| node.checks.get_mut(&check)).ok_or(Refusal::NotFound)?;
                 if (check.status, &check.output) != (status, &output) {
                     (check.status, check.output) = (status, output);
                     self.catalog_changed();
                 }
             }
         }
-        Ok(HttpResponse::json(true))
-    }
-}
-
-/// The response to a transaction whose operation at this place has failed.
-pub(super) fn refused_transaction(place: usize, op: &KvOp, why: &str) -> HttpResponse {
-    let error = json!({ "OpIndex": place, "What": format!("key {:?} {why}", op.key) });
-    HttpResponse { status: 409, ..HttpResponse::json(json!({ "Results": null, "Errors": [error] })) }
-}
-
-impl StateMachine for ConsulState {
-    type Command = ConsulCommand;
-    type Change = ConsulChange;
-
-    fn apply(&mut self, index: Index, command: ConsulCommand, changes: &mut Vec<ConsulChange>) -> HttpResponse {
-        Applying { state: self, index, changes }.command(command).unwrap_or_else(|refusal| refusal)
+        Ok(Outcome::Done(true))
     }
 }

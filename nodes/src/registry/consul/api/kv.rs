@@ -1,13 +1,14 @@
 //! `/v1/kv` and `/v1/txn`.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::Refusable;
 use super::body::Fields;
+use super::response::refused;
 use crate::registry::consul::Consul;
-use crate::registry::consul::kv::{KvOp, KvTable, Verb};
-use crate::registry::consul::state::{ConsulCommand, refused_transaction};
+use crate::registry::consul::kv::{KvEntry, KvOp, KvTable, Verb};
+use crate::registry::consul::state::{ConsulCommand, Refusal};
 use crate::request_id::RequestId;
 use crate::service::{Handled, HttpRequest, HttpResponse, Io};
 
@@ -83,7 +84,7 @@ impl Consul {
                 return Err(if single {
                     HttpResponse::json(false)
                 } else {
-                    refused_transaction(place, op, "is in its lock delay")
+                    refused(Refusal::Operation { place, key: op.key.clone(), why: "is in its lock delay" })
                 });
             }
         }
@@ -96,7 +97,7 @@ pub(super) fn read_key(table: &KvTable, key: &str, request: &HttpRequest) -> Ref
     Ok(if request.param("raw").is_some() {
         HttpResponse::ok(entry.value.clone())
     } else {
-        HttpResponse::json([entry.render(key)])
+        HttpResponse::json([render(key, entry)])
     })
 }
 
@@ -109,7 +110,19 @@ pub(super) fn read_tree(table: &KvTable, prefix: &str, request: &HttpRequest) ->
     };
     let only_keys = request.param("keys").is_some();
     let mut found: Vec<Value> =
-        table.tree(prefix).map(|(key, entry)| if only_keys { folder(key) } else { entry.render(key) }).collect();
+        table.tree(prefix).map(|(key, entry)| if only_keys { folder(key) } else { render(key, entry) }).collect();
     found.dedup();
     if found.is_empty() { Err(HttpResponse::text(404, "")) } else { Ok(HttpResponse::json(found)) }
+}
+
+pub(super) fn render(key: &str, entry: &KvEntry) -> Value {
+    let value = (!entry.value.is_empty()).then(|| BASE64_STANDARD.encode(&entry.value));
+    let mut document = json!({
+        "Key": key, "Value": value, "Flags": entry.flags, "LockIndex": entry.lock_index,
+        "CreateIndex": entry.created, "ModifyIndex": entry.modified,
+    });
+    if let Some(session) = &entry.session {
+        document["Session"] = json!(session);
+    }
+    document
 }
