@@ -11,7 +11,7 @@ use super::{FailpointStop, NodeCondition};
 use crate::cluster::{Cluster, Crash, NodeObserver};
 use crate::fault::{Fault, FaultError, InjectedFault, ProcessState, Receipt};
 
-/// A backend for fault injection: a cluster, or a fake one in a test.
+/// A backend for fault injection: a cluster in namespaces, on hosts, or in simulation.
 #[async_trait]
 pub trait Backend: Send + Sync {
     /// Injects a fault and measures it.

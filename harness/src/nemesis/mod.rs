@@ -1,13 +1,13 @@
 //! The nemesis: injects faults while clients run, and records them.
 //!
 //! The [`FaultScheduler`] decides which fault begins and ends when, from random faults of a [`FaultGenerator`] or from
-//! a script. This module is its driver for real processes. Every fault is four rows of the history: decided, active
-//! (with the receipt as value), ending, ended. A fault that could not be injected, or not be proven, is a `fail`; in
-//! the latter case the run proves nothing.
+//! a script. The [`FaultExecutor`] carries that out on a [`Backend`]. This module drives both in real time, and
+//! [`crate::sim`] in simulated time. Every fault is four rows of the history: decided, active (with the receipt as
+//! value), ending, ended. A fault that could not be injected, or not be proven, is a `fail`; in the latter case the run
+//! proves nothing.
 //!
 //! Faults overlap: one that takes long to begin or to end does not delay the end of another.
 
-use std::collections::BTreeMap;
 use std::future::ready;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,21 +15,19 @@ use std::task::Poll;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use futures::{FutureExt, StreamExt, poll};
-use rand::{RngExt, SeedableRng};
+use futures::{StreamExt, poll};
+use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use serde_json::Value;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
-use crate::fault::{Fault, FaultError, FaultKind, InjectedFault, ProcessState, Receipt};
-use crate::names::value_name;
+use crate::fault::FaultError;
 use crate::runner::stop::Stop;
 
 mod backend;
+mod executor;
 mod fault_set;
 mod generator;
 mod row;
@@ -41,6 +39,8 @@ mod tests;
 
 pub use crate::cluster::{FailpointStop, NodeCondition};
 pub use backend::Backend;
+pub(crate) use executor::{FaultExecutor, FaultLog};
+use executor::{FaultTask, FaultTaskResult};
 pub use fault_set::{FaultSelector, FaultSet};
 pub(crate) use generator::FaultGenerator;
 pub use generator::LeaderDiscovery;
@@ -90,7 +90,6 @@ impl NemesisReport {
 /// The nemesis of one run.
 pub(crate) struct Nemesis {
     pub(crate) cluster: Arc<dyn Backend>,
-    pub(crate) scheduler: FaultScheduler,
     /// The file of the schedule.
     pub(crate) schedule: PathBuf,
     pub(crate) seed: u64,
@@ -108,47 +107,13 @@ pub(crate) struct Nemesis {
 
 /// The faults that a nemesis works on.
 struct NemesisState {
-    rng: ChaCha8Rng,
-    in_force: BTreeMap<StepId, InjectedFault>,
+    executor: FaultExecutor,
     /// Injections and recoveries in progress.
     working: JoinSet<FaultTaskResult>,
-    armed: Option<(StepId, FailpointStop)>,
-    /// Conditions that are watched for; each returns the node that has met it.
-    watched: FuturesUnordered<BoxFuture<'static, (StepId, String)>>,
-    /// The node that has stopped at a failpoint.
-    stopped_node: Option<(ProcessState, FailpointStop)>,
+    /// Conditions that are watched for. The end of the run does not wait for them.
+    watched: FuturesUnordered<FaultTask>,
     /// Number of times that a node became leader.
     leaders: watch::Receiver<u64>,
-    report: NemesisReport,
-}
-
-/// The result of an injection or recovery.
-enum FaultTaskResult {
-    /// A fault was injected or not. The node that has stopped at its failpoint is to be resumed now.
-    Started {
-        step: StepId,
-        fault: Fault,
-        stopped_node: Option<(ProcessState, FailpointStop)>,
-        outcome: Result<Box<InjectedFault>, FaultError>,
-    },
-    Stopped {
-        step: StepId,
-        kind: FaultKind,
-        outcome: Result<Receipt, FaultError>,
-    },
-}
-
-impl NemesisState {
-    /// Starts an injection or recovery and lets it go on in the background. It is polled once before this returns: the
-    /// cluster serves requests in the order of their arrival, so a fault that is due to end does so before another
-    /// begins.
-    async fn begin(&mut self, work: impl Future<Output = FaultTaskResult> + Send + 'static) {
-        let mut work = Box::pin(work);
-        match poll!(&mut work) {
-            Poll::Ready(done) => self.working.spawn(ready(done)),
-            Poll::Pending => self.working.spawn(work),
-        };
-    }
 }
 
 impl Nemesis {
@@ -157,26 +122,22 @@ impl Nemesis {
     ///
     /// # Errors
     /// The schedule or the history cannot be written, which is a failure of the harness.
-    pub(crate) async fn run(mut self) -> Result<NemesisReport> {
+    pub(crate) async fn run(mut self, scheduler: FaultScheduler) -> Result<NemesisReport> {
         let mut state = NemesisState {
-            rng: target_rng(self.seed),
-            in_force: BTreeMap::new(),
+            executor: FaultExecutor::new(Arc::clone(&self.cluster), scheduler, self.seed),
             working: JoinSet::new(),
-            armed: None,
             watched: FuturesUnordered::new(),
-            stopped_node: None,
             leaders: self.cluster.leaders(),
-            report: NemesisReport::default(),
         };
-        self.save()?;
+        self.save(&state)?;
         loop {
-            let ending = Instant::now() >= self.end || self.stop.requested() || !self.cluster.crashes().is_empty();
+            let ending = Instant::now() >= self.end || self.is_cut_short();
             if ending {
-                self.scheduler.end();
+                state.executor.scheduler.end();
             }
             let progress =
                 RunProgress { leaders: *state.leaders.borrow_and_update(), acknowledged: *self.acknowledged.borrow() };
-            match self.scheduler.next(self.start.elapsed(), &progress) {
+            match state.executor.scheduler.next(self.start.elapsed(), &progress) {
                 Decision::Act(action) => self.act(action, &mut state).await?,
                 // Waits only for work in progress.
                 Decision::Wait(_) if ending => match state.working.join_next().await {
@@ -188,70 +149,25 @@ impl Nemesis {
                 Decision::Done => self.wait(Wait::default(), &mut state).await?,
             }
         }
-        if let Err(error) = self.cluster.heal_all().await {
-            state.report.unhealed = Some(error.to_string());
-        }
-        state.report.periods = self.scheduler.into_periods();
-        Ok(state.report)
+        state.executor.heal_all().await;
+        Ok(state.executor.into_report())
     }
 
+    /// Begins an action, and lets it go on in the background.
     async fn act(&mut self, action: Action, state: &mut NemesisState) -> Result<()> {
-        match action {
-            Action::Arm { step, failpoint } => match self.cluster.arm(&failpoint).await {
-                Ok(()) => state.armed = Some((step, failpoint)),
-                // No node will stop there, so the step is given up after its time limit.
-                Err(error) => tracing::warn!("{error}"),
-            },
-            Action::Observe { step, condition } => {
-                let sight = self.cluster.wait_for_condition(&condition);
-                state.watched.push(sight.map(move |node| (step, node)).boxed());
-            }
-            Action::Start { step, fault, held } => {
-                self.write(NemesisEvent::invoke("start", &fault)).await?;
-                let stopped_node = state.stopped_node.clone().filter(|_| held.is_some());
-                let cluster = Arc::clone(&self.cluster);
-                // Each fault has its own generator: faults that begin together do not influence each other's draws.
-                let mut rng = ChaCha8Rng::seed_from_u64(state.rng.random());
-                let start = async move {
-                    let outcome = cluster.start(&fault, &mut rng).await.map(Box::new);
-                    FaultTaskResult::Started { step, fault, stopped_node, outcome }
-                };
-                state.begin(start).await;
-            }
-            Action::Stop { step } => {
-                let active = state.in_force.remove(&step);
-                let active = active.expect("the scheduler stops only what it was told is in force");
-                let kind = active.fault.kind();
-                self.write(NemesisEvent::invoke("stop", &active.fault)).await?;
-                let cluster = Arc::clone(&self.cluster);
-                state
-                    .begin(async move { FaultTaskResult::Stopped { step, kind, outcome: cluster.stop(active).await } })
-                    .await;
-            }
-            Action::Disarm => self.release(state).await,
-            Action::GiveUp { step, fault, armed, why } => {
-                if armed {
-                    self.release(state).await;
-                }
-                tracing::info!("{fault}: {why}");
-                if self.requires_every_fault() {
-                    state.report.unproven.push(format!("{fault}: {why}"));
-                }
-                self.write(NemesisEvent::invoke("start", &fault)).await?;
-                self.write(NemesisEvent::result("start", fault.kind(), self.scheduler.number(step), Err(why))).await?;
-                self.save()?;
-            }
+        let observes = matches!(action, Action::Observe { .. });
+        let Some(mut task) = state.executor.act(action, self).await? else { return self.save(state) };
+        if observes {
+            state.watched.push(task);
+            return Ok(());
         }
+        // The cluster serves requests in the order of their arrival. So after this poll, a fault that is due to end
+        // does so before another begins.
+        match poll!(&mut task) {
+            Poll::Ready(done) => state.working.spawn(ready(done)),
+            Poll::Pending => state.working.spawn(task),
+        };
         Ok(())
-    }
-
-    /// Disarms the failpoint and resumes the node that has stopped there.
-    async fn release(&self, state: &mut NemesisState) {
-        (state.armed, state.stopped_node) = (None, None);
-        if let Err(error) = self.cluster.disarm().await {
-            tracing::warn!("{error}");
-            state.report.add_unproven(&error);
-        }
     }
 
     /// Waits until the scheduler may have another action.
@@ -265,17 +181,9 @@ impl Nemesis {
             Ok(_) = self.acknowledged.wait_for(|count| *count >= target) => None,
             Ok(()) = state.leaders.changed() => None,
             done = state.working.join_next(), if !state.working.is_empty() => done,
-            Some((step, node)) = state.watched.next() => {
-                tracing::info!("{node}: trigger reached");
-                self.scheduler.reached(step, &node);
-                None
-            }
-            process = self.cluster.wait_until_stopped(), if state.stopped_node.is_none() => {
-                if let Some((step, failpoint)) = state.armed.take() {
-                    tracing::info!("{} stopped at failpoint {}", process.node, value_name(&failpoint.point));
-                    self.scheduler.reached(step, &process.node);
-                    state.stopped_node = Some((process, failpoint));
-                }
+            Some(observed) = state.watched.next() => Some(Ok(observed)),
+            process = self.cluster.wait_until_stopped(), if !state.executor.holds_process() => {
+                state.executor.halted(&process.node, Some(&process));
                 None
             }
         };
@@ -285,90 +193,28 @@ impl Nemesis {
         }
     }
 
-    /// Records the result of an injection or recovery.
     async fn finish(&mut self, done: Result<FaultTaskResult, JoinError>, state: &mut NemesisState) -> Result<()> {
-        match done.map_err(|error| anyhow!("a fault's task panicked; this is a bug in grudge: {error}"))? {
-            FaultTaskResult::Started { step, fault, stopped_node, outcome } => {
-                let held = stopped_node.is_some();
-                self.started(step, &fault, stopped_node, outcome, state).await?;
-                if held {
-                    self.release(state).await;
-                }
-            }
-            FaultTaskResult::Stopped { step, kind, outcome } => {
-                let result = match outcome {
-                    Ok(gone) => Ok(receipt(&gone, None)?),
-                    Err(error) => {
-                        tracing::warn!("stop-{kind}: {error}");
-                        state.report.add_unproven(&error);
-                        Err(error.to_string())
-                    }
-                };
-                let time = self.write(NemesisEvent::result("stop", kind, self.scheduler.number(step), result)).await?;
-                self.scheduler.stopped(step, time);
-            }
-        }
-        self.save()
+        let done = done.map_err(|error| anyhow!("a fault's task panicked; this is a bug in grudge: {error}"))?;
+        // A fault is to follow its trigger at once.
+        let is_trigger = matches!(done, FaultTaskResult::Observed { .. });
+        state.executor.finish(done, self).await?;
+        if is_trigger { Ok(()) } else { self.save(state) }
     }
 
-    async fn started(
-        &mut self,
-        step: StepId,
-        fault: &Fault,
-        stopped_node: Option<(ProcessState, FailpointStop)>,
-        outcome: Result<Box<InjectedFault>, FaultError>,
-        state: &mut NemesisState,
-    ) -> Result<()> {
-        let number = self.scheduler.number(step);
-        let row = |result| NemesisEvent::result("start", fault.kind(), number, result);
-        match outcome {
-            Ok(active) => {
-                tracing::info!("{fault}: injected");
-                state.report.in_force += 1;
-                let time = self.write(row(Ok(receipt(&active.receipt, stopped_node)?))).await?;
-                self.scheduler.started(step, time, Ok(&active.fault));
-                state.in_force.insert(step, *active);
-            }
-            Err(error) => {
-                tracing::info!("{fault}: {error}");
-                match &error {
-                    FaultError::Inapplicable(why) if self.requires_every_fault() => {
-                        state.report.unproven.push(format!("{fault}: {why}"));
-                    }
-                    FaultError::Inapplicable(_) => {}
-                    error => state.report.add_unproven(error),
-                }
-                let time = self.write(row(Err(error.to_string()))).await?;
-                self.scheduler.started(step, time, Err(&error.to_string()));
-            }
-        }
-        Ok(())
+    fn save(&self, state: &NemesisState) -> Result<()> {
+        state.executor.scheduler.schedule().save(&self.schedule)
     }
+}
 
-    /// Returns true if a fault that is not injected leaves something untested: one of a script does, unless the run was
-    /// cut short, which is reported by itself.
-    fn requires_every_fault(&self) -> bool {
-        self.scheduler.is_scripted() && !self.stop.requested() && self.cluster.crashes().is_empty()
-    }
-
-    fn save(&self) -> Result<()> {
-        self.scheduler.schedule().save(&self.schedule)
-    }
-
-    /// Has a row written, and returns its time.
-    async fn write(&self, event: NemesisEvent) -> Result<Duration> {
+impl FaultLog for Nemesis {
+    async fn write(&mut self, event: NemesisEvent) -> Result<Duration> {
         let (written, time) = oneshot::channel();
         let gone = || anyhow!("the task that writes the history has ended");
         self.rows.send(NemesisRow { event, written }).map_err(|_| gone())?;
         time.await.map_err(|_| gone())
     }
-}
 
-/// A receipt as the value of its row, with the process that was stopped at a failpoint when the fault was injected.
-fn receipt(receipt: &Receipt, stopped_node: Option<(ProcessState, FailpointStop)>) -> Result<Value> {
-    let mut value = serde_json::to_value(receipt)?;
-    if let Some((process, failpoint)) = stopped_node {
-        value["held"] = serde_json::json!({ "process": process, "point": failpoint.point });
+    fn is_cut_short(&self) -> bool {
+        self.stop.requested() || !self.cluster.crashes().is_empty()
     }
-    Ok(value)
 }

@@ -66,7 +66,6 @@ async fn a_fault_that_takes_long_to_begin_keeps_no_other_from_ending() {
     let start = Instant::now();
     let nemesis = Nemesis {
         cluster: Arc::new(Slow { kills_ended: Semaphore::new(0) }),
-        scheduler: FaultScheduler::scripted(&script),
         schedule: folder.path().join("schedule.toml"),
         seed: 1,
         rows,
@@ -85,7 +84,9 @@ async fn a_fault_that_takes_long_to_begin_keeps_no_other_from_ending() {
         }
         history
     });
-    let report = timeout(Duration::from_secs(60), nemesis.run()).await.expect("no fault waits for another");
+    let report = timeout(Duration::from_secs(60), nemesis.run(FaultScheduler::scripted(&script)))
+        .await
+        .expect("no fault waits for another");
     assert_eq!(report.expect("the harness does not fail").in_force, 2);
     let history = history.await.expect("no panic");
     let done: Vec<_> = history.iter().filter(|row| row.0 == Kind::Ok).map(|row| (row.1.as_str(), row.2)).collect();

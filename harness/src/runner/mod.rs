@@ -164,7 +164,6 @@ impl Run {
         stop.forward(cutter.clone());
         let nemesis = Nemesis {
             cluster: Arc::clone(cluster),
-            scheduler: mem::take(&mut self.scheduler),
             schedule: self.schedule.clone(),
             seed: self.seed,
             rows,
@@ -176,7 +175,7 @@ impl Run {
         let (halt, halted) = stop::pair();
         cut.forward(halt.clone());
         let mut tasks = JoinSet::new();
-        tasks.spawn(run_nemesis(nemesis, Arc::clone(cluster), halt));
+        tasks.spawn(run_nemesis(nemesis, mem::take(&mut self.scheduler), Arc::clone(cluster), halt));
         let progress = ProgressLine::new(self.time, live.subscribe());
         let (lanes, start) = (self.history.with_file_name(store::LANES), history_file.moment(Duration::ZERO));
         let recording = async {
@@ -233,8 +232,13 @@ impl Run {
 }
 
 /// Runs the nemesis, and stops the workers if it failed or a node has crashed.
-async fn run_nemesis(nemesis: Nemesis, cluster: Arc<dyn Backend>, halt: Stopper) -> Result<NemesisReport> {
-    let report = nemesis.run().await;
+async fn run_nemesis(
+    nemesis: Nemesis,
+    scheduler: FaultScheduler,
+    cluster: Arc<dyn Backend>,
+    halt: Stopper,
+) -> Result<NemesisReport> {
+    let report = nemesis.run(scheduler).await;
     if report.is_err() || !cluster.crashes().is_empty() {
         halt.stop();
     }

@@ -4,9 +4,11 @@
 //! the event is passed on. The run's time begins when the cluster is ready, as on real processes.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use futures::FutureExt;
 use grudge_checkers::history::Kind;
 use grudge_nodes::command::NodeArgs;
 use grudge_nodes::kind::ReplicaKind;
@@ -16,23 +18,18 @@ use grudge_workloads::check::{Check, check_all};
 use grudge_workloads::generator::Generator;
 use grudge_workloads::operation::Invocation;
 use grudge_workloads::workload::Workload;
-use serde_json::Value;
 
 use super::SimulatedRun;
 use super::clients::TimeLimits;
-use super::inject::SimInjector;
+use super::inject::SimCluster;
 use super::memory_history::MemoryHistory;
 use super::panics::contain;
 use super::protocol::{SimReplica, SimWorkload};
 use super::replica_check::replicas;
-
 use super::workers::Workers;
 use crate::exit::Failure;
-use crate::fault::Fault;
 use crate::lanes::LaneEvent;
-use crate::nemesis::{
-    Action, Decision, FaultScheduler, LeaderDiscovery, NemesisEvent, NemesisReport, RunProgress, StepId, Wait,
-};
+use crate::nemesis::{Action, Decision, FaultExecutor, FaultLog, LeaderDiscovery, NemesisEvent, RunProgress, Wait};
 use crate::runner::checks::{self, CheckOptions};
 use crate::runner::core::{RunnerCore, STEP, UnrecoveredWorker, WIND_DOWN};
 use crate::runner::monitor::ViolationMonitor;
@@ -51,7 +48,7 @@ pub(super) fn play<P: SimReplica>(
     spec: &TestSpec,
     node: &NodeArgs,
     workload: Workload,
-    config: impl Fn(NodeArgs, Time) -> P::Config + 'static,
+    config: impl Fn(NodeArgs, Time) -> P::Config + Send + 'static,
 ) -> Result<SimulatedRun, Failure> {
     let clients = SimWorkload {
         name: workload.name,
@@ -74,11 +71,10 @@ pub(super) fn play<P: SimReplica>(
 }
 
 struct SimRun<P: SimReplica> {
-    world: World<P>,
+    cluster: Arc<SimCluster<P>>,
     core: RunnerCore<MemoryHistory>,
     workers: Workers<P>,
-    scheduler: FaultScheduler,
-    injector: SimInjector,
+    faults: FaultExecutor,
     lanes: Vec<LaneEvent>,
     /// The conditions under which the scheduler is asked again.
     wait: Wait,
@@ -87,9 +83,10 @@ struct SimRun<P: SimReplica> {
     /// Set if the scheduler has no more actions.
     scheduler_done: bool,
     progress: RunProgress,
-    report: NemesisReport,
     /// The beginning of the run.
     start: Time,
+    /// The time of the world.
+    time: Time,
 }
 
 impl<P: SimReplica> SimRun<P> {
@@ -100,45 +97,49 @@ impl<P: SimReplica> SimRun<P> {
         workload: SimWorkload,
         monitor: ViolationMonitor,
     ) -> Self {
-        let injector = SimInjector::new(spec.nodes, spec.seed);
+        let (ids, cluster) = (world.ids(), Arc::new(SimCluster::new(world, spec.seed)));
+        let names = cluster.lock().names.clone();
         let leaders = if kind.info().has_leader { LeaderDiscovery::Known } else { LeaderDiscovery::Unknown };
         let limits = TimeLimits { operation: spec::to_std(spec.timeout), ttl: spec::to_std(spec.ttl) };
         SimRun {
-            core: RunnerCore::new(MemoryHistory::default(), monitor, injector.names(), spec.concurrency),
-            workers: Workers::new(workload, limits, world.ids(), injector.names(), spec.concurrency),
-            scheduler: spec.scheduler(Some(kind), leaders),
-            injector,
+            core: RunnerCore::new(MemoryHistory::default(), monitor, &names, spec.concurrency),
+            workers: Workers::new(workload, limits, ids, &names, spec.concurrency),
+            faults: FaultExecutor::new(cluster.clone(), spec.scheduler(Some(kind), leaders), spec.seed),
             lanes: Vec::new(),
             wait: Wait::default(),
             has_event: true,
             scheduler_done: false,
             progress: RunProgress::default(),
-            report: NemesisReport::default(),
             start: Time::ZERO,
-            world,
+            time: Time::ZERO,
+            cluster,
         }
     }
 
     /// Waits until every node is ready, as a real run does; the run's time begins then.
     fn wait_until_ready(&mut self) {
-        let mut serving: BTreeMap<NodeId, bool> = self.world.ids().into_iter().map(|id| (id, false)).collect();
-        while self.world.now() < PATIENCE && !serving.values().all(|serves| *serves) {
-            self.run_world(PATIENCE);
-            for (_, node, event) in self.world.take_notices() {
+        let mut serving: BTreeMap<NodeId, bool> =
+            self.cluster.lock().world.ids().into_iter().map(|id| (id, false)).collect();
+        while self.time < PATIENCE && !serving.values().all(|serves| *serves) {
+            for (_, node, event) in self.run_world(PATIENCE) {
                 self.lanes.extend(LaneEvent::of_replica(Duration::ZERO, &node.to_string(), &event));
                 serving.insert(node, matches!(event, ReplicaEvent::Leading { .. } | ReplicaEvent::Following { .. }));
             }
         }
-        self.start = self.world.now();
+        self.start = self.time;
     }
 
-    /// Runs the world until there is an event, or until the limit. The world records violations itself.
-    fn run_world(&mut self, limit: Time) {
-        let _kept = contain(|| self.world.run_until_news(limit));
+    /// Runs the world until there is an event, or until the limit, and returns the events of the replicas. The world
+    /// records violations itself.
+    fn run_world(&mut self, limit: Time) -> Vec<(Time, NodeId, ReplicaEvent)> {
+        let world = &mut self.cluster.lock().world;
+        let _kept = contain(|| world.run_until_news(limit));
+        self.time = world.now();
+        world.take_notices()
     }
 
     fn now(&self) -> Duration {
-        self.world.now() - self.start
+        self.time - self.start
     }
 
     /// Runs clients and faults until the generator has no more operations and all faults have ended.
@@ -149,7 +150,7 @@ impl<P: SimReplica> SimRun<P> {
         while self.now() < end {
             let violation = self.core.violation().is_some();
             if !ending && (violation || self.now() >= time) {
-                self.scheduler.end();
+                self.faults.scheduler.end();
                 (ending, self.has_event) = (true, true);
             }
             self.run_nemesis(generator)?;
@@ -160,7 +161,7 @@ impl<P: SimReplica> SimRun<P> {
             self.advance(if ending { wake } else { wake.min(time) }, generator)?;
         }
         self.await_calls(end, generator)?;
-        contain(|| self.world.calm());
+        at_once(self.faults.heal_all());
         Ok(())
     }
 
@@ -171,7 +172,8 @@ impl<P: SimReplica> SimRun<P> {
         generator: &mut dyn Generator<Invocation>,
         recovery: Duration,
     ) -> Result<Option<Vec<UnrecoveredWorker>>> {
-        if self.world.ids().into_iter().any(|node| self.world.death(node) == Some(Death::Broken)) {
+        let nodes = self.cluster.lock().world.ids();
+        if nodes.into_iter().any(|node| self.cluster.lock().world.death(node) == Some(Death::Broken)) {
             return Ok(None);
         }
         let end = self.now() + recovery;
@@ -200,7 +202,7 @@ impl<P: SimReplica> SimRun<P> {
     fn dispatch(&mut self, generator: &mut dyn Generator<Invocation>, end: Duration) -> Result<Duration> {
         let round = self.core.dispatch(generator, end)?;
         for (worker, invocation) in round.calls {
-            self.workers.start(&mut self.world, worker, invocation);
+            self.workers.start(&mut self.cluster.lock().world, worker, invocation);
         }
         // An operation that needs no server has ended already, and its worker is free again.
         Ok(if self.complete(generator)? { round.wake.min(self.now() + STEP) } else { round.wake })
@@ -210,16 +212,18 @@ impl<P: SimReplica> SimRun<P> {
     fn advance(&mut self, until: Duration, generator: &mut dyn Generator<Invocation>) -> Result<()> {
         let until = self.wait.until.map_or(until, |wait| until.min(wait));
         let limit = (self.start + until).min(self.workers.wake());
-        self.run_world(limit);
+        let notices = self.run_world(limit);
         let now = self.now();
         self.core.history_mut().set(now);
-        for (_, node, event) in self.world.take_notices() {
+        for (_, node, event) in notices {
             self.notice(node, &event);
         }
-        for arrival in self.world.take_arrivals() {
-            self.workers.arrive(&mut self.world, arrival);
+        let mut cluster = self.cluster.lock();
+        for arrival in cluster.world.take_arrivals() {
+            self.workers.arrive(&mut cluster.world, arrival);
         }
-        self.workers.tick(&mut self.world);
+        self.workers.tick(&mut cluster.world);
+        drop(cluster);
         self.complete(generator).map(drop)
     }
 
@@ -242,11 +246,9 @@ impl<P: SimReplica> SimRun<P> {
                 self.progress.leaders += 1;
                 self.has_event = true;
             }
-            ReplicaEvent::Reached(_) => {
-                if let Some(step) = contain(|| self.injector.halted(&mut self.world, node)) {
-                    self.scheduler.reached(step, &node.to_string());
-                    self.has_event = true;
-                }
+            ReplicaEvent::Reached(_) if contain(|| self.cluster.lock().halted(node)) => {
+                self.faults.halted(&node.to_string(), None);
+                self.has_event = true;
             }
             _ => {}
         }
@@ -262,7 +264,7 @@ impl<P: SimReplica> SimRun<P> {
         }
         self.has_event = false;
         loop {
-            match self.scheduler.next(now, &self.progress) {
+            match self.faults.scheduler.next(now, &self.progress) {
                 Decision::Act(action) => self.act(action, generator)?,
                 Decision::Wait(wait) => {
                     (self.wait, self.scheduler_done) = (wait, false);
@@ -277,73 +279,21 @@ impl<P: SimReplica> SimRun<P> {
     }
 
     fn act(&mut self, action: Action, generator: &mut dyn Generator<Invocation>) -> Result<()> {
-        match action {
-            Action::Arm { step, failpoint } => self.injector.arm(&mut self.world, step, failpoint),
-            // Tests with such triggers were refused before.
-            Action::Observe { condition, .. } => {
-                tracing::warn!("this trigger is not supported in simulation: {condition}")
-            }
-            Action::Start { step, fault, held } => {
-                self.core.nemesis(NemesisEvent::invoke("start", &fault), Some(generator))?;
-                match contain(|| self.injector.start(&mut self.world, step, &fault)) {
-                    Ok((exact, receipt)) => {
-                        self.report.in_force += 1;
-                        let time =
-                            self.record("start", step, &fault, Ok(serde_json::to_value(&receipt)?), generator)?;
-                        self.scheduler.started(step, time, Ok(&exact));
-                    }
-                    Err(why) => {
-                        let time = self.record("start", step, &fault, Err(why.clone()), generator)?;
-                        self.scheduler.started(step, time, Err(&why));
-                    }
-                }
-                if held.is_some() {
-                    contain(|| self.injector.disarm(&mut self.world));
-                }
-            }
-            Action::Stop { step } => {
-                let (fault, receipt) = contain(|| self.injector.stop(&mut self.world, step));
-                self.core.nemesis(NemesisEvent::invoke("stop", &fault), Some(generator))?;
-                let time = self.record("stop", step, &fault, Ok(serde_json::to_value(&receipt)?), generator)?;
-                self.scheduler.stopped(step, time);
-            }
-            Action::Disarm => contain(|| self.injector.disarm(&mut self.world)),
-            Action::GiveUp { step, fault, armed, why } => {
-                if armed {
-                    contain(|| self.injector.disarm(&mut self.world));
-                }
-                self.core.nemesis(NemesisEvent::invoke("start", &fault), Some(generator))?;
-                self.record("start", step, &fault, Err(why), generator)?;
-            }
+        let log = &mut SimLog { core: &mut self.core, generator };
+        match at_once(self.faults.act(action, log))? {
+            Some(task) => at_once(self.faults.finish(at_once(task), log)),
+            None => Ok(()),
         }
-        Ok(())
-    }
-
-    /// Records the result of a step, and returns its time. A fault of a script that was not injected leaves something
-    /// untested, unless the run was cut short.
-    fn record(
-        &mut self,
-        verb: &str,
-        step: StepId,
-        fault: &Fault,
-        result: Result<Value, String>,
-        generator: &mut dyn Generator<Invocation>,
-    ) -> Result<Duration> {
-        if self.scheduler.is_scripted() && self.core.violation().is_none() {
-            self.report.unproven.extend(result.as_ref().err().map(|why| format!("{fault}: {why}")));
-        }
-        let event = NemesisEvent::result(verb, fault.kind(), self.scheduler.number(step), result);
-        self.core.nemesis(event, Some(generator))
     }
 
     fn judge(self, spec: &TestSpec, unrecovered: Option<Vec<UnrecoveredWorker>>, checks: Vec<Check>) -> SimulatedRun {
-        let wanted = !self.scheduler.is_empty();
-        let schedule = self.scheduler.schedule().clone();
-        let simulated = self.world.now();
-        let violations = self.world.violations().to_vec();
+        let wanted = !self.faults.scheduler.is_empty();
+        let schedule = self.faults.scheduler.schedule().clone();
+        let simulated = self.time;
+        let violations = self.cluster.lock().world.violations().to_vec();
         let violation = self.core.violation().cloned();
         let history = self.core.into_history().into_history();
-        let report = NemesisReport { periods: self.scheduler.into_periods(), ..self.report };
+        let report = self.faults.into_report();
         let outcome = RunOutcome { nemesis: report, crashes: Vec::new(), unrecovered, interrupted: false, violation };
         let options =
             CheckOptions { faults: wanted, recovery: spec::to_std(spec.recovery), require: spec.require, any_of: None };
@@ -352,4 +302,24 @@ impl<P: SimReplica> SimRun<P> {
         judgements.extend(checks::harness(&history, &outcome, options));
         SimulatedRun { history, judgements, lanes: self.lanes, schedule, violations, simulated, wall: Duration::ZERO }
     }
+}
+
+/// The history of a simulated run, with the generator that sees its rows.
+struct SimLog<'a> {
+    core: &'a mut RunnerCore<MemoryHistory>,
+    generator: &'a mut dyn Generator<Invocation>,
+}
+
+impl FaultLog for SimLog<'_> {
+    async fn write(&mut self, event: NemesisEvent) -> Result<Duration> {
+        self.core.nemesis(event, Some(self.generator))
+    }
+
+    fn is_cut_short(&self) -> bool {
+        self.core.violation().is_some()
+    }
+}
+
+fn at_once<T>(work: impl Future<Output = T>) -> T {
+    work.now_or_never().expect("simulated faults take no time, and triggers that would were refused")
 }

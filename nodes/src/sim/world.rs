@@ -30,8 +30,8 @@ use failpoints::ArmedFailpoint;
 /// Maximum number of violations that are kept; later ones are mostly consequences.
 const MOST_VIOLATIONS: usize = 32;
 
-type Configure<R> = Box<dyn Fn(NodeId, u64, Time) -> <R as Replica>::Config>;
-type Invariant<R> = Box<dyn Fn(&[(NodeId, &R)]) -> Result<(), String>>;
+type Configure<R> = Box<dyn Fn(NodeId, u64, Time) -> <R as Replica>::Config + Send>;
+type Invariant<R> = Box<dyn Fn(&[(NodeId, &R)]) -> Result<(), String> + Send>;
 
 /// A simulated cluster.
 pub struct World<R: Replica> {
@@ -126,7 +126,7 @@ enum ProcessInput<R: Replica> {
 
 impl<R: Replica> World<R> {
     /// Starts all nodes at virtual time 0. `configure` returns the configuration for each life of a node, from 1.
-    pub fn new(seed: u64, configure: impl Fn(NodeId, u64) -> R::Config + 'static, options: SimOptions) -> Self {
+    pub fn new(seed: u64, configure: impl Fn(NodeId, u64) -> R::Config + Send + 'static, options: SimOptions) -> Self {
         World::with_wall_clocks(seed, move |node, life, _| configure(node, life), options)
     }
 
@@ -134,7 +134,7 @@ impl<R: Replica> World<R> {
     /// reading of the node's wall clock, as time since 1970.
     pub fn with_wall_clocks(
         seed: u64,
-        configure: impl Fn(NodeId, u64, Time) -> R::Config + 'static,
+        configure: impl Fn(NodeId, u64, Time) -> R::Config + Send + 'static,
         options: SimOptions,
     ) -> Self {
         let ids: Vec<NodeId> = (1..=options.nodes).map(NodeId).collect();
@@ -184,7 +184,7 @@ impl<R: Replica> World<R> {
     pub fn invariant(
         &mut self,
         name: impl Into<String>,
-        holds: impl Fn(&[(NodeId, &R)]) -> Result<(), String> + 'static,
+        holds: impl Fn(&[(NodeId, &R)]) -> Result<(), String> + Send + 'static,
     ) {
         self.invariants.push((name.into(), Box::new(holds)));
     }

@@ -1,8 +1,5 @@
 //! Tests of the effects of each fault.
 
-use std::cell::RefCell;
-use std::rc::Rc;
-
 use super::*;
 
 const N1: NodeId = NodeId(1);
@@ -55,10 +52,9 @@ fn a_wall_clock_jumps_and_no_timer_notices() {
 
 #[test]
 fn a_life_begins_with_what_the_wall_clock_shows_then() {
-    let seen = Rc::new(RefCell::new(Vec::new()));
-    let walls = Rc::clone(&seen);
+    let (walls, seen) = std::sync::mpsc::channel();
     let configure = move |id, _life, wall| {
-        walls.borrow_mut().push(wall);
+        walls.send(wall).expect("the test receives");
         Config { id, peers: Vec::new(), flaw: Flaw::None }
     };
     let mut world: World<Toy> = World::with_wall_clocks(1, configure, SimOptions::calm(1));
@@ -71,7 +67,7 @@ fn a_life_begins_with_what_the_wall_clock_shows_then() {
     again(&mut world);
     world.correct_clocks(N1);
     again(&mut world);
-    let seen = seen.borrow();
+    let seen = Vec::from_iter(seen.try_iter());
     assert_eq!([seen[1], seen[2]], [seen[0] - SECOND * 59, seen[0] + SECOND * 2]);
 }
 
