@@ -1,7 +1,7 @@
 //! The workers in simulated time: each has a client of its node, and a new one when the client has died.
 
 use std::collections::BTreeMap;
-use std::mem::take;
+use std::mem::{replace, take};
 use std::sync::Arc;
 
 use grudge_nodes::replica::{ClientId, NodeId, Time};
@@ -24,6 +24,8 @@ pub(super) struct Workers<P: SimReplica> {
     /// The worker and the client's own number for each connection.
     owners: BTreeMap<ClientId, (usize, ConnectionId)>,
     completions: Vec<Completion>,
+    /// The earliest `wake` of a worker.
+    wake: Time,
 }
 
 struct SimWorker<P: SimReplica> {
@@ -34,6 +36,8 @@ struct SimWorker<P: SimReplica> {
     connections: Vec<ClientId>,
     /// Set while its client performs an operation.
     calling: bool,
+    /// The time for which its client waits.
+    wake: Time,
 }
 
 impl<P: SimReplica> Workers<P> {
@@ -45,8 +49,13 @@ impl<P: SimReplica> Workers<P> {
         names: &[String],
         concurrency: usize,
     ) -> Workers<P> {
-        let state =
-            |i: usize| SimWorker { home: i % nodes.len(), client: None, connections: Vec::new(), calling: false };
+        let state = |i: usize| SimWorker {
+            home: i % nodes.len(),
+            client: None,
+            connections: Vec::new(),
+            calling: false,
+            wake: Time::MAX,
+        };
         let workers = (0..concurrency).map(state).collect();
         Workers {
             workload,
@@ -56,6 +65,7 @@ impl<P: SimReplica> Workers<P> {
             nodes,
             owners: BTreeMap::new(),
             completions: Vec::new(),
+            wake: Time::MAX,
         }
     }
 
@@ -87,6 +97,9 @@ impl<P: SimReplica> Workers<P> {
     /// Continues the clients for which it is time.
     pub(super) fn tick(&mut self, world: &mut World<P>) {
         let now = world.now();
+        if now < self.wake {
+            return;
+        }
         for worker in 0..self.workers.len() {
             if let Some(client) = &mut self.workers[worker].client
                 && client.wake() <= now
@@ -99,7 +112,7 @@ impl<P: SimReplica> Workers<P> {
 
     /// The earliest time for which a client waits.
     pub(super) fn wake(&self) -> Time {
-        self.workers.iter().filter_map(|state| state.client.as_ref().map(SimClient::wake)).min().unwrap_or(Time::MAX)
+        self.wake
     }
 
     /// The operations that have ended.
@@ -144,6 +157,12 @@ impl<P: SimReplica> Workers<P> {
                 self.owners.remove(&connection);
                 disconnect(world, connection);
             }
+        }
+        let before = replace(&mut state.wake, state.client.as_ref().map_or(Time::MAX, SimClient::wake));
+        if state.wake <= self.wake {
+            self.wake = state.wake;
+        } else if before == self.wake {
+            self.wake = self.workers.iter().map(|state| state.wake).min().unwrap_or(Time::MAX);
         }
     }
 }

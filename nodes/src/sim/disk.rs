@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::chaos::Crash;
 use crate::outbox::LogWrite;
-use crate::wal::Recovered;
+use crate::snapshot::Checkpoint;
 
 /// The number of fsyncs of the log that pass while a snapshot with pieces is written.
 const SNAPSHOT_FSYNCS: u32 = 10;
@@ -30,9 +30,10 @@ pub struct DiskFaults {
 
 #[derive(Debug)]
 pub(super) struct SimDisk<T> {
-    durable: Recovered<T>,
+    /// Its pieces are encoded only for a restart: most snapshots are never read.
+    durable: Checkpoint<T>,
     /// The log without the snapshot that is being written, and the number of fsyncs until that is durable.
-    uncompacted: Option<(Recovered<T>, u32)>,
+    uncompacted: Option<(Checkpoint<T>, u32)>,
     /// The writes of this life that are not durable, oldest first. The first one has the number `synced + 1`.
     volatile: VecDeque<LogWrite<T>>,
     synced: u64,
@@ -47,7 +48,7 @@ pub(super) struct FsyncError;
 impl<T: Clone> SimDisk<T> {
     pub(super) fn new() -> Self {
         SimDisk {
-            durable: Recovered::default(),
+            durable: Vec::new().into(),
             uncompacted: None,
             volatile: VecDeque::new(),
             synced: 0,
@@ -129,10 +130,8 @@ impl<T: Clone> SimDisk<T> {
                 self.durable.records.extend(records);
             }
             LogWrite::Rewrite(checkpoint) => {
-                let (pieces, late) =
-                    (checkpoint.encode_pieces().collect(), checkpoint.redundant && checkpoint.pieces.is_some());
-                let before =
-                    std::mem::replace(&mut self.durable, Recovered { records: checkpoint.records, pieces, torn: 0 });
+                let late = checkpoint.redundant && checkpoint.pieces.is_some();
+                let before = std::mem::replace(&mut self.durable, checkpoint);
                 self.uncompacted = late.then_some((before, SNAPSHOT_FSYNCS));
             }
         }
@@ -163,7 +162,7 @@ impl<T: Clone> SimDisk<T> {
     }
 
     pub(super) fn snapshot_pieces(&self) -> Vec<Bytes> {
-        self.durable.pieces.clone()
+        self.durable.encode_pieces().collect()
     }
 }
 
