@@ -146,7 +146,7 @@ impl ReplicaVisitor for NodeProcess<'_> {
         let NodeProcess { args, id, runtime } = self;
         let members = args.etcd_members();
         runtime.block_on(replica::<kv::KvReplica<L>, _, _>(args, id, args.kv_config(), |handle, listener| async {
-            etcd::serve(handle, members, listener).await.context("the etcd front end failed")
+            match etcd::serve(handle, members, listener).await {}
         }))
     }
 
@@ -157,9 +157,7 @@ impl ReplicaVisitor for NodeProcess<'_> {
             id,
             args.znode_config(wall_ms()?),
             |handle, listener| async {
-                // All clients of a test come from one address.
-                let options = zookeeper::ConnectionLimits { max_connections: 0 };
-                zookeeper::serve(listener, handle, options).await.context("the ZooKeeper front end failed")
+                zookeeper::serve(listener, handle).await.context("the ZooKeeper front end failed")
             },
         ))
     }

@@ -5,6 +5,7 @@ pub mod agreement;
 pub mod bugs;
 pub mod command;
 mod commit;
+mod connections;
 pub mod driver;
 mod encoding;
 pub mod etcd;

@@ -16,12 +16,12 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::failpoint::Failpoint;
 use crate::snapshot::Checkpoint;
+use crate::wal::Recovered;
 
 /// Time since the driver started the replica. Monotonic; in the simulator it may start at any value.
 pub type Time = Duration;
@@ -141,11 +141,8 @@ pub trait Replica: Sized + Debug + Send + 'static {
     /// A reply to a client.
     type Reply: Clone + Debug + Send + 'static;
 
-    /// Starts a replica from the durable records of its earlier lives, oldest first; there are none on the first start.
-    fn recover(config: Self::Config, now: Time, records: Vec<Self::Record>) -> Self;
-
-    /// Completes [`Replica::recover`] with the pieces of the last [`Checkpoint`].
-    fn recover_pieces(&mut self, _pieces: Vec<Bytes>) {}
+    /// Starts a replica from the durable writes of its earlier lives; there are none on the first start.
+    fn recover(config: Self::Config, now: Time, stored: Recovered<Self::Record>) -> Self;
 
     /// True for a reply that is right whether or not the writes before it become durable.
     fn may_overtake(_reply: &Self::Reply) -> bool {

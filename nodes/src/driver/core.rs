@@ -51,6 +51,8 @@ pub(super) struct ReplicaTask<R: Replica> {
     writes: WriteQueue<R::Record>,
     peers: PeerQueues<R::Message>,
     clients: BTreeMap<ClientId, mpsc::Sender<R::Reply>>,
+    /// The clients that wait for a single reply.
+    askers: BTreeMap<ClientId, oneshot::Sender<R::Reply>>,
     failpoint_file: FailpointFile,
     /// The event file, if any.
     events: Option<events::EventWriter>,
@@ -110,7 +112,7 @@ impl<R: Replica> ReplicaTask<R> {
         failpoint_file: FailpointFile,
         events: Option<events::EventWriter>,
     ) -> Self {
-        let (outputs, batch, halt, clients) = Default::default();
+        let (outputs, batch, halt, clients, askers) = Default::default();
         ReplicaTask {
             id,
             started: Instant::now(),
@@ -121,6 +123,7 @@ impl<R: Replica> ReplicaTask<R> {
             writes,
             peers,
             clients,
+            askers,
             failpoint_file,
             events,
         }
@@ -148,8 +151,7 @@ impl<R: Replica> ReplicaTask<R> {
         stored: Recovered<R::Record>,
         inbox: &mut Inbox<R>,
     ) -> Result<std::convert::Infallible, StopReason> {
-        let mut replica = catch_panic(|| R::recover(config, Duration::ZERO, stored.records))?;
-        catch_panic(|| replica.recover_pieces(stored.pieces))?;
+        let mut replica = catch_panic(|| R::recover(config, Duration::ZERO, stored))?;
         self.started = Instant::now();
         let (mut ticked, mut turn) = (self.started, self.started);
         loop {
@@ -188,7 +190,14 @@ impl<R: Replica> ReplicaTask<R> {
                 WakeReason::Client(FromClient::Request { client, request }) => {
                     self.step(&mut replica, Input::Request { client, request })?;
                 }
+                WakeReason::Client(FromClient::Ask { client, request, reply }) => {
+                    if !reply.is_closed() {
+                        self.askers.insert(client, reply);
+                    }
+                    self.step(&mut replica, Input::Request { client, request })?;
+                }
                 WakeReason::Gone(client) => {
+                    self.askers.remove(&client);
                     self.clients.remove(&client);
                 }
                 WakeReason::Synced(Ok(upto)) => {
@@ -278,11 +287,10 @@ impl<R: Replica> ReplicaTask<R> {
     /// Sends a reply to a client. A client whose queue is full is disconnected, so that no reply is missing in the
     /// middle of a session.
     fn reply(&mut self, client: ClientId, reply: R::Reply) {
-        let refused = match self.clients.get(&client) {
-            Some(replies) => replies.try_send(reply).is_err(),
-            None => false,
-        };
-        if refused {
+        if let Some(asker) = self.askers.remove(&client) {
+            // It may have left just now.
+            let _ = asker.send(reply);
+        } else if self.clients.get(&client).is_some_and(|replies| replies.try_send(reply).is_err()) {
             self.clients.remove(&client);
         }
     }

@@ -4,7 +4,7 @@ use std::io;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt};
 
 use crate::encoding;
 use crate::replica::NodeId;
@@ -69,7 +69,15 @@ pub(crate) fn put<T: Serialize>(bytes: &mut Vec<u8>, value: &T) -> Result<(), St
 }
 
 /// Reads a frame; `None` at the end of the stream.
-pub(crate) async fn get<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<T>> {
+pub(crate) async fn get<T: DeserializeOwned>(stream: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Option<T>> {
+    // Most frames are in the buffer as a whole, and need no copy.
+    if let Some((length, rest)) = stream.fill_buf().await?.split_first_chunk()
+        && let Some(body) = rest.get(..u32::from_le_bytes(*length) as usize)
+    {
+        let (value, used) = (decode(body), length.len() + body.len());
+        stream.consume(used);
+        return value.map(Some);
+    }
     get_at_most(stream, LONGEST).await
 }
 
@@ -77,7 +85,6 @@ async fn get_at_most<T: DeserializeOwned>(
     stream: &mut (impl AsyncRead + Unpin),
     longest: usize,
 ) -> io::Result<Option<T>> {
-    let bad = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
     let length = match stream.read_u32_le().await {
         Ok(length) => length as usize,
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
@@ -92,5 +99,13 @@ async fn get_at_most<T: DeserializeOwned>(
     if body.len() < length {
         return Ok(None);
     }
-    postcard::from_bytes(&body).map(Some).map_err(|error| bad(format!("cannot decode a frame: {error}")))
+    decode(&body).map(Some)
+}
+
+pub(super) fn bad(what: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, what)
+}
+
+fn decode<T: DeserializeOwned>(body: &[u8]) -> io::Result<T> {
+    postcard::from_bytes(body).map_err(|error| bad(format!("cannot decode a frame: {error}")))
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::replica::{ClientId, Replica};
 
@@ -51,15 +51,30 @@ pub struct Requests<R: Replica> {
 /// The receiver of a client's replies.
 #[derive(Debug)]
 pub struct Replies<R: Replica> {
-    client: ClientId,
     receiver: mpsc::Receiver<R::Reply>,
-    gone: mpsc::UnboundedSender<ClientId>,
+    _departure: Departure,
 }
+
+/// Tells the core on drop that a client has left, unless it was emptied.
+#[derive(Debug)]
+struct Departure(Option<(ClientId, mpsc::UnboundedSender<ClientId>)>);
 
 #[derive(Debug)]
 pub(super) enum FromClient<R: Replica> {
-    Connect { client: ClientId, replies: mpsc::Sender<R::Reply> },
-    Request { client: ClientId, request: R::Request },
+    Connect {
+        client: ClientId,
+        replies: mpsc::Sender<R::Reply>,
+    },
+    Request {
+        client: ClientId,
+        request: R::Request,
+    },
+    /// The only request of a client, which costs less than a session.
+    Ask {
+        client: ClientId,
+        request: R::Request,
+        reply: oneshot::Sender<R::Reply>,
+    },
 }
 
 /// The receiving ends of the core.
@@ -80,13 +95,13 @@ impl<R: Replica> Handle<R> {
     /// # Errors
     /// [`Stopped`].
     pub async fn connect(&self) -> Result<ClientSession<R>, Stopped> {
-        let client = ClientId(self.last.fetch_add(1, Ordering::Relaxed) + 1);
+        let (client, _departure) = self.new_client();
         let (replies, receiver) = mpsc::channel(REPLIES);
         self.requests.send(FromClient::Connect { client, replies }).await.map_err(|_| Stopped)?;
         Ok(ClientSession {
             client,
             requests: Requests { client, sender: self.requests.clone() },
-            replies: Replies { client, receiver, gone: self.gone.clone() },
+            replies: Replies { receiver, _departure },
         })
     }
 
@@ -95,9 +110,16 @@ impl<R: Replica> Handle<R> {
     /// # Errors
     /// [`Stopped`], also if the replica stops before it replies.
     pub async fn ask(&self, request: R::Request) -> Result<R::Reply, Stopped> {
-        let mut conversation = self.connect().await?;
-        conversation.requests.send(request).await?;
-        conversation.replies.next().await.ok_or(Stopped)
+        let ((client, mut departure), (reply, replied)) = (self.new_client(), oneshot::channel());
+        self.requests.send(FromClient::Ask { client, request, reply }).await.map_err(|_| Stopped)?;
+        let reply = replied.await.map_err(|_| Stopped);
+        departure.0.take();
+        reply
+    }
+
+    fn new_client(&self) -> (ClientId, Departure) {
+        let client = ClientId(self.last.fetch_add(1, Ordering::Relaxed) + 1);
+        (client, Departure(Some((client, self.gone.clone()))))
     }
 }
 
@@ -119,9 +141,11 @@ impl<R: Replica> Replies<R> {
     }
 }
 
-impl<R: Replica> Drop for Replies<R> {
+impl Drop for Departure {
     fn drop(&mut self) {
-        // A stopped replica has no receiver.
-        let _ = self.gone.send(self.client);
+        if let Some((client, gone)) = &self.0 {
+            // A stopped replica has no receiver.
+            let _ = gone.send(*client);
+        }
     }
 }

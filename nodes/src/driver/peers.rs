@@ -24,7 +24,7 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
-use super::frame::{self, Handshake};
+use super::frame::{self, Handshake, bad};
 use super::{DriverOptions, PeerSecret};
 use crate::replica::{NodeId, Replica};
 
@@ -43,6 +43,8 @@ const MAX_MESSAGE_AGE: Duration = Duration::from_millis(200);
 const WRITE_SIZE: usize = 64 << 10;
 /// Maximum time until the handshake of a new connection.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of connections beyond one for each peer; further ones wait.
+const MOST_STRANGERS: usize = 64;
 
 /// The network tasks, which end when this is dropped.
 #[derive(Debug)]
@@ -234,7 +236,7 @@ where
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
-            accepted = listener.accept() => match accepted {
+            accepted = listener.accept(), if connections.len() < state.known.len() + MOST_STRANGERS => match accepted {
                 Ok((stream, address)) => {
                     let (state, messages) = (Arc::clone(&state), messages.clone());
                     let (abort_handle_in, abort_handle) = tokio::sync::oneshot::channel();
@@ -267,7 +269,6 @@ async fn read_frames<M: DeserializeOwned>(
     abort_handle: AbortHandle,
     messages: mpsc::Sender<(NodeId, M)>,
 ) -> io::Result<()> {
-    let bad = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
     let hello = timeout(HANDSHAKE_TIMEOUT, Handshake::read(&mut stream)).await;
     let Some(hello) = hello.map_err(|_| bad("it sent no handshake in time".to_owned()))?? else { return Ok(()) };
     hello.check(&state.cluster, state.id).map_err(bad)?;

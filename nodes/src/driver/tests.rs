@@ -13,6 +13,7 @@ use super::frame::Handshake;
 use super::*;
 use crate::failpoint::Failpoint;
 use crate::replica::{ClientId, Input, Output, ReplicaEvent, Time};
+use crate::wal::Recovered;
 
 /// Time limit for every expectation; generous, so that a loaded machine does not fail a test.
 const LONG: Duration = Duration::from_secs(30);
@@ -60,7 +61,7 @@ impl Replica for Toy {
     type Request = Ask;
     type Reply = Vec<u64>;
 
-    fn recover(config: Config, now: Time, records: Vec<u64>) -> Self {
+    fn recover(config: Config, now: Time, Recovered { records, .. }: Recovered<u64>) -> Self {
         Toy { config, durable: records, heard: Vec::new(), waiting: Vec::new(), wake: now }
     }
 

@@ -16,13 +16,21 @@ mod service;
 mod watch;
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures::TryFutureExt;
+use hyper::body::Incoming;
+use hyper::server::conn::http2;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::net::TcpListener;
-use tonic::transport::Server;
-use tonic::transport::server::TcpIncoming;
+use tower::Service;
 
+use self::api::etcdserverpb::{cluster_server, kv_server, lease_server, maintenance_server, watch_server};
+use crate::connections;
 use crate::driver::Handle;
 use crate::kv::api::{KvReply, KvRequest, MAX_REQUEST_BYTES};
 use crate::replica::{NodeId, Replica};
@@ -49,28 +57,34 @@ pub struct Members {
     pub members: BTreeMap<NodeId, (SocketAddr, SocketAddr)>,
 }
 
-/// Serves clients on a listener until the process ends.
-///
-/// # Errors
-/// If the listener fails.
-pub async fn serve<R>(handle: Handle<R>, members: Members, listener: TcpListener) -> Result<(), tonic::transport::Error>
+/// Serves clients until the future is dropped, which ends their connections.
+pub async fn serve<R>(handle: Handle<R>, members: Members, listener: TcpListener) -> Infallible
 where
     R: Replica<Request = KvRequest, Reply = KvReply>,
 {
-    use api::etcdserverpb::{
-        cluster_server::ClusterServer, kv_server::KvServer, lease_server::LeaseServer,
-        maintenance_server::MaintenanceServer, watch_server::WatchServer,
+    let service = Arc::new(EtcdService::new(handle, members));
+    let route = service_fn(move |call: http::Request<Incoming>| {
+        let service = Arc::clone(&service);
+        let response = match call.uri().path().split('/').nth(1) {
+            Some(watch_server::SERVICE_NAME) => watch_server::WatchServer::from_arc(service).call(call),
+            Some(lease_server::SERVICE_NAME) => lease_server::LeaseServer::from_arc(service).call(call),
+            Some(cluster_server::SERVICE_NAME) => cluster_server::ClusterServer::from_arc(service).call(call),
+            Some(maintenance_server::SERVICE_NAME) => {
+                maintenance_server::MaintenanceServer::from_arc(service).call(call)
+            }
+            // Like each of them, it answers `Unimplemented` to a path that is not its own.
+            _ => kv_server::KvServer::from_arc(service)
+                .max_decoding_message_size(MAX_REQUEST_BYTES + OVERHEAD)
+                .call(call),
+        };
+        response.map_ok(large::stream_body)
+    });
+    let mut http = http2::Builder::new(TokioExecutor::new());
+    http.timer(TokioTimer::new()).keep_alive_interval(PING).keep_alive_timeout(PING);
+    http.max_concurrent_streams(None).auto_date_header(false);
+    let serve = |stream, from| {
+        http.serve_connection(TokioIo::new(stream), route.clone())
+            .unwrap_or_else(move |error| tracing::debug!(%from, %error, "connection lost"))
     };
-    let service = EtcdService::new(handle, members);
-    Server::builder()
-        .http2_keepalive_interval(Some(PING))
-        .http2_keepalive_timeout(Some(PING))
-        .layer(tower::util::MapResponseLayer::new(large::stream_body))
-        .add_service(KvServer::new(service.clone()).max_decoding_message_size(MAX_REQUEST_BYTES + OVERHEAD))
-        .add_service(WatchServer::new(service.clone()))
-        .add_service(LeaseServer::new(service.clone()))
-        .add_service(ClusterServer::new(service.clone()))
-        .add_service(MaintenanceServer::new(service))
-        .serve_with_incoming(TcpIncoming::from(listener).with_nodelay(Some(true)))
-        .await
+    connections::accept(listener, connections::limit(), serve).await
 }

@@ -22,6 +22,7 @@ use crate::etcd::api::etcdserverpb as wire;
 use crate::etcd::convert;
 use crate::replica::{ClientId, Input, NodeId, Output, Replica, Time};
 use crate::snapshot::{SnapshotState, decode_head, encode_head};
+use crate::wal::Recovered;
 use crate::zookeeper::wire::{decode_connect, decode_request, encode_reply};
 use crate::{events, kv, raft, wal, zab, znode};
 
@@ -45,7 +46,7 @@ struct FuzzedReplica<R: Replica> {
 
 impl<R: Replica> FuzzedReplica<R> {
     fn new(config: R::Config) -> Self {
-        let replica = R::recover(config, Time::ZERO, Vec::new());
+        let replica = R::recover(config, Time::ZERO, Recovered::default());
         FuzzedReplica {
             replica,
             now: Time::ZERO,
@@ -234,7 +235,7 @@ pub fn log_file(bytes: &[u8]) {
 
 /// The contents of log entries and snapshots, which peers send, too. They survive a round trip.
 pub fn replicated(bytes: &[u8]) {
-    if let Some(command) = kv::Command::decode(bytes) {
+    if let Some(command) = kv::Command::decode(&bytes.to_vec().into()) {
         assert_eq!(kv::Command::decode(&command.encode()), Some(command));
     }
     if let Ok(txn) = znode::SessionTxn::decode(bytes) {

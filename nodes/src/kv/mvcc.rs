@@ -4,6 +4,7 @@
 //! use the index of changes by revision.
 
 use std::ops::Bound;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -67,8 +68,8 @@ pub(crate) struct Mvcc {
     revision: i64,
     /// The oldest revision that can be read.
     compacted: i64,
-    /// The versions of each key, oldest first, never empty.
-    keys: SharedMap<Bytes, Vec<KeyVersion>>,
+    /// The versions of each key, oldest first, never empty. A snapshot shares the versions, and copies only lists.
+    keys: SharedMap<Bytes, Vec<Arc<KeyVersion>>>,
     /// Those before `compacted` wait for [`Mvcc::purge`].
     changes: SharedMap<Revision, Bytes>,
     /// The size of all versions.
@@ -126,10 +127,12 @@ impl Mvcc {
     fn record(&mut self, txn: &mut WriteTxn, key: &Bytes, live: Option<LiveValue>) {
         let at = txn.next;
         txn.next.sub += 1;
-        self.push(key.clone(), KeyVersion { at, live });
+        self.push(key, KeyVersion { at, live });
     }
 
-    fn push(&mut self, key: Bytes, version: KeyVersion) {
+    fn push(&mut self, key: &Bytes, version: KeyVersion) {
+        // All changes of a key share one copy of it.
+        let (key, version) = (self.keys.get_key(key).unwrap_or(key).clone(), Arc::new(version));
         self.bytes += version.size(&key);
         if version.at.main >= self.compacted {
             self.changes.insert_cow(version.at, key.clone());
@@ -242,7 +245,7 @@ impl Mvcc {
 }
 
 /// The number of a key's oldest versions that no read from this revision on can see.
-fn superseded(versions: &[KeyVersion], revision: i64) -> usize {
+fn superseded(versions: &[Arc<KeyVersion>], revision: i64) -> usize {
     let old = versions.partition_point(|version| version.at.main < revision);
     // A read at the revision needs the newest of the old versions, unless it is a deletion or superseded.
     let survivor = versions[..old].last().is_some_and(|version| version.live.is_some())
@@ -288,7 +291,7 @@ impl SnapshotState for Mvcc {
 
     fn insert(&mut self, (key, at): Self::Key, live: Self::Value) -> Option<()> {
         let follows = self.keys.get(&key).and_then(|versions| versions.last()).is_none_or(|last| last.at < at);
-        follows.then(|| self.push(key, KeyVersion { at, live }))
+        follows.then(|| self.push(&key, KeyVersion { at, live }))
     }
 
     fn size(&self) -> usize {

@@ -5,8 +5,6 @@ mod leases;
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
-
 use super::api::Consistency;
 use super::api::{
     Error, KvHeader, KvRangeRequest, KvReply, KvRequest, KvResponse, KvStatus, MAX_REQUEST_BYTES, ResponseWithHeader,
@@ -25,6 +23,7 @@ use crate::replica::{self, ClientId, Input, NodeId, ReplicaEvent, Time};
 use crate::replicated_log::{Entry, Index, LogConfig, LogEffect, Position, ReplicatedLog, Term};
 use crate::request_id::RequestId;
 use crate::snapshot::Snapshots;
+use crate::wal::Recovered;
 
 type KvOutput<L> = replica::Output<KvReplica<L>>;
 
@@ -364,7 +363,7 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
     type Request = KvRequest;
     type Reply = KvReply;
 
-    fn recover(config: KvConfig, now: Time, records: Vec<L::Record>) -> Self {
+    fn recover(config: KvConfig, now: Time, Recovered { records, pieces, .. }: Recovered<L::Record>) -> Self {
         let log_config = LogConfig {
             id: config.id,
             peers: config.peers.clone(),
@@ -375,8 +374,8 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
         };
         let log = L::recover(log_config, now, records);
         let snapshot = log.snapshot();
-        let snapshots = Snapshots::recover(config.piece_bytes, snapshot.map(|it| (it.last.index, &it.data)));
-        KvReplica {
+        let snapshots = Snapshots::recover(config.piece_bytes, snapshot.map(|it| (it.last.index, &it.data)), pieces);
+        let mut replica = KvReplica {
             watchers: Watchers::new(config.bugs.clone()),
             config,
             effects: Vec::new(),
@@ -392,14 +391,11 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
             countdown: None,
             snapshots,
             auto_compaction: AutoCompaction::default(),
+        };
+        if replica.restored.is_some() {
+            replica.load_snapshot();
         }
-    }
-
-    fn recover_pieces(&mut self, pieces: Vec<Bytes>) {
-        self.snapshots.recover_pieces(pieces);
-        if self.restored.is_some() {
-            self.load_snapshot();
-        }
+        replica
     }
 
     fn may_overtake(reply: &KvReply) -> bool {

@@ -10,6 +10,7 @@ use super::{HttpRequest, HttpResponse, Io, Service, ServiceConfig};
 use crate::encoding::encode;
 use crate::replica::{Input, Output, Replica, Time};
 use crate::request_id::{AppliedRequests, RequestId};
+use crate::wal::Recovered;
 
 /// A log is replaced by a checkpoint when it has doubled, and has at least so many bytes.
 const SMALLEST_LOG: usize = 32 << 10;
@@ -45,7 +46,7 @@ impl Replica for HttpReplica {
     type Request = HttpRequest;
     type Reply = HttpResponse;
 
-    fn recover((launcher, config): Self::Config, now: Time, records: Vec<Bytes>) -> Self {
+    fn recover((launcher, config): Self::Config, now: Time, Recovered { records, .. }: Recovered<Bytes>) -> Self {
         // The settings were checked, so the log is not this service's: the driver stops the node with this message.
         (launcher.0)(config, now, &records).unwrap_or_else(|why| panic!("{why}"))
     }

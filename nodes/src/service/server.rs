@@ -1,7 +1,5 @@
 //! HTTP/1.1 in front of a service.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use http::{Request, Response};
@@ -13,30 +11,19 @@ use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::{HttpReplica, HttpRequest, HttpResponse, probe};
+use crate::connections;
 use crate::driver::Handle;
 
 /// Maximum size of a request's body in bytes, which is Consul's for a value; a larger one gets 413.
 const LONGEST_BODY: usize = 512 << 10;
-/// Pause after a connection could not be accepted, as when all file descriptors are in use.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Serves clients until the process ends.
 pub(crate) async fn serve(handle: Handle<HttpReplica>, listener: TcpListener) -> anyhow::Result<()> {
     tokio::spawn(probe::run(handle.clone()));
-    loop {
-        match listener.accept().await {
-            Ok((stream, _)) => drop(tokio::spawn(connection(handle.clone(), stream))),
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept a client");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
-        }
-    }
+    match connections::accept(listener, connections::limit(), |stream, _| connection(handle.clone(), stream)).await {}
 }
 
 async fn connection(handle: Handle<HttpReplica>, stream: TcpStream) {
-    // Without it the connection is only slower.
-    let _ = stream.set_nodelay(true);
     let service = service_fn(|request| async { to_wire(answer(&handle, request).await) });
     if let Err(error) =
         http1::Builder::new().title_case_headers(true).serve_connection(TokioIo::new(stream), service).await

@@ -12,7 +12,7 @@ mod state;
 mod transfer;
 
 use std::fmt::Debug;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 
@@ -69,12 +69,13 @@ struct FrozenState<S> {
 struct StatePieces<S> {
     frozen: FrozenState<S>,
     piece_bytes: usize,
-    /// To free a large state takes longer than a step may, so the writer of the pieces does it.
-    _replaced: Option<FrozenState<S>>,
+    /// To free a large state takes longer than a step may, so the writer of the pieces does it first.
+    replaced: Mutex<Option<FrozenState<S>>>,
 }
 
 impl<S: SnapshotState> Pieces for StatePieces<S> {
     fn encode(&self) -> Box<dyn Iterator<Item = Bytes> + '_> {
+        drop(self.replaced.lock().map(|mut replaced| replaced.take()));
         let piece = |at: &Option<Cursor>| Some(encode_piece(&self.frozen.state, at.as_ref()?, self.piece_bytes));
         Box::new(std::iter::successors(piece(&self.frozen.first), move |(_, next)| piece(next)).map(|(piece, _)| piece))
     }
@@ -94,20 +95,15 @@ pub(crate) struct Snapshots<S, M> {
 }
 
 impl<S: SnapshotState, M> Snapshots<S, M> {
-    /// Starts from the position and the head of the snapshot that the log has recovered.
-    pub(crate) fn recover(piece_bytes: usize, stored: Option<(u64, &Bytes)>) -> Self {
+    /// Starts from the position and the head of the snapshot that the log has recovered, and its pieces.
+    pub(crate) fn recover(piece_bytes: usize, stored: Option<(u64, &Bytes)>, pieces: Vec<Bytes>) -> Self {
         let current = stored.map(|(position, head)| {
-            let (state, first) = decode_head(head).expect("a stored snapshot can be decoded");
+            let (mut state, first) = decode_head(head).expect("a stored snapshot can be decoded");
+            let add = |_, piece: Bytes| add_piece(&mut state, &piece).expect("a stored piece can be decoded");
+            assert_eq!(pieces.into_iter().fold(first.clone(), add), None, "a stored snapshot has all its pieces");
             FrozenState { position, state, first }
         });
         Snapshots { piece_bytes, current, replaced: None, taken: false, download: None, needed_until: Time::ZERO }
-    }
-
-    /// Completes the recovered snapshot.
-    pub(crate) fn recover_pieces(&mut self, pieces: Vec<Bytes>) {
-        let Some(FrozenState { state, first, .. }) = &mut self.current else { return };
-        let add = |_, piece: Bytes| add_piece(state, &piece).expect("a stored piece can be decoded");
-        assert_eq!(pieces.into_iter().fold(first.clone(), add), None, "a stored snapshot has all its pieces");
     }
 
     /// The state of the log's snapshot, if that is at this position.
@@ -129,9 +125,9 @@ impl<S: SnapshotState, M> Snapshots<S, M> {
 
     /// Adds the pieces to the records by which the log replaces its own.
     pub(crate) fn checkpoint<T>(&mut self, records: Vec<T>) -> Checkpoint<T> {
-        let (piece_bytes, _replaced) = (self.piece_bytes, self.replaced.take());
+        let (piece_bytes, replaced) = (self.piece_bytes, Mutex::new(self.replaced.take()));
         let frozen = self.current.as_ref().filter(|frozen| frozen.first.is_some()).cloned();
-        let pieces = frozen.map(|frozen| Arc::new(StatePieces { frozen, piece_bytes, _replaced }) as _);
+        let pieces = frozen.map(|frozen| Arc::new(StatePieces { frozen, piece_bytes, replaced }) as _);
         Checkpoint { records, pieces, redundant: std::mem::take(&mut self.taken) }
     }
 }
@@ -139,8 +135,9 @@ impl<S: SnapshotState, M> Snapshots<S, M> {
 /// A state after it was written and read in pieces of one item each.
 #[cfg(test)]
 pub(crate) fn written_and_read<S: SnapshotState>(state: &S) -> S {
-    let mut writer = Snapshots::<S, ()>::recover(1, None);
-    let mut reader = Snapshots::<S, ()>::recover(1, Some((7, &writer.take(7, state.clone()))));
-    reader.recover_pieces(writer.checkpoint::<()>(Vec::new()).encode_pieces().collect());
+    let mut writer = Snapshots::<S, ()>::recover(1, None, Vec::new());
+    let head = writer.take(7, state.clone());
+    let pieces = writer.checkpoint::<()>(Vec::new()).encode_pieces().collect();
+    let reader = Snapshots::<S, ()>::recover(1, Some((7, &head)), pieces);
     reader.state_at(7).expect("it was recovered").clone()
 }

@@ -62,6 +62,8 @@ pub(crate) fn decode_head<S: SnapshotState>(bytes: &[u8]) -> Option<(S, Option<C
 pub(super) fn encode_piece<S: SnapshotState>(state: &S, at: &Cursor, room: usize) -> (Bytes, Option<Cursor>) {
     let after = postcard::from_bytes(at).ok();
     let (mut items, mut bytes, mut last) = (state.items_after(after.as_ref()), Vec::new(), None);
+    // With some more for the last item, so that the buffer seldom has to double.
+    bytes.reserve(room.min(state.size()) / 16 * 17);
     while bytes.len() < room
         && let Some((key, value)) = items.next()
     {

@@ -15,7 +15,9 @@ use super::frame::{self, FILE_HEADER, HEADER, Parsed};
 use crate::snapshot::Checkpoint;
 
 /// The bytes between two fsyncs. Those of the log may have to wait for all that is written and not yet durable.
-const SYNC_BYTES: usize = 2 << 20;
+const SYNC_BYTES: u64 = 2 << 20;
+/// The bytes from which on frames are written instead of collected.
+const WRITE_BYTES: usize = 64 << 10;
 
 #[derive(Serialize, Deserialize)]
 enum SnapshotFrame<T> {
@@ -38,7 +40,7 @@ pub(super) fn write<T: Serialize>(dir: &Path, position: u64, checkpoint: &Checkp
 
 fn write_frames<T: Serialize>(path: &Path, position: u64, checkpoint: &Checkpoint<T>) -> Result<(), WalError> {
     let mut file = File::create(path).map_err(write_error(path))?;
-    let (mut bytes, mut written) = (frame::file_header(position), 0);
+    let (mut bytes, mut written, mut synced) = (frame::file_header(position), 0, 0);
     let frames = checkpoint
         .records
         .iter()
@@ -46,13 +48,17 @@ fn write_frames<T: Serialize>(path: &Path, position: u64, checkpoint: &Checkpoin
         .chain(checkpoint.encode_pieces().map(SnapshotFrame::Piece));
     for frame in frames.chain([SnapshotFrame::End { redundant: checkpoint.redundant }]) {
         frame::write(&mut bytes, written, 0, &frame)?;
-        if bytes.len() >= SYNC_BYTES || matches!(frame, SnapshotFrame::End { .. }) {
-            file.write_all(&bytes).and_then(|()| file.sync_data()).map_err(write_error(path))?;
+        if bytes.len() >= WRITE_BYTES {
+            file.write_all(&bytes).map_err(write_error(path))?;
             written += bytes.len() as u64;
             bytes.clear();
         }
+        if written >= synced + SYNC_BYTES {
+            file.sync_data().map_err(write_error(path))?;
+            synced = written;
+        }
     }
-    Ok(())
+    file.write_all(&bytes).and_then(|()| file.sync_data()).map_err(write_error(path))
 }
 
 /// Reads a checkpoint, and whether it is redundant.

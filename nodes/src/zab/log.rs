@@ -141,6 +141,11 @@ impl ZabLog {
     }
 
     fn index_after(&self, zxid: Zxid) -> usize {
+        // Within an epoch zxids are consecutive, which saves the search for a recent one.
+        let guess = self.txns.len().saturating_sub(self.last().0.saturating_sub(zxid.0) as usize);
+        if guess > 0 && self.txns[guess - 1].zxid == zxid {
+            return guess;
+        }
         self.txns.partition_point(|txn| txn.zxid <= zxid)
     }
 

@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::op::{ZkReply, ZkRequest};
@@ -12,6 +11,7 @@ use super::txn::ZkState;
 use crate::encoding::digest;
 use crate::replica::{Input, NodeId, Output, Replica, ReplicaEvent, Time};
 use crate::snapshot::{PIECE_BYTES, Snapshots, TransferEffect, TransferMessage};
+use crate::wal::Recovered;
 use crate::zab::{self, Zab};
 
 /// The configuration of a server.
@@ -203,14 +203,11 @@ impl Replica for ZkReplica {
     type Request = ZkRequest;
     type Reply = ZkReply;
 
-    fn recover(config: ZkConfig, now: Time, records: Vec<zab::ZabRecord>) -> ZkReplica {
+    fn recover(config: ZkConfig, now: Time, Recovered { records, pieces, .. }: Recovered<zab::ZabRecord>) -> ZkReplica {
         let zab = Zab::recover(config.zab.clone(), now, records);
-        let snapshots = Snapshots::recover(config.piece_bytes, zab.snapshot().map(|(zxid, head)| (zxid.0, head)));
+        let snapshots =
+            Snapshots::recover(config.piece_bytes, zab.snapshot().map(|(zxid, head)| (zxid.0, head)), pieces);
         ZkReplica { zab, service: ZkService::new(config, now), snapshots }
-    }
-
-    fn recover_pieces(&mut self, pieces: Vec<Bytes>) {
-        self.snapshots.recover_pieces(pieces);
     }
 
     fn may_overtake(reply: &ZkReply) -> bool {

@@ -125,7 +125,10 @@ impl JuteWriter {
     /// An empty frame. [`JuteWriter::frame`] fills in its length.
     #[must_use]
     pub fn new() -> JuteWriter {
-        JuteWriter { bytes: vec![0; 4] }
+        // Most messages fit without growing.
+        let mut bytes = Vec::with_capacity(256);
+        bytes.extend([0; 4]);
+        JuteWriter { bytes }
     }
 
     /// The message after its length.

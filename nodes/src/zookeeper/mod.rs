@@ -8,7 +8,7 @@ pub mod jute;
 mod server;
 pub(crate) mod wire;
 
-pub use server::{ConnectionLimits, serve};
+pub use server::serve;
 
 #[cfg(test)]
 mod tests;

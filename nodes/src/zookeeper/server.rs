@@ -3,11 +3,10 @@
 //! A connection begins with a four-letter command, which is answered in text, or with a frame, which begins a session.
 //! A malformed message ends only its own connection.
 
-use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -15,11 +14,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, BufWriter};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
-use tokio::task::JoinSet;
 
 use super::four_letter::{FourLetterCommand, ServerCounters, answer};
 use super::jute::Malformed;
 use super::wire::{ReadOnlyField, decode_connect, decode_request, encode_reply};
+use crate::connections;
 use crate::driver::{Handle, Replies, Requests, Stopped};
 use crate::znode::{ClientOp, LocalOp, ReadOp, ZkReplica, ZkReply, ZkRequest};
 
@@ -29,32 +28,15 @@ const MAX_FRAME: usize = 1_048_575;
 const MAX_OUTSTANDING: u32 = 1_024;
 /// Time limit for the first message of a connection.
 const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause after a failure to accept a client, most likely because file descriptors are exhausted.
-const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
-
-/// Limits for client connections.
-#[derive(Clone, Debug)]
-pub struct ConnectionLimits {
-    /// Maximal number of connections from one address (`maxClientCnxns`); 0 means no limit.
-    pub max_connections: usize,
-}
-
-impl Default for ConnectionLimits {
-    fn default() -> ConnectionLimits {
-        ConnectionLimits { max_connections: 60 }
-    }
-}
 
 /// The data that all connections share.
 #[derive(Debug)]
 struct ServerContext {
     handle: Handle<ZkReplica>,
-    limits: ConnectionLimits,
+    max_connections: usize,
     client_port: u16,
     received: AtomicU64,
     sent: AtomicU64,
-    /// Number of connections from each address.
-    by_address: Mutex<BTreeMap<IpAddr, usize>>,
 }
 
 /// The reason for the end of a connection.
@@ -76,69 +58,21 @@ enum ConnectionError {
 ///
 /// # Errors
 /// The listener has no address.
-pub async fn serve(listener: TcpListener, handle: Handle<ZkReplica>, limits: ConnectionLimits) -> io::Result<()> {
+pub async fn serve(listener: TcpListener, handle: Handle<ZkReplica>) -> io::Result<()> {
     let client_port = listener.local_addr()?.port();
     let shared = Arc::new(ServerContext {
         handle,
-        limits,
+        max_connections: connections::limit(),
         client_port,
         received: AtomicU64::new(0),
         sent: AtomicU64::new(0),
-        by_address: Mutex::default(),
     });
-    let mut connections = JoinSet::new();
-    loop {
-        tokio::select! {
-            accepted = listener.accept() => match accepted {
-                Ok((stream, from)) => match ConnectionSlot::take(&shared, from.ip()) {
-                    Some(slot) => {
-                        connections.spawn(connection(stream, from, slot));
-                    }
-                    None => tracing::warn!(%from, "refused: this address has its maximum of connections"),
-                },
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept a client");
-                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
-                }
-            },
-            Some(_) = connections.join_next() => {}
-        }
-    }
+    let serve = |stream, from| connection(stream, from, Arc::clone(&shared));
+    match connections::accept(listener, shared.max_connections, serve).await {}
 }
 
-/// One of the connections that an address may have; released on drop.
-#[derive(Debug)]
-struct ConnectionSlot {
-    shared: Arc<ServerContext>,
-    address: IpAddr,
-}
-
-impl ConnectionSlot {
-    fn take(shared: &Arc<ServerContext>, address: IpAddr) -> Option<ConnectionSlot> {
-        let mut by_address = shared.by_address.lock().unwrap_or_else(PoisonError::into_inner);
-        let taken = by_address.entry(address).or_insert(0);
-        if shared.limits.max_connections > 0 && *taken >= shared.limits.max_connections {
-            return None;
-        }
-        *taken += 1;
-        Some(ConnectionSlot { shared: Arc::clone(shared), address })
-    }
-}
-
-impl Drop for ConnectionSlot {
-    fn drop(&mut self) {
-        let mut by_address = self.shared.by_address.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(taken) = by_address.get_mut(&self.address) {
-            *taken -= 1;
-            if *taken == 0 {
-                by_address.remove(&self.address);
-            }
-        }
-    }
-}
-
-async fn connection(stream: TcpStream, from: SocketAddr, slot: ConnectionSlot) {
-    match serve_connection(stream, &slot.shared).await {
+async fn connection(stream: TcpStream, from: SocketAddr, shared: Arc<ServerContext>) {
+    match serve_connection(stream, &shared).await {
         Ok(()) => tracing::debug!(%from, "connection closed"),
         Err(ConnectionError::Socket(error)) => tracing::debug!(%from, %error, "connection lost"),
         Err(end) => tracing::info!(%from, reason = %end, "connection ended"),
@@ -146,7 +80,6 @@ async fn connection(stream: TcpStream, from: SocketAddr, slot: ConnectionSlot) {
 }
 
 async fn serve_connection(stream: TcpStream, shared: &ServerContext) -> Result<(), ConnectionError> {
-    stream.set_nodelay(true)?;
     let (input, output) = stream.into_split();
     let (mut input, mut output) = (BufReader::new(input), BufWriter::new(output));
     let first = tokio::time::timeout(FIRST_MESSAGE_TIMEOUT, read_first(&mut input))
@@ -183,7 +116,7 @@ async fn answer_command(
         received: shared.received.load(Ordering::Relaxed),
         sent: shared.sent.load(Ordering::Relaxed),
         client_port: shared.client_port,
-        max_connections: shared.limits.max_connections,
+        max_connections: shared.max_connections,
     };
     if let ZkReply::Status(status) = reply {
         output.write_all(answer(command, &status, &counters).as_bytes()).await?;

@@ -22,8 +22,7 @@ fn replies<R: Replica>(folder: &str, config: R::Config, requests: Vec<R::Request
         std::fs::copy(file.path(), copy.path().join(file.file_name())).expect("room on the disk");
     }
     let (_, recovered) = Wal::open(copy.path()).expect(folder);
-    let (mut replica, mut out) = (R::recover(config, Duration::ZERO, recovered.records), Vec::new());
-    replica.recover_pieces(recovered.pieces);
+    let (mut replica, mut out) = (R::recover(config, Duration::ZERO, recovered), Vec::new());
     let requests = requests.into_iter().map(|request| Input::Request { client: ClientId(1), request });
     for (input, nth) in (0..20).map(|_| Input::Tick).chain(requests).zip(0..) {
         let now = Duration::from_millis(50) * nth;

@@ -67,7 +67,7 @@ impl Cluster {
         let zab = zab::ZabConfig::new(id, self.peers.keys().copied().collect());
         let config = ZkConfig { tick: self.tick, ..ZkConfig::new(zab, wall.as_millis() as i64, id.0) };
         let driver = driver::start::<ZkReplica>(options, config).expect("the server starts");
-        let front = tokio::spawn(zookeeper::serve(clients, driver.handle(), zookeeper::ConnectionLimits::default()));
+        let front = tokio::spawn(zookeeper::serve(clients, driver.handle()));
         self.running.insert(id, Running { driver, front });
     }
 

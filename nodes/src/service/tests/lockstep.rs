@@ -10,6 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::command::NodeArgs;
 use crate::encoding::encode;
 use crate::replica::{ClientId, Input, NodeId, Output, Replica, ReplicaEvent, Time};
+use crate::wal::Recovered;
 
 const STEP: Duration = Duration::from_millis(1);
 
@@ -68,7 +69,8 @@ impl<R: Scripted> Lockstep<R> {
 
     fn start(&mut self, id: NodeId) {
         let config = (self.config)(NodeArgs { id: id.0, ..self.args.clone() }, self.now);
-        self.up.insert(id, (R::recover(config, self.now, self.disks.entry(id).or_default().clone()), 0));
+        let stored = Recovered { records: self.disks.entry(id).or_default().clone(), ..Recovered::default() };
+        self.up.insert(id, (R::recover(config, self.now, stored), 0));
     }
 
     /// Performs a line of a script.

@@ -14,6 +14,7 @@ use super::*;
 use crate::agreement::ReplicaInvariants;
 use crate::failpoint::Failpoint;
 use crate::replica::{ClientId, Input, NodeId, Output, Replica, ReplicaEvent, Time};
+use crate::wal::Recovered;
 
 /// On a request for this value the toy writes it, reaches a failpoint, writes the next value and replies.
 const POINTED: u64 = 9_000_000;
@@ -82,7 +83,7 @@ impl Replica for Toy {
     type Request = u64;
     type Reply = u64;
 
-    fn recover(config: Config, now: Time, records: Vec<u64>) -> Self {
+    fn recover(config: Config, now: Time, Recovered { records, .. }: Recovered<u64>) -> Self {
         Toy { config, log: records, reported: 0, wake: now, early: BTreeMap::new() }
     }
 

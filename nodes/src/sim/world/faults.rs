@@ -16,6 +16,7 @@ use super::super::trace::TraceLine;
 use super::{Death, Process, ProcessInput, World, encode_and_decode, panic_message};
 use crate::outbox::Outbox;
 use crate::replica::{ClientId, NodeId, Replica};
+use crate::wal::Recovered;
 
 impl<R: Replica> World<R> {
     /// Crashes a node. Has no effect if it is down.
@@ -51,12 +52,8 @@ impl<R: Replica> World<R> {
         let (life, count) = (place.life, records.len());
         self.trace.note(self.now, Some(node), || TraceLine::Started { life, records: count });
         let config = (self.configure)(node, life, wall);
-        let recover = || {
-            let mut replica = R::recover(config, shows, records);
-            replica.recover_pieces(self.nodes[at].disk.snapshot_pieces());
-            replica
-        };
-        match catch_unwind(AssertUnwindSafe(recover)) {
+        let stored = Recovered { records, pieces: self.nodes[at].disk.snapshot_pieces(), torn: 0 };
+        match catch_unwind(AssertUnwindSafe(|| R::recover(config, shows, stored))) {
             Ok(replica) => {
                 self.nodes[at].process = Some(Process {
                     replica,

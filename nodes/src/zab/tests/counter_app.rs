@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::replica::{ClientId, Input, NodeId, Output, Replica, ReplicaEvent, Time};
+use crate::wal::Recovered;
 use crate::zab::{self, FollowerLink, Zab, ZabEffect, ZabMessage, ZabRecord, ZabStatus, Zxid};
 
 #[derive(Clone, Debug)]
@@ -161,7 +162,7 @@ impl Replica for CounterApp {
     type Request = Request;
     type Reply = Reply;
 
-    fn recover(config: Config, now: Time, records: Vec<ZabRecord>) -> Self {
+    fn recover(config: Config, now: Time, Recovered { records, .. }: Recovered<ZabRecord>) -> Self {
         let zab = Zab::recover(config.zab.clone(), now, records);
         CounterApp { config, zab, values: Vec::new(), tokens: 0, asking: BTreeMap::new() }
     }
