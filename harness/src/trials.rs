@@ -1,4 +1,4 @@
-//! Many runs under one time budget: the seeds of `sim`, `hunt`, `replay` and `shrink`, and the budget of a suite.
+//! Many runs under one time budget: the seeds of `sim`, `hunt`, `replay` and `shrink`, and the tests of a suite.
 
 use std::ops::{ControlFlow, Range};
 use std::sync::atomic::{AtomicU64, Ordering};

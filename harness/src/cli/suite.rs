@@ -1,9 +1,9 @@
 //! `grudge suite`: runs many tests with one time limit.
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
@@ -14,7 +14,7 @@ use super::merge::{self, MergeArgs, SuiteOutput};
 use super::spec_args::fresh_seed;
 use crate::exit::{Exit, Failure};
 use crate::report::terminal;
-use crate::runner::stop::{self, Stop};
+use crate::runner::stop;
 use crate::spec;
 use crate::status::StatusLine;
 use crate::suite::atlas::{self, Atlas};
@@ -144,34 +144,30 @@ fn wanted(args: &SuiteArgs, suite: &Suite) -> Result<Vec<SuiteTest>, Failure> {
     Ok(shared.filter(|test| test.name.contains(only)).cloned().collect())
 }
 
-/// Runs the tests. It uses a single thread, because a test process is killed when the thread that started it ends.
+/// Runs the tests. A test process is killed when the thread that started it ends, so that thread waits for it.
 fn perform(args: &SuiteArgs, suite: &Suite, tests: &[SuiteTest], folder: &Path) -> Result<Vec<TestRow>, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let runtime = runtime.context("cannot start threads: is there a limit on processes (ulimit -u)?")?;
     let runner = SuiteRunner { jobs: args.jobs.get(), budget: args.budget.map(spec::to_std).or(suite.budget) };
-    let (status, running) = (StatusLine::new("starting"), RefCell::new(BTreeSet::new()));
-    let show = || status.set_step(Vec::from_iter(running.borrow().iter().cloned()).join(", "));
-    let mut ended = 0;
+    let (stopper, stop) = stop::pair();
+    runtime.block_on(async { stop::on_signals(stopper) }).context("cannot install signal handlers")?;
+    let (status, progress) = (StatusLine::new("starting"), Mutex::new((BTreeSet::new(), 0)));
+    let show = |running: &BTreeSet<String>| status.set_step(Vec::from_iter(running.iter().cloned()).join(", "));
     let say = |row: &TestRow| {
-        ended += 1;
-        running.borrow_mut().remove(&row.name);
-        show();
-        status.above(|| terminal::print_status(&table::line(row, ended, tests.len())));
+        let (running, ended) = &mut *progress.lock().unwrap_or_else(PoisonError::into_inner);
+        *ended += 1;
+        running.remove(&row.name);
+        show(running);
+        status.above(|| terminal::print_status(&table::line(row, *ended, tests.len())));
     };
-    runtime.block_on(async {
-        let (stopper, stop) = stop::pair();
-        stop::on_signals(stopper).context("cannot install signal handlers")?;
-        let one = |test: SuiteTest, stop: Stop| async move {
-            let store = folder.join(&test.name);
-            child::run(&test, suite.when_missing, &store, stop).await
-        };
-        let begin = |test: SuiteTest| {
-            running.borrow_mut().insert(test.name.clone());
-            show();
-            one(test, stop.clone())
-        };
-        Ok(runner.run(tests, stop.clone(), begin, say).await)
-    })
+    let run_one = |test: &SuiteTest| {
+        if let Ok((running, _)) = progress.lock().as_deref_mut() {
+            running.insert(test.name.clone());
+            show(running);
+        }
+        runtime.block_on(child::run(test, suite.when_missing, &folder.join(&test.name), stop.clone()))
+    };
+    runner.run(tests, &stop, run_one, say)
 }
 
 #[cfg(test)]

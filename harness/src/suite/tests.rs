@@ -1,7 +1,8 @@
 //! Tests of suite files, and of running suites with simulated tests.
 
-use std::cell::Cell;
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
+use std::sync::{Barrier, Mutex};
 use std::time::Duration;
 
 use tempfile::TempDir;
@@ -172,52 +173,49 @@ fn outcomes(rows: &[report::TestRow]) -> Vec<&str> {
     rows.iter().map(|row| row.outcome.name()).collect()
 }
 
-#[tokio::test]
-async fn tests_over_budget_make_room_for_shorter_ones() {
+#[test]
+fn tests_over_budget_make_room_for_shorter_ones() {
     let tests = tests_of(&[3_000, 10, 9_000, 20]);
     let (_stopper, stop) = stop::pair();
     let runner = SuiteRunner { jobs: 1, budget: Some(Duration::from_secs(4_000)) };
-    let rows = runner.run(&tests, stop, async |_| TestOutcome::Valid, |_| {}).await;
+    let rows = runner.run(&tests, &stop, |_| TestOutcome::Valid, |_| {}).expect("threads start");
     assert_eq!(outcomes(&rows), ["valid", "valid", "not run", "valid"]);
     assert!(rows[2].outcome.reason().contains("budget of 1h 6m 40s"), "{}", rows[2].outcome.reason());
     assert!(rows[0].seconds.is_some() && rows[2].seconds.is_none());
 }
 
-#[tokio::test]
-async fn so_many_run_at_a_time_and_rows_keep_the_order_of_the_file() {
+#[test]
+fn so_many_run_at_a_time_and_rows_keep_the_order_of_the_file() {
     let tests = tests_of(&[5, 4, 3, 2, 1]);
     let (_stopper, stop) = stop::pair();
-    let (running, most) = (Cell::new(0), Cell::new(0));
-    let perform = async |test: SuiteTest| {
-        running.set(running.get() + 1);
-        most.set(most.get().max(running.get()));
-        // The first to start ends last.
-        for _ in 0..10 * (5 - test.spec.seed) {
-            tokio::task::yield_now().await;
+    let (threads, said, both) = (Mutex::new(HashSet::new()), Mutex::new(Vec::new()), Barrier::new(2));
+    let perform = |test: &SuiteTest| {
+        threads.lock().expect("no panic").insert(std::thread::current().id());
+        // The first runs until the last has begun.
+        if matches!(test.spec.seed, 0 | 4) {
+            both.wait();
         }
-        running.set(running.get() - 1);
         TestOutcome::Unknown { reason: test.spec.seed.to_string() }
     };
-    let mut said = Vec::new();
     let runner = SuiteRunner { jobs: 2, budget: None };
-    let rows = runner.run(&tests, stop, perform, |row| said.push(row.seed)).await;
+    let rows =
+        runner.run(&tests, &stop, perform, |row| said.lock().expect("no panic").push(row.seed)).expect("threads start");
     assert_eq!(rows.iter().map(|row| row.outcome.reason()).collect::<Vec<_>>(), ["0", "1", "2", "3", "4"]);
-    assert_eq!(most.get(), 2);
+    assert_eq!(threads.lock().expect("no panic").len(), 2);
+    let mut said = said.into_inner().expect("no panic");
     said.sort_unstable();
     assert_eq!(said, [0, 1, 2, 3, 4]);
 }
 
-#[tokio::test]
-async fn who_is_asked_to_stop_waits_for_what_runs_and_begins_nothing() {
+#[test]
+fn an_interrupt_keeps_running_tests_and_begins_no_more() {
     let tests = tests_of(&[5, 4, 3]);
     let (stopper, stop) = stop::pair();
-    let heard = stop.clone();
-    let perform = async |_| {
+    let perform = |_: &SuiteTest| {
         stopper.stop();
-        heard.clone().wait().await;
         TestOutcome::Unknown { reason: "interrupted".to_owned() }
     };
-    let rows = SuiteRunner { jobs: 1, budget: None }.run(&tests, stop, perform, |_| {}).await;
+    let rows = SuiteRunner { jobs: 1, budget: None }.run(&tests, &stop, perform, |_| {}).expect("threads start");
     assert_eq!(outcomes(&rows), ["unknown", "not run", "not run"]);
     assert_eq!(rows[2].outcome.reason(), "the suite was interrupted");
 }
