@@ -171,8 +171,8 @@ impl Made {
             (Micro::Write { key, value }, Objects::RwRegister) => json!(["w", key, value]),
             (Micro::Read { key, .. }, _) if !ends => json!(["r", key, null]),
             (Micro::Read { key, count }, Objects::ListAppend) => {
-                let list: Vec<Value> = (1..=count).map(Value::from).collect();
-                json!(["r", key, list])
+                // `json!` would copy the list.
+                Value::Array(vec!["r".into(), key.into(), (1..=count).collect()])
             }
             (Micro::Read { key, count: 0 }, Objects::RwRegister) => json!(["r", key, null]),
             (Micro::Read { key, count }, Objects::RwRegister) => json!(["r", key, count]),

@@ -33,6 +33,7 @@ fn main() -> anyhow::Result<ExitCode> {
     sandbox::enter(Network::Own)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let is_wanted = |name, among: &[&str]| is_named(name) || !among.iter().any(|other| is_named(other));
+    let mut exit = ExitCode::SUCCESS;
     for (name, scenario) in SCENARIOS.iter().filter(|it| is_wanted(it.0, &SCENARIOS.map(|it| it.0))) {
         for pair in PAIRS {
             let measure = async |system| {
@@ -41,14 +42,23 @@ fn main() -> anyhow::Result<ExitCode> {
                 testbed.cluster.down().await;
                 figures
             };
-            let systems = Vec::from_iter(pair.into_iter().filter(|system| is_wanted(system, PAIRS.as_flattened())));
-            match systems.iter().map(|system| runtime.block_on(measure(system))).collect::<Result<Vec<_>, _>>() {
-                Ok(columns) => print_table(name, &systems, &columns),
-                Err(error) => println!("{name} of {systems:?} has failed: {error:#}\n"),
+            let (mut systems, mut columns) = (Vec::new(), Vec::new());
+            for system in pair.into_iter().filter(|system| is_wanted(system, PAIRS.as_flattened())) {
+                match runtime.block_on(measure(system)) {
+                    Ok(figures) => {
+                        systems.push(system);
+                        columns.push(figures);
+                    }
+                    Err(error) => {
+                        println!("{name} of {system} has failed: {error:#}\n");
+                        exit = ExitCode::FAILURE;
+                    }
+                }
             }
+            print_table(name, &systems, &columns);
         }
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(exit)
 }
 
 fn print_table(scenario: &str, systems: &[&str], columns: &[scenarios::Figures]) {
