@@ -36,7 +36,7 @@ impl StatusLine {
             // A command can do without its status.
             let _ = thread::Builder::new().spawn(move || {
                 while ended.recv_timeout(PLAIN) == Err(RecvTimeoutError::Timeout) {
-                    let _ = writeln!(std::io::stderr(), "{} s: {}", bar.elapsed().as_secs(), bar.message());
+                    let _ = writeln!(std::io::stderr(), "{}", plain(&bar));
                 }
             });
         }
@@ -47,10 +47,20 @@ impl StatusLine {
         self.bar.set_message(text.into());
     }
 
+    /// Removes the line, and returns its last text.
+    pub(crate) fn finish(&self) -> String {
+        self.bar.finish_and_clear();
+        plain(&self.bar)
+    }
+
     /// Prints permanent lines above the status line.
     pub(crate) fn above(&self, print: impl FnOnce()) {
         self.bar.suspend(print);
     }
+}
+
+fn plain(bar: &ProgressBar) -> String {
+    format!("{} s: {}", bar.elapsed().as_secs(), bar.message())
 }
 
 impl Drop for StatusLine {

@@ -201,6 +201,22 @@ fn advice(place: &Path) -> String {
     format!("cannot write the store below {}: choose another folder with --store DIR", place.display())
 }
 
+/// Follows each `latest` in a path that is a file with the name of a folder beside it. Git without `core.symlinks`, and
+/// Python's `zipfile`, make such a file of the link when a store is copied.
+pub(crate) fn follow_latest(path: PathBuf) -> PathBuf {
+    let target = |link: &Path| {
+        let is_short_file = link.metadata().is_ok_and(|it| it.is_file() && it.len() <= 255);
+        let name = (link.ends_with("latest") && is_short_file).then(|| fs::read_to_string(link))?.ok()?;
+        Some(link.with_file_name(&name)).filter(|run| run.file_name() == Some(name.as_ref()) && run.is_dir())
+    };
+    let followed = path.ancestors().find_map(|link| {
+        let mut run = target(link.components().as_path())?;
+        run.extend(path.strip_prefix(link).ok()?);
+        Some(run)
+    });
+    followed.map_or(path, follow_latest)
+}
+
 fn point_latest(run: &Path) -> std::io::Result<()> {
     let family = run.parent().unwrap_or(Path::new("."));
     let name = run.file_name().unwrap_or_default();
@@ -236,5 +252,21 @@ mod tests {
         fs::write(&file, "").expect("a file in the way");
         let error = RunFolder::create(&file, "zab-lock", Timestamp::UNIX_EPOCH).expect_err("a file is no folder");
         assert!(format!("{error:#}").contains("--store DIR"), "{error:#}");
+    }
+
+    #[test]
+    fn a_latest_that_became_a_file_is_followed() -> std::io::Result<()> {
+        let store = tempfile::tempdir()?;
+        let at = |path| store.path().join(path);
+        fs::create_dir_all(at("night/run"))?;
+        fs::write(at("latest"), "night")?;
+        fs::write(at("night/latest"), "run")?;
+        assert_eq!(follow_latest(at("latest/")), at("night"));
+        assert_eq!(follow_latest(at("latest/latest/test.toml")), at("night/run/test.toml"));
+        for other in ["", "..", "/", "gone", "night/run", "latest"] {
+            fs::write(at("latest"), other)?;
+            assert_eq!(follow_latest(at("latest/test.toml")), at("latest/test.toml"));
+        }
+        Ok(())
     }
 }

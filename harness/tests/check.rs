@@ -4,6 +4,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use tempfile::TempDir;
 
 fn check(arguments: &[&str]) -> Output {
@@ -365,4 +367,17 @@ fn a_model_may_be_a_program() {
         assert_eq!(code(&output), 2, "{program}");
         assert!(text(&output.stdout).contains(problem), "{program}: {}", text(&output.stdout));
     }
+}
+
+#[test]
+fn an_interrupted_check_says_how_far_it_has_come() -> std::io::Result<()> {
+    let mut child = command(&["-"]).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    let mut input = child.stdin.take().expect("a pipe");
+    // It is more than a pipe holds, so the check has begun when it is written.
+    write!(input, "process,type,f,value\n{}", "0,invoke,write,1\n0,ok,write,1\n".repeat(50_000))?;
+    kill(Pid::from_raw(child.id() as i32), Signal::SIGTERM)?;
+    let output = child.wait_with_output()?;
+    assert_eq!(output.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("interrupted without a verdict after"), "{output:?}");
+    Ok(())
 }

@@ -22,6 +22,7 @@ use crate::store::RunFolder;
 #[command(after_help = "Example:\n  grudge export store/zab-lock/latest --to perfetto")]
 pub(super) struct ExportArgs {
     /// A run's folder, or a history
+    #[arg(value_parser = super::stored_path())]
     run: PathBuf,
     /// The format
     #[arg(long, value_name = "FORMAT")]
@@ -35,6 +36,7 @@ pub(super) struct ExportArgs {
 #[command(after_help = "Example:\n  grudge plot history.csv --output latency.png")]
 pub(super) struct PlotArgs {
     /// A history, or a run's folder
+    #[arg(value_parser = super::stored_path())]
     history: PathBuf,
     /// The file to write, ending in .svg or .png [default: beside the history, as SVG]
     #[arg(short, long, value_name = "FILE")]

@@ -34,6 +34,7 @@ enum HistoryCommand {
     /// Count operations, errors and faults, and give latencies
     Stat {
         /// A history, or a run's folder
+        #[arg(value_parser = super::stored_path())]
         history: PathBuf,
         /// Print JSON
         #[arg(long)]
@@ -53,6 +54,7 @@ enum HistoryCommand {
 #[derive(Debug, Args)]
 struct PrintArgs {
     /// A history, or a run's folder
+    #[arg(value_parser = super::stored_path())]
     history: PathBuf,
     /// The format to print
     #[arg(long, value_enum, default_value = "csv")]

@@ -59,7 +59,7 @@ pub(super) struct HuntArgs {
     #[arg(long, value_name = "DIR", default_value = "store")]
     store: PathBuf,
     /// Also compare with this hunt.json of another hunt
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = super::stored_path())]
     baseline: Option<PathBuf>,
     /// Reduce the first failing test of each bug to BUG.toml beside the report, with this time limit for each
     #[arg(long, value_name = "T", value_parser = spec::parse_duration)]

@@ -25,7 +25,7 @@ The exit code is that of the whole suite, and 2 if only a shard is missing.";
 #[command(after_help = AFTER_HELP)]
 pub(super) struct MergeArgs {
     /// Folders below which the shards have written their suite.json
-    #[arg(required = true, value_name = "DIR")]
+    #[arg(required = true, value_name = "DIR", value_parser = super::stored_path())]
     shards: Vec<PathBuf>,
     /// The seed of the night [default: that of the newest shard]
     #[arg(long, value_name = "S")]
@@ -37,7 +37,7 @@ pub(super) struct MergeArgs {
 #[derive(Debug, Args)]
 pub(super) struct SuiteOutput {
     /// List the tests that are new, mended, still failing or slower since an earlier night: its suite.json, or a store
-    #[arg(long, value_name = "PATH", help_heading = heading::OUTPUT)]
+    #[arg(long, value_name = "PATH", help_heading = heading::OUTPUT, value_parser = super::stored_path())]
     against: Option<PathBuf>,
     /// Append a summary in Markdown to this file, such as $GITHUB_STEP_SUMMARY
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]

@@ -2,7 +2,9 @@
 
 use std::ffi::OsString;
 use std::panic;
+use std::path::PathBuf;
 
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{ArgAction, CommandFactory, Parser, Subcommand};
 use grudge_workloads::client::panic_is_contained;
@@ -64,6 +66,11 @@ mod heading {
     pub(super) const FAULTS: &str = "Faults";
     pub(super) const HOSTS: &str = "Remote hosts";
     pub(super) const OUTPUT: &str = "Output";
+}
+
+/// The parser of a path that may lead into a store.
+fn stored_path() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().map(crate::store::follow_latest)
 }
 
 /// A Jepsen-style test harness: runs a cluster, injects faults under load, and checks the recorded history for

@@ -35,6 +35,7 @@ failed.";
 #[command(after_help = EXAMPLES)]
 pub(super) struct ReplayArgs {
     /// The run's folder
+    #[arg(value_parser = super::stored_path())]
     run: PathBuf,
     /// Number of times to run it
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]

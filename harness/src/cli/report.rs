@@ -21,6 +21,7 @@ The exit code is that of the run.";
 #[command(after_help = EXAMPLE)]
 pub(super) struct ReportArgs {
     /// The run's folder
+    #[arg(value_parser = super::stored_path())]
     run: PathBuf,
     /// Print results.json instead of the summary
     #[arg(long)]

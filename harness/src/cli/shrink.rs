@@ -40,7 +40,7 @@ failed.";
 #[command(after_help = AFTER_HELP)]
 pub(super) struct ShrinkArgs {
     /// The folder of an invalid run
-    #[arg(value_name = "RUN")]
+    #[arg(value_name = "RUN", value_parser = super::stored_path())]
     run: PathBuf,
     /// Run candidates on real processes instead of in simulation
     #[arg(long)]

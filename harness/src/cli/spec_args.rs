@@ -6,6 +6,7 @@ use std::path::Path;
 use std::str::FromStr;
 
 use clap::Args;
+use clap::builder::TypedValueParser;
 use grudge_checkers::transactions::Isolation;
 use grudge_nodes::bugs::Bug;
 use grudge_workloads::client::SqlIsolation;
@@ -26,7 +27,7 @@ use crate::system::{System, SystemRef, is_path};
 pub(super) struct SpecArgs {
     /// A system (see `grudge list systems`), a script (see `grudge list scripts`), or a file that describes a system or a
     /// test
-    #[arg(value_name = "SYSTEM|SCRIPT|FILE.toml")]
+    #[arg(value_name = "SYSTEM|SCRIPT|FILE.toml", value_parser = super::stored_path().map(|path| path.display().to_string()))]
     pub(super) system: String,
     /// Run the test file on this system instead of its own
     #[arg(long = "system", value_name = "SYSTEM|FILE.toml", help_heading = heading::SYSTEM)]

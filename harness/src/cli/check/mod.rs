@@ -48,7 +48,7 @@ A CSV history needs the columns process, type, f and value; its rows are in the 
 pub(super) struct CheckArgs {
     /// Histories as CSV, EDN (Jepsen) or JSON lines, or as etcd's tests, Plume and dbcop write them, also compressed
     /// (.gz, .zst); `-` reads standard input
-    #[arg(required = true, value_name = "HISTORY")]
+    #[arg(required = true, value_name = "HISTORY", value_parser = super::stored_path())]
     files: Vec<PathBuf>,
     /// The model or checker to use, such as register, cas-register, mutex, queue, set or list-append; an unknown name
     /// lists all [default: inferred from the operations]
@@ -125,9 +125,7 @@ pub(super) fn run(args: &CheckArgs) -> Result<Exit, Failure> {
         return convert::run(&args.files, to, args.reading());
     }
     let wanted = args.files.len();
-    if wanted > 1 {
-        interrupt::install_handlers().context("cannot install signal handlers")?;
-    }
+    interrupt::install_handlers().context("cannot install signal handlers")?;
     let (status, done) = (StatusLine::new("reading"), AtomicUsize::new(0));
     let files = args.files.par_iter().filter(|_| !interrupt::requested());
     let checked = files.map(|file| {
@@ -135,7 +133,10 @@ pub(super) fn run(args: &CheckArgs) -> Result<Exit, Failure> {
         status.set_step(format!("{} of {wanted} histories checked", done.fetch_add(1, Ordering::Relaxed) + 1));
         checked
     });
-    let checked: Vec<Result<CheckedHistory, Failure>> = checked.collect();
+    let checked: Vec<Result<CheckedHistory, Failure>> = match wanted {
+        1 => progress::until_interrupted(&status, || checked.collect()),
+        _ => checked.collect(),
+    };
     drop(status);
     let left = wanted - checked.len();
     // Results are printed even if another file cannot be read.

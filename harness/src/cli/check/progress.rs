@@ -1,10 +1,32 @@
 //! The progress of a single check, as far as its reading shows it.
 
 use std::io::{self, Read};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
 
 use jiff::SignedDuration;
 
-use crate::status::StatusLine;
+use crate::exit::Exit;
+use crate::interrupt;
+use crate::report::terminal;
+use crate::status::{StatusLine, TICK};
+
+/// Runs a check. A checker cannot be stopped, so Ctrl-C prints how far it has come and ends the program.
+pub(super) fn until_interrupted<T>(status: &StatusLine, check: impl FnOnce() -> T) -> T {
+    thread::scope(|scope| {
+        let (_running, ended) = mpsc::channel::<()>();
+        // Without the thread, a second Ctrl-C ends the program.
+        let _ = thread::Builder::new().spawn_scoped(scope, move || {
+            while ended.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout) {
+                if interrupt::requested() {
+                    terminal::print_error(&format!("interrupted without a verdict after {}", status.finish()));
+                    std::process::exit(Exit::Unknown as i32);
+                }
+            }
+        });
+        check()
+    })
+}
 
 /// An input that shows how much of it was read.
 pub(super) struct ShownRead<'a, R> {
