@@ -27,7 +27,8 @@ use crate::system::{System, SystemRef, is_path};
 pub(super) struct SpecArgs {
     /// A system (see `grudge list systems`), a script (see `grudge list scripts`), or a file that describes a system or a
     /// test
-    #[arg(value_name = "SYSTEM|SCRIPT|FILE.toml", value_parser = super::stored_path().map(|path| path.display().to_string()))]
+    #[arg(value_name = "SYSTEM|SCRIPT|FILE.toml")]
+    #[arg(value_parser = super::stored_path().map(|path| path.display().to_string()))]
     pub(super) system: String,
     /// Run the test file on this system instead of its own
     #[arg(long = "system", value_name = "SYSTEM|FILE.toml", help_heading = heading::SYSTEM)]

@@ -13,19 +13,25 @@ use crate::status::{StatusLine, TICK};
 
 /// Runs a check. A checker cannot be stopped, so Ctrl-C prints how far it has come and ends the program.
 pub(super) fn until_interrupted<T>(status: &StatusLine, check: impl FnOnce() -> T) -> T {
-    thread::scope(|scope| {
+    let end_if_asked = || {
+        if interrupt::requested() {
+            terminal::print_error(&format!("interrupted without a verdict after {}", status.finish()));
+            std::process::exit(Exit::Unknown as i32);
+        }
+    };
+    let checked = thread::scope(|scope| {
         let (_running, ended) = mpsc::channel::<()>();
         // Without the thread, a second Ctrl-C ends the program.
         let _ = thread::Builder::new().spawn_scoped(scope, move || {
             while ended.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout) {
-                if interrupt::requested() {
-                    terminal::print_error(&format!("interrupted without a verdict after {}", status.finish()));
-                    std::process::exit(Exit::Unknown as i32);
-                }
+                end_if_asked();
             }
         });
         check()
-    })
+    });
+    // Ctrl-C also ends the writer of a pipe, so this may be the verdict of only a part of the history.
+    end_if_asked();
+    checked
 }
 
 /// An input that shows how much of it was read.
