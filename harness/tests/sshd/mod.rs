@@ -64,7 +64,8 @@ impl Hosts {
             run("ssh-keygen", &["-q", "-t", "ed25519", "-N", "", "-f", &path]);
         }
         let config = format!(
-            "HostKey {}\nAuthorizedKeysFile {}\nUsePAM no\nStrictModes no\nPidFile none\nMaxStartups 100\nMaxSessions 100\n",
+            "HostKey {}\nAuthorizedKeysFile {}\nUsePAM no\nStrictModes no\nPidFile none\nMaxStartups 100\nMaxSessions 100\n\
+             Ciphers aes128-gcm@openssh.com\n",
             self.path("host_key"),
             self.path("key.pub"),
         );
