@@ -22,11 +22,11 @@ impl LogGrowth {
         self.applied += entry.len() + ENTRY_OVERHEAD;
     }
 
-    /// True if the log is larger than this, and than a fifth of the last snapshot. So the cost of snapshots for each
+    /// True if the log is larger than this, and than a quarter of the last snapshot. So the cost of snapshots for each
     /// entry does not grow with the state (Ongaro, "Consensus: bridging theory and practice", 2014, section 5.1.2), and
-    /// the log and the values that only the snapshot still has take less than half as much memory as the state.
+    /// the log and the values that only the snapshot still has take at most half as much memory as the state.
     pub(crate) fn exceeds(&self, bytes: usize) -> bool {
-        self.applied > bytes.max(self.snapshot / 5)
+        self.applied > bytes.max(self.snapshot / 4)
     }
 }
 
@@ -43,6 +43,6 @@ mod tests {
                 growth.exceeds(3000)
             })
         };
-        assert_eq!([0, 8000, 80_000].map(entries_until_due), [3, 3, 16].map(Some));
+        assert_eq!([0, 8000, 80_000].map(entries_until_due), [3, 3, 20].map(Some));
     }
 }

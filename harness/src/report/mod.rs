@@ -95,7 +95,8 @@ impl Results {
         let reached = self.total().sum() as f64 / self.seconds.min(self.spec.time.as_secs_f64());
         let asked = self.spec.rate.filter(|asked| reached < asked / 2.0)?;
         Some(format!(
-            "rate: {reached:.0} of {asked} operations a second; workers were waiting: unless for a lock, more --concurrency may help"
+            "rate: {reached:.0} of {asked} operations a second; workers were waiting: unless for a lock, more \
+             --concurrency may help"
         ))
     }
 

@@ -63,9 +63,10 @@ impl Hosts {
             let path = self.path(key);
             run("ssh-keygen", &["-q", "-t", "ed25519", "-N", "", "-f", &path]);
         }
+        // Processors have instructions for this cipher, and each host is sent the whole binary.
         let config = format!(
-            "HostKey {}\nAuthorizedKeysFile {}\nUsePAM no\nStrictModes no\nPidFile none\nMaxStartups 100\nMaxSessions 100\n\
-             Ciphers aes128-gcm@openssh.com\n",
+            "HostKey {}\nAuthorizedKeysFile {}\nUsePAM no\nStrictModes no\nPidFile none\nMaxStartups 100\n\
+             MaxSessions 100\nCiphers aes128-gcm@openssh.com\n",
             self.path("host_key"),
             self.path("key.pub"),
         );
