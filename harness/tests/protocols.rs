@@ -155,6 +155,8 @@ fn consul_probes_a_url() {
 fn nacos_keeps_a_persistent_instance_that_fails() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let node = LoneNode::start("nacos-like", folder.path());
+    // Until the node listens, the service could be given its port.
+    node.until("GET /grudge/role", "", "200 OK");
     let service = TcpListener::bind((node.address.ip(), 0)).expect("a free port");
     let (ip, port) = (node.address.ip(), service.local_addr().expect("it is bound").port());
     let form = format!("serviceName=web&ip={ip}&port={port}&ephemeral=false&healthy=false");
