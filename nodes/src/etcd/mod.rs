@@ -27,7 +27,7 @@ use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::net::TcpListener;
-use tower::Service;
+use tonic::codegen::Service;
 
 use self::api::etcdserverpb::{cluster_server, kv_server, lease_server, maintenance_server, watch_server};
 use crate::connections;
