@@ -156,7 +156,12 @@ impl Nemesis {
     /// Begins an action, and lets it go on in the background.
     async fn act(&mut self, action: Action, state: &mut NemesisState) -> Result<()> {
         let observes = matches!(action, Action::Observe { .. });
-        let Some(mut task) = state.executor.act(action, self).await? else { return self.save(state) };
+        let gives_up = matches!(action, Action::GiveUp { .. });
+        let task = state.executor.act(action, self).await?;
+        if gives_up {
+            self.save(state)?;
+        }
+        let Some(mut task) = task else { return Ok(()) };
         if observes {
             state.watched.push(task);
             return Ok(());
