@@ -206,10 +206,10 @@ fn advice(place: &Path) -> String {
 pub(crate) fn follow_latest(path: PathBuf) -> PathBuf {
     let target = |link: &Path| {
         let is_short_file = link.metadata().is_ok_and(|it| it.is_file() && it.len() <= 255);
-        let name = (link.ends_with("latest") && is_short_file).then(|| fs::read_to_string(link))?.ok()?;
+        let name = is_short_file.then(|| fs::read_to_string(link))?.ok()?;
         Some(link.with_file_name(&name)).filter(|run| run.file_name() == Some(name.as_ref()) && run.is_dir())
     };
-    let followed = path.ancestors().find_map(|link| {
+    let followed = path.ancestors().filter(|link| link.ends_with("latest")).find_map(|link| {
         let mut run = target(link.components().as_path())?;
         run.extend(path.strip_prefix(link).ok()?);
         Some(run)

@@ -119,8 +119,12 @@ impl Applying<'_> {
     fn transact(&mut self, ops: &[KvOp]) -> Result<Vec<(String, KvEntry)>, Refusal> {
         let (mut results, mut undo) = (Vec::new(), Vec::new());
         for (place, op) in ops.iter().enumerate() {
-            let valid = (!self.state.lacks_session(op)).then_some(op).ok_or("cannot be locked by an invalid session");
-            match valid.and_then(|op| self.state.kv.perform(self.index, op, &mut undo)) {
+            let performed = if self.state.lacks_session(op) {
+                Err("cannot be locked by an invalid session")
+            } else {
+                self.state.kv.perform(self.index, op, &mut undo)
+            };
+            match performed {
                 Ok(entries) => results.extend(entries),
                 Err(why) => {
                     self.state.kv.roll_back(undo);
