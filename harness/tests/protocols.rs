@@ -107,19 +107,24 @@ impl LoneNode {
         let free = TcpListener::bind(SocketAddr::from(([127, a | 64, b, c], 0)));
         let address = free.and_then(|listener| listener.local_addr()).expect("a free port");
         let line = format!("node {kind} --id 1 --data data --peer 1=127.0.0.1:0 --client {address}");
-        LoneNode {
+        let node = LoneNode {
             process: command(folder, &line).stderr(Stdio::null()).spawn().expect("the binary was built"),
             address,
-        }
+        };
+        // Until it listens, another listener of the test could be given its port.
+        node.until("GET /grudge/role", "", "200 OK");
+        node
     }
 
     /// Repeats a request until its response contains a text.
     fn until(&self, line: &str, body: &str, wanted: &str) {
         let request = format!("{line} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-        let deadline = Instant::now() + Duration::from_secs(60);
+        let patience = Duration::from_secs(60);
+        let deadline = Instant::now() + patience;
         loop {
             let mut response = String::new();
             let result = TcpStream::connect(self.address).and_then(|mut stream| {
+                stream.set_read_timeout(Some(patience))?;
                 stream.write_all(request.as_bytes())?;
                 stream.read_to_string(&mut response)
             });
@@ -155,8 +160,6 @@ fn consul_probes_a_url() {
 fn nacos_keeps_a_persistent_instance_that_fails() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let node = LoneNode::start("nacos-like", folder.path());
-    // Until the node listens, the service could be given its port.
-    node.until("GET /grudge/role", "", "200 OK");
     let service = TcpListener::bind((node.address.ip(), 0)).expect("a free port");
     let (ip, port) = (node.address.ip(), service.local_addr().expect("it is bound").port());
     let form = format!("serviceName=web&ip={ip}&port={port}&ephemeral=false&healthy=false");
