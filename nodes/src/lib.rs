@@ -15,6 +15,7 @@ pub mod failpoint;
 pub mod fuzzing;
 pub mod kind;
 pub mod kv;
+mod limits;
 mod log_growth;
 mod outbox;
 mod paxos;

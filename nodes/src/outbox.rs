@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use crate::failpoint::Failpoint;
 use crate::replica::{Output, Replica, ReplicaEvent, Time};
-use crate::snapshot::Checkpoint;
+use crate::wal::LogWrite;
 
 /// A write that takes longer has stalled. It is also the interval of keep-alive messages.
 const STALL: Time = Time::from_millis(25);
@@ -13,13 +13,6 @@ const STALL: Time = Time::from_millis(25);
 const LONGEST_STALL: Time = Time::from_secs(1);
 /// With so many waiting outputs, further messages are dropped, as the network might do.
 pub(crate) const MOST_OUTPUTS: usize = 1 << 18;
-
-/// A write to the log. Writes go to the disk at once and in order, numbered from 1.
-#[derive(Debug)]
-pub(crate) enum LogWrite<T> {
-    Append(Vec<T>),
-    Rewrite(Checkpoint<T>),
-}
 
 /// Output that is ready to take effect.
 #[derive(Debug)]
@@ -34,7 +27,7 @@ pub(crate) enum ReadyOutput<R: Replica> {
 pub(crate) enum PushResult<R: Replica> {
     /// Nothing is queued before it: it takes effect now.
     Ready(ReadyOutput<R>),
-    /// A write for the disk.
+    /// A write for the disk. Writes go there at once and in order, numbered from 1.
     Write(LogWrite<R::Record>),
     /// It waits in the queue.
     Queued,

@@ -14,14 +14,11 @@ use super::handle::{ClientInbox, FromClient};
 use super::peers::PeerQueues;
 use crate::events;
 use crate::failpoint::Failpoint;
-use crate::outbox::{LogWrite, MOST_OUTPUTS, Outbox, PushResult, ReadyOutput};
+use crate::limits::{TURN, WAITING_OUTPUTS};
+use crate::outbox::{MOST_OUTPUTS, Outbox, PushResult, ReadyOutput};
 use crate::replica::{ClientId, Input, NodeId, Output, Replica, ReplicaEvent};
-use crate::wal::{Recovered, WalError};
+use crate::wal::{LogWrite, Recovered, WalError};
 
-/// Maximum number of outputs that wait for the disk; beyond it no request of a client is accepted.
-const MAX_QUEUED_OUTPUTS: usize = 16_384;
-/// The time after which the replica lets the network tasks run, although it has more inputs.
-const TURN: Duration = Duration::from_millis(2);
 /// The time for which a replica that stops waits for its disk.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Minimum time between two ticks.
@@ -75,7 +72,7 @@ impl<R: Replica> Inbox<R> {
             Some(WakeReason::Synced(synced))
         } else if tick_due {
             Some(WakeReason::Input(Input::Tick))
-        } else if queued >= MAX_QUEUED_OUTPUTS {
+        } else if queued >= WAITING_OUTPUTS {
             None
         } else if let Ok((from, message)) = self.messages.try_recv() {
             Some(WakeReason::Input(Input::Message { from, message }))
@@ -99,7 +96,7 @@ impl<R: Replica> Inbox<R> {
                 WakeReason::Input(Input::Message { from, message })
             }
             Some(client) = self.clients.gone.recv() => WakeReason::Gone(client),
-            Some(what) = self.clients.requests.recv(), if queued < MAX_QUEUED_OUTPUTS => WakeReason::Client(what),
+            Some(what) = self.clients.requests.recv(), if queued < WAITING_OUTPUTS => WakeReason::Client(what),
         }
     }
 }

@@ -8,8 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc::UnboundedSender;
 
-use crate::outbox::LogWrite;
-use crate::wal::{Wal, WalError};
+use crate::wal::{LogWrite, Wal, WalError};
 
 /// The time after which a write to a full disk is tried again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -47,35 +46,19 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> DiskThread<T> {
         }
     }
 
+    /// Waits while the disk is full and the replica runs.
     fn write(&mut self, group: Vec<LogWrite<T>>) -> Result<(), WalError> {
-        let mut appended = Vec::new();
-        for write in group {
-            match write {
-                LogWrite::Append(records) => appended.extend(records),
-                LogWrite::Rewrite(checkpoint) if checkpoint.redundant => {
-                    self.with_room(|wal| wal.append(&appended))?;
-                    appended.clear();
-                    self.wal.compact(checkpoint)?;
-                }
-                LogWrite::Rewrite(checkpoint) => {
-                    appended.clear();
-                    self.with_room(|wal| wal.rewrite(&checkpoint))?;
-                }
+        let mut was_full = false;
+        self.wal.commit(group, |error| {
+            if !std::mem::replace(&mut was_full, true) {
+                tracing::error!(%error, "the disk is full: nothing is acknowledged until it has room");
             }
-        }
-        self.with_room(|wal| wal.append(&appended))?;
-        self.wal.sync()
-    }
-
-    /// Repeats a write while the disk is full and the replica runs.
-    fn with_room(&mut self, write: impl Fn(&mut Wal<T>) -> Result<(), WalError>) -> Result<(), WalError> {
-        let mut result = write(&mut self.wal);
-        let Err(error @ WalError::Full(_)) = &result else { return result };
-        tracing::error!(%error, "the disk is full: nothing is acknowledged until it has room");
-        while matches!(result, Err(WalError::Full(_))) && !self.synced.is_closed() {
             std::thread::sleep(RETRY_INTERVAL);
-            result = write(&mut self.wal);
+            !self.synced.is_closed()
+        })?;
+        if was_full {
+            tracing::info!("the disk has room again");
         }
-        result.inspect(|()| tracing::info!("the disk has room again"))
+        Ok(())
     }
 }

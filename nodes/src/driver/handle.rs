@@ -5,11 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::{mpsc, oneshot};
 
+use crate::limits::WAITING_REPLIES;
 use crate::replica::{ClientId, Replica};
-
-/// Maximum number of replies that wait for a client. A client with more loses its session. One request can have
-/// that many: a `setWatches` of 1 MiB names fewer than 2¹⁸ paths, and each may have missed an event.
-const REPLIES: usize = 1 << 18;
 
 /// The replica has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -96,7 +93,7 @@ impl<R: Replica> Handle<R> {
     /// [`Stopped`].
     pub async fn connect(&self) -> Result<ClientSession<R>, Stopped> {
         let (client, _departure) = self.new_client();
-        let (replies, receiver) = mpsc::channel(REPLIES);
+        let (replies, receiver) = mpsc::channel(WAITING_REPLIES);
         self.requests.send(FromClient::Connect { client, replies }).await.map_err(|_| Stopped)?;
         Ok(ClientSession {
             client,

@@ -26,6 +26,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use super::frame::{self, Handshake, bad};
 use super::{DriverOptions, PeerSecret};
+use crate::limits::PEER_QUEUE;
 use crate::replica::{NodeId, Replica};
 
 /// Time without an acknowledgement after which a connection is closed.
@@ -34,8 +35,6 @@ const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout of one attempt to connect; longer than any realistic round trip.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Capacity of the queue to one peer; further messages are dropped. The windows of Raft and ZAB fit into it.
-const QUEUE: usize = 1 << 16;
 /// Maximum time that a message waits for a connection. Older ones are dropped, as the protocol has sent newer ones
 /// since.
 const MAX_MESSAGE_AGE: Duration = Duration::from_millis(200);
@@ -93,7 +92,7 @@ pub(super) fn start<R: Replica>(
     let mut tasks = JoinSet::new();
     let mut queues = BTreeMap::new();
     for (&to, &address) in options.peers.iter().filter(|&(&to, _)| to != options.id) {
-        let (queue_in, queue) = mpsc::channel(QUEUE);
+        let (queue_in, queue) = mpsc::channel(PEER_QUEUE);
         queues.insert(to, queue_in);
         tasks.spawn(send_to_peer(
             Handshake::new(options.cluster.clone(), options.id, to, boot),

@@ -41,23 +41,26 @@ pub enum ConnectionEvent<R: Replica> {
     Reply(R::Reply),
     /// The connection is closed because the node was down when it arrived. None of its requests was received.
     Refused,
-    /// The connection is closed because the node crashed. Requests without a reply may have been executed.
+    /// The connection is closed because the node crashed, or too many replies waited for the client. Requests without
+    /// a reply may have been executed.
     Closed,
 }
 
 /// The connections of all clients.
 #[derive(Debug)]
-pub(super) struct ConnectionTable {
+pub(super) struct ConnectionTable<R: Replica> {
     last: u64,
-    connections: BTreeMap<ClientId, SimConnection>,
+    connections: BTreeMap<ClientId, SimConnection<R>>,
 }
 
 #[derive(Debug)]
-pub(super) struct SimConnection {
+pub(super) struct SimConnection<R: Replica> {
     pub(super) node: NodeId,
     /// The life of the node that accepted the connection; `None` until it arrives.
     pub(super) life: Option<u64>,
     pub(super) client: ClientEnd,
+    /// The replies that wait at the node, while the client does not read.
+    pub(super) unread: Option<Vec<R::Reply>>,
 }
 
 /// The client's end.
@@ -69,7 +72,7 @@ pub(super) enum ClientEnd {
     Remote(Box<RemotePath>),
     /// The client has disconnected; its requests may still be in flight.
     Disconnected,
-    /// The node has crashed; the client does not know it yet.
+    /// The node has crashed or closed the connection; the client does not know it yet.
     Closed,
 }
 
@@ -96,14 +99,14 @@ impl RemotePath {
     }
 }
 
-impl ConnectionTable {
+impl<R: Replica> ConnectionTable<R> {
     pub(super) fn new() -> Self {
         ConnectionTable { last: 0, connections: BTreeMap::new() }
     }
 
     /// Adds a local client of the given life of a node.
     pub(super) fn add_local(&mut self, node: NodeId, life: u64) -> ClientId {
-        self.add(|_| SimConnection { node, life: Some(life), client: ClientEnd::Local })
+        self.add(|_| SimConnection { node, life: Some(life), client: ClientEnd::Local, unread: None })
     }
 
     /// Adds a remote client, whose connection has not arrived yet.
@@ -111,18 +114,18 @@ impl ConnectionTable {
         self.add(|client| {
             let rng = RngStream::Client(client).stream(seed);
             let path = RemotePath { rng, delay, last_at_node: Time::ZERO, last_at_client: Time::ZERO };
-            SimConnection { node, life: None, client: ClientEnd::Remote(Box::new(path)) }
+            SimConnection { node, life: None, client: ClientEnd::Remote(Box::new(path)), unread: None }
         })
     }
 
-    fn add(&mut self, connection: impl FnOnce(ClientId) -> SimConnection) -> ClientId {
+    fn add(&mut self, connection: impl FnOnce(ClientId) -> SimConnection<R>) -> ClientId {
         self.last += 1;
         let client = ClientId(self.last);
         self.connections.insert(client, connection(client));
         client
     }
 
-    pub(super) fn get(&mut self, client: ClientId) -> Option<&mut SimConnection> {
+    pub(super) fn get(&mut self, client: ClientId) -> Option<&mut SimConnection<R>> {
         self.connections.get_mut(&client)
     }
 

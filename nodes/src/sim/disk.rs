@@ -1,17 +1,29 @@
-//! The simulated disk: durable records, writes that a crash may lose, and faults.
+//! The simulated disk of a node: the real log ([`Wal`]) on simulated files, and the writes that wait for an fsync.
+//!
+//! Only a restart reads the files. So writes are encoded when their process dies, which a call to the files interrupts,
+//! and a run without crashes costs no encoding at all.
 
 use std::collections::VecDeque;
+use std::path::Path;
+use std::sync::Arc;
 
-use bytes::Bytes;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tracing::dispatcher::{Dispatch, with_default};
 
 use super::chaos::Crash;
-use crate::outbox::LogWrite;
-use crate::snapshot::Checkpoint;
+use super::files::{FileFaults, SimFiles};
+use crate::wal::{LogWrite, Recovered, Wal, WalError};
 
 /// The number of fsyncs of the log that pass while a snapshot with pieces is written.
 const SNAPSHOT_FSYNCS: u32 = 10;
+/// About the calls to the files that an append takes with its fsync, and those of a checkpoint.
+const APPEND_CALLS: u32 = 2;
+const CHECKPOINT_CALLS: u32 = 16;
+/// A full disk has room for up to so many bytes of the write that waits.
+const LAST_ROOM: usize = 64;
 
 /// The faults of a disk, which can be combined. The default is none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,41 +32,36 @@ pub struct DiskFaults {
     pub slower: u32,
     /// Writes wait until the disk has room again.
     pub full: bool,
-    /// The next fsync fails and ends the process. A prefix of the written records remains.
+    /// The next fsync fails and ends the process. Its records stay in the page cache, and do not reach the disk.
     pub fsync_error: bool,
     /// The log cannot be read, so the node fails to restart.
     pub read_error: bool,
-    /// The next power loss always keeps a part of the writes that were not fsynced. Without this, it mostly keeps none.
-    pub torn_tail: bool,
 }
 
 #[derive(Debug)]
 pub(super) struct SimDisk<T> {
-    /// Its pieces are encoded only for a restart: most snapshots are never read.
-    durable: Checkpoint<T>,
-    /// The log without the snapshot that is being written, and the number of fsyncs until that is durable.
-    uncompacted: Option<(Checkpoint<T>, u32)>,
+    files: SimFiles,
+    /// The log of the running process.
+    wal: Option<Wal<T>>,
+    /// The writes of this life that were reported as durable, from the last checkpoint but one on.
+    durable: Vec<LogWrite<T>>,
+    /// The number of fsyncs since the last checkpoint among them.
+    checkpoint_age: u32,
     /// The writes of this life that are not durable, oldest first. The first one has the number `synced + 1`.
     volatile: VecDeque<LogWrite<T>>,
     synced: u64,
-    /// The last write that the running fsync covers.
-    syncing: Option<u64>,
+    /// The number of volatile writes that the running fsync covers.
+    syncing: Option<usize>,
     faults: DiskFaults,
 }
 
 /// An fsync has failed.
 pub(super) struct FsyncError;
 
-impl<T: Clone> SimDisk<T> {
+impl<T: Serialize + DeserializeOwned + Send + 'static> SimDisk<T> {
     pub(super) fn new() -> Self {
-        SimDisk {
-            durable: Vec::new().into(),
-            uncompacted: None,
-            volatile: VecDeque::new(),
-            synced: 0,
-            syncing: None,
-            faults: DiskFaults::default(),
-        }
+        let (files, wal, durable, checkpoint_age, volatile, synced, syncing, faults) = Default::default();
+        SimDisk { files, wal, durable, checkpoint_age, volatile, synced, syncing, faults }
     }
 
     pub(super) fn set(&mut self, faults: DiskFaults) {
@@ -63,6 +70,14 @@ impl<T: Clone> SimDisk<T> {
 
     pub(super) fn faults(&self) -> DiskFaults {
         self.faults
+    }
+
+    /// Opens the log for a new life.
+    pub(super) fn open(&mut self) -> Result<Recovered<T>, WalError> {
+        self.files.set_faults(FileFaults::default());
+        let (wal, recovered) = Wal::open_in(Arc::new(self.files.clone()), Path::new(""))?;
+        self.wal = Some(wal);
+        Ok(recovered)
     }
 
     /// Queues a write.
@@ -75,7 +90,7 @@ impl<T: Clone> SimDisk<T> {
         if self.syncing.is_some() || self.volatile.is_empty() {
             return false;
         }
-        self.syncing = Some(self.synced + self.volatile.len() as u64);
+        self.syncing = Some(self.volatile.len());
         true
     }
 
@@ -84,92 +99,71 @@ impl<T: Clone> SimDisk<T> {
         if self.faults.fsync_error {
             return Err(FsyncError);
         }
-        self.uncompacted = self.uncompacted.take().and_then(|(log, left)| Some((log, left.checked_sub(1)?)));
-        let last = self.syncing.take().unwrap_or(self.synced);
-        while self.synced < last {
-            let write = self.volatile.pop_front().expect("a fsync covers only queued writes");
+        self.checkpoint_age = self.checkpoint_age.saturating_add(1);
+        for write in self.volatile.drain(..self.syncing.take().unwrap_or(0)) {
+            if is_checkpoint(&write) {
+                drop_before_last_checkpoint(&mut self.durable);
+                self.checkpoint_age = 0;
+            }
+            self.durable.push(write);
             self.synced += 1;
-            self.apply(write);
         }
         Ok(self.synced)
     }
 
-    /// Crashes the machine or the process, which decides what the next life will read.
+    /// Ends the process, if there is one, in the middle of its writes. A power loss then empties the page cache.
     pub(super) fn crash(&mut self, how: Crash, rng: &mut ChaCha8Rng) {
-        let written = match (how, self.syncing) {
-            (Crash::Kill, Some(last)) if !self.faults.full && !self.faults.fsync_error => {
-                usize::try_from(last - self.synced).unwrap_or(usize::MAX)
+        if let Some(mut wal) = self.wal.take() {
+            wal.commit(self.durable.drain(..), |_| false).expect("no fault of the files is set");
+            if self.checkpoint_age >= SNAPSHOT_FSYNCS {
+                wal.join_writer();
             }
-            (Crash::Kill | Crash::PowerLoss, _) => 0,
-        };
-        let records: usize = self.volatile.iter().skip(written).map(pieces).sum();
-        let torn = self.faults.torn_tail;
-        let rest = match how {
-            // The system may have flushed some of the page cache by itself, in order. Mostly it has not.
-            Crash::PowerLoss if torn => rng.random_range(records.min(1)..=records),
-            Crash::PowerLoss if rng.random_bool(0.5) => 0,
-            Crash::PowerLoss | Crash::Kill => rng.random_range(0..=records),
-        };
-        if torn && how == Crash::PowerLoss {
-            self.faults.torn_tail = false;
+            let group: Vec<_> = self.volatile.drain(..self.syncing.take().unwrap_or(0)).collect();
+            self.files.set_faults(self.last_calls(&group, rng));
+            // The process does not live to see or log the result. A snapshot in the background gets the remaining calls.
+            let _ = with_default(&Dispatch::none(), move || wal.commit(group, |_| false));
         }
-        self.keep(written, rest);
-        if let Some((log, _)) = self.uncompacted.take()
-            && rng.random_bool(0.5)
-        {
-            self.durable = log;
-        }
-    }
-
-    fn apply(&mut self, write: LogWrite<T>) {
-        match write {
-            LogWrite::Append(records) => {
-                if let Some((log, _)) = &mut self.uncompacted {
-                    log.records.extend_from_slice(&records);
-                }
-                self.durable.records.extend(records);
-            }
-            LogWrite::Rewrite(checkpoint) => {
-                let late = checkpoint.redundant && checkpoint.pieces.is_some();
-                let before = std::mem::replace(&mut self.durable, checkpoint);
-                self.uncompacted = late.then_some((before, SNAPSHOT_FSYNCS));
-            }
-        }
-    }
-
-    /// Keeps the first `written` writes, and `pieces_left` pieces of the later ones.
-    fn keep(&mut self, written: usize, mut pieces_left: usize) {
-        for (at, write) in std::mem::take(&mut self.volatile).into_iter().enumerate() {
-            if at < written {
-                self.apply(write);
-            } else if pieces_left >= pieces(&write) {
-                pieces_left -= pieces(&write);
-                self.apply(write);
-            } else {
-                if let LogWrite::Append(records) = write {
-                    self.apply(LogWrite::Append(records.into_iter().take(pieces_left).collect()));
-                }
-                break;
-            }
-        }
+        self.volatile.clear();
         self.synced = 0;
-        self.syncing = None;
+        if how == Crash::PowerLoss {
+            self.files.lose_power(rng);
+        }
     }
 
-    /// The durable records, from which a new life starts.
-    pub(super) fn records(&self) -> &[T] {
-        &self.durable.records
+    /// Draws how far a dying process gets with a group of writes, and with a snapshot in the background.
+    fn last_calls(&self, group: &[LogWrite<T>], rng: &mut ChaCha8Rng) -> FileFaults {
+        let has_checkpoint = group.iter().any(is_checkpoint) || self.checkpoint_age < SNAPSHOT_FSYNCS;
+        let most = if has_checkpoint && rng.random_bool(0.5) { CHECKPOINT_CALLS } else { APPEND_CALLS };
+        FileFaults {
+            calls_left: (!self.faults.fsync_error).then(|| rng.random_range(0..=most)),
+            fsyncs_left: self.faults.fsync_error.then_some(0),
+            room: self.faults.full.then(|| rng.random_range(0..LAST_ROOM)),
+        }
     }
 
-    pub(super) fn snapshot_pieces(&self) -> Vec<Bytes> {
-        self.durable.encode_pieces().collect()
+    /// The records that a new life would read if the process ended between two fsyncs.
+    #[cfg(test)]
+    pub(super) fn records(&self) -> Vec<T>
+    where
+        T: Clone,
+    {
+        let mut copy = SimDisk { files: self.files.copy(), ..SimDisk::new() };
+        copy.open().expect("the log opens");
+        copy.wal.take().expect("it is open").commit(self.durable.clone(), |_| false).expect("it has no faults");
+        copy.open().expect("the log opens").records
     }
 }
 
-/// The number of pieces into which a crash can tear a write: an append tears between records, a rewrite not at all.
-fn pieces<T>(write: &LogWrite<T>) -> usize {
-    match write {
-        LogWrite::Append(records) => records.len(),
-        LogWrite::Rewrite(_) => 1,
+fn is_checkpoint<T>(write: &LogWrite<T>) -> bool {
+    matches!(write, LogWrite::Rewrite(_))
+}
+
+/// Drops the writes whose files the log removes at its next checkpoint.
+fn drop_before_last_checkpoint<T>(writes: &mut Vec<LogWrite<T>>) {
+    if let Some(last) = writes.iter().rposition(is_checkpoint)
+        && let LogWrite::Rewrite(checkpoint) = &mut writes[last]
+    {
+        checkpoint.redundant = false;
+        writes.drain(..last);
     }
 }

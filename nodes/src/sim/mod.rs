@@ -11,11 +11,12 @@
 //! # Faults
 //!
 //! - **Network**: messages are delayed, lost, repeated and reordered, on all links or on some; links are cut, also in
-//!   one direction. A message may reach a later life of its receiver. With a bandwidth, size costs time.
+//!   one direction. A message may reach a later life of its receiver. Size costs time on a link.
 //! - **Disks**: a write is volatile until an fsync, which takes virtual time and covers all writes queued when it
-//!   began. A power loss keeps the fsynced writes and at most a prefix of the rest; the kill of a process keeps all
-//!   writes that the operating system has accepted, whether they were reported durable or not. Either may lose a large
-//!   snapshot that is being written. Disks are slow, full, fail an fsync, or cannot be read (see [`DiskFaults`]).
+//!   began. A node restarts from the real [log](crate::wal), on [files] with a page cache: a crash interrupts it at any
+//!   call, and a power loss tears what was not synced. Disks are slow, full, fail an fsync, or cannot be read (see
+//!   [`DiskFaults`]).
+//! - **Overload**: steps and bytes cost time. Inputs wait meanwhile, in the order and within the limits of the driver.
 //! - **Processes**: crash, restart, pause, and a halt exactly at an armed [`Failpoint`](crate::failpoint::Failpoint).
 //!   Outputs that wait for a write are lost with their process.
 //! - **Clocks**: each machine has two (see [`ClockId`]). The monotonic clock starts at a random value in each life, and
@@ -24,7 +25,7 @@
 //! # Clients
 //!
 //! Remote clients [connect](World::connect) over connections that are ordered and have a delay, and that can be refused
-//! and closed. Local clients [send a request](World::request) without delay, for tests that need a single reply.
+//! and closed. One that [stops reading](World::stop_reading) is closed when too many replies wait. Local clients [send a request](World::request) without delay, for tests that need a single reply.
 //!
 //! # Invariants
 //!
@@ -44,8 +45,10 @@ mod client;
 mod clock;
 mod disk;
 mod event_queue;
+pub(crate) mod files;
 mod network;
 mod options;
+mod processor;
 mod rng_streams;
 mod seeds;
 mod trace;
@@ -57,7 +60,7 @@ pub use client::{Arrival, ConnectionEvent, LocalReply};
 pub use clock::{ClockId, Jump};
 pub use disk::DiskFaults;
 pub use network::DirectedLink;
-pub use options::{DurationRange, OnViolation, Packets, SimOptions, Transport};
+pub use options::{DurationRange, OnViolation, Packets, ProcessorCost, SimOptions, Transport};
 pub use seeds::{expect_violation, for_each_seed};
 pub use violation::Violation;
 pub use world::{Death, World};

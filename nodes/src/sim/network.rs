@@ -7,6 +7,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::options::Packets;
 use super::rng_streams::RngStream;
+use crate::limits::TURN;
 use crate::replica::{NodeId, Time};
 
 /// A message that would wait longer for a busy link is dropped.
@@ -74,12 +75,13 @@ impl SimNetwork {
         self.link(from, to).packets = packets;
     }
 
-    /// Queues a message that takes this time on the wire. Returns when it has been sent; none if the queue is full.
+    /// Queues a message that takes this time on the wire. Returns when it has been sent; none if the queue is full. The
+    /// messages of one turn leave at once, as through a token bucket.
     pub(super) fn occupy(&mut self, from: NodeId, to: NodeId, now: Time, time: Duration) -> Option<Time> {
         let link = self.link(from, to);
         (link.busy_until <= now + LONGEST_QUEUE).then(|| {
             link.busy_until = link.busy_until.max(now) + time;
-            link.busy_until
+            link.busy_until.saturating_sub(TURN).max(now)
         })
     }
 

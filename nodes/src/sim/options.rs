@@ -71,6 +71,21 @@ impl Packets {
     }
 }
 
+/// The time that a process takes for its work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProcessorCost {
+    /// For each input.
+    pub step: Duration,
+    /// For each 1,000 bytes of the messages that it receives and sends.
+    pub kilobyte: Duration,
+}
+
+impl ProcessorCost {
+    pub(super) fn of_bytes(self, bytes: usize) -> Duration {
+        Duration::from_nanos(nanos(self.kilobyte).saturating_mul(bytes as u64) / 1_000)
+    }
+}
+
 /// The effect of a broken invariant on the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnViolation {
@@ -81,10 +96,10 @@ pub enum OnViolation {
     GoOn,
 }
 
-/// The form in which messages and records are passed on.
+/// The form in which messages are passed on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
-    /// Encoded and decoded, as on real networks and disks, which finds values that cannot be encoded. Takes longer than
+    /// Encoded and decoded, as on a real network, which finds values that cannot be encoded. Takes longer than
     /// a step.
     Encoded,
     /// Passed on as they are.
@@ -98,8 +113,10 @@ pub struct SimOptions {
     pub nodes: u64,
     /// The behaviour of messages between nodes, unless a fault overrides it.
     pub packets: Packets,
-    /// The bytes a second of each link between nodes, if size is to cost time.
-    pub bandwidth: Option<f64>,
+    /// The bytes a second of each link between nodes.
+    pub bandwidth: f64,
+    /// The time that a process takes for its work.
+    pub processor: ProcessorCost,
     /// The delay between a remote client and its node.
     pub clients: DurationRange,
     /// The duration of an fsync.
@@ -108,20 +125,21 @@ pub struct SimOptions {
     pub tick_late: DurationRange,
     /// The effect of a violation on the run.
     pub on_violation: OnViolation,
-    /// The form in which messages and records are passed on.
+    /// The form in which messages are passed on.
     pub transport: Transport,
     /// The number of trace lines in a violation. With 0 no trace is kept, at no cost.
     pub trace_lines: usize,
 }
 
 impl Default for SimOptions {
-    /// Three nodes on a local network with 1 % of the messages lost, 1 % repeated and 2 % late. The first violation
+    /// Three nodes on a local network of 1 Gbit/s with 1 % of the messages lost, 1 % repeated and 2 % late. The first violation
     /// ends the run. The environment variable `GRUDGE_TRACE` sets the number of trace lines (60).
     fn default() -> Self {
         SimOptions {
             nodes: 3,
             packets: Packets { late_probability: 0.02, loss: 0.01, duplicate: 0.01, ..Packets::calm() },
-            bandwidth: None,
+            bandwidth: 125e6,
+            processor: ProcessorCost { step: Duration::from_micros(5), kilobyte: Duration::from_micros(1) },
             clients: DurationRange::micros(100, 2_000),
             fsync: DurationRange::micros(100, 5_000),
             tick_late: DurationRange::micros(0, 1_000),

@@ -18,6 +18,7 @@ use super::disk::SimDisk;
 use super::event_queue::EventQueue;
 use super::network::SimNetwork;
 use super::options::SimOptions;
+use super::processor::{ProcessInput, Processor};
 use super::rng_streams::RngStream;
 use super::trace::Trace;
 use super::violation::Violation;
@@ -50,7 +51,7 @@ pub struct World<R: Replica> {
     leader: Option<NodeId>,
     agreement: ReplicaInvariants,
     invariants: Vec<(String, Invariant<R>)>,
-    clients: ConnectionTable,
+    clients: ConnectionTable<R>,
     replies: Vec<LocalReply<R>>,
     arrivals: Vec<Arrival<R>>,
     notices: Vec<(Time, NodeId, ReplicaEvent)>,
@@ -80,6 +81,7 @@ struct SimNode<R: Replica> {
 struct Process<R: Replica> {
     replica: R,
     outbox: Outbox<R>,
+    processor: Processor<R>,
     /// The virtual time of the scheduled tick.
     tick: Option<Time>,
     /// The inputs that wait while the process is stopped.
@@ -97,14 +99,15 @@ pub enum Death {
     FsyncFailed,
     /// The log could not be read at a restart.
     DiskUnreadable,
-    /// The replica panicked or broke an invariant of its own. It never restarts.
+    /// The replica panicked, broke an invariant of its own, or found its log damaged. It never restarts.
     Broken,
 }
 
 /// A scheduled event.
 enum SimEvent<R: Replica> {
     Tick { node: NodeId, life: u64, at: Time },
-    Deliver { from: NodeId, to: NodeId, message: R::Message },
+    Deliver { from: NodeId, to: NodeId, message: R::Message, bytes: usize },
+    NextTurn(NodeId),
     Synced { node: NodeId, life: u64 },
     Connect(ClientId),
     Request { client: ClientId, request: R::Request },
@@ -113,15 +116,6 @@ enum SimEvent<R: Replica> {
     Fault,
     Undo(Undo),
     Calm,
-}
-
-/// An input of a process, which waits while the process is stopped.
-enum ProcessInput<R: Replica> {
-    Tick,
-    Message { from: NodeId, message: R::Message },
-    Request { client: ClientId, request: R::Request },
-    Persisted(u64),
-    FsyncFailed,
 }
 
 impl<R: Replica> World<R> {
@@ -231,9 +225,9 @@ impl<R: Replica> World<R> {
         self.node(node).process.as_ref().is_some_and(|process| process.stopped.is_some())
     }
 
-    /// The durable records of a node, from which it would restart after a power loss.
-    #[must_use]
-    pub fn durable(&self, node: NodeId) -> &[R::Record] {
+    /// The records from which a node would restart, without those that wait for an fsync.
+    #[cfg(test)]
+    pub(super) fn durable(&self, node: NodeId) -> Vec<R::Record> {
         self.node(node).disk.records()
     }
 
@@ -285,10 +279,10 @@ fn live<R: Replica>(nodes: &[SimNode<R>]) -> Vec<(NodeId, &R)> {
     nodes.iter().filter_map(|node| node.process.as_ref().map(|process| (node.id, &process.replica))).collect()
 }
 
-/// Encodes and decodes a value, as a real network or disk does.
+/// Encodes and decodes a value, as a real network does.
 fn encode_and_decode<T: serde::Serialize + serde::de::DeserializeOwned>(value: &T) -> T {
-    let bytes = postcard::to_stdvec(value).expect("messages and records have a form in bytes");
-    postcard::from_bytes(&bytes).expect("messages and records are read back from their own bytes")
+    let bytes = postcard::to_stdvec(value).expect("messages have a form in bytes");
+    postcard::from_bytes(&bytes).expect("messages are read back from their own bytes")
 }
 
 fn panic_message(panic: &(dyn std::any::Any + Send)) -> &str {

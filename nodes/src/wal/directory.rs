@@ -1,10 +1,12 @@
 //! The files of a data directory.
 
-use std::fs::{self, File, OpenOptions, TryLockError};
+use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use super::error::{WalError, io_error};
+use super::file_system::FileSystem;
 
 /// The active segment, and the name of the others before their position.
 pub(super) const LOG: &str = "wal";
@@ -13,51 +15,75 @@ pub(super) const SNAPSHOT: &str = "snapshot";
 pub(super) const NEW_SNAPSHOT: &str = "snapshot.new";
 const LOCK: &str = "lock";
 
-/// The file of this kind at a position of the log.
-pub(super) fn file_at(dir: &Path, kind: &str, position: u64) -> PathBuf {
-    dir.join(format!("{kind}-{position:016x}"))
+/// A data directory.
+#[derive(Clone, Debug)]
+pub(super) struct Directory {
+    pub files: Arc<dyn FileSystem>,
+    pub path: PathBuf,
 }
 
-/// The positions of the files of this kind, in ascending order.
-pub(super) fn positions(dir: &Path, kind: &str) -> Result<Vec<u64>, WalError> {
-    let entries = fs::read_dir(dir).and_then(io::Result::<Vec<_>>::from_iter).map_err(io_error("list", dir))?;
-    let position = |entry: &fs::DirEntry| {
-        let position = u64::from_str_radix(entry.file_name().to_str()?.split_once('-')?.1, 16).ok()?;
-        (entry.path() == file_at(dir, kind, position)).then_some(position)
-    };
-    let mut positions: Vec<_> = entries.iter().filter_map(position).collect();
-    positions.sort_unstable();
-    Ok(positions)
-}
-
-/// Removes the snapshots and segments before a position.
-pub(super) fn purge(dir: &Path, before: u64) -> Result<(), WalError> {
-    for kind in [SNAPSHOT, LOG] {
-        positions(dir, kind)?
-            .into_iter()
-            .filter(|at| *at < before)
-            .try_for_each(|at| remove(&file_at(dir, kind, at)))?;
+impl Directory {
+    pub(super) fn file(&self, name: &str) -> PathBuf {
+        self.path.join(name)
     }
-    Ok(())
-}
 
-/// Removes a file if it exists.
-pub(super) fn remove(path: &Path) -> Result<(), WalError> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_error("remove", path)(error)),
-        _ => Ok(()),
+    /// The file of this kind at a position of the log.
+    pub(super) fn file_at(&self, kind: &str, position: u64) -> PathBuf {
+        self.file(&format!("{kind}-{position:016x}"))
     }
-}
 
-/// Renames a file of the directory, durably.
-pub(super) fn rename(dir: &Path, from: &str, to: &Path) -> Result<(), WalError> {
-    fs::rename(dir.join(from), to).map_err(io_error("rename to", to))?;
-    sync(dir)
-}
+    fn list(&self) -> Result<Vec<PathBuf>, WalError> {
+        self.files.list(&self.path).map_err(io_error("list", &self.path))
+    }
 
-/// Makes the names in a directory durable.
-pub(super) fn sync(dir: &Path) -> Result<(), WalError> {
-    File::open(dir).and_then(|dir| dir.sync_all()).map_err(io_error("fsync", dir))
+    pub(super) fn has(&self, name: &str) -> Result<bool, WalError> {
+        Ok(self.list()?.contains(&self.file(name)))
+    }
+
+    /// The positions of the files of this kind, in ascending order.
+    pub(super) fn positions(&self, kind: &str) -> Result<Vec<u64>, WalError> {
+        let position = |path: &PathBuf| {
+            let position = u64::from_str_radix(path.file_name()?.to_str()?.split_once('-')?.1, 16).ok()?;
+            (*path == self.file_at(kind, position)).then_some(position)
+        };
+        let mut positions: Vec<_> = self.list()?.iter().filter_map(position).collect();
+        positions.sort_unstable();
+        Ok(positions)
+    }
+
+    pub(super) fn read(&self, path: &Path) -> Result<Vec<u8>, WalError> {
+        let mut bytes = Vec::new();
+        self.files.read(path).and_then(|mut file| file.read_to_end(&mut bytes)).map_err(io_error("read", path))?;
+        Ok(bytes)
+    }
+
+    /// Removes the snapshots and segments before a position.
+    pub(super) fn purge(&self, before: u64) -> Result<(), WalError> {
+        for kind in [SNAPSHOT, LOG] {
+            let mut older = self.positions(kind)?.into_iter().filter(|at| *at < before);
+            older.try_for_each(|at| self.remove(&self.file_at(kind, at)))?;
+        }
+        Ok(())
+    }
+
+    /// Removes a file if it exists.
+    pub(super) fn remove(&self, path: &Path) -> Result<(), WalError> {
+        match self.files.remove(path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_error("remove", path)(error)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Renames a file, durably.
+    pub(super) fn rename(&self, from: &str, to: &Path) -> Result<(), WalError> {
+        self.files.rename(&self.file(from), to).map_err(io_error("rename to", to))?;
+        self.sync()
+    }
+
+    /// Makes the names of the files durable.
+    pub(super) fn sync(&self) -> Result<(), WalError> {
+        self.files.sync_directory(&self.path).map_err(io_error("fsync", &self.path))
+    }
 }
 
 /// Locks the directory for this process. The kernel releases the lock when the process ends, in whatever way.

@@ -24,6 +24,7 @@
 
 mod directory;
 mod error;
+mod file_system;
 mod frame;
 mod segment;
 mod snapshot_file;
@@ -32,17 +33,19 @@ mod tests;
 
 use std::fs::File;
 use std::marker::PhantomData;
-use std::path::{Path, PathBuf};
-use std::thread::JoinHandle;
+use std::path::Path;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::snapshot::Checkpoint;
-use directory::{LOG, NEW_LOG, NEW_SNAPSHOT, SNAPSHOT, file_at};
+use directory::{Directory, LOG, NEW_LOG, NEW_SNAPSHOT, SNAPSHOT};
 pub use error::WalError;
 use error::{corrupt, io_error};
+use file_system::RealFiles;
+pub(crate) use file_system::{FileSystem, Job, WritableFile};
 use segment::ActiveSegment;
 pub(crate) use segment::{LogFile, encode_file, parse};
 
@@ -66,15 +69,22 @@ impl<T> Default for Recovered<T> {
     }
 }
 
+/// A write to the log.
+#[derive(Clone, Debug)]
+pub(crate) enum LogWrite<T> {
+    Append(Vec<T>),
+    Rewrite(Checkpoint<T>),
+}
+
 /// An open log. The lock file ensures that it is the only one in its directory.
 #[derive(Debug)]
 pub struct Wal<T> {
-    dir: PathBuf,
+    dir: Directory,
     active: ActiveSegment,
     /// The thread that writes a large snapshot.
-    writer: Option<JoinHandle<()>>,
+    writer: Option<Box<dyn Job>>,
     broken: bool,
-    _lock: File,
+    _lock: Option<File>,
     _records: PhantomData<fn(T)>,
 }
 
@@ -85,24 +95,32 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Wal<T> {
     /// See [`WalError`].
     pub fn open(dir: &Path) -> Result<(Self, Recovered<T>), WalError> {
         std::fs::create_dir_all(dir).map_err(io_error("create the directory", dir))?;
-        let (_lock, path) = (directory::lock(dir)?, dir.join(LOG));
-        let (mut segments, snapshots) = (directory::positions(dir, LOG)?, directory::positions(dir, SNAPSHOT)?);
-        if !path.try_exists().map_err(io_error("access", &path))? {
+        let lock = directory::lock(dir)?;
+        let (mut wal, recovered) = Wal::open_in(Arc::new(RealFiles), dir)?;
+        wal._lock = Some(lock);
+        Ok((wal, recovered))
+    }
+
+    /// Opens the log in a directory of any file system. The caller sees to it that it exists and has no other user.
+    pub(crate) fn open_in(files: Arc<dyn FileSystem>, dir: &Path) -> Result<(Self, Recovered<T>), WalError> {
+        let dir = Directory { files, path: dir.to_owned() };
+        let (mut segments, snapshots) = (dir.positions(LOG)?, dir.positions(SNAPSHOT)?);
+        if !dir.has(LOG)? {
             if segments.is_empty() && snapshots.is_empty() {
-                ActiveSegment::create(dir, 0)?;
-            } else if !dir.join(NEW_LOG).exists() {
-                return Err(corrupt(&path, 0, "the file is missing"));
+                ActiveSegment::create(&dir, 0)?;
+            } else if !dir.has(NEW_LOG)? {
+                return Err(corrupt(&dir.file(LOG), 0, "the file is missing"));
             }
-            directory::rename(dir, NEW_LOG, &path)?;
+            dir.rename(NEW_LOG, &dir.file(LOG))?;
         }
         // The previous process may have ended between a rename and its fsync.
-        directory::sync(dir)?;
-        let (active, records, torn) = ActiveSegment::open(path)?;
+        dir.sync()?;
+        let (active, records, torn) = ActiveSegment::open(&dir)?;
         segments.push(active.start);
-        let mut recovered = read_before_active(dir, &segments, &snapshots)?;
+        let mut recovered = read_before_active(&dir, &segments, &snapshots)?;
         recovered.records.extend(records);
-        [NEW_LOG, NEW_SNAPSHOT].iter().try_for_each(|name| directory::remove(&dir.join(name)))?;
-        let wal = Wal { dir: dir.to_owned(), active, writer: None, broken: false, _lock, _records: PhantomData };
+        [NEW_LOG, NEW_SNAPSHOT].iter().try_for_each(|name| dir.remove(&dir.file(name)))?;
+        let wal = Wal { dir, active, writer: None, broken: false, _lock: None, _records: PhantomData };
         Ok((wal, Recovered { torn, ..recovered }))
     }
 
@@ -155,8 +173,8 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Wal<T> {
             Ok(()) => {
                 let (dir, position) = (self.dir.clone(), self.active.start);
                 let write = move || snapshot_file::write(&dir, position, &checkpoint).unwrap_or_else(skipped);
-                let thread = std::thread::Builder::new().name("snapshot".to_owned()).spawn(write);
-                self.writer = thread.map_err(io_error("start a thread for", &self.dir)).map_err(skipped).ok();
+                let thread = self.dir.files.spawn(Box::new(write));
+                self.writer = thread.map_err(io_error("start a thread for", &self.dir.path)).map_err(skipped).ok();
             }
             Err(full @ WalError::Full(_)) => skipped(full),
             Err(error) => return Err(error),
@@ -164,13 +182,45 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Wal<T> {
         Ok(())
     }
 
+    /// Makes writes durable with one fsync (group commit). While the disk is full, a write is repeated as long as
+    /// `wait_for_room` returns true.
+    pub(crate) fn commit(
+        &mut self,
+        group: impl IntoIterator<Item = LogWrite<T>>,
+        mut wait_for_room: impl FnMut(&WalError) -> bool,
+    ) -> Result<(), WalError> {
+        let mut with_room = |wal: &mut Self, write: &dyn Fn(&mut Self) -> Result<(), WalError>| loop {
+            match write(wal) {
+                Err(full @ WalError::Full(_)) if wait_for_room(&full) => {}
+                result => return result,
+            }
+        };
+        let mut appended = Vec::new();
+        for write in group {
+            match write {
+                LogWrite::Append(records) => appended.extend(records),
+                LogWrite::Rewrite(checkpoint) if checkpoint.redundant => {
+                    with_room(self, &|wal| wal.append(&appended))?;
+                    appended.clear();
+                    self.compact(checkpoint)?;
+                }
+                LogWrite::Rewrite(checkpoint) => {
+                    appended.clear();
+                    with_room(self, &|wal| wal.rewrite(&checkpoint))?;
+                }
+            }
+        }
+        with_room(self, &|wal| wal.append(&appended))?;
+        self.sync()
+    }
+
     /// Seals the active segment, unless it is empty. After a crash between the renames, `open` does the second.
     fn begin_segment(&mut self) -> Result<(), WalError> {
         if !self.active.is_empty() {
             self.active.sync()?;
             let next = ActiveSegment::create(&self.dir, self.active.start + self.active.end)?;
-            directory::rename(&self.dir, LOG, &file_at(&self.dir, LOG, self.active.start))?;
-            directory::rename(&self.dir, NEW_LOG, &next.path)?;
+            self.dir.rename(LOG, &self.dir.file_at(LOG, self.active.start))?;
+            self.dir.rename(NEW_LOG, &next.path)?;
             self.active = next;
         }
         Ok(())
@@ -185,9 +235,10 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Wal<T> {
 }
 
 impl<T> Wal<T> {
-    fn join_writer(&mut self) {
-        if self.writer.take().is_some_and(|writer| writer.join().is_err()) {
-            tracing::error!("the writer of a snapshot panicked");
+    /// Waits until a snapshot that is written in the background is whole.
+    pub(crate) fn join_writer(&mut self) {
+        if let Some(writer) = self.writer.take() {
+            writer.join();
         }
     }
 }
@@ -201,38 +252,37 @@ impl<T> Drop for Wal<T> {
 
 /// Reads the newest snapshot that is whole, and the segments from there up to the last of these positions.
 fn read_before_active<T: DeserializeOwned>(
-    dir: &Path,
+    dir: &Directory,
     segments: &[u64],
     snapshots: &[u64],
 ) -> Result<Recovered<T>, WalError> {
     let (mut damaged, mut base) = (Vec::new(), (0, (Recovered::default(), true)));
     for &position in snapshots.iter().rev() {
-        let path = file_at(dir, SNAPSHOT, position);
-        match snapshot_file::read(&path, position) {
+        match snapshot_file::read(dir, position) {
             Ok(contents) => {
                 base = (position, contents);
                 break;
             }
             // Nothing is before it that could stand in.
             Err(error) if position == 0 => return Err(error),
-            Err(error) => damaged.push((path, error)),
+            Err(error) => damaged.push((dir.file_at(SNAPSHOT, position), error)),
         }
     }
     let (position, (mut recovered, redundant)) = base;
     let Some(first) = segments.iter().position(|start| *start == position) else {
-        let missing = || corrupt(&file_at(dir, LOG, position), 0, "neither the file nor a later snapshot is there");
+        let missing = || corrupt(&dir.file_at(LOG, position), 0, "neither the file nor a later snapshot is there");
         return Err(damaged.into_iter().next().map_or_else(missing, |(_, error)| error));
     };
     for pair in segments[first..].windows(2) {
-        recovered.records.extend(segment::read_sealed(&file_at(dir, LOG, pair[0]), pair[0], pair[1])?);
+        recovered.records.extend(segment::read_sealed(dir, pair[0], pair[1])?);
     }
     for (path, _) in damaged {
         tracing::warn!(path = %path.display(), "removed a damaged snapshot: the files before it have its contents");
-        directory::remove(&path)?;
+        dir.remove(&path)?;
     }
     if !redundant {
         // Older files that a crash has left must never stand in for this one.
-        directory::purge(dir, position).and_then(|()| directory::sync(dir))?;
+        dir.purge(position).and_then(|()| dir.sync())?;
     }
     Ok(recovered)
 }

@@ -5,15 +5,14 @@
 //! order. So a bad frame is cut off with all that follows it, unless the watermark of a later valid frame says that
 //! these bytes were durable. In that case they had been acknowledged, and the log refuses to open.
 
-use std::fs::{self, File, OpenOptions};
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::directory::{LOG, NEW_LOG};
+use super::directory::{Directory, LOG, NEW_LOG};
 use super::error::{WalError, corrupt, io_error, write_error};
+use super::file_system::WritableFile;
 use super::frame::{self, FILE_HEADER, FileHeader, HEADER, Parsed};
 
 /// Once a segment has this size, so many zeros are written ahead of small appends. An fdatasync that changes neither the
@@ -24,7 +23,7 @@ const ZEROS: usize = 128 << 10;
 #[derive(Debug)]
 pub(super) struct ActiveSegment {
     pub path: PathBuf,
-    pub file: File,
+    pub file: Box<dyn WritableFile>,
     /// Its position: the bytes of all segments before it.
     pub start: u64,
     /// The lengths of its durable frames, of all frames, and of the file with the zeros after them.
@@ -35,22 +34,23 @@ pub(super) struct ActiveSegment {
 
 impl ActiveSegment {
     /// Creates an empty one as [`NEW_LOG`], for the caller to rename.
-    pub(super) fn create(dir: &Path, start: u64) -> Result<ActiveSegment, WalError> {
-        let (new, end) = (dir.join(NEW_LOG), FILE_HEADER as u64);
-        let file = File::create(&new).map_err(write_error(&new))?;
-        file.write_all_at(&frame::file_header(start), 0).and_then(|()| file.sync_all()).map_err(write_error(&new))?;
-        Ok(ActiveSegment { path: dir.join(LOG), file, start, durable: end, end, zeroed: end })
+    pub(super) fn create(dir: &Directory, start: u64) -> Result<ActiveSegment, WalError> {
+        let (new, end) = (dir.file(NEW_LOG), FILE_HEADER as u64);
+        let file = dir.files.create(&new).map_err(write_error(&new))?;
+        file.write_all_at(&frame::file_header(start), 0).and_then(|()| file.sync()).map_err(write_error(&new))?;
+        Ok(ActiveSegment { path: dir.file(LOG), file, start, durable: end, end, zeroed: end })
     }
 
     /// Opens the file, and cuts off a torn tail. Also returns its records and the length of that tail.
-    pub(super) fn open<T: DeserializeOwned>(path: PathBuf) -> Result<(ActiveSegment, Vec<T>, u64), WalError> {
-        let bytes = fs::read(&path).map_err(io_error("read", &path))?;
+    pub(super) fn open<T: DeserializeOwned>(dir: &Directory) -> Result<(ActiveSegment, Vec<T>, u64), WalError> {
+        let path = dir.file(LOG);
+        let bytes = dir.read(&path)?;
         let LogFile { records, start, durable, end } = parse(&path, &bytes)?;
-        let file = OpenOptions::new().write(true).open(&path).map_err(io_error("open", &path))?;
-        file.set_len(end).map_err(io_error("truncate the incomplete end of", &path))?;
+        let file = dir.files.open(&path).map_err(io_error("open", &path))?;
+        file.truncate(end).map_err(io_error("truncate the incomplete end of", &path))?;
         // Returned records must be durable, also if the last fsync of the previous process failed or never came.
         file.write_all_at(&bytes[durable as usize..end as usize], durable).map_err(io_error("write to", &path))?;
-        file.sync_all().map_err(io_error("fsync", &path))?;
+        file.sync().map_err(io_error("fsync", &path))?;
         let tail = &bytes[end as usize..];
         let torn = if tail.iter().all(|byte| *byte == 0) { 0 } else { tail.len() as u64 };
         Ok((ActiveSegment { path, file, start, durable: end, end, zeroed: end }, records, torn))
@@ -75,7 +75,7 @@ impl ActiveSegment {
 
     pub(super) fn sync(&mut self) -> Result<(), WalError> {
         if self.durable < self.end {
-            self.file.sync_data().map_err(io_error("fsync", &self.path))?;
+            self.file.sync().map_err(io_error("fsync", &self.path))?;
             self.durable = self.end;
         }
         Ok(())
@@ -83,8 +83,9 @@ impl ActiveSegment {
 }
 
 /// Reads a segment that is no longer active, and must reach from one position to another.
-pub(super) fn read_sealed<T: DeserializeOwned>(path: &Path, start: u64, next: u64) -> Result<Vec<T>, WalError> {
-    let file = parse(path, &fs::read(path).map_err(io_error("read", path))?)?;
+pub(super) fn read_sealed<T: DeserializeOwned>(dir: &Directory, start: u64, next: u64) -> Result<Vec<T>, WalError> {
+    let path = &dir.file_at(LOG, start);
+    let file = parse(path, &dir.read(path)?)?;
     if (file.start, Some(file.end)) != (start, next.checked_sub(start)) {
         return Err(corrupt(path, file.end, "its records end before the next segment begins"));
     }

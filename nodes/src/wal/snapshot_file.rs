@@ -1,15 +1,13 @@
 //! A checkpoint on disk. It gets its name when it is whole and durable, so any flaw in it is damage.
 
-use std::fs::File;
-use std::io::{BufReader, Read, Write};
-use std::path::Path;
+use std::io::Read;
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::Recovered;
-use super::directory::{self, NEW_SNAPSHOT, SNAPSHOT};
+use super::directory::{Directory, NEW_SNAPSHOT, SNAPSHOT};
 use super::error::{WalError, corrupt, io_error, write_error};
 use super::frame::{self, FILE_HEADER, HEADER, Parsed};
 use crate::snapshot::Checkpoint;
@@ -28,18 +26,18 @@ enum SnapshotFrame<T> {
 
 /// Writes the checkpoint that replaces the log before a position. Of a redundant one, the snapshot before it and the
 /// segments between them are kept.
-pub(super) fn write<T: Serialize>(dir: &Path, position: u64, checkpoint: &Checkpoint<T>) -> Result<(), WalError> {
-    directory::purge(dir, directory::positions(dir, SNAPSHOT)?.pop().unwrap_or(0))?;
-    let new = dir.join(NEW_SNAPSHOT);
-    if let Err(error) = write_frames(&new, position, checkpoint) {
-        return directory::remove(&new).and(Err(error));
+pub(super) fn write<T: Serialize>(dir: &Directory, position: u64, checkpoint: &Checkpoint<T>) -> Result<(), WalError> {
+    dir.purge(dir.positions(SNAPSHOT)?.pop().unwrap_or(0))?;
+    if let Err(error) = write_frames(dir, position, checkpoint) {
+        return dir.remove(&dir.file(NEW_SNAPSHOT)).and(Err(error));
     }
-    directory::rename(dir, NEW_SNAPSHOT, &directory::file_at(dir, SNAPSHOT, position))?;
-    if checkpoint.redundant { Ok(()) } else { directory::purge(dir, position).and_then(|()| directory::sync(dir)) }
+    dir.rename(NEW_SNAPSHOT, &dir.file_at(SNAPSHOT, position))?;
+    if checkpoint.redundant { Ok(()) } else { dir.purge(position).and_then(|()| dir.sync()) }
 }
 
-fn write_frames<T: Serialize>(path: &Path, position: u64, checkpoint: &Checkpoint<T>) -> Result<(), WalError> {
-    let mut file = File::create(path).map_err(write_error(path))?;
+fn write_frames<T: Serialize>(dir: &Directory, position: u64, checkpoint: &Checkpoint<T>) -> Result<(), WalError> {
+    let path = &dir.file(NEW_SNAPSHOT);
+    let file = dir.files.create(path).map_err(write_error(path))?;
     let (mut bytes, mut written, mut synced) = (frame::file_header(position), 0, 0);
     let frames = checkpoint
         .records
@@ -49,21 +47,22 @@ fn write_frames<T: Serialize>(path: &Path, position: u64, checkpoint: &Checkpoin
     for frame in frames.chain([SnapshotFrame::End { redundant: checkpoint.redundant }]) {
         frame::write(&mut bytes, written, 0, &frame)?;
         if bytes.len() >= WRITE_BYTES {
-            file.write_all(&bytes).map_err(write_error(path))?;
+            file.write_all_at(&bytes, written).map_err(write_error(path))?;
             written += bytes.len() as u64;
             bytes.clear();
         }
         if written >= synced + SYNC_BYTES {
-            file.sync_data().map_err(write_error(path))?;
+            file.sync().map_err(write_error(path))?;
             synced = written;
         }
     }
-    file.write_all(&bytes).and_then(|()| file.sync_data()).map_err(write_error(path))
+    file.write_all_at(&bytes, written).and_then(|()| file.sync()).map_err(write_error(path))
 }
 
 /// Reads a checkpoint, and whether it is redundant.
-pub(super) fn read<T: DeserializeOwned>(path: &Path, position: u64) -> Result<(Recovered<T>, bool), WalError> {
-    let mut file = BufReader::new(File::open(path).map_err(io_error("open", path))?);
+pub(super) fn read<T: DeserializeOwned>(dir: &Directory, position: u64) -> Result<(Recovered<T>, bool), WalError> {
+    let path = &dir.file_at(SNAPSHOT, position);
+    let mut file = dir.files.read(path).map_err(io_error("open", path))?;
     let mut read = |bytes: &mut Vec<u8>, count: usize| {
         file.by_ref().take(count as u64).read_to_end(bytes).map_err(io_error("read", path))
     };

@@ -22,8 +22,7 @@ fn cluster<L: ReplicatedLog>(change: fn(&mut KvConfig)) -> Result<(World<KvRepli
         change(&mut config);
         config
     };
-    let mut world =
-        World::new(1, configure, SimOptions { bandwidth: Some(12.5e6), trace_lines: 0, ..SimOptions::calm(3) });
+    let mut world = World::new(1, configure, SimOptions { bandwidth: 12.5e6, trace_lines: 0, ..SimOptions::calm(3) });
     world.run_for(2 * SECOND)?;
     let leader = world.leader().expect("one was elected");
     world.take_notices();

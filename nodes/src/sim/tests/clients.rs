@@ -138,3 +138,16 @@ fn news_end_the_run_and_without_news_the_limit_does() {
         matches!(world.take_arrivals()[..], [Arrival { client: c, what: ConnectionEvent::Refused, .. }] if c == client)
     );
 }
+
+#[test]
+fn replies_wait_for_a_client_that_does_not_read() {
+    let mut world = slow_lines(1);
+    let [slow, other] = [N1; 2].map(|node| world.connect(node));
+    world.stop_reading(slow);
+    [slow, slow, other].into_iter().for_each(|client| world.request_as(client, 1));
+    let heard =
+        |world: &mut World<Toy>| Vec::from_iter(arrivals(world, Duration::from_secs(1)).iter().map(|it| it.client));
+    assert_eq!(heard(&mut world), [other]);
+    world.resume_reading(slow);
+    assert_eq!(heard(&mut world), [slow, slow]);
+}

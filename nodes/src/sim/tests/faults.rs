@@ -5,7 +5,7 @@ use super::*;
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
 const SECOND: Duration = Duration::from_secs(1);
-const WELL: DiskFaults = DiskFaults { slower: 0, full: false, fsync_error: false, read_error: false, torn_tail: false };
+const WELL: DiskFaults = DiskFaults { slower: 0, full: false, fsync_error: false, read_error: false };
 
 fn calm(nodes: u64) -> World<Toy> {
     let fsync = DurationRange::millis(10, 10);
@@ -136,23 +136,58 @@ fn a_log_that_cannot_be_read_keeps_its_node_down() {
 }
 
 #[test]
-fn a_torn_tail_keeps_a_part_of_what_was_not_fsynced() {
-    let kept = |torn_tail| {
-        let worlds = (0..40).map(|seed| {
-            let mut world = world(seed, Flaw::None, SimOptions::calm(1));
-            for value in 1..=5 {
-                world.request(N1, value);
-            }
-            world.disk(N1, DiskFaults { torn_tail, ..WELL });
-            world.crash(N1, Crash::PowerLoss);
-            let left = world.durable(N1);
-            assert!([1, 2, 3, 4, 5].starts_with(left), "seed {seed}: no prefix: {left:?}");
-            left.len()
-        });
-        worlds.collect::<Vec<_>>()
-    };
-    assert!(kept(true).into_iter().all(|length| length > 0));
-    assert!(kept(false).into_iter().filter(|&length| length == 0).count() > 15);
+fn a_record_of_a_failed_fsync_that_the_next_life_has_read_survives_a_power_loss() {
+    let mut world = calm(1);
+    world.disk(N1, DiskFaults { fsync_error: true, ..WELL });
+    world.request(N1, 1);
+    run(&mut world, SECOND);
+    world.disk(N1, WELL);
+    for _ in 0..2 {
+        world.restart(N1);
+        assert_eq!(world.replica(N1).map(|toy| toy.log.clone()), Some(vec![1]));
+        world.crash(N1, Crash::PowerLoss);
+    }
+}
+
+#[test]
+fn a_power_loss_keeps_none_some_or_all_of_the_records_of_a_running_fsync() {
+    let mut kept = Vec::from_iter((0..200).map(|seed| {
+        let mut world = world(seed, Flaw::None, SimOptions::calm(1));
+        (1..=4).for_each(|value| _ = world.request(N1, value));
+        world.run_until(SECOND, "the first is durable", |world| !world.replies().is_empty()).expect("the toy is right");
+        world.crash(N1, Crash::PowerLoss);
+        let left = world.durable(N1);
+        assert!([1, 2, 3, 4].starts_with(&left), "seed {seed}: no prefix: {left:?}");
+        left.len()
+    }));
+    kept.sort_unstable();
+    kept.dedup();
+    assert_eq!(kept, [1, 2, 3, 4]);
+}
+
+#[test]
+fn an_overloaded_process_answers_late_and_still_ticks() {
+    let processor = ProcessorCost { step: Duration::from_millis(1), kilobyte: Duration::ZERO };
+    let options = SimOptions { processor, fsync: DurationRange::micros(0, 0), ..SimOptions::calm(1) };
+    let mut world = world(1, Flaw::None, options);
+    (1..=2_000).for_each(|value| _ = world.request(N1, value));
+    assert!(ticks(&mut world, SECOND) > 40);
+    assert!((400..1_000).contains(&world.replies().len()), "{} replies", world.replies().len());
+    run(&mut world, 4 * SECOND);
+    assert_eq!(world.replies().len(), 2_000);
+}
+
+#[test]
+fn no_request_is_taken_while_too_many_outputs_wait_for_the_disk() {
+    let mut world = calm(1);
+    world.disk(N1, DiskFaults { full: true, ..WELL });
+    (1..=10_000).for_each(|value| _ = world.request(N1, value));
+    run(&mut world, SECOND);
+    // A request makes three outputs.
+    assert_eq!(world.replica(N1).map(|toy| toy.log.len()), Some(crate::limits::WAITING_OUTPUTS.div_ceil(3)));
+    world.disk(N1, WELL);
+    run(&mut world, SECOND);
+    assert_eq!(world.replies().len(), 10_000);
 }
 
 #[test]
@@ -225,7 +260,7 @@ fn everything(seed: u64) -> String {
             4 => world.jump_clock(node, ClockId::Wall, Jump::Backward(Duration::from_millis(round))),
             5 => world.jump_clock(node, ClockId::Monotonic, Jump::Forward(Duration::from_millis(round))),
             7 => world.disk(node, DiskFaults { fsync_error: true, ..WELL }),
-            9 => world.disk(node, DiskFaults { torn_tail: true, ..WELL }),
+            9 => world.disk(node, DiskFaults { slower: 3, ..WELL }),
             11 => world.packets(Some(Packets { loss: 0.2, duplicate: 0.2, ..Packets::calm() })),
             13 => world.packets(None),
             15 => world.arm(Failpoint::RaftElected, None, 1),

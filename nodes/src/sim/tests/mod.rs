@@ -257,23 +257,24 @@ fn a_power_loss_takes_the_volatile_tail_and_its_answers() {
         world.run_for(Duration::from_secs(1))?;
         assert!(world.replies().is_empty(), "an answer left a dead node");
         let left = world.durable(NodeId(1));
-        assert!([1, 2, 3].starts_with(left) && !left.is_empty(), "not a prefix with all that was fsynced: {left:?}");
+        assert!([1, 2, 3].starts_with(&left) && !left.is_empty(), "not a prefix with all that was fsynced: {left:?}");
         Ok(())
     });
 }
 
 #[test]
-fn a_kill_keeps_what_was_handed_to_the_system() {
-    for_each_seed(0..50, |seed| {
-        let mut world =
-            world(seed, Flaw::None, SimOptions { fsync: DurationRange::millis(30, 30), ..SimOptions::calm(1) });
+fn a_killed_process_leaves_records_that_a_power_loss_still_takes() {
+    let mut left = Vec::from_iter((0..50).map(|seed| {
+        let mut world = world(seed, Flaw::None, SimOptions::calm(1));
         world.request(NodeId(1), 1);
-        world.request(NodeId(1), 2);
-        world.crash(NodeId(1), Crash::Kill);
-        let left = world.durable(NodeId(1));
-        assert!(left == [1] || left == [1, 2], "the running fsync's write is lost: {left:?}");
-        Ok(())
-    });
+        [Crash::Kill, Crash::PowerLoss].map(|how| {
+            world.crash(NodeId(1), how);
+            world.durable(NodeId(1)).len()
+        })
+    }));
+    left.sort_unstable();
+    left.dedup();
+    assert_eq!(left, [[0, 0], [1, 0], [1, 1]]);
 }
 
 #[test]

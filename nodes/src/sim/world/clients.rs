@@ -3,6 +3,7 @@
 use super::super::client::{Arrival, ClientEnd, ConnectionEvent, LocalReply};
 use super::super::trace::TraceLine;
 use super::{ProcessInput, SimEvent, World};
+use crate::limits::WAITING_REPLIES;
 use crate::replica::{ClientId, NodeId, Replica, Time};
 
 impl<R: Replica> World<R> {
@@ -44,6 +45,22 @@ impl<R: Replica> World<R> {
             }
             ClientEnd::Local | ClientEnd::Closed => self.clients.remove(client),
             gone @ ClientEnd::Disconnected => connection.client = gone,
+        }
+    }
+
+    /// Makes a remote client stop reading: its replies wait at the node.
+    pub fn stop_reading(&mut self, client: ClientId) {
+        if let Some(connection) = self.clients.get(client) {
+            connection.unread.get_or_insert_default();
+        }
+    }
+
+    /// Lets a client read again, first the replies that have waited.
+    pub fn resume_reading(&mut self, client: ClientId) {
+        let Some(connection) = self.clients.get(client) else { return };
+        let node = connection.node;
+        for reply in connection.unread.take().unwrap_or_default() {
+            self.send_reply(node, client, reply);
         }
     }
 
@@ -104,13 +121,20 @@ impl<R: Replica> World<R> {
     pub(super) fn send_reply(&mut self, node: NodeId, client: ClientId, reply: R::Reply) {
         self.trace.note(self.now, Some(node), || TraceLine::Reply { client, reply: reply.clone() });
         let now = self.now;
-        match self.clients.get(client).map(|connection| &mut connection.client) {
-            Some(ClientEnd::Local) => self.replies.push(LocalReply { at: now, client, node, reply }),
-            Some(ClientEnd::Remote(path)) => {
+        let Some(connection) = self.clients.get(client) else { return };
+        match (&mut connection.client, &mut connection.unread) {
+            (ClientEnd::Local, _) => self.replies.push(LocalReply { at: now, client, node, reply }),
+            (ClientEnd::Remote(path), None) => {
                 let at = path.arrival_at_client(now);
                 self.schedule_arrival(client, node, at, ConnectionEvent::Reply(reply));
             }
-            Some(ClientEnd::Disconnected | ClientEnd::Closed) | None => {}
+            (ClientEnd::Remote(_), Some(unread)) if unread.len() < WAITING_REPLIES => unread.push(reply),
+            (ClientEnd::Remote(path), Some(_)) => {
+                let at = path.arrival_at_client(now);
+                (connection.client, connection.unread) = (ClientEnd::Closed, None);
+                self.schedule_arrival(client, node, at, ConnectionEvent::Closed);
+            }
+            (ClientEnd::Disconnected | ClientEnd::Closed, _) => {}
         }
     }
 

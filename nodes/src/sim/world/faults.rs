@@ -11,20 +11,21 @@ use super::super::chaos::Crash;
 use super::super::clock::{BEGINNING, Clock, ClockId, Jump};
 use super::super::disk::DiskFaults;
 use super::super::network::{DirectedLink, between};
-use super::super::options::{Packets, Transport};
+use super::super::options::Packets;
 use super::super::trace::TraceLine;
-use super::{Death, Process, ProcessInput, World, encode_and_decode, panic_message};
+use super::{Death, Process, ProcessInput, Processor, SimNode, World, panic_message};
 use crate::outbox::Outbox;
 use crate::replica::{ClientId, NodeId, Replica};
-use crate::wal::Recovered;
 
 impl<R: Replica> World<R> {
-    /// Crashes a node. Has no effect if it is down.
+    /// Crashes a node. If it is down, a power loss still takes its page cache.
     pub fn crash(&mut self, node: NodeId, how: Crash) {
         let at = self.index(node);
         if self.nodes[at].process.is_some() {
-            self.die(at, Death::Crash(how));
+            return self.die(at, Death::Crash(how));
         }
+        let SimNode { disk, crashes, .. } = &mut self.nodes[at];
+        disk.crash(how, crashes);
     }
 
     /// Restarts a node from its disk. Has no effect if it is running, or broke an invariant of its own. If its log
@@ -45,19 +46,22 @@ impl<R: Replica> World<R> {
         place.monotonic.set(self.now, shows);
         let wall = place.wall.read(self.now);
         self.agreement.new_incarnation(node);
-        let records: Vec<R::Record> = match self.options.transport {
-            Transport::Encoded => place.disk.records().iter().map(encode_and_decode).collect(),
-            Transport::ByValue => place.disk.records().to_vec(),
+        let stored = match place.disk.open() {
+            Ok(stored) => stored,
+            Err(error) => {
+                place.death = Some(Death::Broken);
+                return self.record_violation(format!("{node} cannot open its log: {error}"));
+            }
         };
-        let (life, count) = (place.life, records.len());
+        let (life, count) = (place.life, stored.records.len());
         self.trace.note(self.now, Some(node), || TraceLine::Started { life, records: count });
         let config = (self.configure)(node, life, wall);
-        let stored = Recovered { records, pieces: self.nodes[at].disk.snapshot_pieces(), torn: 0 };
         match catch_unwind(AssertUnwindSafe(|| R::recover(config, shows, stored))) {
             Ok(replica) => {
                 self.nodes[at].process = Some(Process {
                     replica,
                     outbox: Outbox::new(),
+                    processor: Processor::new(),
                     tick: None,
                     stopped: None,
                     pending_failpoint: None,
@@ -115,6 +119,7 @@ impl<R: Replica> World<R> {
         self.release(at);
         self.sync(at);
         self.schedule_tick(at);
+        self.work(at);
         for stimulus in waiting {
             self.deliver_input(at, stimulus);
         }

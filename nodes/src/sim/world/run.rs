@@ -72,9 +72,9 @@ impl<R: Replica> World<R> {
 
     fn handle(&mut self, what: SimEvent<R>) {
         match what {
-            SimEvent::Deliver { from, to, message } => {
+            SimEvent::Deliver { from, to, message, bytes } => {
                 if self.network.lets_through(from, to) {
-                    self.deliver_input(self.index(to), ProcessInput::Message { from, message });
+                    self.deliver_input(self.index(to), ProcessInput::Message { from, message, bytes });
                 }
             }
             SimEvent::Tick { node, life, at } => {
@@ -91,6 +91,7 @@ impl<R: Replica> World<R> {
                     self.synced(self.index(node));
                 }
             }
+            SimEvent::NextTurn(node) => self.work(self.index(node)),
             SimEvent::Connect(client) => self.accept_connection(client),
             SimEvent::Request { client, request } => self.deliver_request(client, request),
             SimEvent::HangUp(client) => self.clients.remove(client),

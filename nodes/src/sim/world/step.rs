@@ -17,13 +17,36 @@ const SHORTEST_TICK: Duration = Duration::from_micros(10);
 const DISK_RETRY: Duration = Duration::from_millis(100);
 
 impl<R: Replica> World<R> {
-    /// Passes an input on to a process. It waits while the process is stopped.
+    /// Passes an input on to a process. It waits while the process is stopped or busy.
     pub(super) fn deliver_input(&mut self, at: usize, what: ProcessInput<R>) {
+        let Some(process) = &mut self.nodes[at].process else { return };
+        match &mut process.stopped {
+            Some(waiting) => waiting.push_back(what),
+            None => process.processor.push(what),
+        }
+        self.work(at);
+    }
+
+    /// Lets a process handle the inputs that it has time for.
+    pub(super) fn work(&mut self, at: usize) {
+        while let Some(process) = self.nodes[at].process.as_mut().filter(|process| process.stopped.is_none())
+            && let Some(what) = process.processor.next(self.now, process.outbox.len())
+        {
+            self.spend(at, self.options.processor.step);
+            self.handle_input(at, what);
+        }
+    }
+
+    fn spend(&mut self, at: usize, work: Duration) {
+        let SimNode { process: Some(process), id, .. } = &mut self.nodes[at] else { return };
+        if let Some(next) = process.processor.spend(self.now, work) {
+            self.events.push(next, SimEvent::NextTurn(*id));
+        }
+    }
+
+    fn handle_input(&mut self, at: usize, what: ProcessInput<R>) {
         let node = &mut self.nodes[at];
         let Some(process) = &mut node.process else { return };
-        if let Some(waiting) = &mut process.stopped {
-            return waiting.push_back(what);
-        }
         let input = match what {
             ProcessInput::Tick => {
                 process.tick = None;
@@ -34,12 +57,13 @@ impl<R: Replica> World<R> {
                 self.trace.note(self.now, Some(node.id), || TraceLine::Tick);
                 Input::Tick
             }
-            ProcessInput::Message { from, message } => {
+            ProcessInput::Message { from, message, bytes } => {
                 let message = match self.options.transport {
                     Transport::Encoded => encode_and_decode(&message),
                     Transport::ByValue => message,
                 };
                 self.trace.note(self.now, Some(node.id), || TraceLine::Message { from, message: message.clone() });
+                self.spend(at, self.options.processor.of_bytes(bytes));
                 Input::Message { from, message }
             }
             ProcessInput::Request { client, request } => {
@@ -136,18 +160,17 @@ impl<R: Replica> World<R> {
         if from == to || to.0 == 0 || to.0 > self.options.nodes {
             return self.record_violation(format!("{from} sent a message to {to}, which is not its peer: {message:?}"));
         }
-        let on_wire = |rate| Duration::from_secs_f64(crate::encoding::size(&message) as f64 / rate);
-        let sent = self
-            .options
-            .bandwidth
-            .map_or(Some(self.now), |rate| self.network.occupy(from, to, self.now, on_wire(rate)));
+        let bytes = crate::encoding::size(&message);
+        self.spend(self.index(from), self.options.processor.of_bytes(bytes));
+        let on_wire = Duration::from_nanos((bytes as f64 * 1e9 / self.options.bandwidth) as u64);
+        let sent = self.network.occupy(from, to, self.now, on_wire);
         let Some(sent) = sent else { return self.trace.note(self.now, Some(from), || TraceLine::Lost { to }) };
         let copies = self.network.copies(from, to);
         if let Some(delay) = copies.second {
-            self.schedule(sent + delay, SimEvent::Deliver { from, to, message: message.clone() });
+            self.schedule(sent + delay, SimEvent::Deliver { from, to, message: message.clone(), bytes });
         }
         match copies.first {
-            Some(delay) => self.schedule(sent + delay, SimEvent::Deliver { from, to, message }),
+            Some(delay) => self.schedule(sent + delay, SimEvent::Deliver { from, to, message, bytes }),
             None => self.trace.note(self.now, Some(from), || TraceLine::Lost { to }),
         }
     }

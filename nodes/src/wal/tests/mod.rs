@@ -1,5 +1,6 @@
 //! Tests with damage of every kind at every byte: the log returns a prefix or an error, never an altered record.
 
+mod crashes;
 mod snapshots;
 
 use std::path::Path;
@@ -161,7 +162,7 @@ fn what_is_no_log_is_not_touched() {
 
 /// Appends a record to this file in place of the log's own.
 fn append_to(wal: &mut Log, file: std::io::Result<File>) -> Result<(), WalError> {
-    let own = std::mem::replace(&mut wal.active.file, file.expect("Linux has this device"));
+    let own = std::mem::replace(&mut wal.active.file, Box::new(file.expect("Linux has this device")));
     let result = wal.append(&[record(1)]);
     wal.active.file = own;
     result
@@ -190,7 +191,7 @@ fn zeros_ahead_of_the_records_are_no_torn_tail() {
     let dir = tempfile::tempdir().expect("a directory");
     let (mut wal, _) = open(dir.path());
     (0..200).for_each(|_| wal.append(&[vec![7; 1000]]).expect("room on the disk"));
-    assert!(wal.active.file.metadata().expect("it is open").len() > wal.active.end);
+    assert!(wal.active.path.metadata().expect("it is open").len() > wal.active.end);
     drop(wal);
     let (_, recovered) = open(dir.path());
     assert_eq!((recovered.records.len(), recovered.torn), (200, 0));

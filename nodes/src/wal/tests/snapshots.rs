@@ -1,6 +1,7 @@
 //! Segments and snapshots, after crashes and with damage.
 
 use std::fs;
+use std::path::PathBuf;
 use std::sync::{Arc, Barrier};
 
 use tempfile::TempDir;
@@ -41,7 +42,8 @@ fn four_numbers(redundant: bool) -> TempDir {
 }
 
 fn files(dir: &Path, kind: &str) -> Vec<PathBuf> {
-    directory::positions(dir, kind).expect("a directory").into_iter().map(|at| file_at(dir, kind, at)).collect()
+    let dir = Directory { files: Arc::new(RealFiles), path: dir.to_owned() };
+    dir.positions(kind).expect("a directory").into_iter().map(|at| dir.file_at(kind, at)).collect()
 }
 
 /// Writes the file with each of its bytes changed, and cut at each.
@@ -130,14 +132,14 @@ fn a_missing_segment_is_named() {
 fn a_crash_after_any_step_of_a_compaction_loses_nothing() {
     for done in 1..=5 {
         let dir = four_numbers(true);
-        let dir = dir.path();
+        let (dir, files) = (dir.path(), Directory { files: Arc::new(RealFiles), path: dir.path().to_owned() });
         let ActiveSegment { start, end, .. } = open(dir).0.active;
         let steps: [&dyn Fn() -> bool; 5] = [
             &|| fs::write(dir.join(NEW_LOG), "gru").is_ok(),
-            &|| ActiveSegment::create(dir, start + end).is_ok(),
-            &|| directory::rename(dir, LOG, &file_at(dir, LOG, start)).is_ok(),
-            &|| directory::rename(dir, NEW_LOG, &dir.join(LOG)).is_ok(),
-            &|| directory::purge(dir, start).is_ok() && fs::write(dir.join(NEW_SNAPSHOT), "gru").is_ok(),
+            &|| ActiveSegment::create(&files, start + end).is_ok(),
+            &|| files.rename(LOG, &files.file_at(LOG, start)).is_ok(),
+            &|| files.rename(NEW_LOG, &dir.join(LOG)).is_ok(),
+            &|| files.purge(start).is_ok() && fs::write(dir.join(NEW_SNAPSHOT), "gru").is_ok(),
         ];
         assert!(steps[..done].iter().all(|step| step()));
         add(&mut open(dir).0, 5);

@@ -14,7 +14,7 @@ const SECOND: Duration = Duration::from_secs(1);
 fn assert_laggard_returns(retain: usize) -> Result<(), Violation> {
     let configure =
         move |id, _| ZkConfig::new(ZabConfig { retain, ..ZabConfig::new(id, (1..=3).map(NodeId).collect()) }, 0, id.0);
-    let options = SimOptions { bandwidth: Some(12.5e6), trace_lines: 0, ..SimOptions::calm(3) };
+    let options = SimOptions { bandwidth: 12.5e6, trace_lines: 0, ..SimOptions::calm(3) };
     let mut world = World::<ZkReplica>::new(1, configure, options);
     world.run_for(2 * SECOND)?;
     let leader = world.leader().expect("one was elected");

@@ -1,0 +1,16 @@
+//! The limits of the queues around a replica, which the driver and the simulator share. `docs/replicas.md` states them.
+
+use std::time::Duration;
+
+/// The time for which a replica handles inputs before the network gets its turn.
+pub(crate) const TURN: Duration = Duration::from_millis(2);
+
+/// The outputs that wait for the disk, beyond which no request of a client is taken.
+pub(crate) const WAITING_OUTPUTS: usize = 16_384;
+
+/// The messages that wait for a peer, beyond which they are dropped. The windows of Raft and ZAB fit into it.
+pub(crate) const PEER_QUEUE: usize = 1 << 16;
+
+/// The replies that wait for a client, beyond which its connection is closed. One request can have that many: a
+/// `setWatches` of 1 MiB names fewer than 2¹⁸ paths, and each may have missed an event.
+pub(crate) const WAITING_REPLIES: usize = 1 << 18;

@@ -1,0 +1,60 @@
+//! The processor of a simulated process: steps and bytes cost time, and inputs wait in the driver's order and limits.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use crate::limits::{PEER_QUEUE, TURN, WAITING_OUTPUTS};
+use crate::replica::{ClientId, NodeId, Replica, Time};
+
+/// An input of a process.
+pub(super) enum ProcessInput<R: Replica> {
+    Tick,
+    Message { from: NodeId, message: R::Message, bytes: usize },
+    Request { client: ClientId, request: R::Request },
+    Persisted(u64),
+    FsyncFailed,
+}
+
+/// A process does the work of one turn in no time, and then waits until the time has caught up with it. So only an
+/// overloaded process causes events of its own.
+pub(super) struct Processor<R: Replica> {
+    busy_until: Time,
+    /// The inputs by urgency: of the disk and the timer, of peers, and of clients.
+    queues: [VecDeque<ProcessInput<R>>; 3],
+}
+
+impl<R: Replica> Processor<R> {
+    pub(super) fn new() -> Self {
+        Processor { busy_until: Time::ZERO, queues: Default::default() }
+    }
+
+    /// Queues an input. A message that finds no room is dropped; a request waits in its connection.
+    pub(super) fn push(&mut self, input: ProcessInput<R>) {
+        let [own, messages, requests] = &mut self.queues;
+        match input {
+            ProcessInput::Tick | ProcessInput::Persisted(_) | ProcessInput::FsyncFailed => own.push_back(input),
+            ProcessInput::Message { .. } if messages.len() >= PEER_QUEUE => {}
+            ProcessInput::Message { .. } => messages.push_back(input),
+            ProcessInput::Request { .. } => requests.push_back(input),
+        }
+    }
+
+    /// Takes the most urgent input that the process has time for, while so many outputs wait for its disk.
+    pub(super) fn next(&mut self, now: Time, waiting_outputs: usize) -> Option<ProcessInput<R>> {
+        if self.is_busy(now) {
+            return None;
+        }
+        let sources = if waiting_outputs < WAITING_OUTPUTS { 3 } else { 2 };
+        self.queues[..sources].iter_mut().find_map(VecDeque::pop_front)
+    }
+
+    fn is_busy(&self, now: Time) -> bool {
+        self.busy_until > now + TURN
+    }
+
+    /// Accounts for work. If it ends the turn, returns the time of the next one.
+    pub(super) fn spend(&mut self, now: Time, work: Duration) -> Option<Time> {
+        self.busy_until = self.busy_until.max(now) + work;
+        self.is_busy(now).then_some(self.busy_until)
+    }
+}
