@@ -21,7 +21,7 @@ use crate::wal::{LogWrite, Recovered, Wal, WalError};
 const SNAPSHOT_FSYNCS: u32 = 10;
 /// About the calls to the files that an append takes with its fsync, and those of a checkpoint.
 const APPEND_CALLS: u32 = 2;
-const CHECKPOINT_CALLS: u32 = 16;
+const CHECKPOINT_CALLS: u32 = 20;
 /// A full disk has room for up to so many bytes of the write that waits.
 const LAST_ROOM: usize = 64;
 

@@ -219,6 +219,8 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Wal<T> {
         if !self.active.is_empty() {
             self.active.sync()?;
             let next = ActiveSegment::create(&self.dir, self.active.start + self.active.end)?;
+            // Otherwise a power loss could keep the first rename, and lose the name of the new segment.
+            self.dir.sync()?;
             self.dir.rename(LOG, &self.dir.file_at(LOG, self.active.start))?;
             self.dir.rename(NEW_LOG, &next.path)?;
             self.active = next;

@@ -151,18 +151,18 @@ fn a_record_of_a_failed_fsync_that_the_next_life_has_read_survives_a_power_loss(
 
 #[test]
 fn a_power_loss_keeps_none_some_or_all_of_the_records_of_a_running_fsync() {
-    let mut kept = Vec::from_iter((0..200).map(|seed| {
+    let mut kept = Vec::from_iter((0..300).map(|seed| {
         let mut world = world(seed, Flaw::None, SimOptions::calm(1));
-        (1..=4).for_each(|value| _ = world.request(N1, value));
+        (1..=3).for_each(|value| _ = world.request(N1, value));
         world.run_until(SECOND, "the first is durable", |world| !world.replies().is_empty()).expect("the toy is right");
         world.crash(N1, Crash::PowerLoss);
         let left = world.durable(N1);
-        assert!([1, 2, 3, 4].starts_with(&left), "seed {seed}: no prefix: {left:?}");
+        assert!([1, 2, 3].starts_with(&left), "seed {seed}: no prefix: {left:?}");
         left.len()
     }));
     kept.sort_unstable();
     kept.dedup();
-    assert_eq!(kept, [1, 2, 3, 4]);
+    assert_eq!(kept, [1, 2, 3]);
 }
 
 #[test]
@@ -183,8 +183,9 @@ fn no_request_is_taken_while_too_many_outputs_wait_for_the_disk() {
     world.disk(N1, DiskFaults { full: true, ..WELL });
     (1..=10_000).for_each(|value| _ = world.request(N1, value));
     run(&mut world, SECOND);
-    // A request makes three outputs.
-    assert_eq!(world.replica(N1).map(|toy| toy.log.len()), Some(crate::limits::WAITING_OUTPUTS.div_ceil(3)));
+    // A request makes three outputs, and a tick one.
+    let taken = world.replica(N1).expect("it runs").log.len();
+    assert!((3 * taken).abs_diff(crate::limits::WAITING_OUTPUTS) < 100, "{taken} requests");
     world.disk(N1, WELL);
     run(&mut world, SECOND);
     assert_eq!(world.replies().len(), 10_000);

@@ -115,7 +115,7 @@ fn a_log_keeps_its_promise_after_a_crash_at_any_call() {
         let mut promise = Promise { states: vec![Vec::new()], numbers: 0, rng: ChaCha8Rng::seed_from_u64(seed) };
         let files = SimFiles::default();
         for life in 1..=20 {
-            let violation = |what| Violation { seed, at: Default::default(), what, trace: format!("life {life}") };
+            let violation = |what| Violation { seed, at: Default::default(), what, trace: format!("life {life}\n") };
             promise.live(&files).map_err(violation)?;
             if promise.rng.random() {
                 files.lose_power(&mut promise.rng);
