@@ -13,7 +13,7 @@ use crate::replica::NodeId;
 const LONGEST: usize = 64 << 20;
 /// Maximum length of the first frame, whose sender is not known yet.
 const LONGEST_HANDSHAKE: usize = 4 << 10;
-const MAGIC: [u8; 8] = *b"grudge/2";
+const MAGIC: [u8; 8] = *b"grudge/3";
 
 /// The first frame of a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

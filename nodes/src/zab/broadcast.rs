@@ -1,14 +1,15 @@
 //! The broadcast phase at the leader: PROPOSAL, fsync, ACK, quorum, COMMIT, in the order of the zxids.
 //!
 //! A follower acknowledges in order, so one zxid tells how far its log is durable. The transactions that a quorum has
-//! acknowledged are committed one by one. The leader sends a proposal before it is on its own disk, and counts itself
-//! once it is.
+//! acknowledged are committed together. The leader sends a proposal before it is on its own disk, and counts itself
+//! once it is. Transactions that come while it writes wait, and then share one PROPOSAL, one fsync and one ACK.
 
 use bytes::Bytes;
 
 use super::core::PeerCore;
 use super::leader::{FollowerStage, Leader, LeaderPhase};
 use super::message::{Packet, Txn};
+use super::synchronisation::batches;
 use super::{FollowerLink, ZabEffect, ZabError, ZabRecord, Zxid};
 use crate::replica::Time;
 
@@ -24,16 +25,22 @@ impl Leader {
         let LeaderPhase::Broadcast(epoch) = self.phase else { return Err(ZabError::NotLeading) };
         self.counter = self.counter.checked_add(1).ok_or(ZabError::EpochExhausted)?;
         let zxid = Zxid::new(epoch, self.counter);
-        let txn = Txn { zxid, payload };
+        self.waiting.push(Txn { zxid, payload });
+        self.propose_waiting(core, now, out);
+        Ok(zxid)
+    }
+
+    /// Sends and writes the waiting transactions, unless a write is still in flight.
+    fn propose_waiting(&mut self, core: &mut PeerCore, now: Time, out: &mut Vec<ZabEffect>) {
+        let Some(last) = self.waiting.last().map(|txn| txn.zxid).filter(|_| self.writing.is_empty()) else { return };
         for peer in self.links.values_mut() {
             if matches!(peer.stage, FollowerStage::Synchronising(_) | FollowerStage::InStep(_)) {
-                peer.endpoint.send(now, Packet::Proposal(txn.clone()), out);
+                batches(&self.waiting).for_each(|txns| peer.endpoint.send(now, Packet::Proposal(txns), out));
             }
         }
-        let write = core.persist(vec![ZabRecord::from(&txn)], out);
-        core.log.append(txn);
-        self.writing.push_back((write, zxid));
-        Ok(zxid)
+        let write = core.persist(self.waiting.iter().map(ZabRecord::from).collect(), out);
+        self.waiting.drain(..).for_each(|txn| core.log.append(txn));
+        self.writing.push_back((write, last));
     }
 
     /// Handles the durability of the leader's own writes.
@@ -45,6 +52,7 @@ impl Leader {
             self.durable = Some(zxid);
         }
         self.on_synchronised(core, now, out);
+        self.propose_waiting(core, now, out);
     }
 
     /// Commits the transactions that are durable at a quorum.
@@ -56,12 +64,13 @@ impl Leader {
         }));
         reached.sort_unstable_by(|a, b| b.cmp(a));
         let Some(quorum_has) = reached.get(core.quorum() - 1).copied() else { return };
-        while let Some(head) = core.head().filter(|head| *head <= quorum_has) {
-            self.committed = head;
+        if quorum_has > self.committed {
+            self.committed = quorum_has;
+            // First, so that the leader's clients are answered before the followers are told.
+            core.deliver(quorum_has, out);
             for peer in self.links.values_mut().filter(|peer| matches!(peer.stage, FollowerStage::InStep(_))) {
-                peer.endpoint.send(now, Packet::Commit { zxid: head }, out);
+                peer.endpoint.send(now, Packet::Commit { zxid: quorum_has }, out);
             }
-            core.deliver(head, out);
         }
     }
 

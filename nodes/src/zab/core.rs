@@ -109,11 +109,6 @@ impl PeerCore {
         }
     }
 
-    /// The first transaction that has not been delivered. The next COMMIT must name it.
-    pub(super) fn head(&self) -> Option<Zxid> {
-        self.log.after(self.delivered).next().map(|txn| txn.zxid)
-    }
-
     /// This peer's vote for itself.
     pub(super) fn own_vote(&self) -> Vote {
         Vote { epoch: self.log.current_epoch, zxid: self.log.last(), leader: self.config.id }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::core::{PeerCore, StepDown, step_down};
 use super::link::LinkEndpoint;
 use super::message::{Frame, FrameBody, Packet, Txn, Vote};
-use super::synchronisation::DIFF_BYTES;
+use super::synchronisation::BATCH_BYTES;
 use super::{ZabEffect, ZabError, ZabRecord, ZabStatus, Zxid};
 use crate::bugs::Bug;
 use crate::failpoint::Failpoint;
@@ -84,7 +84,7 @@ impl Follower {
                 packet @ (Packet::Trunc { .. } | Packet::Snap { .. } | Packet::Diff { .. }),
             ) => {
                 self.since = now;
-                if packet.size() >= DIFF_BYTES {
+                if packet.size() >= BATCH_BYTES {
                     // More is to come, and only a frame of this end moves the leader's window.
                     self.endpoint.ping(0, out);
                 }
@@ -111,16 +111,16 @@ impl Follower {
                 out.push(ZabEffect::Reached(Failpoint::ZabInStep));
                 Ok(())
             }
-            (FollowerPhase::Synchronised(epoch) | FollowerPhase::Broadcast(epoch), Packet::Proposal(txn)) => {
-                self.log_proposal(core, now, epoch, txn, out)
+            (FollowerPhase::Synchronised(epoch) | FollowerPhase::Broadcast(epoch), Packet::Proposal(txns)) => {
+                self.log_proposal(core, now, epoch, txns, out)
             }
-            (FollowerPhase::Broadcast(_), Packet::Commit { zxid }) => match core.head() {
-                Some(head) if head == zxid => {
-                    core.deliver(zxid, out);
-                    Ok(())
+            (FollowerPhase::Broadcast(_), Packet::Commit { zxid }) => {
+                if zxid <= core.delivered() || !core.log.contains(zxid) {
+                    return step_down(format!("COMMIT of {zxid}, which is not among the proposals that wait"));
                 }
-                head => step_down(format!("COMMIT of {zxid}, but the head of the queue is {head:?}")),
-            },
+                core.deliver(zxid, out);
+                Ok(())
+            }
             (FollowerPhase::Broadcast(_), Packet::App(app)) => {
                 out.push(ZabEffect::FromLeader { app });
                 Ok(())
@@ -190,20 +190,20 @@ impl Follower {
         core: &mut PeerCore,
         now: Time,
         epoch: u32,
-        txn: Txn,
+        txns: Vec<Txn>,
         out: &mut Vec<ZabEffect>,
     ) -> Result<(), StepDown> {
-        let zxid = txn.zxid;
-        if zxid.epoch() != epoch {
+        let Some(zxid) = txns.last().map(|txn| txn.zxid) else { return step_down("an empty PROPOSAL") };
+        if let Some(Txn { zxid, .. }) = txns.iter().find(|txn| txn.zxid.epoch() != epoch) {
             return step_down(format!("PROPOSAL {zxid} in epoch {epoch}"));
         }
         let ack = Packet::Ack { zxid };
         if core.config.has(Bug::ZabAckBeforeFsync) {
             // Planted bug zab-ack-before-fsync: the acknowledgement is sent before the write, as with forceSync=no.
             self.endpoint.send(now, ack, out);
-            return append(core, vec![txn], out);
+            return append(core, txns, out);
         }
-        append(core, vec![txn], out)?;
+        append(core, txns, out)?;
         self.endpoint.send(now, ack, out);
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::core::{PeerCore, StepDown, step_down};
 use super::link::{LinkEndpoint, refuse};
-use super::message::{Frame, FrameBody, Nonce, Packet, Summary, Vote};
+use super::message::{Frame, FrameBody, Nonce, Packet, Summary, Txn, Vote};
 use super::{FollowerLink, ZabEffect, Zxid};
 use crate::replica::{NodeId, Time};
 
@@ -61,6 +61,8 @@ pub(super) struct Leader {
     pub(super) promises: BTreeSet<NodeId>,
     heard: BTreeMap<NodeId, Time>,
     since: Time,
+    /// The transactions that have a zxid, and wait for the end of a write to be proposed.
+    pub(super) waiting: Vec<Txn>,
     /// The leader's own writes in flight: the number of each, and the last transaction that it makes durable.
     pub(super) writing: VecDeque<(u64, Zxid)>,
     /// The last durable transaction of the leader's own log, once its current epoch is durable.
@@ -88,6 +90,7 @@ impl Leader {
             promises: BTreeSet::new(),
             heard: core.others().map(|peer| (peer, now)).collect(),
             since: now,
+            waiting: Vec::new(),
             writing: VecDeque::new(),
             durable: None,
             committed: core.delivered(),

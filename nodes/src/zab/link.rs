@@ -16,9 +16,11 @@ use super::{ZabConfig, ZabEffect};
 use crate::replica::{NodeId, Time};
 
 /// Maximum number of packets that are retransmitted before the first of them is acknowledged.
-const WINDOW: u64 = 64;
-/// No packet is sent while so many bytes are in flight. Heartbeats queue behind them.
+const RETRANSMITTED_AT_ONCE: u64 = 64;
+/// No packet is sent while so many bytes or packets are in flight. Heartbeats and acknowledgements queue behind them,
+/// on the wire and at a peer that is overloaded.
 const WINDOW_BYTES: usize = 2 << 20;
+const WINDOW_PACKETS: usize = 1_024;
 /// For each so many bytes in flight, a retransmission waits another tick.
 const BYTES_PER_TICK: usize = 1 << 20;
 /// A follower for which so many bytes of proposals wait is too slow. It has to join again.
@@ -100,6 +102,7 @@ impl LinkEndpoint {
 
     fn fill_window(&mut self, now: Time, out: &mut Vec<ZabEffect>) {
         while self.in_flight < WINDOW_BYTES
+            && self.unacknowledged.len() < WINDOW_PACKETS
             && let Some(packet) = self.unsent.pop_front()
         {
             if self.unacknowledged.is_empty() {
@@ -179,7 +182,7 @@ impl LinkEndpoint {
             self.repeated = self.acknowledged;
         }
         let first = self.repeated.max(self.acknowledged);
-        let end = self.lost.min(self.acknowledged + WINDOW);
+        let end = self.lost.min(self.acknowledged + RETRANSMITTED_AT_ONCE);
         for number in first..end {
             let packet = self.unacknowledged[(number - self.acknowledged) as usize].clone();
             self.frame(FrameBody::Packet { number, packet }, out);

@@ -156,7 +156,7 @@ impl ZabLog {
 
     /// True if `zxid` is in the log or directly before its first transaction.
     pub(super) fn contains(&self, zxid: Zxid) -> bool {
-        zxid == self.base || self.txns.binary_search_by_key(&zxid, |txn| txn.zxid).is_ok()
+        zxid == self.base || self.index_after(zxid).checked_sub(1).is_some_and(|at| self.txns[at].zxid == zxid)
     }
 
     /// True if `zxid` is in the log, or may have been before a compaction.

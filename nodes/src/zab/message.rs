@@ -155,14 +155,14 @@ pub enum Packet {
         /// The last committed transaction.
         committed: Zxid,
     },
-    /// From the leader: the next transaction (PROPOSAL).
-    Proposal(Txn),
+    /// From the leader: the next transactions (PROPOSAL).
+    Proposal(Vec<Txn>),
     /// From the follower: this transaction and all before it are durable here (ACK).
     Ack {
         /// The transaction.
         zxid: Zxid,
     },
-    /// From the leader: a quorum has acknowledged this transaction (COMMIT).
+    /// From the leader: a quorum has acknowledged this transaction and all before it (COMMIT).
     Commit {
         /// The transaction.
         zxid: Zxid,
@@ -175,10 +175,8 @@ impl Packet {
     /// About the bytes that it takes in a queue.
     pub(super) fn size(&self) -> usize {
         let payload = match self {
-            Packet::Snap { state: bytes, .. } | Packet::Proposal(Txn { payload: bytes, .. }) | Packet::App(bytes) => {
-                bytes.len()
-            }
-            Packet::Diff { txns } => txns.iter().map(|txn| txn.payload.len()).sum(),
+            Packet::Snap { state: bytes, .. } | Packet::App(bytes) => bytes.len(),
+            Packet::Diff { txns } | Packet::Proposal(txns) => txns.iter().map(Txn::size).sum(),
             _ => 0,
         };
         size_of::<Frame>() + payload
@@ -192,6 +190,13 @@ pub struct Txn {
     pub zxid: Zxid,
     /// The payload.
     pub payload: Bytes,
+}
+
+impl Txn {
+    /// About the bytes that it takes in a packet.
+    pub(super) fn size(&self) -> usize {
+        size_of::<Zxid>() + self.payload.len()
+    }
 }
 
 /// The transactions in a log. Those of an epoch are numbered without gaps, so the last one of each epoch is enough.

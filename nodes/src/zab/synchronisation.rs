@@ -22,8 +22,8 @@ use crate::bugs::Bug;
 use crate::failpoint::Failpoint;
 use crate::replica::{NodeId, Time};
 
-/// Approximate size in bytes of the payloads in one DIFF packet.
-pub(super) const DIFF_BYTES: usize = 256 * 1024;
+/// Approximate size in bytes of the transactions in one DIFF or PROPOSAL.
+pub(super) const BATCH_BYTES: usize = 256 * 1024;
 
 impl Leader {
     /// Begins the phase after a quorum has promised: the leader's history becomes that of the epoch.
@@ -108,18 +108,22 @@ fn synchronisation_packets(core: &PeerCore, summary: &Summary) -> Option<Vec<Pac
             *zxid
         }
     };
-    let mut txns: Vec<Txn> = Vec::new();
-    let mut bytes = 0;
-    for txn in core.log.after(from).filter(|txn| !core.log.is_missing(txn.zxid)) {
-        bytes += txn.payload.len();
-        txns.push(txn.clone());
-        if bytes >= DIFF_BYTES {
-            packets.push(Packet::Diff { txns: std::mem::take(&mut txns) });
-            bytes = 0;
-        }
-    }
-    if !txns.is_empty() {
-        packets.push(Packet::Diff { txns });
-    }
+    let missed = core.log.after(from).filter(|txn| !core.log.is_missing(txn.zxid));
+    packets.extend(batches(missed).map(|txns| Packet::Diff { txns }));
     Some(packets)
+}
+
+/// Divides transactions into those of each packet.
+pub(super) fn batches<'a>(txns: impl IntoIterator<Item = &'a Txn>) -> impl Iterator<Item = Vec<Txn>> {
+    let mut txns = txns.into_iter();
+    std::iter::from_fn(move || {
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        while bytes < BATCH_BYTES
+            && let Some(txn) = txns.next()
+        {
+            bytes += txn.size();
+            batch.push(txn.clone());
+        }
+        (!batch.is_empty()).then_some(batch)
+    })
 }

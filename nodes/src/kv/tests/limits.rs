@@ -1,4 +1,4 @@
-//! Large states, slow links, and disks that stall.
+//! Large states, slow links, overload, and disks that stall.
 
 use std::time::Duration;
 
@@ -10,19 +10,27 @@ use crate::paxos::multi::MultiPaxos;
 use crate::raft::Raft;
 use crate::replica::NodeId;
 use crate::replicated_log::ReplicatedLog;
-use crate::sim::{Crash, DiskFaults, SimOptions, Violation, World};
+use crate::sim::{Crash, DiskFaults, ProcessorCost, SimOptions, Violation, World};
 use crate::snapshot::{SnapshotState, encode_head};
 
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Three nodes on links of 100 Mbit/s, and their leader.
 fn cluster<L: ReplicatedLog>(change: fn(&mut KvConfig)) -> Result<(World<KvReplica<L>>, NodeId), Violation> {
+    cluster_with(change, SimOptions::default().processor)
+}
+
+fn cluster_with<L: ReplicatedLog>(
+    change: fn(&mut KvConfig),
+    processor: ProcessorCost,
+) -> Result<(World<KvReplica<L>>, NodeId), Violation> {
     let configure = move |id, _| {
         let mut config = KvConfig::new(id, (1..=3).map(NodeId).collect(), id.0);
         change(&mut config);
         config
     };
-    let mut world = World::new(1, configure, SimOptions { bandwidth: 12.5e6, trace_lines: 0, ..SimOptions::calm(3) });
+    let mut world =
+        World::new(1, configure, SimOptions { bandwidth: 12.5e6, processor, trace_lines: 0, ..SimOptions::calm(3) });
     world.run_for(2 * SECOND)?;
     let leader = world.leader().expect("one was elected");
     world.take_notices();
@@ -58,6 +66,19 @@ fn a_laggard_of_raft_gets_a_snapshot_that_takes_longer_than_any_timeout() -> Res
 #[test]
 fn a_laggard_of_multi_paxos_gets_it_too() -> Result<(), Violation> {
     assert_laggard_returns::<MultiPaxos>()
+}
+
+#[test]
+fn seconds_of_waiting_requests_cause_no_election() -> Result<(), Violation> {
+    let (mut world, _) =
+        cluster_with::<Raft>(|_| (), ProcessorCost { step: SECOND / 2_000, kilobyte: Duration::ZERO })?;
+    for nth in 0..6_000 {
+        world.request(NodeId(nth % 3 + 1), put("a", "1"));
+    }
+    world.run_until(20 * SECOND, "all writes are answered", |world| world.replies().len() == 6_000)?;
+    assert!(world.replies().iter().all(|it| it.reply.is_ok()));
+    assert_eq!(world.take_notices(), []);
+    Ok(())
 }
 
 /// Fills the disks of these nodes for a time, during which the leader gets a write.

@@ -136,11 +136,18 @@ impl Ensemble {
 
     /// Proposes a transaction at a peer.
     pub(super) fn propose(&mut self, id: u64, payload: &'static str) {
+        self.propose_all(id, &[payload]);
+    }
+
+    /// Proposes transactions at a peer, before the first of them is durable.
+    pub(super) fn propose_all(&mut self, id: u64, payloads: &[&'static str]) {
         let mut effects = Vec::new();
-        let peer = self.peers.get_mut(&id).expect("it runs");
-        let result = peer.propose(self.now, Bytes::from_static(payload.as_bytes()), &mut effects);
-        let outcome = result.map_or_else(|refused| refused.to_string(), |zxid| zxid.to_string());
-        self.line(Show::States, &format!("n{id} proposes {payload}: {outcome}"));
+        for payload in payloads {
+            let peer = self.peers.get_mut(&id).expect("it runs");
+            let result = peer.propose(self.now, Bytes::from_static(payload.as_bytes()), &mut effects);
+            let outcome = result.map_or_else(|refused| refused.to_string(), |zxid| zxid.to_string());
+            self.line(Show::States, &format!("n{id} proposes {payload}: {outcome}"));
+        }
         self.obey(id, effects);
     }
 
@@ -223,6 +230,10 @@ fn standing(status: ZabStatus) -> String {
     }
 }
 
+fn zxids(txns: &[Txn]) -> String {
+    Vec::from_iter(txns.iter().map(|txn| txn.zxid.to_string())).join(" ")
+}
+
 fn frame(body: &FrameBody) -> String {
     let FrameBody::Packet { packet, .. } = body else { return format!("{body:?}").to_uppercase() };
     match packet {
@@ -234,14 +245,11 @@ fn frame(body: &FrameBody) -> String {
         }
         Packet::Trunc { zxid } => format!("TRUNC {zxid}"),
         Packet::Snap { zxid, .. } => format!("SNAP {zxid}"),
-        Packet::Diff { txns } => {
-            let zxids: Vec<String> = txns.iter().map(|txn| txn.zxid.to_string()).collect();
-            format!("DIFF {}", zxids.join(" "))
-        }
+        Packet::Diff { txns } => format!("DIFF {}", zxids(txns)),
         Packet::NewLeader { epoch } => format!("NEWLEADER {epoch}"),
         Packet::AckNewLeader => "ACK of NEWLEADER".to_owned(),
         Packet::UpToDate { committed } => format!("UPTODATE {committed}"),
-        Packet::Proposal(Txn { zxid, .. }) => format!("PROPOSAL {zxid}"),
+        Packet::Proposal(txns) => format!("PROPOSAL {}", zxids(txns)),
         Packet::Ack { zxid } => format!("ACK {zxid}"),
         Packet::Commit { zxid } => format!("COMMIT {zxid}"),
         Packet::App(_) => "APP".to_owned(),

@@ -42,7 +42,7 @@ fn packet() -> impl Strategy<Value = Packet> {
         number().prop_map(|epoch| Packet::NewLeader { epoch }),
         Just(Packet::AckNewLeader),
         zxid().prop_map(|committed| Packet::UpToDate { committed }),
-        txn().prop_map(Packet::Proposal),
+        proptest::collection::vec(txn(), 0..3).prop_map(Packet::Proposal),
         zxid().prop_map(|zxid| Packet::Ack { zxid }),
         zxid().prop_map(|zxid| Packet::Commit { zxid }),
         Just(Packet::App(Bytes::from_static(b"app"))),

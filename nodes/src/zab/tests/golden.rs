@@ -70,6 +70,14 @@ fn broadcast_of_one_transaction() {
 }
 
 #[test]
+fn transactions_that_come_during_a_write_are_broadcast_together() {
+    let mut ensemble = three_in_step(Show::Links);
+    ensemble.propose_all(3, &["b", "c", "d"]);
+    ensemble.run(20);
+    assert_snapshot!(ensemble.take());
+}
+
+#[test]
 fn a_leader_that_is_cut_off_has_a_successor() {
     let mut ensemble = three_in_step(Show::States);
     ensemble.isolate(3);
