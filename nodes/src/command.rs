@@ -120,6 +120,7 @@ pub fn run(args: &NodeArgs) -> anyhow::Result<()> {
     let id = args.check()?;
     // The allocator asks for huge pages, with which each barely used region takes 2 MB. A refusal only costs memory.
     let _ = nix::sys::prctl::set_thp_disable(true);
+    yield_to_running_processes();
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start the runtime")?;
     let stop = args.protocol.visit(NodeProcess { args, id, runtime: &runtime })?;
@@ -315,6 +316,19 @@ impl NodeArgs {
         }
         let tick = self.tick().unwrap_or(config.tick);
         znode::ZkConfig { tick, piece_bytes: self.snapshot_piece as usize, ..config }
+    }
+}
+
+/// Lets a running process go on when it wakes this one (`SCHED_BATCH`, see sched(7)). Where nodes and clients share
+/// processors, each request would otherwise interrupt its sender and be handled alone. A refusal only costs speed.
+fn yield_to_running_processes() {
+    use nix::libc::{SCHED_BATCH, SCHED_OTHER, sched_getscheduler, sched_param, sched_setscheduler};
+    // SAFETY: the only pointer is to a value that outlives the call, which only reads it.
+    unsafe {
+        // Another policy is the user's choice.
+        if sched_getscheduler(0) == SCHED_OTHER {
+            sched_setscheduler(0, SCHED_BATCH, &sched_param { sched_priority: 0 });
+        }
     }
 }
 

@@ -25,7 +25,7 @@ pub(crate) enum ReadyOutput<R: Replica> {
 /// The result of pushing an output.
 #[derive(Debug)]
 pub(crate) enum PushResult<R: Replica> {
-    /// Nothing is queued before it: it takes effect now.
+    /// It waits for nothing, and takes effect now.
     Ready(ReadyOutput<R>),
     /// A write for the disk. Writes go there at once and in order, numbered from 1.
     Write(LogWrite<R::Record>),
@@ -39,7 +39,7 @@ pub(crate) struct Outbox<R: Replica> {
     written: u64,
     durable: u64,
     hold: HaltState<R>,
-    /// The time since which outputs wait for the oldest write, and that of the next [`Outbox::overtaking`].
+    /// The time since which outputs wait for the oldest write, and that of the next [`Outbox::keep_alive`].
     waiting: Option<(Time, Time)>,
 }
 
@@ -76,6 +76,9 @@ impl<R: Replica> Outbox<R> {
             Output::Rewrite(checkpoint) => LogWrite::Rewrite(checkpoint),
             Output::Event(ReplicaEvent::Reached(point)) if armed(point) => return self.push_halt(point),
             Output::Send { .. } if self.queue.len() >= MOST_OUTPUTS => return PushResult::Queued,
+            Output::Reply { ref reply, .. } if R::may_overtake(reply) => {
+                return PushResult::Ready(ReadyOutput::Output(output));
+            }
             other if self.queue.is_empty() => return PushResult::Ready(ReadyOutput::Output(other)),
             other => {
                 self.queue.push_back(QueueEntry::Output(other));
@@ -102,8 +105,8 @@ impl<R: Replica> Outbox<R> {
         (self.durable, self.waiting) = (self.durable.max(upto), None);
     }
 
-    /// Takes the outputs that need not wait for a write that has stalled. Called after each step.
-    pub(crate) fn overtaking(&mut self, now: Time, replica: &R) -> Vec<Output<R>> {
+    /// The messages that are due because a write has stalled. Called after each step.
+    pub(crate) fn keep_alive(&mut self, now: Time, replica: &R) -> Vec<Output<R>> {
         if self.queue.is_empty() || !matches!(self.hold, HaltState::None) {
             self.waiting = None;
             return Vec::new();
@@ -114,18 +117,10 @@ impl<R: Replica> Outbox<R> {
         }
         *next = now + STALL;
         let alive = replica.keep_alive().into_iter().filter(|_| now < *since + LONGEST_STALL);
-        let mut outputs: Vec<_> = alive.map(|(to, message)| Output::Send { to, message }).collect();
-        self.queue.retain(|entry| match entry {
-            QueueEntry::Output(Output::Reply { client, reply }) if R::may_overtake(reply) => {
-                outputs.push(Output::Reply { client: *client, reply: reply.clone() });
-                false
-            }
-            _ => true,
-        });
-        outputs
+        alive.map(|(to, message)| Output::Send { to, message }).collect()
     }
 
-    /// The time at which [`Outbox::overtaking`] may have something.
+    /// The time at which [`Outbox::keep_alive`] may have something.
     pub(crate) fn wake(&self) -> Time {
         self.waiting.map_or(Time::MAX, |(_, next)| next)
     }

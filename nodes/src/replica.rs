@@ -11,7 +11,8 @@
 //! order: push the write, then the acknowledgement. Output that need not wait for the disk, such as a leader's
 //! proposals to its followers, is pushed before the write.
 //!
-//! A disk that stalls would so silence its replica. Then [`Replica::may_overtake`] and [`Replica::keep_alive`] apply.
+//! There are two exceptions, without which a disk that stalls would silence its replica: replies for which
+//! [`Replica::may_overtake`] holds never wait, and [`Replica::keep_alive`] sends messages during a stall.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -144,7 +145,8 @@ pub trait Replica: Sized + Debug + Send + 'static {
     /// Starts a replica from the durable writes of its earlier lives; there are none on the first start.
     fn recover(config: Self::Config, now: Time, stored: Recovered<Self::Record>) -> Self;
 
-    /// True for a reply that is right whether or not the writes before it become durable.
+    /// True for a reply that is right whether or not the writes before it become durable. It may also overtake
+    /// earlier replies for which this is false.
     fn may_overtake(_reply: &Self::Reply) -> bool {
         false
     }

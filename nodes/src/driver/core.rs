@@ -151,6 +151,9 @@ impl<R: Replica> ReplicaTask<R> {
         let mut replica = catch_panic(|| R::recover(config, Duration::ZERO, stored))?;
         self.started = Instant::now();
         let (mut ticked, mut turn) = (self.started, self.started);
+        // A leader begins its next write when it learns that the last one is durable. It learns that after the inputs
+        // that have come meanwhile, so that their entries are in that write.
+        let mut durable = None;
         loop {
             while let Some(point) = self.halt.take() {
                 self.halt_at(point).await;
@@ -161,6 +164,8 @@ impl<R: Replica> ReplicaTask<R> {
             let has_turn = now < turn + TURN;
             let reason = if has_turn && let Some(reason) = inbox.ready(now >= wake, queued) {
                 reason
+            } else if let Some(upto) = durable.take() {
+                WakeReason::Input(Input::Persisted(upto))
             } else {
                 self.flush();
                 if !has_turn {
@@ -200,7 +205,7 @@ impl<R: Replica> ReplicaTask<R> {
                 WakeReason::Synced(Ok(upto)) => {
                     self.outbox.persisted(upto);
                     self.release();
-                    self.step(&mut replica, Input::Persisted(upto))?;
+                    durable = Some(upto);
                 }
                 WakeReason::Synced(Err(error)) => return Err(StopReason::Disk(error)),
                 WakeReason::Asked => return Err(StopReason::Asked),
@@ -218,7 +223,7 @@ impl<R: Replica> ReplicaTask<R> {
         .map_err(StopReason::Broken)?;
         self.push(outputs.drain(..));
         self.outputs = outputs;
-        for output in self.outbox.overtaking(now, replica) {
+        for output in self.outbox.keep_alive(now, replica) {
             self.emit(ReadyOutput::Output(output));
         }
         Ok(())

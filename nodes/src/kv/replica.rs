@@ -401,7 +401,9 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
     fn may_overtake(reply: &KvReply) -> bool {
         match reply.as_ref().map(|reply| &reply.response) {
             Ok(KvResponse::Status(_)) | Err(Error::NoLeader | Error::Timeout) => true,
-            Ok(KvResponse::Range(_)) => L::APPLIES_DURABLE,
+            Ok(KvResponse::Range(_) | KvResponse::Put(_) | KvResponse::DeleteRange(_) | KvResponse::Txn(_)) => {
+                L::APPLIES_DURABLE
+            }
             _ => false,
         }
     }

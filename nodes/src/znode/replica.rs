@@ -210,8 +210,9 @@ impl Replica for ZkReplica {
         ZkReplica { zab, service: ZkService::new(config, now), snapshots }
     }
 
-    fn may_overtake(reply: &ZkReply) -> bool {
-        matches!(reply, ZkReply::Status(_))
+    /// The service sees only transactions that are durable at a quorum.
+    fn may_overtake(_: &ZkReply) -> bool {
+        true
     }
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Vec<Output<Self>>) {

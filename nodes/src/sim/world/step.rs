@@ -112,7 +112,7 @@ impl<R: Replica> World<R> {
         self.push(at, outputs.drain(..));
         self.outputs = outputs;
         if let Some(process) = &mut self.nodes[at].process {
-            for output in process.outbox.overtaking(now, &process.replica) {
+            for output in process.outbox.keep_alive(now, &process.replica) {
                 self.emit(at, ReadyOutput::Output(output));
             }
         }
