@@ -3,7 +3,7 @@
 /// Approximate size in bytes of an entry's metadata in a record.
 const ENTRY_OVERHEAD: usize = 24;
 
-/// The bytes that a snapshot would free, beside those that the last one took. Entries that are not applied yet do not
+/// The bytes that a snapshot would free, beside the memory of the state at the last one. Entries that are not applied yet do not
 /// count, since they stay in the log.
 #[derive(Debug, Default)]
 pub(crate) struct LogGrowth {
@@ -12,7 +12,7 @@ pub(crate) struct LogGrowth {
 }
 
 impl LogGrowth {
-    /// Counts from a snapshot of so many bytes on.
+    /// Counts from a snapshot of a state of so many bytes on.
     pub(crate) fn after(snapshot: usize) -> LogGrowth {
         LogGrowth { applied: 0, snapshot }
     }
@@ -22,11 +22,11 @@ impl LogGrowth {
         self.applied += entry.len() + ENTRY_OVERHEAD;
     }
 
-    /// True if the log is larger than this, and than a quarter of the last snapshot. So the cost of snapshots for each
+    /// True if the log is larger than this, and than a sixth of the state at the last snapshot. So the cost of snapshots for each
     /// entry does not grow with the state (Ongaro, "Consensus: bridging theory and practice", 2014, section 5.1.2), and
-    /// the log and the values that only the snapshot still has take at most half as much memory as the state.
+    /// the log and the values that only the snapshot still has take about a third as much memory as the state.
     pub(crate) fn exceeds(&self, bytes: usize) -> bool {
-        self.applied > bytes.max(self.snapshot / 4)
+        self.applied > bytes.max(self.snapshot / 6)
     }
 }
 
@@ -43,6 +43,6 @@ mod tests {
                 growth.exceeds(3000)
             })
         };
-        assert_eq!([0, 8000, 80_000].map(entries_until_due), [3, 3, 20].map(Some));
+        assert_eq!([0, 12_000, 120_000].map(entries_until_due), [3, 3, 20].map(Some));
     }
 }

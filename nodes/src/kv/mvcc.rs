@@ -7,15 +7,21 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use byteview::ByteView;
 use serde::{Deserialize, Serialize};
 
-use super::api::{Error, KeySpan, KvPair, KvRangeRequest, KvRangeResponse, Projection, SortDirection, SortField};
+use super::api::{
+    Error, KeySpan, KvPair, KvPutRequest, KvRangeRequest, KvRangeResponse, Projection, SortDirection, SortField,
+};
 use crate::snapshot::{SharedMap, SnapshotState};
 
 /// The number of changes whose old versions one call of [`Mvcc::purge`] frees.
 const PURGED_AT_ONCE: usize = 1_000;
-/// About the bytes of a version in a snapshot, without its key and value.
-const VERSION_OVERHEAD: usize = 16;
+/// About the memory of a version, without its key and value.
+const VERSION_OVERHEAD: usize = 160;
+
+/// Keys up to this length are copied for a response or a change; longer ones are shared.
+const SHORT_KEY: usize = 20;
 
 /// The number of a transaction, and the position of a change in it, from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -40,13 +46,13 @@ pub(crate) struct LiveValue {
 }
 
 impl KeyVersion {
-    fn size(&self, key: &Bytes) -> usize {
+    fn size(&self, key: &[u8]) -> usize {
         key.len() + self.live.as_ref().map_or(0, |live| live.value.len()) + VERSION_OVERHEAD
     }
 
-    fn key_value(&self, key: &Bytes) -> Option<KvPair> {
+    fn key_value(&self, key: &ByteView) -> Option<KvPair> {
         self.live.as_ref().map(|live| KvPair {
-            key: key.clone(),
+            key: to_bytes(key),
             value: live.value.clone(),
             create_revision: live.create_revision,
             mod_revision: self.at.main,
@@ -56,10 +62,30 @@ impl KeyVersion {
     }
 }
 
+fn to_bytes(key: &ByteView) -> Bytes {
+    if key.len() <= SHORT_KEY { Bytes::copy_from_slice(key) } else { Bytes::from_owner(key.clone()) }
+}
+
+/// The result of a put.
+pub(crate) struct Replaced {
+    /// The pair before it, if the put has asked for that.
+    pub pair: Option<KvPair>,
+    /// The lease of the key before and after it.
+    pub leases: (i64, i64),
+}
+
 /// A write transaction in progress. All its changes share one main revision, which is unused if there are none.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WriteTxn {
     next: Revision,
+}
+
+impl WriteTxn {
+    fn next_revision(&mut self) -> Revision {
+        let at = self.next;
+        self.next.sub += 1;
+        at
+    }
 }
 
 /// The multi-version store.
@@ -68,10 +94,11 @@ pub(crate) struct Mvcc {
     revision: i64,
     /// The oldest revision that can be read.
     compacted: i64,
-    /// The versions of each key, oldest first, never empty. A snapshot shares the versions, and copies only lists.
-    keys: SharedMap<Bytes, Vec<Arc<KeyVersion>>>,
+    /// The versions of each key, oldest first, never empty. A snapshot shares the versions, and copies only lists. A
+    /// short key lies in its entry of the map, so that a search follows no pointers to compare.
+    keys: SharedMap<ByteView, Vec<Arc<KeyVersion>>>,
     /// Those before `compacted` wait for [`Mvcc::purge`].
-    changes: SharedMap<Revision, Bytes>,
+    changes: SharedMap<Revision, ByteView>,
     /// The size of all versions.
     bytes: usize,
     purging: bool,
@@ -96,16 +123,16 @@ impl Mvcc {
     }
 
     /// The keys that were changed from a revision on, in the order of the changes.
-    pub(crate) fn changes_from(&self, revision: i64) -> impl Iterator<Item = (Revision, &Bytes)> {
+    pub(crate) fn changes_from(&self, revision: i64) -> impl Iterator<Item = (Revision, &ByteView)> {
         self.changes.range(Revision { main: revision, sub: 0 }..).map(|(at, key)| (*at, key))
     }
 
     /// A key after and before one of these changes. A deleted key has version 0.
-    pub(crate) fn change(&self, at: Revision, key: &Bytes) -> Option<(KvPair, Option<KvPair>)> {
+    pub(crate) fn change(&self, at: Revision, key: &ByteView) -> Option<(KvPair, Option<KvPair>)> {
         let versions = self.keys.get(key)?;
         let versions = &versions[superseded(versions, self.compacted)..];
         let index = versions.binary_search_by_key(&at, |version| version.at).ok()?;
-        let deleted = || KvPair { key: key.clone(), mod_revision: at.main, ..KvPair::default() };
+        let deleted = || KvPair { key: to_bytes(key), mod_revision: at.main, ..KvPair::default() };
         Some((
             versions[index].key_value(key).unwrap_or_else(deleted),
             versions[..index].last().and_then(|before| before.key_value(key)),
@@ -124,47 +151,69 @@ impl Mvcc {
         }
     }
 
-    fn record(&mut self, txn: &mut WriteTxn, key: &Bytes, live: Option<LiveValue>) {
-        let at = txn.next;
-        txn.next.sub += 1;
-        self.push(key, KeyVersion { at, live });
-    }
-
-    fn push(&mut self, key: &Bytes, version: KeyVersion) {
-        // All changes of a key share one copy of it.
-        let (key, version) = (self.keys.get_key(key).unwrap_or(key).clone(), Arc::new(version));
+    /// Adds a version of a key, which is made from the one before it.
+    fn record(&mut self, at: Revision, key: &[u8], make: impl FnOnce(Option<&KeyVersion>) -> Option<LiveValue>) {
+        let known = (key.len() > SHORT_KEY).then(|| self.keys.get_key(key).cloned()).flatten();
+        let key = known.unwrap_or_else(|| key.into());
+        let versions = self.keys.get_mut_cow(&key);
+        let live = make(versions.as_ref().and_then(|versions| versions.last()).map(Arc::as_ref));
+        let version = Arc::new(KeyVersion { at, live });
         self.bytes += version.size(&key);
-        if version.at.main >= self.compacted {
-            self.changes.insert_cow(version.at, key.clone());
-        }
-        match self.keys.get_mut_cow(&key) {
+        match versions {
             Some(versions) => versions.push(version),
-            None => drop(self.keys.insert_cow(key, vec![version])),
+            None => drop(self.keys.insert_cow(key.clone(), vec![version])),
+        }
+        if at.main >= self.compacted {
+            self.changes.insert_cow(at, key);
         }
     }
 
-    /// Writes a key whose present value is `before`.
-    pub(crate) fn put(&mut self, txn: &mut WriteTxn, key: &Bytes, before: Option<&KvPair>, value: Bytes, lease: i64) {
-        let (create_revision, version) = before.map_or((txn.next.main, 1), |kv| (kv.create_revision, kv.version + 1));
-        self.record(txn, key, Some(LiveValue { value, create_revision, version, lease }));
+    /// Writes a key.
+    pub(crate) fn put(&mut self, txn: &mut WriteTxn, put: &KvPutRequest) -> Replaced {
+        let (at, mut replaced) = (txn.next_revision(), Replaced { pair: None, leases: (0, put.lease) });
+        self.record(at, &put.key, |last| {
+            let mut new =
+                LiveValue { value: put.value.clone(), create_revision: at.main, version: 1, lease: put.lease };
+            if let Some(last @ KeyVersion { live: Some(old), .. }) = last {
+                (new.create_revision, new.version) = (old.create_revision, old.version + 1);
+                if put.ignore_value {
+                    new.value = old.value.clone();
+                }
+                if put.ignore_lease {
+                    new.lease = old.lease;
+                }
+                let pair = put.prev_kv.then(|| last.key_value(&put.key[..].into())).flatten();
+                replaced = Replaced { pair, leases: (old.lease, new.lease) };
+            }
+            Some(new)
+        });
+        replaced
     }
 
     /// Deletes keys and returns them.
     pub(crate) fn delete(&mut self, txn: &mut WriteTxn, span: &KeySpan) -> Vec<KvPair> {
         let gone: Vec<KvPair> = self.visible(span, i64::MAX).collect();
         for kv in &gone {
-            self.record(txn, &kv.key, None);
+            self.record(txn.next_revision(), &kv.key, |_| None);
         }
         gone
     }
 
-    /// The present value of a key, including the changes of a transaction in progress.
-    pub(crate) fn get(&self, key: &Bytes) -> Option<KvPair> {
-        self.keys.get(key)?.last()?.key_value(key)
+    /// True if a key exists, including the changes of a transaction in progress.
+    pub(crate) fn contains(&self, key: &[u8]) -> bool {
+        self.keys.get(key).and_then(|versions| versions.last()).is_some_and(|last| last.live.is_some())
     }
 
     /// The keys of a span at a revision, in order.
     pub(crate) fn visible<'a>(&'a self, span: &'a KeySpan, revision: i64) -> impl Iterator<Item = KvPair> {
+        self.live_versions(span, revision).filter_map(|(key, version)| version.key_value(key))
+    }
+
+    fn live_versions<'a>(
+        &'a self,
+        span: &'a KeySpan,
+        revision: i64,
+    ) -> impl Iterator<Item = (&'a ByteView, &'a KeyVersion)> {
         let bounds: (Bound<&[u8]>, Bound<&[u8]>) = match span {
             KeySpan::Key(key) => (Bound::Included(key), Bound::Included(key)),
             KeySpan::Range(start, end) => (Bound::Included(start), Bound::Excluded(end.max(start))),
@@ -172,7 +221,7 @@ impl Mvcc {
         };
         self.keys.range::<[u8], _>(bounds).filter_map(move |(key, versions)| {
             let count = versions.partition_point(|version| version.at.main <= revision);
-            versions[..count].last()?.key_value(key)
+            versions[..count].last().filter(|version| version.live.is_some()).map(|version| (key, &**version))
         })
     }
 
@@ -190,13 +239,14 @@ impl Mvcc {
     pub(crate) fn range(&self, request: &KvRangeRequest) -> Result<KvRangeResponse, Error> {
         self.check_revision(request.revision)?;
         let revision = if request.revision > 0 { request.revision } else { i64::MAX };
-        let mut found = self.visible(&request.span, revision).fuse();
+        let mut found = self.live_versions(&request.span, revision).fuse();
         if request.projection == Projection::CountOnly {
             return Ok(KvRangeResponse { count: length(found.count()), ..KvRangeResponse::default() });
         }
         let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
         let sorted = request.target == SortField::Key && request.order != SortDirection::Descend;
-        let mut kvs: Vec<KvPair> = found.by_ref().take(if sorted { limit } else { usize::MAX }).collect();
+        let wanted = found.by_ref().take(if sorted { limit } else { usize::MAX });
+        let mut kvs: Vec<KvPair> = wanted.filter_map(|(key, version)| version.key_value(key)).collect();
         let count = kvs.len() + found.count();
         sort(&mut kvs, request.order, request.target);
         kvs.truncate(limit);
@@ -258,13 +308,13 @@ fn superseded(versions: &[Arc<KeyVersion>], revision: i64) -> usize {
 pub(crate) struct MvccHead {
     revision: i64,
     compacted: i64,
-    keys: Vec<(Bytes, Vec<KeyVersion>)>,
+    keys: Vec<(ByteView, Vec<KeyVersion>)>,
     changes: Vec<(Revision, Bytes)>,
 }
 
 impl SnapshotState for Mvcc {
     type Head = MvccHead;
-    type Key = (Bytes, Revision);
+    type Key = (ByteView, Revision);
     type Value = Option<LiveValue>;
 
     fn head(&self) -> MvccHead {
@@ -283,7 +333,7 @@ impl SnapshotState for Mvcc {
         let first = after.map(|(key, _)| key.clone()).unwrap_or_default();
         self.keys.range(first..).flat_map(move |(key, versions)| {
             let sent =
-                after.filter(|after| after.0 == key).map_or(0, |(_, at)| versions.partition_point(|it| it.at <= *at));
+                after.filter(|after| after.0 == *key).map_or(0, |(_, at)| versions.partition_point(|it| it.at <= *at));
             let rest = &versions[sent.max(superseded(versions, self.compacted))..];
             rest.iter().map(|version| ((key.clone(), version.at), version.live.clone()))
         })
@@ -291,7 +341,7 @@ impl SnapshotState for Mvcc {
 
     fn insert(&mut self, (key, at): Self::Key, live: Self::Value) -> Option<()> {
         let follows = self.keys.get(&key).and_then(|versions| versions.last()).is_none_or(|last| last.at < at);
-        follows.then(|| self.push(&key, KeyVersion { at, live }))
+        follows.then(|| self.record(at, &key, |_| live))
     }
 
     fn size(&self) -> usize {

@@ -6,7 +6,7 @@ use super::api::{
 };
 use super::command::{Command, Operation};
 use super::lease::Leases;
-use super::mvcc::{Mvcc, MvccHead, WriteTxn};
+use super::mvcc::{Mvcc, MvccHead, Replaced, WriteTxn};
 use super::txn::{self, TxnPlan, TxnStep};
 use crate::request_id::AppliedRequests;
 use crate::snapshot::SnapshotState;
@@ -71,7 +71,7 @@ impl KvState {
     }
 
     fn check_put(&self, put: &KvPutRequest) -> Result<(), Error> {
-        if (put.ignore_value || put.ignore_lease) && self.store.get(&put.key).is_none() {
+        if (put.ignore_value || put.ignore_lease) && !self.store.contains(&put.key) {
             return Err(Error::KeyNotFound);
         }
         if put.lease != 0 && self.leases.get(put.lease).is_none() {
@@ -81,19 +81,9 @@ impl KvState {
     }
 
     fn put(&mut self, write_txn: &mut WriteTxn, put: &KvPutRequest) -> KvPutResponse {
-        let present = self.store.get(&put.key);
-        let (mut value, mut lease) = (put.value.clone(), put.lease);
-        if let Some(present) = &present {
-            if put.ignore_value {
-                value = present.value.clone();
-            }
-            if put.ignore_lease {
-                lease = present.lease;
-            }
-        }
-        self.store.put(write_txn, &put.key, present.as_ref(), value, lease);
-        self.leases.attach(&put.key, present.as_ref().map_or(0, |kv| kv.lease), lease);
-        KvPutResponse { prev_kv: present.filter(|_| put.prev_kv) }
+        let Replaced { pair, leases: (before, now) } = self.store.put(write_txn, put);
+        self.leases.attach(&put.key, before, now);
+        KvPutResponse { prev_kv: pair }
     }
 
     fn delete(&mut self, write_txn: &mut WriteTxn, delete: &KvDeleteRequest) -> KvDeleteResponse {

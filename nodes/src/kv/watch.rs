@@ -68,8 +68,9 @@ impl SyncedWatches {
         self.keys.remove(&(span.start().clone(), watch)) || self.ranges.remove(&watch).is_some()
     }
 
-    fn of(&self, key: &Bytes) -> Vec<WatchKey> {
-        let single = self.keys.range((key.clone(), (ClientId(0), i64::MIN))..).take_while(|entry| entry.0 == key);
+    fn of(&self, key: &[u8]) -> Vec<WatchKey> {
+        let first = (Bytes::copy_from_slice(key), (ClientId(0), i64::MIN));
+        let single = self.keys.range(first..).take_while(|entry| entry.0 == key);
         let ranges = self.ranges.iter().filter(|(_, span)| span.contains(key));
         single.map(|entry| entry.1).chain(ranges.map(|(watch, _)| *watch)).collect()
     }

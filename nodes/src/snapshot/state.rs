@@ -32,7 +32,7 @@ pub(crate) trait SnapshotState: Clone + Debug + Send + Sync + 'static {
     /// Adds the next item; `None` if it cannot follow those before it.
     fn insert(&mut self, key: Self::Key, value: Self::Value) -> Option<()>;
 
-    /// About the number of bytes of all items.
+    /// About the memory of all items, which is more than their encoding takes.
     fn size(&self) -> usize;
 }
 

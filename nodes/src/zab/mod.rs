@@ -306,6 +306,12 @@ impl Zab {
         }
     }
 
+    /// True if this peer leads, and all others are in sync with it: none needs its snapshot or its log to catch up.
+    #[must_use]
+    pub fn leads_all(&self) -> bool {
+        matches!(self.role, ZabRole::Leading(_)) && self.followers().len() + 1 == self.core.config.peers.len()
+    }
+
     /// Asks a quorum to confirm that this peer still leads. [`ZabEffect::Confirmed`] with the token means that it led
     /// at some moment after this call, and that everything committed before the call has been delivered here.
     ///

@@ -5,6 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use byteview::StrView;
 use serde::{Deserialize, Serialize};
 
 use super::path;
@@ -12,8 +13,8 @@ use super::session::SessionId;
 use super::tree::{Acl, Stat};
 use crate::snapshot::{SharedMap, SnapshotState};
 
-/// About the bytes of a node in a snapshot, without its path and data.
-const NODE_OVERHEAD: usize = 50;
+/// About the memory of a node, without its path and data.
+const NODE_OVERHEAD: usize = 160;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Znode {
@@ -75,10 +76,11 @@ impl Znode {
 /// All nodes. Each but the root has its parent here.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Znodes {
-    /// The nodes of each depth, so that the children of a node are a range.
-    levels: Vec<SharedMap<Arc<str>, Arc<Znode>>>,
+    /// The nodes of each depth, so that the children of a node are a range. A short path lies in its entry of the map, so
+    /// that a search follows no pointers to compare.
+    levels: Vec<SharedMap<StrView, Arc<Znode>>>,
     /// The paths of each session's ephemeral nodes.
-    ephemerals: BTreeMap<SessionId, BTreeSet<Arc<str>>>,
+    ephemerals: BTreeMap<SessionId, BTreeSet<StrView>>,
     bytes: usize,
 }
 
@@ -95,30 +97,35 @@ impl Znodes {
         self.levels.iter().map(SharedMap::len).sum()
     }
 
-    pub(super) fn ephemerals(&self) -> &BTreeMap<SessionId, BTreeSet<Arc<str>>> {
+    pub(super) fn ephemerals(&self) -> &BTreeMap<SessionId, BTreeSet<StrView>> {
         &self.ephemerals
     }
 
     /// The paths of a node's descendants, relative to it, in so many generations.
     pub(super) fn below(&self, path: &str, generations: usize) -> impl Iterator<Item = &str> {
-        let prefix: Arc<str> = path::join(path, "").into();
+        let prefix: StrView = path::join(path, "").into();
         self.levels.iter().skip(depth(path) + 1).take(generations).flat_map(move |level| {
-            let prefix = Arc::clone(&prefix);
-            level.range(Arc::clone(&prefix)..).map_while(move |(path, _)| path.strip_prefix(&*prefix))
+            let prefix = prefix.clone();
+            level.range(prefix.clone()..).map_while(move |(path, _)| path.strip_prefix(&*prefix))
         })
     }
 
-    /// Changes a node that exists, other than in its owner.
+    /// Changes a node that exists.
     pub(super) fn update<T>(&mut self, path: &str, change: impl FnOnce(&mut Znode) -> T) -> T {
-        let node = Arc::make_mut(self.levels[depth(path)].get_mut_cow(path).expect("the caller has seen the node"));
+        self.try_update(path, change).expect("the caller has seen the node")
+    }
+
+    /// Changes a node, other than in its owner; `None` if it does not exist.
+    pub(super) fn try_update<T>(&mut self, path: &str, change: impl FnOnce(&mut Znode) -> T) -> Option<T> {
+        let node = Arc::make_mut(self.levels.get_mut(depth(path))?.get_mut_cow(path)?);
         self.bytes -= node.size(path);
         let result = change(node);
         self.bytes += node.size(path);
-        result
+        Some(result)
     }
 
     /// Adds a node without children below a parent that exists.
-    pub(super) fn add(&mut self, path: Arc<str>, mut node: Znode) {
+    pub(super) fn add(&mut self, path: StrView, mut node: Znode) {
         if let Some((parent, _)) = path::split(&path) {
             self.update(parent, |parent| {
                 parent.children += 1;
@@ -129,7 +136,7 @@ impl Znodes {
             });
         }
         if let Some(session) = node.owner {
-            self.ephemerals.entry(session).or_default().insert(Arc::clone(&path));
+            self.ephemerals.entry(session).or_default().insert(path.clone());
         }
         self.bytes += node.size(&path);
         let depth = depth(&path);
@@ -139,7 +146,7 @@ impl Znodes {
 
     /// Removes a node that exists and has no children.
     pub(super) fn remove(&mut self, path: &str) -> Znode {
-        let node = self.levels[depth(path)].remove_cow::<Arc<str>>(&path.into()).expect("the caller has seen the node");
+        let node = self.levels[depth(path)].remove_cow::<StrView>(&path.into()).expect("the caller has seen the node");
         self.levels.pop_if(|level| level.len() == 0);
         self.bytes -= node.size(path);
         if let Some((parent, _)) = path::split(path) {
@@ -158,13 +165,13 @@ impl Znodes {
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct ZnodesHead {
     /// Each with the names of its children.
-    nodes: Vec<(Arc<str>, Arc<Znode>, Vec<String>)>,
+    nodes: Vec<(StrView, Arc<Znode>, Vec<String>)>,
     ephemerals: Vec<(SessionId, Vec<String>)>,
 }
 
 impl SnapshotState for Znodes {
     type Head = ZnodesHead;
-    type Key = Arc<str>;
+    type Key = StrView;
     type Value = Arc<Znode>;
 
     fn head(&self) -> ZnodesHead {
@@ -176,16 +183,16 @@ impl SnapshotState for Znodes {
         head.nodes.into_iter().try_for_each(|(path, node, _)| nodes.insert(path, node)).map(|()| nodes)
     }
 
-    fn items_after(&self, after: Option<&Arc<str>>) -> impl Iterator<Item = (Arc<str>, Arc<Znode>)> {
+    fn items_after(&self, after: Option<&StrView>) -> impl Iterator<Item = (StrView, Arc<Znode>)> {
         let levels = self.levels.iter().skip(after.map_or(0, |path| depth(path))).enumerate();
         let items = levels.flat_map(move |(nth, level)| {
             let start = after.filter(|_| nth == 0).cloned().map_or(Bound::Unbounded, Bound::Excluded);
-            level.range::<Arc<str>, _>((start, Bound::Unbounded))
+            level.range::<StrView, _>((start, Bound::Unbounded))
         });
-        items.map(|(path, node)| (Arc::clone(path), Arc::clone(node)))
+        items.map(|(path, node)| (path.clone(), Arc::clone(node)))
     }
 
-    fn insert(&mut self, path: Arc<str>, node: Arc<Znode>) -> Option<()> {
+    fn insert(&mut self, path: StrView, node: Arc<Znode>) -> Option<()> {
         path::validate(&path).ok()?;
         let parent = path::split(&path).map_or(Some(&*node), |(parent, _)| self.get(parent))?;
         // Neither the root nor any other parent is ephemeral.

@@ -128,7 +128,7 @@ impl ZkReplica {
             }
         }
         // Only now has the service applied all that the broadcast has delivered.
-        if self.snapshots.may_take(now)
+        if (self.snapshots.may_take(now) || self.zab.leads_all())
             && let Some(state) = self.service.snapshot()
             && self.zab.log_len() > 0
         {

@@ -184,13 +184,19 @@ impl Tree {
         version: i32,
     ) -> Result<Stat, ErrorCode> {
         path::validate(path)?;
-        self.check(path, version)?;
-        Ok(self.change(path, |node| Undo::Data {
-            data: replace(&mut node.data, data.map(Bytes::from)),
-            version: increment(&mut node.version),
-            mzxid: replace(&mut node.mzxid, zxid),
-            mtime: replace(&mut node.mtime, time),
-        }))
+        let changed = self.nodes.try_update(path, |node| {
+            check_version(version, node.version)?;
+            let before = Undo::Data {
+                data: replace(&mut node.data, data.map(Bytes::from)),
+                version: increment(&mut node.version),
+                mzxid: replace(&mut node.mzxid, zxid),
+                mtime: replace(&mut node.mtime, time),
+            };
+            Ok((before, node.stat()))
+        });
+        let (before, stat) = changed.ok_or(ErrorCode::NoNode)??;
+        self.remember(path, before);
+        Ok(stat)
     }
 
     /// Replaces a node's access control list.
@@ -269,7 +275,7 @@ impl Tree {
 
     /// The paths of a session's ephemeral nodes, sorted.
     pub fn ephemerals(&self, session: SessionId) -> impl Iterator<Item = &str> {
-        self.nodes.ephemerals().get(&session).into_iter().flatten().map(Arc::as_ref)
+        self.nodes.ephemerals().get(&session).into_iter().flatten().map(AsRef::as_ref)
     }
 
     /// The number of ephemeral nodes.

@@ -58,6 +58,9 @@ impl Watches {
     /// Disarms the watches that a change fires, and returns their events in order.
     pub(crate) fn fire(&mut self, change: &TreeChange) -> Vec<(ClientId, EventKind, String)> {
         let mut events = Vec::new();
+        if self.by_path.is_empty() {
+            return events;
+        }
         let mut notify = |clients: BTreeSet<ClientId>, kind, path: &str| {
             events.extend(clients.into_iter().map(|client| (client, kind, path.to_owned())));
         };

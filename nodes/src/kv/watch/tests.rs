@@ -59,7 +59,7 @@ fn write(store: &mut Mvcc, keys: &'static str) {
     for key in keys.split(' ') {
         match key.strip_prefix('-') {
             Some(key) => drop(store.delete(&mut txn, &KeySpan::Key(key.into()))),
-            None => store.put(&mut txn, &key.into(), None, Bytes::new(), 0),
+            None => drop(store.put(&mut txn, &crate::kv::api::KvPutRequest::new(key, ""))),
         }
     }
     store.commit(txn);
