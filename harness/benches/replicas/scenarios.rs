@@ -74,16 +74,20 @@ async fn laggard(testbed: &Testbed) -> Result<Figures> {
     ])
 }
 
-/// The rate of writes with few keys, and with 1,000,000 znodes or 500,000 keys.
+/// The rates with few keys, and with 1,000,000 znodes or 500,000 keys.
 async fn scale(testbed: &Testbed) -> Result<Figures> {
     let (keys, load) = (if testbed.is_zookeeper { 1_000_000 } else { 500_000 }, Load { operations: 256_000, ..WRITES });
     fill(testbed, 0..load.keys, 100).await?;
     let (term, few) = (testbed.term().await?, load.run(testbed).await?);
+    let few_reads = Load { size: None, ..load }.run(testbed).await?;
     fill(testbed, load.keys..keys, 100).await?;
     let many = Load { keys, ..load }.run(testbed).await?;
+    let many_reads = Load { keys, size: None, ..load }.run(testbed).await?;
     Ok(vec![
         ("writes a second, few keys", few.rate),
         ("with many keys, percent of that", 100.0 * many.rate / few.rate),
+        ("reads a second, few keys", few_reads.rate),
+        ("with many keys, percent of that", 100.0 * many_reads.rate / few_reads.rate),
         ("elections", testbed.term().await? - term),
         ("memory, MB", testbed.memory()?),
     ])

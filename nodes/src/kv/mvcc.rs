@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::api::{
     Error, KeySpan, KvPair, KvPutRequest, KvRangeRequest, KvRangeResponse, Projection, SortDirection, SortField,
 };
-use crate::snapshot::{SharedMap, SnapshotState};
+use crate::snapshot::{SharedMap, SnapshotState, entries_from};
 
 /// The number of changes whose old versions one call of [`Mvcc::purge`] frees.
 const PURGED_AT_ONCE: usize = 1_000;
@@ -124,7 +124,7 @@ impl Mvcc {
 
     /// The keys that were changed from a revision on, in the order of the changes.
     pub(crate) fn changes_from(&self, revision: i64) -> impl Iterator<Item = (Revision, &ByteView)> {
-        self.changes.range(Revision { main: revision, sub: 0 }..).map(|(at, key)| (*at, key))
+        entries_from(&self.changes, Bound::Included(&Revision { main: revision, sub: 0 })).map(|(at, key)| (*at, key))
     }
 
     /// A key after and before one of these changes. A deleted key has version 0.
@@ -214,12 +214,14 @@ impl Mvcc {
         span: &'a KeySpan,
         revision: i64,
     ) -> impl Iterator<Item = (&'a ByteView, &'a KeyVersion)> {
-        let bounds: (Bound<&[u8]>, Bound<&[u8]>) = match span {
-            KeySpan::Key(key) => (Bound::Included(key), Bound::Included(key)),
-            KeySpan::Range(start, end) => (Bound::Included(start), Bound::Excluded(end.max(start))),
-            KeySpan::From(start) => (Bound::Included(start), Bound::Unbounded),
+        let (single, range) = match span {
+            KeySpan::Key(key) => (self.keys.get_full(&key[..]), None),
+            KeySpan::Range(start, _) | KeySpan::From(start) => {
+                (None, Some(entries_from(&self.keys, Bound::Included(&start[..]))))
+            }
         };
-        self.keys.range::<[u8], _>(bounds).filter_map(move |(key, versions)| {
+        let range = range.into_iter().flatten().take_while(|(key, _)| span.contains(key));
+        single.into_iter().chain(range).filter_map(move |(key, versions)| {
             let count = versions.partition_point(|version| version.at.main <= revision);
             versions[..count].last().filter(|version| version.live.is_some()).map(|version| (key, &**version))
         })
@@ -330,8 +332,8 @@ impl SnapshotState for Mvcc {
     }
 
     fn items_after(&self, after: Option<&Self::Key>) -> impl Iterator<Item = (Self::Key, Self::Value)> {
-        let first = after.map(|(key, _)| key.clone()).unwrap_or_default();
-        self.keys.range(first..).flat_map(move |(key, versions)| {
+        let first = after.map_or(Bound::Unbounded, |(key, _)| Bound::Included(key));
+        entries_from(&self.keys, first).flat_map(move |(key, versions)| {
             let sent =
                 after.filter(|after| after.0 == *key).map_or(0, |(_, at)| versions.partition_point(|it| it.at <= *at));
             let rest = &versions[sent.max(superseded(versions, self.compacted))..];

@@ -8,6 +8,7 @@
 //! - A replica that is sent a head fetches the pieces one by one, and only then shows the message to its log
 //!   ([`transfer`]). To the protocol that is a delayed message, so its proof of safety is not affected.
 
+mod shared_map;
 mod state;
 mod transfer;
 
@@ -17,8 +18,9 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 
 use crate::replica::Time;
+pub(crate) use shared_map::{SharedMap, entries_from};
 use state::{Cursor, add_piece, encode_piece};
-pub(crate) use state::{SharedMap, SnapshotState, decode_head, encode_head};
+pub(crate) use state::{SnapshotState, decode_head, encode_head};
 use transfer::Download;
 pub(crate) use transfer::TransferEffect;
 pub use transfer::TransferMessage;

@@ -8,13 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::encoding::{append, encode};
 
-/// An ordered map whose clones share all chunks that neither has changed.
-pub(crate) type SharedMap<K, V> = immutable_chunkmap::map::Map<K, V, 64>;
-
 /// The place at which a piece begins: the encoded key of the item before it, or empty for the first.
 pub(super) type Cursor = Bytes;
 
-/// A state whose bulk is a sequence of items. They are kept in [`SharedMap`]s, so that a clone costs little.
+/// A state whose bulk is a sequence of items. They are kept in [`SharedMap`](super::SharedMap)s, so that a clone costs little.
 pub(crate) trait SnapshotState: Clone + Debug + Send + Sync + 'static {
     /// The rest of the state. In format version 1 it has the items, too, and no piece follows.
     type Head: Serialize + DeserializeOwned;

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::path;
 use super::session::SessionId;
 use super::tree::{Acl, Stat};
-use crate::snapshot::{SharedMap, SnapshotState};
+use crate::snapshot::{SharedMap, SnapshotState, entries_from};
 
 /// About the memory of a node, without its path and data.
 const NODE_OVERHEAD: usize = 160;
@@ -106,7 +106,7 @@ impl Znodes {
         let prefix: StrView = path::join(path, "").into();
         self.levels.iter().skip(depth(path) + 1).take(generations).flat_map(move |level| {
             let prefix = prefix.clone();
-            level.range(prefix.clone()..).map_while(move |(path, _)| path.strip_prefix(&*prefix))
+            entries_from(level, Bound::Included(&prefix)).map_while(move |(path, _)| path.strip_prefix(&*prefix))
         })
     }
 
@@ -186,8 +186,8 @@ impl SnapshotState for Znodes {
     fn items_after(&self, after: Option<&StrView>) -> impl Iterator<Item = (StrView, Arc<Znode>)> {
         let levels = self.levels.iter().skip(after.map_or(0, |path| depth(path))).enumerate();
         let items = levels.flat_map(move |(nth, level)| {
-            let start = after.filter(|_| nth == 0).cloned().map_or(Bound::Unbounded, Bound::Excluded);
-            level.range::<StrView, _>((start, Bound::Unbounded))
+            let start = after.filter(|_| nth == 0).map_or(Bound::Unbounded, Bound::Excluded);
+            entries_from(level, start)
         });
         items.map(|(path, node)| (path.clone(), Arc::clone(node)))
     }
