@@ -54,7 +54,7 @@ fn a_shown_script_and_a_shown_system_are_files_to_begin_with() {
     for (name, file) in [("plain-reads", "mine.toml"), ("zab", "my-zab.toml")] {
         fs::write(here.0.path().join(file), here.ends(&format!("show {name}"), 0)).expect("a temporary file");
     }
-    here.ends("sim mine.toml --system my-zab.toml --faults none --time 1s", 0);
+    here.ends("sim mine.toml --system my-zab.toml --workload register --faults none --time 1s", 0);
 }
 
 #[test]
