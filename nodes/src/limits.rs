@@ -5,6 +5,10 @@ use std::time::Duration;
 /// The time for which a replica handles inputs before the network gets its turn.
 pub(crate) const TURN: Duration = Duration::from_millis(2);
 
+/// The messages of peers after which a waiting request of a client is taken. Peers come first, but the writes that they
+/// forward must not starve a leader's own clients until their sessions expire.
+pub(crate) const MESSAGES_IN_A_ROW: usize = 8;
+
 /// The outputs that wait for the disk, beyond which no request of a client is taken.
 pub(crate) const WAITING_OUTPUTS: usize = 16_384;
 

@@ -14,7 +14,7 @@ use super::handle::{ClientInbox, FromClient};
 use super::peers::PeerQueues;
 use crate::events;
 use crate::failpoint::Failpoint;
-use crate::limits::{TURN, WAITING_OUTPUTS};
+use crate::limits::{MESSAGES_IN_A_ROW, TURN, WAITING_OUTPUTS};
 use crate::outbox::{MOST_OUTPUTS, Outbox, PushResult, ReadyOutput};
 use crate::replica::{ClientId, Input, NodeId, Output, Replica, ReplicaEvent};
 use crate::wal::{LogWrite, Recovered, WalError};
@@ -33,6 +33,8 @@ pub(super) struct Inbox<R: Replica> {
     pub(super) clients: ClientInbox<R>,
     pub(super) synced: mpsc::UnboundedReceiver<Result<u64, WalError>>,
     pub(super) asked: oneshot::Receiver<()>,
+    /// The messages of peers since the last request of a client.
+    pub(super) messages_in_a_row: usize,
 }
 
 pub(super) struct ReplicaTask<R: Replica> {
@@ -66,6 +68,18 @@ enum WakeReason<R: Replica> {
 /// The order of the sources is by urgency: completed writes release outputs, timers must be on time, and peers come
 /// before clients. `queued` is the number of outputs that wait for the disk.
 impl<R: Replica> Inbox<R> {
+    fn is_turn_of_clients(&self, queued: usize) -> bool {
+        self.messages_in_a_row >= MESSAGES_IN_A_ROW && queued < WAITING_OUTPUTS && !self.clients.requests.is_empty()
+    }
+
+    fn count(&mut self, reason: &WakeReason<R>) {
+        match reason {
+            WakeReason::Input(Input::Message { .. }) => self.messages_in_a_row += 1,
+            WakeReason::Client(_) => self.messages_in_a_row = 0,
+            _ => {}
+        }
+    }
+
     /// The next event, if there is one. This costs much less than [`Inbox::next`].
     fn ready(&mut self, tick_due: bool, queued: usize) -> Option<WakeReason<R>> {
         if let Ok(synced) = self.synced.try_recv() {
@@ -74,7 +88,9 @@ impl<R: Replica> Inbox<R> {
             Some(WakeReason::Input(Input::Tick))
         } else if queued >= WAITING_OUTPUTS {
             None
-        } else if let Ok((from, message)) = self.messages.try_recv() {
+        } else if !self.is_turn_of_clients(queued)
+            && let Ok((from, message)) = self.messages.try_recv()
+        {
             Some(WakeReason::Input(Input::Message { from, message }))
         } else if let Ok(client) = self.clients.gone.try_recv() {
             Some(WakeReason::Gone(client))
@@ -85,6 +101,7 @@ impl<R: Replica> Inbox<R> {
 
     /// Waits for the next event.
     async fn next(&mut self, wake: Instant, queued: usize) -> WakeReason<R> {
+        let takes_messages = queued < MOST_OUTPUTS && !self.is_turn_of_clients(queued);
         tokio::select! {
             biased;
             _ = &mut self.asked => WakeReason::Asked,
@@ -92,7 +109,7 @@ impl<R: Replica> Inbox<R> {
             // A timer fires only when the runtime gets a turn.
             () = std::future::ready(()), if Instant::now() >= wake => WakeReason::Input(Input::Tick),
             () = sleep_until(wake) => WakeReason::Input(Input::Tick),
-            Some((from, message)) = self.messages.recv(), if queued < MOST_OUTPUTS => {
+            Some((from, message)) = self.messages.recv(), if takes_messages => {
                 WakeReason::Input(Input::Message { from, message })
             }
             Some(client) = self.clients.gone.recv() => WakeReason::Gone(client),
@@ -175,6 +192,7 @@ impl<R: Replica> ReplicaTask<R> {
                 turn = Instant::now();
                 reason
             };
+            inbox.count(&reason);
             match reason {
                 WakeReason::Input(input) => {
                     let is_tick = matches!(input, Input::Tick);

@@ -144,7 +144,7 @@ pub fn start<R: Replica>(options: DriverOptions, config: R::Config) -> Result<Dr
     let writes = disk::start(wal, synced_in)?;
     let (network, peers) = peers::start::<R>(options, messages_in);
     let core = core::ReplicaTask::<R>::new(id, writes, peers, halt, events);
-    let inbox = core::Inbox { messages, clients, synced, asked };
+    let inbox = core::Inbox { messages, clients, synced, asked, messages_in_a_row: 0 };
     let stopped = tokio::spawn(core.run(config, recovered, inbox));
     Ok(Driver { handle, ask: Some(ask), stopped, network })
 }

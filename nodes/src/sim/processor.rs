@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::limits::{PEER_QUEUE, TURN, WAITING_OUTPUTS};
+use crate::limits::{MESSAGES_IN_A_ROW, PEER_QUEUE, TURN, WAITING_OUTPUTS};
 use crate::replica::{ClientId, NodeId, Replica, Time};
 
 /// An input of a process.
@@ -21,11 +21,13 @@ pub(super) struct Processor<R: Replica> {
     busy_until: Time,
     /// The inputs by urgency: of the disk and the timer, of peers, and of clients.
     queues: [VecDeque<ProcessInput<R>>; 3],
+    /// The messages of peers since the last request of a client.
+    messages_in_a_row: usize,
 }
 
 impl<R: Replica> Processor<R> {
     pub(super) fn new() -> Self {
-        Processor { busy_until: Time::ZERO, queues: Default::default() }
+        Processor { busy_until: Time::ZERO, queues: Default::default(), messages_in_a_row: 0 }
     }
 
     /// Queues an input. A message that finds no room is dropped; a request waits in its connection.
@@ -44,8 +46,16 @@ impl<R: Replica> Processor<R> {
         if self.is_busy(now) {
             return None;
         }
-        let sources = if waiting_outputs < WAITING_OUTPUTS { 3 } else { 2 };
-        self.queues[..sources].iter_mut().find_map(VecDeque::pop_front)
+        let [own, messages, requests] = &mut self.queues;
+        let has_request = waiting_outputs < WAITING_OUTPUTS && !requests.is_empty();
+        if !own.is_empty() {
+            own.pop_front()
+        } else if has_request && (messages.is_empty() || self.messages_in_a_row >= MESSAGES_IN_A_ROW) {
+            self.messages_in_a_row = 0;
+            requests.pop_front()
+        } else {
+            messages.pop_front().inspect(|_| self.messages_in_a_row += 1)
+        }
     }
 
     fn is_busy(&self, now: Time) -> bool {

@@ -17,10 +17,8 @@ use crate::replica::{NodeId, Time};
 
 /// Maximum number of packets that are retransmitted before the first of them is acknowledged.
 const RETRANSMITTED_AT_ONCE: u64 = 64;
-/// No packet is sent while so many bytes or packets are in flight. Heartbeats and acknowledgements queue behind them,
-/// on the wire and at a peer that is overloaded.
+/// No packet is sent while so many bytes are in flight. Heartbeats queue behind them.
 const WINDOW_BYTES: usize = 2 << 20;
-const WINDOW_PACKETS: usize = 1_024;
 /// For each so many bytes in flight, a retransmission waits another tick.
 const BYTES_PER_TICK: usize = 1 << 20;
 /// A follower for which so many bytes of proposals wait is too slow. It has to join again.
@@ -102,7 +100,6 @@ impl LinkEndpoint {
 
     fn fill_window(&mut self, now: Time, out: &mut Vec<ZabEffect>) {
         while self.in_flight < WINDOW_BYTES
-            && self.unacknowledged.len() < WINDOW_PACKETS
             && let Some(packet) = self.unsent.pop_front()
         {
             if self.unacknowledged.is_empty() {

@@ -56,15 +56,15 @@ fn a_laggard_returns_by_a_large_diff() -> Result<(), Violation> {
 }
 
 #[test]
-fn seconds_of_waiting_requests_cause_no_election() -> Result<(), Violation> {
-    let (mut world, _) = cluster(500, ProcessorCost { step: SECOND / 5_000, kilobyte: Duration::ZERO })?;
+fn seconds_of_waiting_requests_cause_no_election_and_end_no_session() -> Result<(), Violation> {
+    let (mut world, _) = cluster(500, ProcessorCost { step: SECOND / 1_000, kilobyte: Duration::ZERO })?;
     let clients = [1, 2, 3].map(|node| world.request(NodeId(node), CONNECT));
     world.run_for(SECOND)?;
     world.take_replies();
-    for (xid, client) in (0..6_000).flat_map(|xid| clients.map(|client| (xid, client))) {
+    for (xid, client) in (0..2_000).flat_map(|xid| clients.map(|client| (xid, client))) {
         world.request_as(client, ZkRequest::Op { xid, op: set("/", "v") });
     }
-    world.run_until(20 * SECOND, "all writes are answered", |world| world.replies().len() == 18_000)?;
+    world.run_until(60 * SECOND, "all writes are answered", |world| world.replies().len() >= 6_000)?;
     assert!(world.replies().iter().all(|it| matches!(it.reply, ZkReply::Answer { result: Ok(_), .. })));
     assert_eq!(world.take_notices(), []);
     Ok(())
