@@ -3,8 +3,8 @@
 /// Approximate size in bytes of an entry's metadata in a record.
 const ENTRY_OVERHEAD: usize = 24;
 
-/// The bytes that a snapshot would free, beside the memory of the state at the last one. Entries that are not applied yet do not
-/// count, since they stay in the log.
+/// The bytes that a snapshot would free, beside the memory of the state at the last one. Entries that are not applied
+/// yet do not count, since they stay in the log.
 #[derive(Debug, Default)]
 pub(crate) struct LogGrowth {
     applied: usize,
@@ -22,9 +22,10 @@ impl LogGrowth {
         self.applied += entry.len() + ENTRY_OVERHEAD;
     }
 
-    /// True if the log is larger than this, and than a sixth of the state at the last snapshot. So the cost of snapshots for each
-    /// entry does not grow with the state (Ongaro, "Consensus: bridging theory and practice", 2014, section 5.1.2), and
-    /// the log and the values that only the snapshot still has take about a third as much memory as the state.
+    /// True if the log is larger than this, and than a sixth of the state at the last snapshot. So the cost of
+    /// snapshots for each entry does not grow with the state (Ongaro, "Consensus: bridging theory and practice", 2014,
+    /// section 5.1.2), and the log and the values that only the snapshot still has take about a third as much memory as
+    /// the state.
     pub(crate) fn exceeds(&self, bytes: usize) -> bool {
         self.applied > bytes.max(self.snapshot / 6)
     }

@@ -1,5 +1,6 @@
 //! The ordered output queue of a replica, used by the driver and the simulator. Output behind a write waits until the
-//! write is durable; output behind an armed failpoint waits until the replica has been halted there and resumed.
+//! write is durable, unless it is a reply that may overtake; output behind an armed failpoint waits until the replica
+//! has been halted there and resumed.
 
 use std::collections::VecDeque;
 

@@ -10,10 +10,9 @@ use crate::replica::{NodeId, Time};
 /// The ways in which a replica crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crash {
-    /// The machine loses power. Of the writes that were not fsynced at most a prefix survives, mostly nothing.
+    /// The machine loses power. Any of the sectors that were not fsynced survive, mostly none.
     PowerLoss,
-    /// The process is killed. Writes that the operating system has accepted survive, whether they were reported durable
-    /// or not.
+    /// The process is killed. Its writes stay in the page cache, whether they were reported durable or not.
     Kill,
 }
 

@@ -120,7 +120,8 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> SimDisk<T> {
             }
             let group: Vec<_> = self.volatile.drain(..self.syncing.take().unwrap_or(0)).collect();
             self.files.set_faults(self.last_calls(&group, rng));
-            // The process does not live to see or log the result. A snapshot in the background gets the remaining calls.
+            // The process does not live to see or log the result. A snapshot in the background gets the remaining
+            // calls.
             let _ = with_default(&Dispatch::none(), move || wal.commit(group, |_| false));
         }
         self.volatile.clear();

@@ -1,5 +1,5 @@
-//! A file system in memory, with a page cache above a disk. It promises what POSIX does and no more (Pillai et al., "All
-//! file systems are not created equal", OSDI 2014):
+//! A file system in memory, with a page cache above a disk. It promises what POSIX does and no more (Pillai et al.,
+//! "All file systems are not created equal", OSDI 2014):
 //!
 //! - A killed process leaves its writes in the cache, where its successor reads them.
 //! - A power loss keeps any of the sectors that were written since the last fsync of their file, and any of the changes

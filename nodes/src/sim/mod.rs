@@ -25,7 +25,8 @@
 //! # Clients
 //!
 //! Remote clients [connect](World::connect) over connections that are ordered and have a delay, and that can be refused
-//! and closed. One that [stops reading](World::stop_reading) is closed when too many replies wait. Local clients [send a request](World::request) without delay, for tests that need a single reply.
+//! and closed. One that [stops reading](World::stop_reading) is closed when too many replies wait. Local clients [send
+//! a request](World::request) without delay, for tests that need a single reply.
 //!
 //! # Invariants
 //!

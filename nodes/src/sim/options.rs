@@ -132,8 +132,8 @@ pub struct SimOptions {
 }
 
 impl Default for SimOptions {
-    /// Three nodes on a local network of 1 Gbit/s with 1 % of the messages lost, 1 % repeated and 2 % late. The first violation
-    /// ends the run. The environment variable `GRUDGE_TRACE` sets the number of trace lines (60).
+    /// Three nodes on a local network of 1 Gbit/s with 1 % of the messages lost, 1 % repeated and 2 % late. The first
+    /// violation ends the run. The environment variable `GRUDGE_TRACE` sets the number of trace lines (60).
     fn default() -> Self {
         SimOptions {
             nodes: 3,

@@ -11,7 +11,8 @@ use crate::encoding::{append, encode};
 /// The place at which a piece begins: the encoded key of the item before it, or empty for the first.
 pub(super) type Cursor = Bytes;
 
-/// A state whose bulk is a sequence of items. They are kept in [`SharedMap`](super::SharedMap)s, so that a clone costs little.
+/// A state whose bulk is a sequence of items. They are kept in [`SharedMap`](super::SharedMap)s, so
+/// that a clone costs little.
 pub(crate) trait SnapshotState: Clone + Debug + Send + Sync + 'static {
     /// The rest of the state. In format version 1 it has the items, too, and no piece follows.
     type Head: Serialize + DeserializeOwned;

@@ -76,8 +76,8 @@ impl Znode {
 /// All nodes. Each but the root has its parent here.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Znodes {
-    /// The nodes of each depth, so that the children of a node are a range. A short path lies in its entry of the map, so
-    /// that a search follows no pointers to compare.
+    /// The nodes of each depth, so that the children of a node are a range. A short path lies in its entry of the map,
+    /// so that a search follows no pointers to compare.
     levels: Vec<SharedMap<StrView, Arc<Znode>>>,
     /// The paths of each session's ephemeral nodes.
     ephemerals: BTreeMap<SessionId, BTreeSet<StrView>>,
