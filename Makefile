@@ -13,6 +13,7 @@
 # make package     target/package/grudge-VERSION-x86_64-linux.tar.gz: a static binary, and all that belongs to it
 # make bench       how many simulated seconds pass in a second, checkers included; the checkers by themselves; a hooked
 #                  clock; the layer under a disk
+# make bench-explore   how soon `grudge explore` finds each planted bug; MODE=real or MODE=museum on real processes: hours
 # make bench-network   how long a partition takes until it is proven, and what the packets' switch costs
 # make bench-replicas  the built-in replicas beside ZooKeeper and etcd: most of an hour, as root; ONLY=rates for one scenario
 # make bench-runner    how many operations a second the runner records, by itself, and that its memory does not grow
@@ -31,7 +32,7 @@ GRUDGE := target/release/grudge
 DEMO_GRUDGE := target/demo/grudge
 DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
 
-.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-network bench-replicas bench-runner fuzz alone build proto fmt clippy doc ruff mypy python deps cargo iptables
+.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-explore bench-network bench-replicas bench-runner fuzz alone build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
 	cargo build --profile demo --locked -p grudge --bin grudge --no-default-features
@@ -51,6 +52,10 @@ bench-checkers: cargo
 
 bench-clock: cargo
 	cargo bench -p grudge --locked --bench clock
+
+MODE ?= sim
+bench-explore: build
+	python3 harness/benches/explore.py $(GRUDGE) $(MODE)
 
 bench-network: cargo
 	cargo bench -p grudge --locked --bench network
@@ -154,7 +159,7 @@ test-setup: nextest iptables python
 lint: fmt clippy alone doc ruff mypy
 
 ruff: python
-	target/python/bin/ruff check --no-cache harness/tests/integration/zoo nodes/systems/programs
+	target/python/bin/ruff check --no-cache harness/benches/explore.py harness/tests/integration/zoo nodes/systems/programs
 
 # The programs that are part of the binary.
 mypy: python

@@ -107,6 +107,7 @@ async fn record(time: Duration, history: &Path) -> RecordedRun {
         time,
         recovery: Duration::from_secs(600),
         fail_fast: false,
+        record_files: false,
         history: history.to_path_buf(),
         schedule: history.with_file_name("schedule.toml"),
         events: Vec::new(),

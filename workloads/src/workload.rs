@@ -10,8 +10,8 @@ use crate::check::Check;
 use crate::client::{ClientOptions, Connect, Program, Protocol, Reads};
 use crate::generator::{Boxed, Build, Bursts, Generator, Rhythm};
 pub use crate::integrity::MaxLoss;
-use crate::members;
 use crate::operation::Invocation;
+use crate::{lock, members, register, register_eventual};
 
 /// Choices of a user about a workload.
 #[derive(Clone, Debug, Default)]
@@ -83,7 +83,29 @@ pub struct WorkloadInfo {
     pub(crate) build: fn(&Setup<'_>) -> Behaviour,
 }
 
+/// The consistency that a system must have to pass a workload under faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Demand {
+    /// All nodes agree in the end.
+    Eventual,
+    /// Updates are linearizable.
+    Strong,
+    /// More than any system can promise: the workload shows a mistake of its clients.
+    Impossible,
+}
+
 impl WorkloadInfo {
+    /// Returns the consistency that a system must have to pass it.
+    #[must_use]
+    pub fn demand(&self) -> Demand {
+        let is_one_of = |workloads: &[WorkloadInfo]| workloads.iter().any(|workload| workload.name == self.name);
+        match self {
+            _ if is_one_of(&[register::UNSYNCED, lock::UNFENCED]) => Demand::Impossible,
+            _ if is_one_of(&[register_eventual::EVENTUAL, members::MEMBERS]) => Demand::Eventual,
+            _ => Demand::Strong,
+        }
+    }
+
     /// Returns the time for which a kill must last to be checked, if the workload checks what nodes know of each other.
     #[must_use]
     pub fn detection_time(&self, nodes: usize) -> Option<Duration> {

@@ -105,7 +105,7 @@ impl StoredRun {
         let mut script: Vec<Step> = Vec::new();
         let mut left_out = Vec::new();
         for step in steps {
-            match step.fault.check_backend(backend) {
+            match step.fault.check_backend(backend).and_then(|()| step.check_observations(backend)) {
                 Ok(()) => script.push(step),
                 Err(reason) => left_out.push(format!("{step} ({reason})")),
             }

@@ -26,6 +26,15 @@ impl Budget {
         Budget { end: Instant::now().checked_add(time) }
     }
 
+    /// Returns the time that is left.
+    pub(crate) fn left(&self) -> Duration {
+        match self.end {
+            _ if interrupt::requested() => Duration::ZERO,
+            Some(end) => end.saturating_duration_since(Instant::now()),
+            None => Duration::MAX,
+        }
+    }
+
     /// Returns whether something of that length, begun now, would end in time.
     #[must_use]
     pub fn fits(&self, length: Duration) -> bool {

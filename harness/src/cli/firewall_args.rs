@@ -3,6 +3,7 @@
 use clap::Args;
 
 use crate::console::exit::Failure;
+use crate::console::names::value_name;
 use crate::linux::net::FirewallChoice;
 
 #[derive(Debug, Args)]
@@ -13,6 +14,11 @@ pub(super) struct FirewallArgs {
 }
 
 impl FirewallArgs {
+    /// Returns the arguments that pass the choice on to another process.
+    pub(super) fn arguments(&self) -> Vec<String> {
+        self.firewall.iter().flat_map(|firewall| ["--firewall".to_owned(), value_name(firewall)]).collect()
+    }
+
     /// Makes the choice for all clusters of this process.
     ///
     /// # Errors

@@ -21,6 +21,8 @@ mod clock;
 mod completions;
 mod disk;
 mod doctor;
+mod explain;
+mod explore;
 mod export;
 mod firewall_args;
 mod history;
@@ -51,6 +53,7 @@ Examples:
   grudge doctor                        Check that this machine can run clusters
   grudge test zab --workload lock      Test locks for 30 s under partitions, pauses and kills
   grudge sim raft --seeds 0..1000      Run 1,000 seeds in simulation
+  grudge explore my-system.toml        Search a system for unknown defects for 10 minutes
   grudge check history.csv             Check a recorded history
 
 Exit codes:
@@ -94,6 +97,8 @@ enum Command {
     Test(Box<test::TestArgs>),
     /// Run a test in deterministic simulation: much faster, and repeatable from its seed
     Sim(Box<sim::SimArgs>),
+    /// Search a system for unknown defects: vary workloads, settings and faults, and shrink what fails
+    Explore(Box<explore::ExploreArgs>),
     /// Check recorded histories for consistency violations
     Check(check::CheckArgs),
     /// Show the summary of an earlier run, and write its report again
@@ -102,6 +107,8 @@ enum Command {
     Replay(replay::ReplayArgs),
     /// Reduce the test of a failed run to a smaller one that fails in the same way
     Shrink(shrink::ShrinkArgs),
+    /// Find what had to happen for the violation of a run, and add that to its report
+    Explain(explain::ExplainArgs),
     /// Name the release of a system in which the verdict of a test has changed
     Bisect(Box<bisect::BisectArgs>),
     /// Run a suite file: many tests with one time budget, for nightly CI
@@ -194,6 +201,8 @@ fn dispatch(command: Command) -> Result<Exit, Failure> {
         Command::Test(args) => test::run(&args),
         Command::Suite(args) => suite::run(&args),
         Command::Sim(args) => sim::run(&args),
+        Command::Explore(args) => explore::run(&args),
+        Command::Explain(args) => explain::run(&args),
         Command::Shrink(args) => shrink::run(&args),
         Command::Bisect(args) => bisect::run(&args),
         Command::Hunt(args) => hunt::run(&args),

@@ -1,14 +1,11 @@
 //! `grudge report`: shows an earlier run from its folder.
 
-use std::fs::File;
 use std::path::PathBuf;
 
-use anyhow::Context;
 use clap::Args;
-use grudge_checkers::history::csv;
 
 use crate::console::exit::{Exit, Failure};
-use crate::report::{Results, terminal};
+use crate::report::{self, terminal};
 use crate::store::RunFolder;
 
 const EXAMPLE: &str = "\
@@ -31,16 +28,7 @@ pub(super) struct ReportArgs {
 /// Prints the summary and rewrites the files of the report. The exit code is that of the run.
 pub(super) fn run(args: &ReportArgs) -> Result<Exit, Failure> {
     let folder = RunFolder::open(&args.run).map_err(|error| Failure::BadArguments(format!("{error:#}")))?;
-    let results = Results::read(&folder)?;
-    let path = folder.history();
-    let file = File::open(&path).with_context(|| format!("cannot read {}", path.display()))?;
-    let (history, damage) = csv::read(file);
-
-    if let Some(damage) = damage {
-        tracing::warn!("{}: {damage}; the report shows the events before that", path.display());
-    }
-
-    results.write(&folder, &history)?;
+    let results = report::rewrite(&folder)?;
     terminal::print(&if args.json { results.to_json()? } else { terminal::summary(&results, Some(folder.path())) });
     Ok(Exit::from(&results.verdict))
 }

@@ -10,6 +10,7 @@ use clap::builder::TypedValueParser;
 use toml::Table;
 
 use super::heading;
+use crate::campaign::explore::SearchRequest;
 use crate::console::exit::Failure;
 use crate::fault::BackendKind;
 use crate::nemesis::FaultSet;
@@ -86,6 +87,19 @@ impl SpecArgs {
         Ok(spec)
     }
 
+    /// Returns what the arguments fix for a search.
+    pub(super) fn search_request(&self, backend: BackendKind) -> Result<SearchRequest, Failure> {
+        // The seed of a test file would make every search of it the same.
+        let base = TestSpec { seed: self.seed.unwrap_or_else(fresh_seed), ..self.resolve(backend, None)? };
+        Ok(SearchRequest {
+            base,
+            is_fixed: matches!(self.requested_test()?, RequestedTest::Test(_)),
+            workload: self.workload.clone(),
+            faults: self.faults.clone(),
+            overrides: self.options.clone(),
+        })
+    }
+
     /// Returns true if the command line chooses a release.
     pub(super) fn names_release(&self) -> bool {
         self.options.release.is_some()
@@ -98,6 +112,16 @@ impl SpecArgs {
             None => !matches!(self.requested_test(), Ok(RequestedTest::System(_))),
         };
         if are_named { Unsupported::Refuse } else { Unsupported::LeaveOut }
+    }
+
+    /// Returns the arguments with which a written test still leaves out the faults that this machine lacks.
+    pub(super) fn unnamed_faults(&self) -> Vec<String> {
+        let set = match &self.faults {
+            Some(FaultSet::All) => "all",
+            None | Some(FaultSet::Usual) if self.unsupported() == Unsupported::LeaveOut => "usual",
+            _ => return Vec::new(),
+        };
+        vec!["--faults".to_owned(), set.to_owned()]
     }
 
     /// Returns the test that the options change: that of a file, or the default test of a system.

@@ -1,18 +1,25 @@
 //! `grudge test`: runs a cluster with faults under load and checks the history.
 
+use std::ops::Range;
 use std::path::PathBuf;
 
+use anyhow::Context;
 use clap::Args;
+use grudge_checkers::verdict::Verdict;
 use ipnet::Ipv4Net;
 
 use super::firewall_args::FirewallArgs;
 use super::heading;
 use super::hosts_args::HostsArgs;
 use super::spec_args::SpecArgs;
+use crate::campaign::series::{Series, SeriesRun};
 use crate::console::exit::{Exit, Failure};
+use crate::console::interrupt;
+use crate::console::names::counted;
+use crate::console::status::StatusLine;
 use crate::report::terminal;
 use crate::run::{self, Deployment, FinishedRun};
-use crate::spec::TestSpec;
+use crate::spec::{self, TestSpec};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -25,6 +32,15 @@ Examples:
 pub(super) struct TestArgs {
     #[command(flatten)]
     spec: SpecArgs,
+    /// Run every seed from A to B-1 on this machine, and keep the runs that are not valid
+    #[arg(long, value_name = "A..B", value_parser = spec::parse_seeds, conflicts_with = "seed")]
+    seeds: Option<Range<u64>>,
+    /// Run one seed after the other until a run is invalid
+    #[arg(long)]
+    until_failure: bool,
+    /// Number of those seeds to run side by side
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: u16,
     #[command(flatten, next_help_heading = heading::FAULTS)]
     firewall: FirewallArgs,
     #[command(flatten)]
@@ -52,8 +68,61 @@ impl TestArgs {
 pub(super) fn run(args: &TestArgs) -> Result<Exit, Failure> {
     args.firewall.apply()?;
     let (spec, deployment) = args.requested_test()?;
+    if args.seeds.is_some() || args.until_failure {
+        return run_series(args, &spec, &deployment);
+    }
+    if args.jobs > 1 {
+        return Err(Failure::BadArguments("--jobs needs --seeds or --until-failure".to_owned()));
+    }
+
     let FinishedRun { results, folder } = run::test_with(spec, args.spec.unsupported(), deployment, &args.store)?;
 
     terminal::print(&if args.json { results.to_json()? } else { terminal::summary(&results, Some(folder.path())) });
     Ok(Exit::from(&results.verdict))
+}
+
+/// Runs many seeds. Prints each result at once, and a summary at the end.
+fn run_series(args: &TestArgs, spec: &TestSpec, deployment: &Deployment) -> Result<Exit, Failure> {
+    if !deployment.is_local() {
+        let sentence = "--seeds and --until-failure are not supported on remote hosts: use a suite with `seeds`";
+        return Err(Failure::BadArguments(sentence.to_owned()));
+    }
+
+    let seeds = args.seeds.clone().unwrap_or(spec.seed..i64::MAX.cast_unsigned());
+    TestSpec { seed: seeds.end.saturating_sub(1), ..spec.clone() }.check()?;
+    interrupt::install_handlers().context("cannot install signal handlers")?;
+
+    let status = StatusLine::new("running seeds");
+    let series = Series {
+        spec,
+        seeds,
+        until_failure: args.until_failure,
+        arguments: [args.spec.unnamed_faults(), args.firewall.arguments()].concat(),
+        store: &args.store,
+        on_result: &|run| {
+            // With --json, standard output has nothing but the summary.
+            let text = terminal::escaped(&result_line(run));
+            status.above(|| if args.json { terminal::print_status(&text) } else { terminal::print(&text) });
+        },
+        runs: Vec::new(),
+    };
+    let runs = series.run(usize::from(args.jobs))?;
+    drop(status);
+
+    let count = |verdict: &str| runs.iter().filter(|run| run.verdict.name() == verdict).count();
+    let verdicts = format!("{} valid, {} invalid, {} unknown", count("valid"), count("invalid"), count("unknown"));
+    match args.json {
+        true => terminal::print_json(&serde_json::json!({ "test": spec.name(), "runs": runs }))?,
+        false => terminal::print(&format!("{}, {}: {verdicts}\n", spec.name(), counted(runs.len(), "seed"))),
+    }
+
+    let worst = runs.into_iter().map(|run| run.verdict).fold(Verdict::Valid, Verdict::worst);
+    Ok(if worst == Verdict::Valid && interrupt::requested() { Exit::Unknown } else { Exit::from(&worst) })
+}
+
+fn result_line(SeriesRun { seed, verdict, triage, run }: &SeriesRun) -> String {
+    match triage.as_ref().zip(run.as_ref()) {
+        Some((triage, run)) => format!("seed {seed}: {}: {}; run: {run}\n", verdict.name(), triage.shape),
+        None => format!("seed {seed}: {}\n", verdict.name()),
+    }
 }

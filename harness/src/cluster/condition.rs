@@ -1,4 +1,4 @@
-//! Events at a node that can be waited for: a line in its log, a new role, or a failpoint.
+//! Events at a node that can be waited for: a line in its log, a new role, a message, or a failpoint.
 
 use std::fmt;
 
@@ -20,17 +20,24 @@ pub struct NodeCondition {
     pub nth: u64,
 }
 
-/// An event that is visible from outside.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// An event that is seen without stopping the node.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Observation {
     /// A line with this text in the node's log.
     Log(String),
     /// A change to this role, which the node reports when it is asked.
     Role(ObservedRole),
+    /// A new TCP connection with another node.
+    Connection,
+    /// A simulated node has sent a message of this kind.
+    Sent(String),
+    /// A simulated node has handled a message of this kind.
+    Received(String),
 }
 
 /// The role that a node reports.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ObservedRole {
     /// The leader.
@@ -72,11 +79,19 @@ impl fmt::Display for FileStop {
 
 impl fmt::Display for NodeCondition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "when {} ", self.node.as_deref().unwrap_or("any node"))?;
-        match &self.what {
-            Observation::Log(text) => write!(f, "logs `{text}`")?,
-            Observation::Role(role) => write!(f, "becomes {}", value_name(role))?,
-        }
+        write!(f, "when {} {}", self.node.as_deref().unwrap_or("any node"), self.what)?;
         if self.nth == 1 { Ok(()) } else { write!(f, " (occurrence {})", self.nth) }
+    }
+}
+
+impl fmt::Display for Observation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Observation::Log(text) => write!(f, "logs `{text}`"),
+            Observation::Role(role) => write!(f, "becomes {}", value_name(role)),
+            Observation::Connection => f.write_str("connects with a peer"),
+            Observation::Sent(name) => write!(f, "sends `{name}`"),
+            Observation::Received(name) => write!(f, "receives `{name}`"),
+        }
     }
 }

@@ -18,6 +18,7 @@ pub(crate) mod leader_changes;
 mod node;
 pub(crate) mod observe;
 mod observer;
+pub(crate) mod peer_connections;
 pub(crate) mod process;
 pub(crate) mod ready;
 pub(crate) mod recorder;

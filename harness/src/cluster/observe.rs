@@ -33,6 +33,8 @@ pub(crate) fn wait_for_condition(
             Box::pin(wait_for_log_line(text, nth, logs))
         }
         Observation::Role(role) => Box::pin(wait_for_role(role, nth, nodes.map(|(node, _)| node).collect(), connect)),
+        // Their backends wait for these, and the others refuse them before the run.
+        Observation::Connection | Observation::Sent(_) | Observation::Received(_) => Box::pin(std::future::pending()),
     }
 }
 

@@ -116,10 +116,11 @@ fn replica_events(tail: &mut Tail, now: Duration, node: &str) -> Vec<LaneEvent> 
 
 fn log_lines(text: &str, now: Duration, node: &str) -> Vec<LaneEvent> {
     let mut lines = text.lines().filter(|line| !line.trim().is_empty());
-    let mut taken: Vec<String> = lines.by_ref().take(MAX_LINES).map(|line| shortened(line, MAX_LINE_LENGTH)).collect();
+    let row = |line| LaneEvent::new(now, node, LaneKind::Log, shortened(line, MAX_LINE_LENGTH));
+    let mut rows: Vec<LaneEvent> = lines.by_ref().take(MAX_LINES).map(row).collect();
 
     if let more @ 1.. = lines.count() {
-        taken.push(format!("({more} more lines in nodes/{node}/log)"));
+        rows.push(LaneEvent::omission(now, node, more));
     }
-    taken.into_iter().map(|line| LaneEvent::new(now, node, LaneKind::Log, line)).collect()
+    rows
 }

@@ -14,6 +14,7 @@ use super::{FaultError, ProcessState};
 use crate::cluster::attachment::Attachment;
 use crate::cluster::{Cluster, ClusterState, FileStop, SharedState};
 use crate::linux::disk::{DiskError, Watch};
+use crate::store::file_calls::FileCallRow;
 use crate::tasks;
 
 /// The name of these triggers in errors.
@@ -70,6 +71,21 @@ impl Cluster {
                 }
             })
             .boxed())
+    }
+
+    /// Returns the calls that nodes have made on their files since the last request, without their time.
+    pub(crate) async fn file_calls(&self) -> Vec<FileCallRow> {
+        let state = self.state.lock().await;
+        let mut rows = Vec::new();
+        for process in &state.processes {
+            // A disk that is lost ends the run by itself.
+            let Ok(disk) = disk_of(process, TRIGGER) else { continue };
+            for counted in disk.calls().await.unwrap_or_default() {
+                let node = process.node.name.clone();
+                rows.push(FileCallRow { time: 0, node, call: counted.call, file: counted.file, count: counted.count });
+            }
+        }
+        rows
     }
 }
 

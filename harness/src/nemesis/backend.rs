@@ -8,9 +8,10 @@ use rand_chacha::ChaCha8Rng;
 use tokio::sync::watch;
 
 use super::{FailpointStop, NodeCondition};
-use crate::cluster::{Cluster, Crash, FileStop, NodeObserver};
+use crate::cluster::{Cluster, Crash, FileStop, NodeObserver, Observation, peer_connections};
 use crate::console::names::value_name;
 use crate::fault::{BegunFault, Fault, FaultError, HeldCall, InjectedFault, ProcessState, Proof, Receipt};
+use crate::store::file_calls::FileCallRow;
 
 /// A backend for fault injection: a cluster in namespaces, on hosts, or in simulation.
 #[async_trait]
@@ -94,6 +95,11 @@ pub trait Backend: Send + Sync {
         Err(FaultError::Inapplicable("triggers on files are not supported here".to_owned()))
     }
 
+    /// Returns the calls that nodes have made on their files since the last request, which begins the recording.
+    async fn file_calls(&self) -> Vec<FileCallRow> {
+        Vec::new()
+    }
+
     /// Waits until a node has stopped at the failpoint, with all its threads. Must be polled continuously: a node that
     /// stops after its failpoint was disarmed has to be resumed.
     async fn wait_until_stopped(&self) -> ProcessState {
@@ -149,7 +155,10 @@ impl Backend for Cluster {
     }
 
     fn wait_for_condition(&self, condition: &NodeCondition) -> BoxFuture<'static, String> {
-        self.observer().wait_for_condition(condition)
+        match condition.what {
+            Observation::Connection => Box::pin(peer_connections::wait(self.shared(), condition.clone())),
+            _ => self.observer().wait_for_condition(condition),
+        }
     }
 
     async fn arm(&self, failpoint: &FailpointStop) -> Result<(), FaultError> {
@@ -158,6 +167,10 @@ impl Backend for Cluster {
 
     async fn watch_files(&self, stop: &FileStop) -> Result<BoxFuture<'static, HeldCall>, FaultError> {
         Cluster::watch_files(self, stop).await
+    }
+
+    async fn file_calls(&self) -> Vec<FileCallRow> {
+        Cluster::file_calls(self).await
     }
 
     async fn wait_until_stopped(&self) -> ProcessState {

@@ -172,7 +172,7 @@ pub(super) fn check_file_trigger(entry: &str, backend: BackendKind) -> Result<()
 }
 
 /// Returns the failpoints of a protocol.
-pub(super) fn points(protocol: ReplicaKind) -> Vec<Failpoint> {
+pub(crate) fn points(protocol: ReplicaKind) -> Vec<Failpoint> {
     Failpoint::value_variants().iter().copied().filter(|point| point.protocol() == protocol).collect()
 }
 

@@ -27,6 +27,7 @@ use crate::console::stop::Stop;
 use crate::fault::FaultError;
 
 mod backend;
+pub(crate) mod episodes;
 mod executor;
 mod fault_set;
 mod generator;
@@ -44,6 +45,7 @@ pub use crate::system::LeaderDiscovery;
 pub use backend::Backend;
 pub(crate) use executor::{FaultExecutor, FaultLog};
 use executor::{FaultTask, FaultTaskResult};
+pub(crate) use fault_set::points;
 pub use fault_set::{FaultSelector, FaultSet};
 pub(crate) use generator::FaultGenerator;
 pub use repeat::Repeat;

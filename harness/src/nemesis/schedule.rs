@@ -161,6 +161,12 @@ impl Schedule {
 }
 
 impl RecordedFault {
+    /// Returns the step as it was drawn or scripted.
+    pub(crate) fn as_drawn(&self) -> Step {
+        let RecordedFault { when, within, drawn: fault, hold, until, .. } = self.clone();
+        Step { when, within, anyway: until.is_some(), fault, hold, until, repeat: None }
+    }
+
     /// Returns the step that repeats this fault in a run of this length.
     fn step(&self, trigger: ReplayTrigger, targets: TargetMode, time: Duration) -> Step {
         let when = self.replay_trigger(trigger);

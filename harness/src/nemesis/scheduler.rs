@@ -8,114 +8,19 @@
 //! The order is fixed: faults that are due to end are ended before any begins, newest first; steps begin in order. Only
 //! one failpoint is armed at a time.
 
+mod decision;
+mod triggers;
+
 use std::time::Duration;
 
 use super::repeat::unrolled;
 use super::schedule::{Schedule, TriggerContext};
-use super::{FailpointStop, FaultGenerator, NodeCondition, Step, Trigger};
-use crate::cluster::FileStop;
+use super::{FaultGenerator, Step, Trigger};
 use crate::fault::Fault;
+pub use decision::{Action, Decision, RunProgress, StepId, Wait};
 
 /// The time limit of a trigger that is waited for as long as its fault lasts.
 const NO_LIMIT: Duration = Duration::from_secs(u32::MAX as u64);
-
-/// Progress of the run since its beginning.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RunProgress {
-    /// Number of times that a node became leader.
-    pub leaders: u64,
-    /// Number of operations that succeeded for a client.
-    pub acknowledged: u64,
-}
-
-/// Identifies a step of a scheduler.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct StepId(usize);
-
-/// The scheduler's answer to its driver.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Decision {
-    /// Perform this action and ask again.
-    Act(Action),
-    /// Do nothing until one of these conditions holds.
-    Wait(Wait),
-    /// Do nothing any more: all steps are over and no fault is active.
-    Done,
-}
-
-/// Conditions for the next call of [`FaultScheduler::next`], of which the first counts. It is also called after every
-/// change of leader, when a node has stopped at a failpoint, and when an action has ended.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Wait {
-    /// This time of the run.
-    pub until: Option<Duration>,
-    /// This number of acknowledged operations since the run's beginning.
-    pub acknowledged: Option<u64>,
-}
-
-/// An action for the driver.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Action {
-    /// Arms a failpoint: the next node that reaches it is stopped until it is released. Only
-    /// [`FaultScheduler::reached`] is reported, later.
-    Arm {
-        /// The step that waits for it.
-        step: StepId,
-        /// The failpoint.
-        failpoint: FailpointStop,
-    },
-    /// Has the disks watch for a call: the node that makes it is held until it is released, as at a failpoint.
-    WatchFiles {
-        /// The step that waits for it.
-        step: StepId,
-        /// The call.
-        stop: FileStop,
-    },
-    /// Watches for a condition until the run ends. Only [`FaultScheduler::reached`] is reported, later.
-    Observe {
-        /// The step that waits for it.
-        step: StepId,
-        /// The condition.
-        condition: NodeCondition,
-    },
-    /// Injects a fault; the result is reported by [`FaultScheduler::started`]. Then the node that is stopped at a
-    /// failpoint, if any, is resumed, unless the fault has paused or killed it.
-    Start {
-        /// The step of the fault.
-        step: StepId,
-        /// The fault, with the node at the trigger named.
-        fault: Fault,
-        /// The node that is stopped at a failpoint. No failpoint is armed any more.
-        held: Option<String>,
-    },
-    /// Ends a fault; the result is reported by [`FaultScheduler::stopped`].
-    Stop {
-        /// The step of the fault.
-        step: StepId,
-    },
-    /// Disarms the failpoint and resumes the node that has stopped there. There is no result, and nothing is recorded:
-    /// the failpoint has ended a fault, or the run has ended before a random fault could begin there.
-    Disarm,
-    /// Records that a fault has ended without its `until`. There is no result.
-    MissEnd {
-        /// Set if a failpoint is armed for that trigger, which is to be disarmed.
-        armed: bool,
-        /// The miss in words; none if the script allows it.
-        why: Option<String>,
-    },
-    /// Records that a step's fault was not injected. Disarms the failpoint, if one is armed for it, and resumes the
-    /// node that has stopped there. There is no result.
-    GiveUp {
-        /// The step of the fault.
-        step: StepId,
-        /// The fault.
-        fault: Fault,
-        /// Set if a failpoint is armed for it.
-        armed: bool,
-        /// The reason in words.
-        why: String,
-    },
-}
 
 /// The time during which a fault was certainly active: from its proof until the first action to end it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -454,140 +359,6 @@ impl FaultScheduler {
         }
     }
 
-    /// Returns the next action of a step; if there is none, adds its conditions to `wait`.
-    fn advance(&mut self, step: usize, now: Duration, progress: &RunProgress, wait: &mut Wait) -> Option<Action> {
-        match self.entries[step].state.clone() {
-            StepState::InForce { until } => {
-                wait.until = earlier(wait.until, until);
-                None
-            }
-
-            StepState::Stopped { node } => {
-                Some(self.start(step, now, progress, Some(TriggerNode { name: node, is_held: true })))
-            }
-            StepState::Observed { node } => {
-                Some(self.start(step, now, progress, Some(TriggerNode { name: node, is_held: false })))
-            }
-
-            StepState::Armed { since } | StepState::Observing { since } => {
-                let limit = since + self.entries[step].step.patience();
-                if now >= limit {
-                    return Some(self.time_out(step, now, progress));
-                }
-                wait.until = earlier(wait.until, Some(limit));
-                None
-            }
-
-            StepState::Waiting { .. } => self.wait(step, now, progress, wait),
-            StepState::Starting | StepState::Stopping | StepState::Holding | StepState::Over => None,
-        }
-    }
-
-    /// Advances a step that waits for its trigger; if it has no action, adds its conditions to `wait`.
-    fn wait(&mut self, step: usize, now: Duration, progress: &RunProgress, wait: &mut Wait) -> Option<Action> {
-        match self.due(step, now, progress) {
-            Due::Blocked => {}
-            Due::At(time) if time <= now => return Some(self.start(step, now, progress, None)),
-            Due::At(time) => wait.until = earlier(wait.until, Some(time)),
-
-            // The event did not come in time.
-            Due::Unseen { limit, .. } if limit <= now => {
-                let anyway = self.entries[step].step.anyway;
-                return Some(match anyway {
-                    true => self.start(step, now, progress, None),
-                    false => self.time_out(step, now, progress),
-                });
-            }
-
-            Due::Unseen { limit, acknowledged } => {
-                wait.until = earlier(wait.until, Some(limit));
-                wait.acknowledged = earlier(wait.acknowledged, acknowledged);
-            }
-
-            Due::Observe(condition) => {
-                self.entries[step].state = StepState::Observing { since: now };
-                return Some(Action::Observe { step: StepId(step), condition });
-            }
-
-            Due::WatchFiles(stop) => {
-                self.entries[step].state = StepState::Armed { since: now };
-                return Some(Action::WatchFiles { step: StepId(step), stop });
-            }
-            Due::Later(time) => wait.until = earlier(wait.until, Some(time)),
-            Due::Arm(failpoint) => {
-                self.entries[step].state = StepState::Armed { since: now };
-                return Some(Action::Arm { step: StepId(step), failpoint });
-            }
-        }
-
-        None
-    }
-
-    /// Returns the time or event that a waiting step needs next.
-    fn due(&mut self, step: usize, now: Duration, progress: &RunProgress) -> Due {
-        // A trigger counts from the beginning of the step before it, and cannot fire until that has begun.
-        let ScheduledStep { previous, is_end, gap, .. } = self.entries[step];
-        let base = previous.map_or(Some(Baseline::default()), |previous| self.entries[previous].begun);
-        let is_first = self.open.first() == Some(&step);
-        match gap {
-            _ if is_end && base.is_none() => return Due::Blocked,
-            Some(_) if !is_first => return Due::Blocked,
-            Some(gap) if now < self.calm_since + gap => return Due::Later(self.calm_since + gap),
-            _ => {}
-        }
-
-        let is_failpoint_used = || self.open.iter().any(|other| self.entries[*other].uses_failpoint());
-
-        match (self.entries[step].step.when.clone(), base) {
-            (Trigger::At(time), _) => Due::At(time),
-
-            // The oldest open step is the one before which all are over.
-            (Trigger::Calm(then), _) if is_first => Due::At(self.calm_since + then),
-            (Trigger::Calm(_), _) | (_, None) => Due::Blocked,
-            (Trigger::Previous(then), Some(base)) => Due::At(base.at + then),
-
-            // These two wait for a count, and then for a time.
-            (Trigger::Leader { nth, then }, Some(base)) => {
-                let seen = progress.leaders >= base.progress.leaders + nth;
-                self.after_progress(step, base, seen.then_some(now), then, None)
-            }
-
-            (Trigger::Acknowledged { nth, then }, Some(base)) => {
-                let target = base.progress.acknowledged + nth;
-                let seen = progress.acknowledged >= target;
-                self.after_progress(step, base, seen.then_some(now), then, Some(target))
-            }
-
-            (Trigger::Observed(condition), Some(_)) => Due::Observe(condition),
-
-            // A node has only one file that arms a failpoint, so steps take turns.
-            (Trigger::Point(_) | Trigger::File(_), Some(_)) if is_failpoint_used() => Due::Blocked,
-            (Trigger::Point(failpoint), Some(_)) => Due::Arm(failpoint),
-            (Trigger::File(stop), Some(_)) => Due::WatchFiles(stop),
-        }
-    }
-
-    /// Returns when a step is due whose trigger is a count. `now_seen` is the present time if the count is reached.
-    fn after_progress(
-        &mut self,
-        step: usize,
-        base: Baseline,
-        now_seen: Option<Duration>,
-        then: Duration,
-        acknowledged: Option<u64>,
-    ) -> Due {
-        let entry = &mut self.entries[step];
-        let StepState::Waiting { seen } = &mut entry.state else { return Due::Blocked };
-
-        // The delay runs from the first time that the count was seen.
-        *seen = seen.or(now_seen);
-
-        match seen {
-            Some(seen) => Due::At(*seen + then),
-            None => Due::Unseen { limit: base.at + entry.step.patience(), acknowledged },
-        }
-    }
-
     /// Decides to inject the fault of a step, or to end that of which it is the end.
     /// `here` is the node at which its trigger fired, if any.
     fn start(&mut self, step: usize, now: Duration, progress: &RunProgress, here: Option<TriggerNode>) -> Action {
@@ -662,34 +433,6 @@ struct TriggerNode {
     name: String,
     /// Set if it is stopped at a failpoint; otherwise it runs.
     is_held: bool,
-}
-
-/// The time or event for which a waiting step waits.
-enum Due {
-    /// Another step comes first.
-    Blocked,
-    At(Duration),
-    /// Its leader change or operation has not been seen. At the limit it is given up, or begins anyway.
-    Unseen {
-        limit: Duration,
-        acknowledged: Option<u64>,
-    },
-    /// A node stops at this failpoint, which is not armed yet.
-    Arm(FailpointStop),
-    /// A node makes this call, which is not watched for yet.
-    WatchFiles(FileStop),
-    /// Its trigger is set at this time.
-    Later(Duration),
-    /// This condition, which is not watched for yet, is met.
-    Observe(NodeCondition),
-}
-
-/// Returns the earlier of two times or counts; none stands for never.
-fn earlier<T: Ord>(one: Option<T>, other: Option<T>) -> Option<T> {
-    match (one, other) {
-        (Some(one), Some(other)) => Some(one.min(other)),
-        (one, other) => one.or(other),
-    }
 }
 
 #[cfg(test)]

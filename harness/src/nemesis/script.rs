@@ -107,6 +107,12 @@ struct Written {
     #[serde(skip_serializing_if = "Option::is_none")]
     role: Option<ObservedRole>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    connection: Option<ConnectionKind>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sent: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    received: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     before: Option<FileCall>,
     #[serde(skip_serializing_if = "Option::is_none")]
     after: Option<FileCall>,
@@ -118,6 +124,13 @@ struct Written {
     nth: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none", with = "compact::optional")]
     then: Option<Duration>,
+}
+
+/// The other end of a connection that a trigger waits for.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum ConnectionKind {
+    Peer,
 }
 
 impl TryFrom<Written> for Trigger {
@@ -133,6 +146,9 @@ impl TryFrom<Written> for Trigger {
             point,
             log,
             role,
+            connection,
+            sent,
+            received,
             before,
             after,
             file,
@@ -156,6 +172,9 @@ impl TryFrom<Written> for Trigger {
             point.map(|point| Trigger::Point(FailpointStop { point, node: node.clone(), nth: nth.unwrap_or(1) })),
             log.map(|text| condition(Observation::Log(text))),
             role.map(|role| condition(Observation::Role(role))),
+            connection.map(|ConnectionKind::Peer| condition(Observation::Connection)),
+            sent.map(|name| condition(Observation::Sent(name))),
+            received.map(|name| condition(Observation::Received(name))),
             before.map(|call| at_call(Moment::Before, call)),
             after.map(|call| at_call(Moment::After, call)),
         ];
@@ -163,7 +182,7 @@ impl TryFrom<Written> for Trigger {
         let mut kinds = kinds.into_iter().flatten();
         let Some(trigger) = kinds.next().filter(|_| kinds.next().is_none()) else {
             return Err("`when` needs exactly one of `at`, `previous`, `calm`, `leader`, `acknowledged`, `point`, \
-                        `log`, `role`, `before` and `after`"
+                        `log`, `role`, `connection`, `sent`, `received`, `before` and `after`"
                 .to_owned());
         };
 
@@ -187,7 +206,9 @@ impl TryFrom<Written> for Trigger {
             _ if file.is_some() => Err("`file` can only be used with `before` and `after`".to_owned()),
             Trigger::Point(_) | Trigger::Observed(_) => Ok(trigger),
             _ if has_node_or_nth => {
-                Err("`node` and `nth` can only be used with `point`, `log`, `role`, `before` and `after`".to_owned())
+                Err("`node` and `nth` can only be used with `point`, `log`, `role`, `connection`, `sent`, `received`, \
+                     `before` and `after`"
+                    .to_owned())
             }
             _ => Ok(trigger),
         }
@@ -216,17 +237,25 @@ impl From<Trigger> for Written {
                 ..none
             },
             Trigger::Observed(NodeCondition { what, node, nth }) => {
-                let (log, role) = match what {
-                    Observation::Log(text) => (Some(text), None),
-                    Observation::Role(role) => (None, Some(role)),
-                };
-                Written { log, role, node, nth: (nth != 1).then_some(nth), ..none }
+                let at_node = Written { node, nth: (nth != 1).then_some(nth), ..none };
+                match what {
+                    Observation::Log(text) => Written { log: Some(text), ..at_node },
+                    Observation::Role(role) => Written { role: Some(role), ..at_node },
+                    Observation::Connection => Written { connection: Some(ConnectionKind::Peer), ..at_node },
+                    Observation::Sent(name) => Written { sent: Some(name), ..at_node },
+                    Observation::Received(name) => Written { received: Some(name), ..at_node },
+                }
             }
         }
     }
 }
 
 impl Step {
+    /// Creates a step with a fault that lasts for `hold`.
+    pub(crate) fn new(when: Trigger, fault: Fault, hold: Duration) -> Step {
+        Step { when, within: None, anyway: false, fault, hold: Some(hold), until: None, repeat: None }
+    }
+
     /// Returns the time limit for its trigger.
     #[must_use]
     pub fn patience(&self) -> Duration {
@@ -283,12 +312,30 @@ impl Step {
         self.triggers().try_for_each(|trigger| match trigger {
             Trigger::Point(failpoint) => check_failpoint(&self.to_string(), Some(failpoint.point), backend, protocol),
             Trigger::File(_) => check_file_trigger(&self.to_string(), backend),
-            Trigger::Observed(_) if backend == BackendKind::Simulation => {
-                Err(format!("`{self}`: the triggers `log` and `role` are not supported in simulation"))
-            }
+            _ => Ok(()),
+        })?;
+        self.check_observations(backend).map_err(|why| format!("`{self}`: {why}"))
+    }
+
+    /// Checks that a backend can see the events that it waits for.
+    pub(crate) fn check_observations(&self, backend: BackendKind) -> Result<(), String> {
+        self.triggers().try_for_each(|trigger| match trigger {
+            Trigger::Observed(condition) => check_observation(&condition.what, backend),
             _ => Ok(()),
         })
     }
+}
+
+/// Checks that a backend can see an event.
+fn check_observation(what: &Observation, backend: BackendKind) -> Result<(), String> {
+    let (key, lacking) = match what {
+        Observation::Log(_) if backend == BackendKind::Simulation => ("log", backend),
+        Observation::Connection if backend != BackendKind::Processes => ("connection", backend),
+        Observation::Sent(_) if backend != BackendKind::Simulation => ("sent", BackendKind::Processes),
+        Observation::Received(_) if backend != BackendKind::Simulation => ("received", BackendKind::Processes),
+        _ => return Ok(()),
+    };
+    Err(format!("the trigger `{key}` {}", lacking.lacks_it()))
 }
 
 impl Trigger {

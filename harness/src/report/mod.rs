@@ -2,9 +2,10 @@
 //! [`Results`].
 
 use std::collections::BTreeMap;
+use std::fs::File;
 
 use anyhow::{Context, Result};
-use grudge_checkers::history::History;
+use grudge_checkers::history::{History, csv};
 use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::verdict::Verdict;
 pub use grudge_workloads::check::{CheckRecord, FailureClass, overall};
@@ -17,6 +18,7 @@ use crate::store::{self, RunFolder};
 use crate::system::LeaderDiscovery;
 
 mod environment;
+pub(crate) mod explanation;
 pub(crate) mod export;
 mod headline;
 pub(crate) mod html;
@@ -198,4 +200,19 @@ impl Results {
     pub fn to_json(&self) -> Result<String> {
         Ok(serde_json::to_string_pretty(self).context("cannot write the results as JSON")? + "\n")
     }
+}
+
+/// Writes the report of a run again from the files in its folder, and returns its results.
+pub(crate) fn rewrite(folder: &RunFolder) -> Result<Results> {
+    let results = Results::read(folder)?;
+    let path = folder.history();
+    let file = File::open(&path).with_context(|| format!("cannot read {}", path.display()))?;
+    let (history, damage) = csv::read(file);
+
+    if let Some(damage) = damage {
+        tracing::warn!("{}: {damage}; the report shows the events before that", path.display());
+    }
+
+    results.write(folder, &history)?;
+    Ok(results)
 }

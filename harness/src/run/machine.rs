@@ -42,6 +42,9 @@ pub(super) async fn fit(mut spec: TestSpec, unsupported: Unsupported) -> Result<
 
         tracing::warn!("fault `{kind}` is left out, since it cannot be injected on this machine: {problem}");
         spec.faults.retain(|selector| selector.kind() != kind);
+
+        // Calls on files are seen by the layer that injects disk faults.
+        spec.record_files &= kind != FaultKind::Disk;
     }
 
     Ok(spec)

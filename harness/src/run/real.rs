@@ -132,6 +132,7 @@ impl PreparedRun {
             recovery: spec::to_std(spec.recovery),
             require: spec.require,
             fail_fast: spec.fail_fast,
+            record_files: spec.record_files,
             history: folder.history(),
             schedule: folder.schedule(),
             events: cluster.observer().events(),

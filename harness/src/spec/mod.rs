@@ -220,6 +220,10 @@ impl TestSpec {
             step.check(backend, protocol, &nodes).map_err(Failure::BadArguments)?;
         }
 
+        if self.record_files && backend != BackendKind::Processes {
+            return Err(Failure::BadArguments(format!("`record-files` {}", backend.lacks_it())));
+        }
+
         match &self.first_leader {
             Some(_) if backend == BackendKind::Simulation => {
                 return Err(Failure::BadArguments(format!("`first-leader` {}", backend.lacks_it())));
@@ -328,7 +332,9 @@ impl TestSpec {
     pub(crate) fn preparations(&self) -> BTreeSet<Preparation> {
         let mut preparations = fault::preparations(self.kinds());
         let is_drawn = self.faults.iter().any(|choice| matches!(choice, FaultSelector::AtCall(..)));
-        if is_drawn || self.script.iter().flat_map(Step::triggers).any(|trigger| matches!(trigger, Trigger::File(_))) {
+        let is_scripted =
+            self.script.iter().flat_map(Step::triggers).any(|trigger| matches!(trigger, Trigger::File(_)));
+        if is_drawn || is_scripted || self.record_files {
             preparations.insert(Preparation::DiskLayer);
         }
         preparations

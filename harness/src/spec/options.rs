@@ -146,6 +146,9 @@ pub struct TestSpec {
     /// Ends the run at the first violation that is seen while it runs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fail_fast: bool,
+    /// Records the nodes' calls on files in `files.csv`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub record_files: bool,
     /// Successful operations without which the verdict is `unknown`.
     #[serde(default, skip_serializing_if = "Require::is_usual")]
     pub require: Require,
@@ -246,6 +249,10 @@ pub(crate) struct Overrides {
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     #[arg(hide_possible_values = true)]
     fail_fast: Option<bool>,
+    /// Write the calls by which nodes change their files to files.csv, as a script's triggers name them
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
+    #[arg(hide_possible_values = true, help_heading = heading::FAULTS)]
+    record_files: Option<bool>,
     /// Successful operations without which the verdict is unknown: `ok=N` in all, `ok-during-faults=N` while a fault is
     /// in force, `leader-changes=N` for as many elections [default: ok=10]
     #[arg(long, value_name = "FLOOR", help_heading = heading::LOAD, display_order = 11)]
@@ -292,6 +299,7 @@ impl Overrides {
             burst,
             lull,
             fail_fast,
+            record_files,
             require,
             fault_hold,
             fault_gap,
@@ -322,6 +330,7 @@ impl Overrides {
         spec.burst = burst.or(spec.burst);
         spec.lull = lull.or(spec.lull);
         spec.fail_fast = fail_fast.unwrap_or(spec.fail_fast);
+        spec.record_files = record_files.unwrap_or(spec.record_files);
         spec.require = require.unwrap_or(spec.require);
         spec.fault_hold = fault_hold.or(spec.fault_hold);
         spec.fault_gap = fault_gap.or(spec.fault_gap);
@@ -345,6 +354,11 @@ impl Overrides {
     /// Returns the duration of the main phase that they give to a test with the default one.
     pub(crate) fn time(&self) -> SignedDuration {
         self.time.unwrap_or_else(defaults::time)
+    }
+
+    /// Returns the duration of the main phase, if it is given.
+    pub(crate) fn given_time(&self) -> Option<SignedDuration> {
+        self.time
     }
 
     /// Returns the first given setting that the scenario of a hunt may not have. A hunt enables the bug itself, and its
@@ -399,6 +413,7 @@ impl TestSpec {
             ttl: defaults::ttl(),
             recovery: defaults::recovery(),
             fail_fast: false,
+            record_files: false,
             require: Require::default(),
             script: Vec::new(),
         }
@@ -526,6 +541,7 @@ impl TestSpec {
             ttl,
             recovery,
             fail_fast,
+            record_files,
             require,
             script,
         } = self;
@@ -570,6 +586,7 @@ impl TestSpec {
         line.flag("resume", *resume);
         line.flag("no-compaction", *no_compaction);
         line.flag("fail-fast", *fail_fast);
+        line.flag("record-files", *record_files);
         line
     }
 }

@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 use crate::console::names::value_name;
 use crate::store;
 
+/// The words of a row that stands for lines of a log.
+const OMISSION: &str = " more lines in nodes/";
+
 /// One row of the file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LaneEvent {
@@ -73,6 +76,16 @@ impl LaneEvent {
             ReplicaEvent::Restored { .. } | ReplicaEvent::Applied { .. } | ReplicaEvent::State { .. } => return None,
         };
         Some(LaneEvent::new(time, node, kind, text))
+    }
+
+    /// Returns the row that stands for so many lines of a log, which were left out.
+    pub(crate) fn omission(time: Duration, node: &str, lines: usize) -> LaneEvent {
+        LaneEvent::new(time, node, LaneKind::Log, format!("({lines}{OMISSION}{node}/log)"))
+    }
+
+    /// Returns true if it stands for lines that were left out.
+    pub(crate) fn is_omission(&self) -> bool {
+        self.text.contains(OMISSION)
     }
 
     /// Formats its kind and text.

@@ -1,6 +1,7 @@
 //! The run folder: `store/<test>/<UTC time>/`, with `latest` beside it.
 
 pub mod bundled;
+pub mod file_calls;
 pub mod lanes;
 
 use std::fs::{self, File};
@@ -232,7 +233,7 @@ pub(crate) fn follow_latest(path: PathBuf) -> PathBuf {
 }
 
 /// Points the link `latest` beside a run at that run.
-fn point_latest(run: &Path) -> std::io::Result<()> {
+pub(crate) fn point_latest(run: &Path) -> std::io::Result<()> {
     let family = run.parent().unwrap_or(Path::new("."));
     let name = run.file_name().unwrap_or_default();
     let temporary = family.join(format!(".latest-{}", name.display()));

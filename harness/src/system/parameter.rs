@@ -52,6 +52,9 @@ pub struct Parameter {
     /// The values that are allowed; all if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<ParameterValue>,
+    /// The values that `grudge explore` tries beside the default; all that are allowed if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub explore: Option<Vec<ParameterValue>>,
     /// A description in one line.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub about: String,
@@ -63,7 +66,11 @@ pub struct Parameter {
 impl Parameter {
     /// Returns all values that it mentions.
     pub(super) fn values_mut(&mut self) -> impl Iterator<Item = &mut ParameterValue> {
-        self.values.iter_mut().chain([&mut self.default]).chain(&mut self.value)
+        self.values
+            .iter_mut()
+            .chain(self.explore.iter_mut().flatten())
+            .chain([&mut self.default])
+            .chain(&mut self.value)
     }
 
     /// Lists the values that are allowed, for a message.
@@ -93,6 +100,17 @@ impl System {
         self.parameter_values().into_iter().filter(|(name, _)| self.check_effect(name).is_ok()).collect()
     }
 
+    /// Returns the values between which a search chooses, for each parameter that has an effect and no chosen value.
+    pub(crate) fn explored_parameters(&self) -> BTreeMap<String, Vec<ParameterValue>> {
+        let values = |(name, usual): (String, ParameterValue)| {
+            let parameter = Some(&self.parameters[&name]).filter(|parameter| parameter.value.is_none())?;
+            let tried = parameter.explore.as_ref().unwrap_or(&parameter.values);
+            let others: Vec<_> = tried.iter().filter(|value| **value != usual).cloned().collect();
+            (!others.is_empty()).then_some((name, others))
+        };
+        self.effective_parameters().into_iter().filter_map(values).collect()
+    }
+
     /// Chooses values of parameters.
     ///
     /// # Errors
@@ -117,6 +135,7 @@ impl System {
             [&parameter.default]
                 .into_iter()
                 .chain(&parameter.value)
+                .chain(parameter.explore.iter().flatten())
                 .try_for_each(|value| self.check_value(name, value))?;
         }
         for (name, value) in self.releases.iter().flat_map(|release| &release.parameters) {

@@ -20,6 +20,7 @@ mod durable;
 pub(crate) mod encoding;
 pub mod failpoint;
 pub mod info;
+mod message_name;
 pub mod replicated_log;
 pub mod request_id;
 
@@ -31,6 +32,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::replica::failpoint::Failpoint;
 pub use durable::{Checkpoint, Pieces, Recovered};
+pub(crate) use message_name::variant_name;
 
 /// Time since the driver started the replica. Monotonic; in the simulator it may start at any value.
 pub type Time = Duration;
@@ -199,6 +201,11 @@ pub trait Replica: Sized + Debug + Send + 'static {
     /// Returns messages that keep peers from timing out while the disk stalls. They must promise nothing.
     fn keep_alive(&self) -> Vec<(NodeId, Self::Message)> {
         Vec::new()
+    }
+
+    /// Returns the name of a message's kind, such as `Vote`.
+    fn message_name(&self, message: &Self::Message) -> String {
+        variant_name(message)
     }
 
     /// Handles one input and appends the resulting outputs to `out`.

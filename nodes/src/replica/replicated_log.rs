@@ -34,6 +34,11 @@ pub trait ReplicatedLog: Debug + Send + Sized + 'static {
     /// Starts a member from the durable records of its earlier lives.
     fn recover(config: LogConfig, now: Time, records: Vec<Self::Record>) -> Self;
 
+    /// Returns the name of a message's kind, such as `Vote`.
+    fn message_name(message: &Self::Message) -> String {
+        super::variant_name(message)
+    }
+
     /// Returns the number of this life, from 1. It is durable before anything is sent or answered.
     fn life(&self) -> u64;
 

@@ -9,6 +9,7 @@ use super::io::{Envelope, Stored};
 use super::{HttpRequest, HttpResponse, Io, Service, ServiceConfig};
 use crate::replica::encoding::encode;
 use crate::replica::request_id::{AppliedRequests, RequestId};
+use crate::replica::variant_name;
 use crate::replica::{Input, Output, Replica, Time};
 use crate::storage::wal::Recovered;
 
@@ -46,6 +47,10 @@ impl Replica for HttpReplica {
     type Request = HttpRequest;
     type Reply = HttpResponse;
 
+    fn message_name(&self, message: &Bytes) -> String {
+        self.0.message_name(message)
+    }
+
     fn recover((launcher, config): Self::Config, now: Time, Recovered { records, .. }: Recovered<Bytes>) -> Self {
         // The settings were checked, so the log is not this service's: the driver stops the node with this message.
         (launcher.0)(config, now, &records).unwrap_or_else(|why| panic!("{why}"))
@@ -72,6 +77,7 @@ impl HttpReplica {
 trait AnyService: Debug + Send {
     fn step(&mut self, now: Time, input: Input<HttpReplica>, out: &mut Vec<Output<HttpReplica>>);
     fn wake(&self) -> Time;
+    fn message_name(&self, message: &[u8]) -> String;
     #[cfg(test)]
     fn describe(&self, message: &[u8]) -> String;
 }
@@ -184,6 +190,14 @@ impl<S: Service> AnyService for Host<S> {
 
     fn wake(&self) -> Time {
         self.wake
+    }
+
+    fn message_name(&self, message: &[u8]) -> String {
+        match postcard::from_bytes::<Envelope<S::Message>>(message) {
+            Ok(Envelope::Service(message)) => S::message_name(&message),
+            Ok(other) => variant_name(&other),
+            Err(_) => "Malformed".to_owned(),
+        }
     }
 
     #[cfg(test)]

@@ -28,7 +28,7 @@ pub(crate) use self::json::Json;
 pub(crate) use self::probe::Probe;
 pub(crate) use self::server::serve;
 use crate::replica::request_id::RequestId;
-use crate::replica::{NodeId, Time};
+use crate::replica::{NodeId, Time, variant_name};
 
 /// The result of handling a request: its response, or none if [`Io::reply`] will give it later. Errors are responses,
 /// too, so that `?` can return them.
@@ -42,6 +42,11 @@ pub(crate) trait Service: Debug + Send + Sized + 'static {
     type Record: Serialize + DeserializeOwned;
     /// The purpose of a timer. Timers cannot be cancelled: one that no longer matters is ignored.
     type Timer: Debug + Send;
+
+    /// Returns the name of a message's kind, such as `Prepare`.
+    fn message_name(message: &Self::Message) -> String {
+        variant_name(message)
+    }
 
     /// Starts a node from the durable records of its earlier incarnations, oldest first.
     ///

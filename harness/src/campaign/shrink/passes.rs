@@ -14,8 +14,17 @@ pub(crate) type Pass = fn(&TestSpec) -> Vec<TestSpec>;
 
 /// All passes. Those that make later ones cheaper come first: a run that is half as long costs half as much and has
 /// lost half of its faults.
-pub(crate) const ALL: [Pass; 8] =
-    [shorter_time, lower_rate, fewer_faults, fewer_nodes, fewer_workers, fewer_keys, shorter_waits, simpler_steps];
+pub(crate) const ALL: [Pass; 9] = [
+    shorter_time,
+    lower_rate,
+    fewer_faults,
+    fewer_nodes,
+    fewer_workers,
+    fewer_keys,
+    plainer_options,
+    shorter_waits,
+    simpler_steps,
+];
 
 /// Round times in milliseconds.
 const ROUND_MILLIS: [u64; 11] = [0, 50, 100, 200, 500, 1_000, 2_000, 3_000, 5_000, 7_000, 10_000];
@@ -73,6 +82,24 @@ fn fewer_keys(spec: &TestSpec) -> Vec<TestSpec> {
         Some(count) => distinct([1, count / 2, count - 1].into_iter().filter(|it| (1..count).contains(it))),
     };
     fewer.into_iter().map(|keys| TestSpec { keys: Some(keys), ..spec.clone() }).collect()
+}
+
+/// Leaves out one parameter of the system, or one option that presses harder.
+pub(crate) fn plainer_options(spec: &TestSpec) -> Vec<TestSpec> {
+    let mut candidates = vec![
+        TestSpec { value_size: None, ..spec.clone() },
+        TestSpec { burst: None, lull: None, ..spec.clone() },
+        TestSpec { resume: false, ..spec.clone() },
+    ];
+
+    for name in spec.parameters.keys() {
+        let mut plainer = spec.clone();
+        plainer.parameters.remove(name);
+        candidates.push(plainer);
+    }
+
+    candidates.retain(|candidate| candidate != spec);
+    candidates
 }
 
 /// Lowers the rate of operations.

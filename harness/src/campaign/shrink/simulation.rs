@@ -29,13 +29,19 @@ pub struct SimulationRunner {
     /// Number of seeds with which a candidate must fail.
     wanted: usize,
     budget: Budget,
+    jobs: usize,
 }
 
 impl SimulationRunner {
     /// Creates a runner that looks for this kind of failure, with so many seeds besides each candidate's own.
     #[must_use]
     pub fn new(kind: FailureKind, seeds: u64, budget: Duration) -> SimulationRunner {
-        SimulationRunner { kind, seeds, wanted: 1, budget: Budget::of(budget) }
+        SimulationRunner { kind, seeds, wanted: 1, budget: Budget::of(budget), jobs: trials::all_cores() }
+    }
+
+    /// Limits the number of simulations that run at a time.
+    pub(crate) fn on_threads(self, jobs: usize) -> SimulationRunner {
+        SimulationRunner { jobs, ..self }
     }
 
     /// Returns the seeds with which a candidate fails, its own first. Stops as soon as they are enough, or cannot be
@@ -52,7 +58,7 @@ impl SimulationRunner {
             }
 
             left -= batch.len();
-            let jobs = trials::all_cores().min(batch.len());
+            let jobs = self.jobs.min(batch.len());
             let tried = trials::run(0..batch.len() as u64, jobs, self.budget, |index| {
                 let seed = batch[index as usize];
                 let kind = FailureKind::of(&simulate(&TestSpec { seed, ..candidate.clone() })?);

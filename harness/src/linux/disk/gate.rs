@@ -1,5 +1,6 @@
 //! Holds a call of a node on one of its files, so that a fault can hit exactly there.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::{Condvar, Mutex, MutexGuard};
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::FilePattern;
 
 /// A call on a file at which a node can be held.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FileCall {
     /// An fsync or fdatasync of a file or folder, or a write with `O_SYNC`.
@@ -77,6 +78,14 @@ pub(crate) struct Watch {
     pub skipped: u64,
 }
 
+/// The number of calls of one kind on the files of one pattern.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct CallCount {
+    pub call: FileCall,
+    pub file: String,
+    pub count: u64,
+}
+
 /// The place at which at most one call of a disk is held.
 #[derive(Debug, Default)]
 pub(super) struct Gate {
@@ -88,6 +97,8 @@ pub(super) struct Gate {
 struct GateState {
     watch: Option<Watch>,
     held: Option<HeldCall>,
+    /// The calls since they were last taken; none until they are first asked for.
+    counts: Option<BTreeMap<(FileCall, String), u64>>,
 }
 
 #[derive(Debug)]
@@ -125,6 +136,12 @@ impl Gate {
         self.state().held.as_ref().filter(|held| held.outcome.is_none()).map(|held| held.file.clone())
     }
 
+    /// Takes the counts of calls, and counts from now on.
+    pub(super) fn take_counts(&self) -> Vec<CallCount> {
+        let counts = self.state().counts.replace(BTreeMap::new()).unwrap_or_default();
+        counts.into_iter().map(|((call, file), count)| CallCount { call, file, count }).collect()
+    }
+
     /// Makes a call, and holds it before or after if that is watched for. `files` returns the paths that it concerns.
     pub(super) fn around<T>(
         &self,
@@ -133,12 +150,19 @@ impl Gate {
         make: impl FnOnce() -> Result<T, Errno>,
     ) -> Result<T, Errno> {
         let is_watched = self.state().watch.as_ref().is_some_and(|watch| watch.event.call == call);
-        if !is_watched {
+        if !is_watched && self.state().counts.is_none() {
             return make();
         }
 
         // The paths are taken first, since the call may change them.
         let files = files();
+        if let (Some(counts), Some(file)) = (&mut self.state().counts, files.first()) {
+            *counts.entry((call, FilePattern::text_for(file))).or_default() += 1;
+        }
+        if !is_watched {
+            return make();
+        }
+
         self.pass(Moment::Before, call, &files)?;
         let made = make()?;
         self.pass(Moment::After, call, &files).map(|()| made)

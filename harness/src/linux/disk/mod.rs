@@ -123,6 +123,8 @@ enum DiskCommand {
     Watch(Option<Watch>),
     /// Asks for the file of the held call.
     Held,
+    /// Asks for the calls since the last such command.
+    Calls,
     /// Damages files. The number identifies the copies that it may make.
     Damage(u64, DamageOrder),
     /// Puts the copies with that number back.
@@ -147,6 +149,7 @@ enum DiskResponse {
     Lost(Loss),
     Flipped(Option<Flip>),
     Held(Option<PathBuf>),
+    Calls(Vec<gate::CallCount>),
     Changed(Vec<FileChange>),
     Failed(String),
 }

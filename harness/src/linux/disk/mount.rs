@@ -192,6 +192,14 @@ impl Disk {
         }
     }
 
+    /// Returns the calls since the last request, which begins their counting.
+    pub(crate) async fn calls(&self) -> Result<Vec<super::gate::CallCount>, DiskError> {
+        match self.order(DiskCommand::Calls).await? {
+            DiskResponse::Calls(calls) => Ok(calls),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
     /// Damages files, or copies them under that number.
     pub(crate) async fn damage(&self, number: u64, order: DamageOrder) -> Result<Vec<FileChange>, DiskError> {
         self.change(DiskCommand::Damage(number, order)).await

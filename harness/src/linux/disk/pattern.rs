@@ -27,6 +27,13 @@ impl FilePattern {
         text.to_owned().try_into().expect("the pattern is valid")
     }
 
+    /// Returns a pattern for a file and those like it: its folder and name, with `*` for each word that has a digit.
+    pub(super) fn text_for(path: &Path) -> String {
+        let names: Vec<_> = path.iter().filter(|name| *name != "/").map(|name| name.to_string_lossy()).collect();
+        let last: Vec<String> = names[names.len().saturating_sub(2)..].iter().map(|name| generalized(name)).collect();
+        if last.is_empty() { "*".to_owned() } else { last.join("/") }
+    }
+
     /// Returns true if it matches a path that is absolute, or relative to the node's folder.
     pub(super) fn matches(&self, path: &Path) -> bool {
         let options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
@@ -37,6 +44,19 @@ impl FilePattern {
         };
         has_its_root && self.compiled.matches_path_with(path.strip_prefix("/").unwrap_or(path), options)
     }
+}
+
+/// Replaces the words with digits in a name, and characters that a pattern cannot have.
+fn generalized(name: &str) -> String {
+    const SEPARATORS: [char; 3] = ['.', '-', '_'];
+
+    let mut pattern = String::new();
+    for part in name.split_inclusive(SEPARATORS) {
+        let word = part.trim_end_matches(SEPARATORS);
+        pattern.push_str(if word.chars().all(|c| c.is_ascii_alphabetic()) { word } else { "*" });
+        pattern.push_str(&part[word.len()..]);
+    }
+    pattern
 }
 
 impl TryFrom<String> for FilePattern {
@@ -97,6 +117,14 @@ mod tests {
         assert!(matches("{data}/*", "data/wal") && matches("{home}/*", "conf") && matches("/var/*", "/var/db"));
         assert!(!matches("{data}/wal", "data/data/wal") && !matches("/db", "/var/db"));
         assert!(!matches("{home}/**", "/var/db") && !matches("/data/wal", "data/wal") && matches("{data}", "data"));
+    }
+
+    #[test]
+    fn the_pattern_for_a_file_matches_its_successors() {
+        let text = FilePattern::text_for(Path::new("data/member/wal/000a-0001.wal"));
+        assert_eq!(text, "wal/*-*.wal");
+        assert!(matches(&text, "data/member/wal/000b-0fff.wal"));
+        assert!(matches(&FilePattern::text_for(Path::new("/$G/{a}[1]")), "/$G/{a}[1]"));
     }
 
     #[test]

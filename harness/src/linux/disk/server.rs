@@ -125,6 +125,7 @@ impl Server {
             DiskCommand::Exempt(paths) => disk.state().exempt(&paths)?,
             DiskCommand::Watch(watch) => disk.gate.watch(watch),
             DiskCommand::Held => return Ok(DiskResponse::Held(disk.gate.held())),
+            DiskCommand::Calls => return Ok(DiskResponse::Calls(disk.gate.take_counts())),
             DiskCommand::Lose { seed } => return Ok(DiskResponse::Lost(disk.state().lose(seed)?)),
             DiskCommand::Flip { seed } => return flip(&mut disk.state(), seed).map(DiskResponse::Flipped),
             DiskCommand::Damage(number, order) => {

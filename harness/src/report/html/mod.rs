@@ -3,6 +3,7 @@
 
 mod blocking;
 mod checks;
+mod explanation;
 mod faults;
 pub(crate) mod layout;
 mod operations;
@@ -19,6 +20,7 @@ pub(super) use view::RunView;
 /// The sections in their order, a file each. One that does not apply to a run renders nothing.
 const SECTIONS: &[fn(&RunView<'_>) -> Markup] = &[
     checks::failed,
+    explanation::section,
     plots::section,
     checks::others,
     operations::section,

@@ -2,6 +2,7 @@
 
 mod frame;
 pub(super) mod lanes;
+pub(super) mod odds;
 mod operations;
 pub(crate) mod picture;
 mod png;

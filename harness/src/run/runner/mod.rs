@@ -31,6 +31,7 @@ pub(crate) mod core;
 #[cfg(test)]
 mod fake_register;
 mod fatal_lines;
+mod file_recorder;
 mod held_locks;
 pub(crate) mod history_file;
 pub(crate) mod interpreter;
@@ -75,6 +76,8 @@ pub struct Run {
     pub require: Require,
     /// Ends the run as soon as a violation is certain.
     pub fail_fast: bool,
+    /// Records the nodes' calls on files beside the history. The cluster must have a disk layer.
+    pub record_files: bool,
     /// The file of the history.
     pub history: PathBuf,
     /// The file of the schedule.
@@ -212,6 +215,14 @@ impl Run {
             }
         };
 
+        let files = self.record_files.then(|| self.history.with_file_name(store::file_calls::FILE_NAME));
+        let recording_files = async {
+            match &files {
+                Some(path) => file_recorder::record(cluster, path, start).await,
+                None => std::future::pending().await,
+            }
+        };
+
         let reading = async {
             match logs {
                 Some(logs) => logs.follow(start).await,
@@ -227,13 +238,14 @@ impl Run {
         let history = self.history.display().to_string();
         let lost = cluster.lost();
         let ended = tokio::select! {
-                    // A lost machine or process also ends nodes, which is no crash of theirs.
-                    biased;
-                    why = lost => Err(anyhow!("{why}; the history until then is in {history}")),
-                    Err(error) = recording => Err(error),
-        never = reading => match never {},
-                    ended = self.phases(interpreter, &mut tasks, cluster, halted, &mut cut) => ended,
-                };
+            // A lost machine or process also ends nodes, which is no crash of theirs.
+            biased;
+            why = lost => Err(anyhow!("{why}; the history until then is in {history}")),
+            Err(error) = recording => Err(error),
+            Err(error) = recording_files => Err(error),
+            never = reading => match never {},
+            ended = self.phases(interpreter, &mut tasks, cluster, halted, &mut cut) => ended,
+        };
 
         // After a failure the nemesis, which holds the cluster, may wait for a row of the history that is never
         // written.

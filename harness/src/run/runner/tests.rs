@@ -37,6 +37,7 @@ fn run(register: &FakeRegister, folder: &TempDir, faults: &[FaultKind], time: Du
         recovery: Duration::from_millis(700),
         require: Require::default(),
         fail_fast: false,
+        record_files: false,
         history: folder.path().join("history.csv"),
         schedule: folder.path().join("schedule.toml"),
         events: Vec::new(),

@@ -21,6 +21,7 @@
 
 mod client_io;
 mod clients;
+mod conditions;
 mod digest;
 mod etcd;
 mod inject;
@@ -44,7 +45,7 @@ use grudge_checkers::verdict::Verdict;
 use grudge_nodes::command::NodeArgs;
 use grudge_nodes::kind::ReplicaVisitor;
 use grudge_nodes::replica::replicated_log::ReplicatedLog;
-use grudge_nodes::runtime::sim::Violation;
+use grudge_nodes::runtime::sim::{Activity, Violation};
 use grudge_nodes::service::{HttpReplica, Launcher};
 use grudge_nodes::stores::kv;
 use grudge_nodes::stores::znode;
@@ -52,6 +53,7 @@ use grudge_workloads::registry::Protocol;
 use tracing::Level;
 use tracing::subscriber::{NoSubscriber, with_default};
 
+pub(crate) use conditions::role;
 pub(crate) use panics::panic_is_contained;
 
 use crate::console::exit::Failure;
@@ -78,10 +80,31 @@ pub struct SimulatedRun {
     pub schedule: Schedule,
     /// Violated invariants of the replicas.
     pub violations: Vec<Violation>,
+    /// All that the nodes did, with the times of the run, if that was asked for.
+    pub(crate) activity: Vec<Activity>,
     /// Duration in simulated time.
     pub simulated: Duration,
     /// Duration in real time, checks included.
     pub wall: Duration,
+}
+
+/// Additions to a run, for studying it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Study {
+    /// Keeps all that the nodes do.
+    pub(crate) keeps_activity: bool,
+    pub(crate) branch: Option<Branch>,
+}
+
+/// A departure from the run that a test and its seed define.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Branch {
+    /// The last time of the run up to which all is the same, with the faults that are due then.
+    pub(crate) at: Duration,
+    /// The seed of all later delays, losses and effects of crashes.
+    pub(crate) seed: u64,
+    /// The later time at which all faults end, and no further one begins.
+    pub(crate) heal_at: Duration,
 }
 
 impl SimulatedRun {
@@ -117,15 +140,26 @@ impl SimulatedRun {
     }
 }
 
+/// Returns true if the system of a test and its clients exist in simulation.
+pub(crate) fn can_simulate(spec: &TestSpec) -> bool {
+    let calm = TestSpec { faults: Vec::new(), script: Vec::new(), first_leader: None, ..spec.clone() };
+    calm.configured_system().is_ok_and(|system| protocol::node(&calm, &system).is_ok())
+}
+
 /// Runs a test in simulated time.
 ///
 /// # Errors
 /// The test is not supported in simulation, or the harness failed.
 pub fn run(spec: &TestSpec) -> Result<SimulatedRun, Failure> {
+    study(spec, Study::default())
+}
+
+/// Runs a test as [`run()`] does, with these additions.
+pub(crate) fn study(spec: &TestSpec, study: Study) -> Result<SimulatedRun, Failure> {
     let begun = Instant::now();
-    let system = spec.system.system()?;
+    let system = spec.configured_system()?;
     let node = protocol::node(spec, &system)?;
-    let play = || node.protocol.visit(Simulation { spec, system: &system, node: &node });
+    let play = || node.protocol.visit(Simulation { spec, system: &system, node: &node, study });
 
     // Warnings of replicas are a consequence of the faults.
     let mut simulated = match tracing::enabled!(target: "grudge_nodes", Level::INFO) {
@@ -142,6 +176,7 @@ struct Simulation<'a> {
     spec: &'a TestSpec,
     system: &'a System,
     node: &'a NodeArgs,
+    study: Study,
 }
 
 impl ReplicaVisitor for Simulation<'_> {
@@ -149,7 +184,7 @@ impl ReplicaVisitor for Simulation<'_> {
 
     fn etcd<L: ReplicatedLog>(self) -> Self::Output {
         let workload = self.spec.workload_over(Protocol::Etcd)?;
-        run::play::<kv::KvReplica<L>>(self.spec, self.node, workload, |node, _| node.kv_config())
+        run::play::<kv::KvReplica<L>>(self.spec, self.node, workload, self.study, |node, _| node.kv_config())
     }
 
     fn zookeeper(self) -> Self::Output {
@@ -157,7 +192,7 @@ impl ReplicaVisitor for Simulation<'_> {
 
         // A simulated process has its own time, up to an hour, already when it starts. The replica adds that, so that no
         // two processes start in the same millisecond: real ones do not either, because their start takes longer.
-        run::play::<znode::ZkReplica>(self.spec, self.node, workload, |node, wall| {
+        run::play::<znode::ZkReplica>(self.spec, self.node, workload, self.study, |node, wall| {
             node.znode_config(i64::try_from(wall.as_millis()).expect("a clock can be wrong by a day, not by ages"))
         })
     }
@@ -172,7 +207,7 @@ impl ReplicaVisitor for Simulation<'_> {
             )));
         }
 
-        run::play::<HttpReplica>(self.spec, self.node, workload, move |node, wall| {
+        run::play::<HttpReplica>(self.spec, self.node, workload, self.study, move |node, wall| {
             (launcher, node.service_config(wall))
         })
     }

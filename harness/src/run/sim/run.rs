@@ -14,22 +14,25 @@ use grudge_checkers::paired::PairedHistory;
 use grudge_nodes::command::NodeArgs;
 use grudge_nodes::kind::ReplicaKind;
 use grudge_nodes::replica::{NodeId, ReplicaEvent, Time};
-use grudge_nodes::runtime::sim::{Death, SimOptions, World};
+use grudge_nodes::runtime::sim::{Activity, Death, SimOptions, World};
 use grudge_workloads::check::{Check, check_paired};
 use grudge_workloads::generator::Generator;
 use grudge_workloads::operation::Invocation;
 use grudge_workloads::workload::Workload;
 
-use super::SimulatedRun;
 use super::clients::TimeLimits;
+use super::conditions::Conditions;
 use super::inject::SimCluster;
 use super::memory_history::MemoryHistory;
 use super::panics::contain;
 use super::protocol::{SimReplica, SimWorkload};
 use super::replica_check::replicas;
 use super::workers::Workers;
+use super::{Branch, SimulatedRun, Study};
 use crate::console::exit::Failure;
-use crate::nemesis::{Action, Decision, FaultExecutor, FaultLog, LeaderDiscovery, NemesisEvent, RunProgress, Wait};
+use crate::nemesis::{
+    Action, Decision, FaultExecutor, FaultLog, LeaderDiscovery, NemesisEvent, RunProgress, Step, Trigger, Wait,
+};
 use crate::run::known;
 use crate::run::runner::checks::{self, CheckOptions};
 use crate::run::runner::core::{RunnerCore, STEP, UnrecoveredWorker, WIND_DOWN};
@@ -52,6 +55,7 @@ pub(super) fn play<P: SimReplica>(
     spec: &TestSpec,
     node: &NodeArgs,
     workload: Workload,
+    study: Study,
     config: impl Fn(NodeArgs, Time) -> P::Config + Send + 'static,
 ) -> Result<SimulatedRun, Failure> {
     let clients = SimWorkload {
@@ -77,6 +81,14 @@ pub(super) fn play<P: SimReplica>(
         run.wait_until_ready();
     }
 
+    let has_conditions = spec.script.iter().flat_map(Step::triggers).any(|when| matches!(when, Trigger::Observed(_)));
+    if has_conditions || study.keeps_activity {
+        run.cluster.lock().world.record_activity();
+    }
+    run.activity = study.keeps_activity.then(Vec::new);
+    run.branch = study.branch;
+    run.heal_at = study.branch.map_or(Duration::MAX, |branch| branch.heal_at);
+
     run.main(&mut *main, spec::to_std(spec.time))?;
     let unrecovered = run.liveness(&mut *liveness, spec::to_std(spec.recovery))?;
     Ok(run.judge(spec, unrecovered, checks)?)
@@ -88,6 +100,13 @@ struct SimRun<P: SimReplica> {
     workers: Workers<P>,
     faults: FaultExecutor,
     lanes: Vec<LaneEvent>,
+    conditions: Conditions,
+    /// All that the nodes have done, if that is kept.
+    activity: Option<Vec<Activity>>,
+    /// The branch that is still to be taken.
+    branch: Option<Branch>,
+    /// The time at which a branch ends the faults early.
+    heal_at: Duration,
     /// The conditions under which the scheduler is asked again.
     wait: Wait,
     /// Set if an event has happened after which the scheduler is always asked.
@@ -120,6 +139,10 @@ impl<P: SimReplica> SimRun<P> {
             workers: Workers::new(workload, limits, ids, &names, spec.concurrency),
             faults: FaultExecutor::new(cluster.clone(), spec.scheduler(Some(kind), leaders), spec.seed),
             lanes: Vec::new(),
+            conditions: Conditions::default(),
+            activity: None,
+            branch: None,
+            heal_at: Duration::MAX,
             wait: Wait::default(),
             has_event: true,
             scheduler_done: false,
@@ -167,7 +190,7 @@ impl<P: SimReplica> SimRun<P> {
             let violation = self.core.violation().is_some();
 
             // When the time is up or a violation is certain, the scheduler only ends the faults in force.
-            if !ending && (violation || self.now() >= time) {
+            if !ending && (violation || self.now() >= time.min(self.heal_at)) {
                 self.faults.scheduler.end();
                 ending = true;
                 self.has_event = true;
@@ -180,7 +203,7 @@ impl<P: SimReplica> SimRun<P> {
             }
 
             // The world must not run past the moment at which the faults are to end.
-            let until = if ending { wake } else { wake.min(time) };
+            let until = if ending { wake } else { wake.min(time).min(self.heal_at) };
             self.advance(until, generator)?;
         }
 
@@ -241,6 +264,8 @@ impl<P: SimReplica> SimRun<P> {
     fn advance(&mut self, until: Duration, generator: &mut dyn Generator<Invocation>) -> Result<()> {
         // The world stops as soon as the generator, the scheduler or a client has something to do.
         let until = self.wait.until.map_or(until, |wait| until.min(wait));
+        self.take_branch();
+        let until = self.branch.map_or(until, |branch| until.min(branch.at + Duration::from_nanos(1)));
         let limit = (self.start + until).min(self.workers.wake());
         let notices = self.run_world(limit);
         let now = self.now();
@@ -250,6 +275,8 @@ impl<P: SimReplica> SimRun<P> {
             self.notice(node, &event);
         }
 
+        self.observe();
+
         let mut cluster = self.cluster.lock();
         for arrival in cluster.world.take_arrivals() {
             self.workers.arrive(&mut cluster.world, arrival);
@@ -258,6 +285,35 @@ impl<P: SimReplica> SimRun<P> {
         self.workers.tick(&mut cluster.world);
         drop(cluster);
         self.complete(generator).map(drop)
+    }
+
+    /// Departs from the run of the test's own seed, once the time of the branch has passed.
+    fn take_branch(&mut self) {
+        let now = self.now();
+        if let Some(branch) = self.branch.take_if(|branch| branch.at < now) {
+            self.cluster.lock().world.reseed(branch.seed);
+        }
+    }
+
+    /// Passes on what the nodes have done to the steps that wait for it.
+    fn observe(&mut self) {
+        let world = &mut self.cluster.lock().world;
+        let mut any_met = false;
+        for activity in world.take_activity() {
+            for step in self.conditions.met_by(&activity) {
+                self.faults.scheduler.reached(step, &activity.node.to_string());
+                any_met = true;
+            }
+
+            if let Some(kept) = &mut self.activity {
+                kept.push(Activity { at: activity.at - self.start, ..activity });
+            }
+        }
+
+        if any_met {
+            self.has_event = true;
+            world.await_messages(self.conditions.messages());
+        }
     }
 
     /// Records the operations that have ended. Returns true if there are any.
@@ -319,6 +375,14 @@ impl<P: SimReplica> SimRun<P> {
 
     /// Performs an action of the scheduler to its end.
     fn act(&mut self, action: Action, generator: &mut dyn Generator<Invocation>) -> Result<()> {
+        if let Action::Observe { step, condition } = action {
+            // What has happened before does not count for it.
+            self.observe();
+            self.conditions.add(step, condition);
+            self.cluster.lock().world.await_messages(self.conditions.messages());
+            return Ok(());
+        }
+
         let log = &mut SimLog { core: &mut self.core, generator };
         match expect_ready(self.faults.act(action, log))? {
             // Simulated faults leave no measurement pending.
@@ -365,6 +429,7 @@ impl<P: SimReplica> SimRun<P> {
             lanes: self.lanes,
             schedule,
             violations,
+            activity: self.activity.unwrap_or_default(),
             simulated,
             wall: Duration::ZERO,
         })

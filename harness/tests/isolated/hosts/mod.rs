@@ -347,6 +347,7 @@ fn run(lab: &Lab, time: Duration) -> Run {
         recovery: TIMEOUT,
         require: Require::default(),
         fail_fast: false,
+        record_files: false,
         history: lab.dir.path().join("history.csv"),
         schedule: lab.dir.path().join("schedule.toml"),
         events: lab.remote.observer().events(),

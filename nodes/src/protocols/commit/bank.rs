@@ -18,6 +18,7 @@ use serde_json::json;
 use super::ledger::{ACCOUNTS, Decision, InDoubt, Ledger, LedgerStep, Transfer};
 use crate::replica::NodeId;
 use crate::replica::request_id::RequestId;
+use crate::replica::variant_name;
 use crate::service::{Handled, HttpRequest, HttpResponse, Io, Service};
 
 /// Time after which a coordinator gives up.
@@ -260,6 +261,10 @@ impl<P: CommitRules> Service for Bank<P> {
     type Message = (RequestId, CommitStep);
     type Record = (RequestId, LedgerStep);
     type Timer = CommitTimer;
+
+    fn message_name((_, step): &Self::Message) -> String {
+        variant_name(step)
+    }
 
     fn recover(io: &mut Io<Self>, records: Vec<Self::Record>) -> Result<Self, String> {
         let mut ledger = Ledger::new(io.me, &io.nodes);

@@ -9,6 +9,7 @@ use super::acceptor::{Acceptor, Ballot, Chosen, Decree, PaxosMessage, PaxosStep,
 use crate::replica::NodeId;
 use crate::replica::bugs::Bug;
 use crate::replica::request_id::RequestId;
+use crate::replica::variant_name;
 use crate::service::registers::RegisterOp;
 use crate::service::{Handled, HttpRequest, HttpResponse, Io, Service};
 
@@ -225,6 +226,10 @@ impl<const FAST: bool> SingleDecree<FAST> {
 impl<const FAST: bool> Service for SingleDecree<FAST> {
     type Message = PaxosMessage;
     type Record = (String, Acceptor);
+
+    fn message_name(message: &PaxosMessage) -> String {
+        variant_name(&message.step)
+    }
     /// The end of the attempt with this key and number.
     type Timer = (String, u64);
 

@@ -47,6 +47,7 @@ use crate::replica::failpoint::Failpoint;
 use crate::replica::replicated_log::{
     Index, LogConfig, LogTimeouts, NoLeader, Position, ReadId, ReplicatedLog, Snapshot, Term,
 };
+use crate::replica::variant_name;
 use crate::replica::{NodeId, ReplicaEvent, Time};
 
 mod disk;
@@ -114,6 +115,10 @@ impl ReplicatedLog for Raft {
     type Message = RaftMessage;
 
     const APPLIES_DURABLE: bool = true;
+
+    fn message_name(message: &RaftMessage) -> String {
+        variant_name(&message.body)
+    }
 
     fn recover(config: LogConfig, now: Time, records: Vec<RaftRecord>) -> Self {
         // The term, the vote and the log are the persistent state (Fig. 2).

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Zxid;
-use crate::replica::NodeId;
+use crate::replica::{NodeId, variant_name};
 
 /// A number that is unique over all incarnations of a peer: the number of the incarnation, then a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -22,6 +22,17 @@ pub enum ZabMessage {
     Notification(Notification),
     /// A frame on the link between a follower and its leader.
     Frame(Frame),
+}
+
+impl ZabMessage {
+    /// Returns the name of its kind. A frame has that of its content.
+    pub(crate) fn name(&self) -> String {
+        match self {
+            ZabMessage::Notification(_) => variant_name(self),
+            ZabMessage::Frame(Frame { body: FrameBody::Packet { packet, .. }, .. }) => variant_name(packet),
+            ZabMessage::Frame(frame) => variant_name(&frame.body),
+        }
+    }
 }
 
 /// A vote for a leader. Votes are ordered by epoch, then zxid, then node id.

@@ -130,6 +130,14 @@ impl<R: Replica> ConnectionTable<R> {
         self.connections.get_mut(&client)
     }
 
+    pub(super) fn reseed(&mut self, seed: u64) {
+        for (client, connection) in &mut self.connections {
+            if let ClientEnd::Remote(path) = &mut connection.client {
+                path.rng = RngStream::Client(*client).stream(seed);
+            }
+        }
+    }
+
     pub(super) fn remove(&mut self, client: ClientId) {
         self.connections.remove(&client);
     }

@@ -41,6 +41,7 @@
 //! Corruption of durable records. Cut or lossy connections of clients: a client is affected only by the faults of its
 //! node.
 
+mod activity;
 mod chaos;
 mod client;
 mod clock;
@@ -56,6 +57,7 @@ mod trace;
 mod violation;
 mod world;
 
+pub use activity::{Activity, ActivityKind};
 pub use chaos::{Chaos, Crash};
 pub use client::{Arrival, ConnectionEvent, LocalReply};
 pub use clock::{ClockId, Jump};

@@ -56,6 +56,14 @@ impl SimNetwork {
         SimNetwork { nodes: nodes.len(), links, default_packets }
     }
 
+    pub(super) fn reseed(&mut self, seed: u64) {
+        let ids = || (1..=self.nodes as u64).map(NodeId);
+        let streams = ids().flat_map(|from| ids().map(move |to| RngStream::Link { from, to }));
+        for (link, stream) in self.links.iter_mut().zip(streams) {
+            link.rng = stream.stream(seed);
+        }
+    }
+
     pub(super) fn cut(&mut self, cuts: &[DirectedLink]) {
         for cut in cuts {
             self.link(cut.from, cut.to).cut = true;

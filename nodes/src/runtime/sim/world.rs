@@ -11,6 +11,7 @@ use std::collections::VecDeque;
 
 use rand_chacha::ChaCha8Rng;
 
+use super::activity::{Activity, ActivityLog};
 use super::chaos::{Chaos, Crash, Undo};
 use super::client::{Arrival, ConnectionTable, LocalReply};
 use super::clock::{BEGINNING, Clock};
@@ -58,6 +59,7 @@ pub struct World<R: Replica> {
     notices: Vec<(Time, NodeId, ReplicaEvent)>,
     armed: Vec<ArmedFailpoint>,
     trace: Trace<R>,
+    activity: ActivityLog,
     violations: Vec<Violation>,
     /// Reused buffer, empty between steps.
     outputs: Vec<Output<R>>,
@@ -70,6 +72,8 @@ struct SimNode<R: Replica> {
     wall: Clock,
     monotonic: Clock,
     fsyncs: ChaCha8Rng,
+    /// The time at which the running fsync returns.
+    sync_ends: Option<Time>,
     timing: ChaCha8Rng,
     resumes: ChaCha8Rng,
     crashes: ChaCha8Rng,
@@ -141,6 +145,7 @@ impl<R: Replica> World<R> {
             wall: Clock::new(Time::ZERO, BEGINNING),
             monotonic: Clock::new(Time::ZERO, Time::ZERO),
             fsyncs: RngStream::Fsync(id).stream(seed),
+            sync_ends: None,
             timing: RngStream::Clock(id).stream(seed),
             resumes: RngStream::Resume(id).stream(seed),
             crashes: RngStream::Crash(id).stream(seed),
@@ -167,6 +172,7 @@ impl<R: Replica> World<R> {
             notices: Vec::new(),
             armed: Vec::new(),
             trace: Trace::new(options.trace_lines),
+            activity: ActivityLog::default(),
             violations: Vec::new(),
             outputs: Vec::new(),
             options,
@@ -256,6 +262,38 @@ impl<R: Replica> World<R> {
     /// Takes the changes of role and the halts at armed failpoints since the last call.
     pub fn take_notices(&mut self) -> Vec<(Time, NodeId, ReplicaEvent)> {
         std::mem::take(&mut self.notices)
+    }
+
+    /// Records from now on what the nodes do.
+    pub fn record_activity(&mut self) {
+        self.activity.is_on = true;
+    }
+
+    /// Makes [`run_until_news`](World::run_until_news) return after each step that sends or receives a message with one
+    /// of these names. Activity must be recorded.
+    pub fn await_messages(&mut self, names: Vec<String>) {
+        self.activity.awaited = names;
+    }
+
+    /// Takes the activities since the last call.
+    pub fn take_activity(&mut self) -> impl Iterator<Item = Activity> {
+        self.activity.has_news = false;
+        self.activity.activities.drain(..)
+    }
+
+    /// Draws all later delays, losses and effects of crashes from another seed. Events that are scheduled keep their
+    /// times, and replicas keep their own random timeouts.
+    pub fn reseed(&mut self, seed: u64) {
+        self.seed = seed;
+        self.network.reseed(seed);
+        self.clients.reseed(seed);
+
+        for node in &mut self.nodes {
+            node.fsyncs = RngStream::Fsync(node.id).stream(seed);
+            node.timing = RngStream::Clock(node.id).stream(seed);
+            node.resumes = RngStream::Resume(node.id).stream(seed);
+            node.crashes = RngStream::Crash(node.id).stream(seed);
+        }
     }
 
     /// Returns the last trace lines, as text.

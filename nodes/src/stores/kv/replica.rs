@@ -21,6 +21,7 @@ use crate::replica::bugs::Bug;
 use crate::replica::encoding::digest;
 use crate::replica::replicated_log::{Entry, Index, LogConfig, LogEffect, Position, ReplicatedLog, Term};
 use crate::replica::request_id::RequestId;
+use crate::replica::variant_name;
 use crate::replica::{self, ClientId, Input, NodeId, ReplicaEvent, Time};
 use crate::storage::log_growth::LogGrowth;
 use crate::storage::snapshot::Snapshots;
@@ -431,6 +432,13 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
     type Message = KvMessage<L::Message>;
     type Request = KvRequest;
     type Reply = KvReply;
+
+    fn message_name(&self, message: &Self::Message) -> String {
+        match message {
+            KvMessage::Log(message) => L::message_name(message),
+            other => variant_name(other),
+        }
+    }
 
     fn recover(config: KvConfig, now: Time, Recovered { records, pieces, .. }: Recovered<L::Record>) -> Self {
         let log_config = LogConfig {

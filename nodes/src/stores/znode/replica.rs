@@ -10,6 +10,7 @@ use super::service::{ServiceEffect, ZkService};
 use super::txn::ZkState;
 use crate::protocols::zab::{self, Zab};
 use crate::replica::encoding::digest;
+use crate::replica::variant_name;
 use crate::replica::{Input, NodeId, Output, Replica, ReplicaEvent, Time};
 use crate::storage::snapshot::{PIECE_BYTES, Snapshots, TransferEffect, TransferMessage};
 use crate::storage::wal::Recovered;
@@ -226,6 +227,13 @@ impl Replica for ZkReplica {
     type Message = ZkMessage;
     type Request = ZkRequest;
     type Reply = ZkReply;
+
+    fn message_name(&self, message: &ZkMessage) -> String {
+        match message {
+            ZkMessage::Zab(message) => message.name(),
+            other => variant_name(other),
+        }
+    }
 
     fn recover(config: ZkConfig, now: Time, Recovered { records, pieces, .. }: Recovered<zab::ZabRecord>) -> ZkReplica {
         let zab = Zab::recover(config.zab.clone(), now, records);

@@ -43,6 +43,7 @@ use crate::replica::bugs::Bug;
 use crate::replica::info::ReplicaInfo;
 use crate::replica::replicated_log::ReplicatedLog;
 use crate::replica::request_id::RequestId;
+use crate::replica::variant_name;
 use crate::replica::{NodeId, Time};
 use crate::service::{Handled, HttpRequest, Io, Probe, Service};
 
@@ -165,6 +166,13 @@ impl Service for Consul {
     type Message = ConsulMessage;
     type Record = RaftRecord;
     type Timer = ConsulTimer;
+
+    fn message_name(message: &ConsulMessage) -> String {
+        match message {
+            ConsulMessage::Raft(message) => variant_name(&message.body),
+            other => variant_name(other),
+        }
+    }
 
     fn recover(io: &mut Io<Self>, records: Vec<RaftRecord>) -> Result<Self, String> {
         io.after(SWEEP_INTERVAL, ConsulTimer::Sweep);

@@ -38,6 +38,7 @@ use crate::replica::bugs::Bug;
 use crate::replica::info::ReplicaInfo;
 use crate::replica::replicated_log::ReplicatedLog;
 use crate::replica::request_id::RequestId;
+use crate::replica::variant_name;
 use crate::replica::{NodeId, Time};
 use crate::service::{Handled, HttpRequest, HttpResponse, Io, Probe, Service};
 
@@ -84,6 +85,13 @@ impl Service for Nacos {
     type Message = NacosMessage;
     type Record = RaftRecord;
     type Timer = NacosTimer;
+
+    fn message_name(message: &NacosMessage) -> String {
+        match message {
+            NacosMessage::Raft(message) => variant_name(&message.body),
+            other => variant_name(other),
+        }
+    }
 
     fn recover(io: &mut Io<Self>, records: Vec<RaftRecord>) -> Result<Self, String> {
         Ok(Nacos { raft: Replicated::recover(io, records), distro: Distro::start(io), listeners: Watchers::new() })

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use super::super::activity::ActivityKind;
 use super::super::trace::TraceLine;
 use super::World;
 use crate::replica::failpoint::Failpoint;
@@ -64,6 +65,7 @@ impl<R: Replica> World<R> {
 
         process.stopped = Some(VecDeque::new());
         self.trace.note(self.now, Some(id), || TraceLine::Halted(point));
+        self.activity.note(self.now, id, || ActivityKind::Reported(ReplicaEvent::Reached(point)));
         self.notices.push((self.now, id, ReplicaEvent::Reached(point)));
     }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+use super::super::activity::ActivityKind;
 use super::super::chaos::Crash;
 use super::super::clock::{BEGINNING, Clock, ClockId, Jump};
 use super::super::disk::DiskFaults;
@@ -17,6 +18,9 @@ use super::super::violation::ViolationKind;
 use super::{Death, Process, ProcessInput, Processor, SimNode, World, panic_message};
 use crate::replica::{ClientId, NodeId, Replica};
 use crate::runtime::outbox::Outbox;
+
+/// An fsync that would still take longer when its disk is healed is stalled, and not just slow.
+const STALL: Duration = Duration::from_secs(1);
 
 impl<R: Replica> World<R> {
     /// Crashes a node. If it is down, a power loss still takes its page cache.
@@ -65,6 +69,8 @@ impl<R: Replica> World<R> {
         let count = stored.records.len();
         self.trace.note(self.now, Some(node), || TraceLine::Started { incarnation, records: count });
 
+        self.activity.note(self.now, node, || ActivityKind::Started);
+
         let config = (self.configure)(node, incarnation, wall);
         match catch_unwind(AssertUnwindSafe(|| R::recover(config, shows, stored))) {
             Ok(replica) => {
@@ -90,6 +96,7 @@ impl<R: Replica> World<R> {
     pub(super) fn die(&mut self, at: usize, death: Death) {
         let id = self.nodes[at].id;
         self.trace.note(self.now, Some(id), || TraceLine::Died(death));
+        self.activity.note(self.now, id, || ActivityKind::Died);
 
         if self.leader == Some(id) {
             self.leader = None;
@@ -97,6 +104,7 @@ impl<R: Replica> World<R> {
 
         let node = &mut self.nodes[at];
         node.death = Some(death);
+        node.sync_ends = None;
 
         // A process that ends by itself leaves its page cache behind, as a killed one does.
         let how = match death {
@@ -229,6 +237,12 @@ impl<R: Replica> World<R> {
     pub fn disk(&mut self, node: NodeId, faults: DiskFaults) {
         let at = self.index(node);
         self.nodes[at].disk.set(faults);
+
+        // As on real processes, a stall of the disk ends with its fault.
+        let is_stalled = self.nodes[at].sync_ends.is_some_and(|end| end > self.now + STALL);
+        if is_stalled && faults.slower == 0 {
+            self.end_sync_at(at, self.now);
+        }
         self.trace.note(self.now, Some(node), || TraceLine::Disk(faults));
     }
 

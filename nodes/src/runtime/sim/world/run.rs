@@ -17,14 +17,14 @@ impl<R: Replica> World<R> {
     }
 
     /// Runs until [`take_arrivals`](World::take_arrivals) or [`take_notices`](World::take_notices) would return
-    /// something, or until that time.
+    /// something, until an [awaited message](World::await_messages), or until that time.
     ///
     /// # Errors
     /// The first violation of an invariant, if violations end the run. All later calls return it, too.
     // Other crates then use the copies of `crate::event_loops` instead of compiling their own.
     #[inline(never)]
     pub fn run_until_news(&mut self, limit: Time) -> Result<(), Violation> {
-        self.run_to(limit, |world| !world.arrivals.is_empty() || !world.notices.is_empty())
+        self.run_to(limit, |world| !world.arrivals.is_empty() || !world.notices.is_empty() || world.activity.has_news)
     }
 
     /// Runs until the condition holds, which is checked after each event.
@@ -95,7 +95,9 @@ impl<R: Replica> World<R> {
             }
             SimEvent::Synced { node, incarnation } => {
                 // The fsync of an earlier incarnation says nothing about the writes of this one.
-                if self.node(node).incarnation == incarnation {
+                // One that was cut short has returned already.
+                let machine = self.node(node);
+                if machine.incarnation == incarnation && machine.sync_ends == Some(self.now) {
                     self.synced(self.index(node));
                 }
             }

@@ -3,13 +3,14 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
+use super::super::activity::ActivityKind;
 use super::super::disk::FsyncError;
 use super::super::options::Transport;
 use super::super::trace::TraceLine;
 use super::super::violation::ViolationKind;
 use super::failpoints::count_hit;
 use super::{Death, ProcessInput, SimEvent, SimNode, World, encode_and_decode, live, panic_message};
-use crate::replica::{Input, NodeId, Output, Replica, ReplicaEvent};
+use crate::replica::{Input, NodeId, Output, Replica, ReplicaEvent, Time};
 use crate::runtime::outbox::{PushResult, ReadyOutput};
 
 /// Minimum time until a tick. Virtual time must advance even if a replica requests a tick at once.
@@ -57,6 +58,7 @@ impl<R: Replica> World<R> {
                 }
 
                 self.trace.note(self.now, Some(node.id), || TraceLine::Tick);
+                self.activity.note(self.now, node.id, || ActivityKind::TimedOut);
                 Input::Tick
             }
             ProcessInput::Message { from, message, bytes } => {
@@ -66,16 +68,20 @@ impl<R: Replica> World<R> {
                 };
 
                 self.trace.note(self.now, Some(node.id), || TraceLine::Message { from, message: message.clone() });
+                let received = || ActivityKind::Received { name: process.replica.message_name(&message), from };
+                self.activity.note(self.now, node.id, received);
                 self.spend(at, self.options.processor.of_bytes(bytes));
                 Input::Message { from, message }
             }
             ProcessInput::Request { client, request } => {
                 self.trace.note(self.now, Some(node.id), || TraceLine::Request { client, request: request.clone() });
+                self.activity.note(self.now, node.id, || ActivityKind::Requested);
                 Input::Request { client, request }
             }
             ProcessInput::Persisted(upto) => {
                 process.outbox.persisted(upto);
                 self.trace.note(self.now, Some(node.id), || TraceLine::Persisted(upto));
+                self.activity.note(self.now, node.id, || ActivityKind::SyncReturned);
                 self.release(at);
                 if self.is_stopped(at) {
                     // A failpoint after the write has halted the replica.
@@ -161,8 +167,17 @@ impl<R: Replica> World<R> {
     fn emit(&mut self, at: usize, ready: ReadyOutput<R>) {
         let id = self.nodes[at].id;
         match ready {
-            ReadyOutput::Output(Output::Send { to, message }) => self.send(id, to, message),
-            ReadyOutput::Output(Output::Reply { client, reply }) => self.send_reply(id, client, reply),
+            ReadyOutput::Output(Output::Send { to, message }) => {
+                if let Some(process) = &self.nodes[at].process {
+                    let sent = || ActivityKind::Sent { name: process.replica.message_name(&message), to };
+                    self.activity.note(self.now, id, sent);
+                }
+                self.send(id, to, message);
+            }
+            ReadyOutput::Output(Output::Reply { client, reply }) => {
+                self.activity.note(self.now, id, || ActivityKind::Replied);
+                self.send_reply(id, client, reply);
+            }
             ReadyOutput::Output(Output::Event(event)) => self.observe(id, event),
             ReadyOutput::Output(Output::Persist(_) | Output::Rewrite(_)) => {}
             ReadyOutput::Halt(point) => self.halt(at, point),
@@ -205,6 +220,7 @@ impl<R: Replica> World<R> {
             self.notices.push((self.now, node, event.clone()));
         }
 
+        self.activity.note(self.now, node, || ActivityKind::Reported(event.clone()));
         let agreed = self.agreement.check(node, &event);
         self.trace.note(self.now, Some(node), || TraceLine::Event(event));
 
@@ -214,23 +230,31 @@ impl<R: Replica> World<R> {
     }
 
     pub(super) fn sync(&mut self, at: usize) {
-        let SimNode { disk, incarnation, id, fsyncs, process: Some(_), .. } = &mut self.nodes[at] else { return };
+        let SimNode { disk, id, fsyncs, process: Some(_), .. } = &mut self.nodes[at] else { return };
         if disk.begin_sync() {
             let end = self.now + self.options.fsync.draw(fsyncs) * (1 + disk.faults().slower);
-            let what = SimEvent::Synced { node: *id, incarnation: *incarnation };
-            self.schedule(end, what);
+            self.activity.note(self.now, *id, || ActivityKind::SyncBegan);
+            self.end_sync_at(at, end);
         }
+    }
+
+    /// Sets the time at which the running fsync of a node returns.
+    pub(super) fn end_sync_at(&mut self, at: usize, end: Time) {
+        let node = &mut self.nodes[at];
+        node.sync_ends = Some(end);
+        self.events.push(end, SimEvent::Synced { node: node.id, incarnation: node.incarnation });
     }
 
     /// Ends an fsync. It ends even while the process is stopped; only the notification waits.
     pub(super) fn synced(&mut self, at: usize) {
-        let SimNode { disk, id, incarnation, process, .. } = &self.nodes[at];
+        let SimNode { disk, process, .. } = &self.nodes[at];
 
         // As in the driver, a write to a full disk waits and is tried again.
         if disk.faults().full && process.is_some() {
-            return self.schedule(self.now + DISK_RETRY, SimEvent::Synced { node: *id, incarnation: *incarnation });
+            return self.end_sync_at(at, self.now + DISK_RETRY);
         }
 
+        self.nodes[at].sync_ends = None;
         let what = match self.nodes[at].disk.end_sync() {
             Ok(upto) => ProcessInput::Persisted(upto),
             Err(FsyncError) => ProcessInput::FsyncFailed,

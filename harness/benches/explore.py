@@ -1,0 +1,214 @@
+"""Measures how soon `grudge explore` finds defects that it is told nothing about.
+
+    explore.py GRUDGE sim      every planted bug in simulation, with each mechanism added in turn
+    explore.py GRUDGE real     ten planted bugs on real processes, without failpoints
+    explore.py GRUDGE museum   the rows of the museum that have a script, without it
+
+It prints a table in Markdown. Each finished campaign is appended to the file of --results, and is not run again.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import math
+import os
+import re
+import statistics
+import subprocess
+import sys
+import tempfile
+import tomllib
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Any
+
+HARNESS = Path(__file__).resolve().parent.parent
+
+# Each column adds a mechanism to the one before it.
+COLUMNS = {
+    "usual faults": "settings,episodes,cues,variations,continuations",
+    "+ settings": "episodes,cues,variations,continuations",
+    "+ episodes": "cues,variations,continuations",
+    "+ cues": "variations,continuations",
+    "+ variations": "continuations",
+    "+ continuations": "",
+}
+
+REAL_BUGS = [
+    "raft-stale-read",
+    "raft-no-fsync",
+    "raft-vote-lost",
+    "kv-index-early",
+    "zab-skip-trunc",
+    "zab-snap-memory",
+    "zab-epoch-before-log",
+    "paxos-own-value",
+    "multi-paxos-old-vote",
+    "consul-stale-fallback",
+]
+
+BUDGETS = {"sim": 60, "real": 300, "museum": 900}
+
+
+@dataclass(frozen=True)
+class Campaign:
+    """One search for one defect."""
+
+    mode: str
+    row: str
+    column: str
+    seed: int
+    budget: int
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """The result of a campaign. `seconds` is None if it found nothing."""
+
+    seconds: float | None
+    runs: int
+    symptom: str
+
+
+def systems_by_bug() -> dict[str, str]:
+    """Returns the first system that has each planted bug."""
+    systems: dict[str, str] = {}
+    for path in sorted((HARNESS.parent / "nodes" / "systems").glob("*.toml")):
+        system = tomllib.loads(path.read_text())
+        for bug in system.get("bugs", []) if "like" not in system else []:
+            systems.setdefault(bug, system["name"])
+    return systems
+
+
+def scripted_rows() -> list[str]:
+    tests = sorted((HARNESS / "museum").glob("*/test.toml"))
+    return [test.parent.name for test in tests if "script" in tomllib.loads(test.read_text())]
+
+
+def arguments(campaign: Campaign) -> list[str]:
+    """Returns the arguments of `grudge explore`."""
+    common = ["--seed", str(campaign.seed), "--budget", f"{campaign.budget}s", "--shrink", "0s", "--fresh", "--json", "-q"]
+    if campaign.mode == "museum":
+        return [campaign.row, "--until-failure", *common]
+
+    planted = [systems_by_bug()[campaign.row], "--bug", campaign.row, "--until-failure", *common]
+    if campaign.mode == "real":
+        return [*planted, "--real", "--without", "failpoints"]
+
+    without = COLUMNS[campaign.column]
+    return [*planted, "--jobs", "1", *(["--without", without] if without else [])]
+
+
+def is_expected(row: str, sign: dict[str, Any]) -> bool:
+    """Returns true if a run shows the finding of a row of the museum, with the row's evidence in a log."""
+    described = tomllib.loads((HARNESS / "museum" / row / "row.toml").read_text())
+    expected = described["expect"] if isinstance(described["expect"], list) else [described["expect"]]
+
+    run = Path(sign["run"])
+    checks = json.loads((run / "results.json").read_text())["judgements"]
+    names = set()
+    for check in (check for check in checks if "witness" in check and not check["finding"]):
+        anomalies = [check.get("anomaly"), *(further["anomaly"] for further in check.get("further", []))]
+        names |= {check["checker"], *(f"{check['checker']}: {anomaly}" for anomaly in anomalies)}
+
+    logs = (log.read_text(errors="replace") for log in run.glob("nodes/*/log"))
+    has_evidence = "evidence" not in described or any(re.search(described["evidence"], log) for log in logs)
+    return not names.isdisjoint(expected) and has_evidence
+
+
+def search(grudge: str, campaign: Campaign, store: str) -> tuple[dict[str, Any], float]:
+    """Runs a campaign, and returns its report and its processor time."""
+    command = [grudge, "explore", *arguments(campaign), "--store", store]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
+        assert process.stdout is not None
+        output = process.stdout.read()
+        _, status, usage = os.wait4(process.pid, 0)
+
+    if os.waitstatus_to_exitcode(status) not in (0, 1, 2):
+        sys.exit(f"this command has failed: {' '.join(command)}")
+    return json.loads(output), usage.ru_utime + usage.ru_stime
+
+
+def measure(grudge: str, campaign: Campaign, keep: str | None) -> Outcome:
+    with tempfile.TemporaryDirectory() as temporary:
+        report, processor = search(grudge, campaign, keep or temporary)
+        signs = [sign for defect in report["defects"] for sign in defect["signs"]]
+        hits = [sign for sign in signs if campaign.mode != "museum" or is_expected(campaign.row, sign)]
+
+    symptom = ": ".join(filter(None, map((hits or signs)[0]["symptoms"][0].get, ["check", "anomaly"]))) if signs else ""
+    if not hits:
+        return Outcome(None, report["coverage"]["runs"], symptom)
+    return Outcome(processor if campaign.mode == "sim" else hits[0]["seconds"], hits[0]["first-run"], symptom)
+
+
+def median(outcomes: list[Outcome]) -> float:
+    return statistics.median(math.inf if outcome.seconds is None else outcome.seconds for outcome in outcomes)
+
+
+def cell(outcomes: list[Outcome]) -> str:
+    """Formats the median, with the number of hits unless all campaigns had one."""
+    hits = sum(outcome.seconds is not None for outcome in outcomes)
+    time = "–" if math.isinf(median(outcomes)) else f"{median(outcomes):.1f}"
+    return time if hits in (0, len(outcomes)) else f"{time} ({hits} of {len(outcomes)})"
+
+
+def print_table(rows: list[str], columns: list[str], outcomes: dict[Campaign, Outcome]) -> None:
+    def of(row: str, column: str) -> list[Outcome]:
+        return [outcome for campaign, outcome in outcomes.items() if (campaign.row, campaign.column) == (row, column)]
+
+    print("| defect | " + " | ".join(columns) + " |")
+    print("|---|" + "---:|" * len(columns))
+    for row in rows:
+        print(f"| `{row}` | " + " | ".join(cell(of(row, column)) for column in columns) + " |")
+
+    found = (sum(math.isfinite(median(of(row, column))) for row in rows) for column in columns)
+    print("| **found** | " + " | ".join(f"{count} of {len(rows)}" for count in found) + " |")
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("grudge")
+    parser.add_argument("mode", choices=BUDGETS)
+    parser.add_argument("--only", nargs="+", help="these bugs or rows")
+    parser.add_argument("--columns", nargs="+", choices=COLUMNS, default=list(COLUMNS))
+    parser.add_argument("--campaigns", type=int, default=5)
+    parser.add_argument("--first-seed", type=int, default=1)
+    parser.add_argument("--budget", type=int, help="seconds of each campaign")
+    parser.add_argument("--jobs", type=int, help="campaigns at a time")
+    parser.add_argument("--results", type=Path, default=Path(os.devnull))
+    parser.add_argument("--keep", help="a store in which to keep the failing runs")
+    return parser.parse_args()
+
+
+def main() -> None:
+    options = parse_arguments()
+    all_rows = {"sim": list(systems_by_bug()), "real": REAL_BUGS, "museum": scripted_rows()}
+    rows = options.only or all_rows[options.mode]
+    columns = options.columns if options.mode == "sim" else ["seconds"]
+    budget = options.budget or BUDGETS[options.mode]
+
+    seeds = range(options.first_seed, options.first_seed + options.campaigns)
+    campaigns = [Campaign(options.mode, row, column, seed, budget) for seed in seeds for column in columns for row in rows]
+
+    lines = map(json.loads, options.results.read_text().splitlines() if options.results.exists() else [])
+    earlier = {Campaign(**line["campaign"]): Outcome(**line["outcome"]) for line in lines}
+
+    def outcome_of(campaign: Campaign) -> Outcome:
+        if campaign in earlier:
+            return earlier[campaign]
+
+        outcome = measure(options.grudge, campaign, options.keep)
+        with options.results.open("a") as file:
+            print(json.dumps({"campaign": asdict(campaign), "outcome": asdict(outcome)}), file=file)
+        return outcome
+
+    # A search on real processes fills the machine by itself.
+    with ThreadPoolExecutor(options.jobs or (os.cpu_count() if options.mode == "sim" else 1)) as pool:
+        outcomes = dict(zip(campaigns, pool.map(outcome_of, campaigns), strict=True))
+    print_table(rows, columns, outcomes)
+
+
+if __name__ == "__main__":
+    main()

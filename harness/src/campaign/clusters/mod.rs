@@ -1,0 +1,230 @@
+//! Runs on real processes side by side, each as a `grudge test` process that ends when this one does.
+
+mod load;
+
+use std::fs::{self, File};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, ExitStatus, Output};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, anyhow};
+use nix::sys::prctl;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use super::trials::Budget;
+use crate::console::exit::Failure;
+use crate::console::interrupt;
+use crate::report::Results;
+use crate::run::{FinishedRun, subprocess};
+use crate::spec::{self, TestSpec};
+use crate::store::{self, RunFolder};
+use load::MachineLoad;
+
+/// Interval between two looks at the processes.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// A process is killed if it takes so much longer than its test may.
+const TIME_MARGIN: Duration = Duration::from_secs(300);
+/// The files with the standard output and error of a process.
+const OUTPUTS: [&str; 2] = ["stdout", "stderr"];
+
+/// A source of tests that learns from their runs.
+pub(crate) trait Campaign {
+    /// Returns the next test; none if there is none for now. The campaign ends when no run is under way then.
+    fn next(&mut self) -> Option<Job>;
+
+    /// Takes the result of a test. Its folder is removed afterwards, unless it was [kept](keep).
+    fn absorb(&mut self, job: Job, outcome: Result<FinishedRun, Failure>) -> Result<(), Failure>;
+
+    /// Returns true if the runs that are under way are no longer needed.
+    fn is_over(&self) -> bool {
+        false
+    }
+}
+
+/// A test to be run.
+#[derive(Clone)]
+pub(crate) struct Job {
+    pub(crate) spec: TestSpec,
+    /// Further arguments of `grudge test`.
+    pub(crate) arguments: Vec<String>,
+    /// A number by which its campaign knows it.
+    pub(crate) label: usize,
+}
+
+impl Job {
+    pub(crate) fn new(spec: TestSpec, label: usize) -> Job {
+        Job { spec, arguments: Vec::new(), label }
+    }
+}
+
+/// The clusters of this machine.
+pub(crate) struct Clusters {
+    /// The folder for runs that are under way.
+    scratch: PathBuf,
+    /// The number of runs at a time; as many as the machine carries if absent.
+    jobs: Option<usize>,
+    load: MachineLoad,
+    started: u64,
+    /// The time that the last run took beyond its main phase.
+    overhead: Duration,
+    /// The most runs that were under way at a time.
+    pub(crate) widest: usize,
+}
+
+struct RunningJob {
+    job: Job,
+    child: Child,
+    store: PathBuf,
+    began: Instant,
+    is_interrupted: bool,
+}
+
+impl Clusters {
+    pub(crate) fn new(scratch: PathBuf, jobs: Option<usize>) -> Clusters {
+        Clusters { scratch, jobs, load: MachineLoad::new(), started: 0, overhead: Duration::ZERO, widest: 0 }
+    }
+
+    /// Runs the tests of a campaign, as long as they can be expected to end within the budget.
+    pub(crate) fn run(&mut self, campaign: &mut dyn Campaign, budget: Budget) -> Result<(), Failure> {
+        let mut running: Vec<RunningJob> = Vec::new();
+        let mut has_time = true;
+
+        loop {
+            let is_over = campaign.is_over() || interrupt::requested();
+            if is_over {
+                running.iter_mut().for_each(RunningJob::interrupt);
+            }
+
+            if has_time && !is_over && self.has_room(running.len()) {
+                match campaign.next() {
+                    Some(job) if budget.fits(spec::to_std(job.spec.time) + self.overhead) => {
+                        running.push(self.start(job)?);
+                        self.widest = self.widest.max(running.len());
+                    }
+                    Some(_) => has_time = false,
+                    None => {}
+                }
+            }
+
+            if running.is_empty() {
+                return Ok(());
+            }
+
+            std::thread::sleep(POLL_INTERVAL);
+            for index in (0..running.len()).rev() {
+                if let Some(status) = running[index].status()? {
+                    let ended = running.swap_remove(index);
+                    self.finish(ended, status, running.len(), campaign)?;
+                }
+            }
+        }
+    }
+
+    fn has_room(&mut self, running: usize) -> bool {
+        match self.jobs {
+            Some(jobs) => running < jobs,
+            None => self.load.admits(running),
+        }
+    }
+
+    fn start(&mut self, job: Job) -> Result<RunningJob, Failure> {
+        self.started += 1;
+        let store = self.scratch.join(self.started.to_string());
+        let mut command = subprocess::command(&job.spec, &store)?;
+
+        let create = |name: &str| {
+            File::create(store.join(name))
+                .with_context(|| format!("cannot write {}: {}", store.display(), store::ADVICE))
+        };
+        command.args(&job.arguments).stdout(create(OUTPUTS[0])?).stderr(create(OUTPUTS[1])?);
+
+        // In its own process group, so that Ctrl-C reaches it only once, from here.
+        command.process_group(0);
+
+        // SAFETY: between fork and exec only prctl is called, a plain system call.
+        unsafe { command.pre_exec(|| prctl::set_pdeathsig(Signal::SIGKILL).map_err(std::io::Error::from)) };
+
+        let child = command.spawn().context("cannot start `grudge test`")?;
+        Ok(RunningJob { job, child, store, began: Instant::now(), is_interrupted: false })
+    }
+
+    fn finish(
+        &mut self,
+        ended: RunningJob,
+        status: ExitStatus,
+        others: usize,
+        campaign: &mut dyn Campaign,
+    ) -> Result<(), Failure> {
+        let job = &ended.job;
+        let outcome = read_run(&job.spec, &ended.store, status);
+
+        if let Ok(FinishedRun { results, .. }) = &outcome {
+            self.load.learn(results.environment.longest_stall, others);
+
+            // A cluster that does not recover takes much longer than the next one will.
+            let beyond = ended.began.elapsed().saturating_sub(spec::to_std(job.spec.time));
+            self.overhead = if self.overhead.is_zero() { beyond } else { beyond.min(self.overhead * 3 / 2) };
+        }
+
+        // A run that was interrupted before its cluster was up has failed for no other reason.
+        if ended.is_interrupted && outcome.is_err() { Ok(()) } else { campaign.absorb(job.clone(), outcome) }
+    }
+}
+
+impl RunningJob {
+    /// Asks it to end early, with a verdict on what has happened so far.
+    fn interrupt(&mut self) {
+        if !std::mem::replace(&mut self.is_interrupted, true) {
+            // It is not reaped yet, so the number is still its own.
+            let _ = kill(Pid::from_raw(self.child.id().cast_signed()), Signal::SIGINT);
+        }
+    }
+
+    /// Returns its status once it has ended, and kills it if it hangs.
+    fn status(&mut self) -> anyhow::Result<Option<ExitStatus>> {
+        let spec = &self.job.spec;
+        if self.began.elapsed() > spec::to_std(spec.time + spec.recovery) + TIME_MARGIN {
+            self.child.kill().context("cannot end `grudge test`")?;
+        }
+        self.child.try_wait().context("cannot wait for `grudge test`")
+    }
+}
+
+impl Drop for RunningJob {
+    /// Ends a run that an error of its campaign has left behind, and removes its folder.
+    fn drop(&mut self) {
+        if matches!(self.child.try_wait(), Ok(None)) {
+            let _ = self.child.kill().and_then(|()| self.child.wait());
+        }
+
+        if let Err(error) = fs::remove_dir_all(&self.store) {
+            tracing::warn!("cannot remove {}: {error}", self.store.display());
+        }
+
+        // That succeeds with the last of the runs.
+        let _ = self.store.parent().map(fs::remove_dir);
+    }
+}
+
+fn read_run(spec: &TestSpec, store: &Path, status: ExitStatus) -> Result<FinishedRun, Failure> {
+    let [stdout, stderr] = OUTPUTS.map(|name| fs::read(store.join(name)).unwrap_or_default());
+    if status.code().is_none() {
+        return Err(anyhow!("`grudge test` ended without a verdict ({status})").into());
+    }
+
+    let results: Results = subprocess::results(&Output { status, stdout, stderr })?;
+    let folder = store.join(spec.name()).join("latest").canonicalize().context("a run has left no folder")?;
+    Ok(FinishedRun { results, folder: RunFolder::open(&folder)? })
+}
+
+/// Moves the folder of a run into `store`, where it stays, and writes its report for that place.
+pub(crate) fn keep(run: &FinishedRun, store: &Path) -> anyhow::Result<RunFolder> {
+    let kept = RunFolder::create(store, &run.results.test, run.results.started)?;
+    let moved = fs::remove_dir(kept.nodes()).and_then(|()| fs::rename(run.folder.path(), kept.path()));
+    moved.with_context(|| format!("cannot move a run to {}: {}", kept.path().display(), store::ADVICE))?;
+
+    crate::report::rewrite(&kept)?;
+    Ok(kept)
+}

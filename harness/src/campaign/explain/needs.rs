@@ -1,0 +1,173 @@
+//! The faults that a violation on real processes needs, found by leaving out each in turn.
+
+use std::path::Path;
+
+use crate::campaign::clusters::{self, Campaign, Clusters, Job};
+use crate::campaign::shrink::passes;
+use crate::campaign::symptom::Symptom;
+use crate::campaign::trials::Budget;
+use crate::console::exit::Failure;
+use crate::console::interrupt;
+use crate::nemesis::schedule::RecordedFault;
+use crate::nemesis::{Repeat, Schedule, Step, Trigger};
+use crate::report::explanation::{Explanation, Need, Tries};
+use crate::run::FinishedRun;
+use crate::spec::TestSpec;
+use crate::store::RunFolder;
+
+/// A test that takes the same steps several times.
+#[derive(Clone)]
+pub(crate) struct RepeatedTest {
+    /// The test without a script. Its time is that of one round.
+    pub(crate) spec: TestSpec,
+    pub(crate) steps: Vec<Step>,
+    pub(crate) times: usize,
+}
+
+/// Runs tests to see how often they show a symptom.
+pub(crate) struct Attempts<'a> {
+    pub(crate) symptom: &'a Symptom,
+    /// The runs of each test.
+    pub(crate) tries: u32,
+    pub(crate) clusters: &'a mut Clusters,
+    pub(crate) budget: Budget,
+    /// The folder for runs that are kept.
+    pub(crate) store: &'a Path,
+}
+
+/// The runs of one test.
+#[derive(Clone, Default)]
+pub(crate) struct Outcome {
+    pub(crate) tries: Tries,
+    /// The first that has shown the symptom.
+    pub(crate) folder: Option<RunFolder>,
+}
+
+/// A test without one of its parts.
+pub(crate) struct Omission {
+    /// That part, in words.
+    part: String,
+    pub(crate) test: RepeatedTest,
+    pub(crate) outcome: Outcome,
+}
+
+impl RepeatedTest {
+    pub(crate) fn to_spec(&self) -> TestSpec {
+        let mut script = self.steps.clone();
+        if let Some(last) = script.last_mut().filter(|_| self.times > 1) {
+            last.repeat = Some(Repeat::Group { times: self.times, steps: self.steps.len() });
+        }
+
+        let time = self.spec.time * i32::try_from(self.times).unwrap_or(1);
+        TestSpec { script, time, ..self.spec.clone() }
+    }
+
+    /// Leaves out a step. If the next one counts from it, that takes over its wait.
+    pub(crate) fn without_step(&self, index: usize) -> RepeatedTest {
+        let mut steps = self.steps.clone();
+        let removed = steps.remove(index);
+
+        if let Some(next) = steps.get_mut(index)
+            && let Trigger::Previous(delay) = next.when
+        {
+            (next.when, next.within) = match removed.when {
+                Trigger::Calm(wait) => (Trigger::Calm(wait + delay), None),
+                Trigger::Previous(wait) => (Trigger::Previous(wait + delay), None),
+                Trigger::At(time) => (Trigger::At(time + delay), None),
+                other if delay.is_zero() => (other, removed.within),
+                _ => (Trigger::Previous(delay), None),
+            };
+        }
+        RepeatedTest { steps, ..self.clone() }
+    }
+}
+
+/// Explains a recorded run. Returns none if its faults do not show the symptom again.
+pub(crate) fn of_run(
+    spec: &TestSpec,
+    schedule: &Schedule,
+    mut attempts: Attempts<'_>,
+) -> Result<Option<Explanation>, Failure> {
+    let steps = schedule.faults.iter().map(RecordedFault::as_drawn).collect();
+    let mut test =
+        RepeatedTest { spec: TestSpec { faults: Vec::new(), script: Vec::new(), ..spec.clone() }, steps, times: 1 };
+    for (index, _) in schedule.faults.iter().enumerate().rev().filter(|(_, fault)| fault.done.is_none()) {
+        test = test.without_step(index);
+    }
+
+    let whole = attempts.run(vec![test.to_spec()])?.remove(0).tries;
+    match whole.failed {
+        0 => Ok(None),
+        _ if test.steps.is_empty() => Ok(Some(Explanation::Needs { whole, parts: Vec::new() })),
+        _ => Ok(explanation(whole, &omissions(&test, &mut attempts)?)),
+    }
+}
+
+/// Runs a test without each of its faults, and without each of its unusual settings.
+pub(crate) fn omissions(test: &RepeatedTest, attempts: &mut Attempts<'_>) -> Result<Vec<Omission>, Failure> {
+    let steps = test.steps.iter().enumerate().map(|(index, step)| (step.to_string(), test.without_step(index)));
+    let settings = passes::plainer_options(&test.spec).into_iter();
+    let settings = settings.map(|spec| (test.spec.arguments_beyond(&spec), RepeatedTest { spec, ..test.clone() }));
+
+    let parts: Vec<(String, RepeatedTest)> = steps.chain(settings).collect();
+    let outcomes = attempts.run(parts.iter().map(|(_, test)| test.to_spec()).collect())?;
+    Ok(parts.into_iter().zip(outcomes).map(|((part, test), outcome)| Omission { part, test, outcome }).collect())
+}
+
+/// Returns the explanation for a test with these tries, unless there was no time to leave anything out.
+pub(crate) fn explanation(whole: Tries, omissions: &[Omission]) -> Option<Explanation> {
+    let parts = omissions.iter().map(|it| Need { part: it.part.clone(), without: it.outcome.tries }).collect();
+    omissions.iter().any(|it| it.outcome.tries.runs > 0).then_some(Explanation::Needs { whole, parts })
+}
+
+impl Attempts<'_> {
+    /// Runs each test, in turns, so that all get equally many tries if the time ends.
+    pub(crate) fn run(&mut self, tests: Vec<TestSpec>) -> Result<Vec<Outcome>, Failure> {
+        let outcomes = vec![Outcome::default(); tests.len()];
+        let mut round =
+            Round { symptom: self.symptom, tries: self.tries, store: self.store, tests, outcomes, begun: 0 };
+        self.clusters.run(&mut round, self.budget)?;
+        Ok(round.outcomes)
+    }
+}
+
+struct Round<'a> {
+    symptom: &'a Symptom,
+    tries: u32,
+    store: &'a Path,
+    tests: Vec<TestSpec>,
+    outcomes: Vec<Outcome>,
+    begun: usize,
+}
+
+impl Campaign for Round<'_> {
+    fn next(&mut self) -> Option<Job> {
+        let turn = self.begun.checked_div(self.tests.len()).filter(|turn| *turn < self.tries as usize)?;
+        let index = self.begun % self.tests.len();
+        self.begun += 1;
+
+        // The first try has the test's own seed, and so its targets.
+        let spec = &self.tests[index];
+        Some(Job::new(TestSpec { seed: spec.seed ^ turn as u64, ..spec.clone() }, index))
+    }
+
+    fn absorb(&mut self, job: Job, outcome: Result<FinishedRun, Failure>) -> Result<(), Failure> {
+        // A test that could not be run says nothing, and is no try.
+        let Ok(run) = outcome.inspect_err(|failure| tracing::info!("a try could not be run: {failure}")) else {
+            return Ok(());
+        };
+
+        let has_failed =
+            self.symptom.is_among(&Symptom::all(&run.results.judgements, run.results.environment.longest_stall));
+        if !has_failed && interrupt::requested() {
+            return Ok(());
+        }
+
+        let outcome = &mut self.outcomes[job.label];
+        outcome.tries.add(has_failed);
+        if has_failed && outcome.folder.is_none() {
+            outcome.folder = Some(clusters::keep(&run, self.store)?);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,168 @@
+//! Turns the findings of a search into distinct defects, each with a small test and an explanation.
+//!
+//! One defect shows in many ways: each workload has its own checks. A finding is counted to an earlier defect if its run
+//! also has that defect's symptom, or if that defect's faults alone cause it. Every finding keeps its own run all the
+//! same, so a second defect that the same faults expose is not lost.
+
+mod processes;
+mod simulation;
+
+use std::path::Path;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::Serialize;
+
+use super::finding::Finding;
+use super::lab::Lab;
+use super::{Exploration, Progress};
+use crate::campaign::shrink;
+use crate::campaign::symptom::Symptom;
+use crate::campaign::trials::Budget;
+use crate::console::exit::Failure;
+use crate::report::Results;
+use crate::report::explanation::{Explanation, Tries};
+use crate::run::sim;
+use crate::spec::TestSpec;
+use crate::store::{self, RunFolder};
+
+/// A defect, as the report has it.
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Defect {
+    /// The ways in which it has shown, the first one first.
+    pub(super) signs: Vec<Sign>,
+    /// The smallest test that shows it, if one was found in time.
+    pub(super) small: Option<SmallTest>,
+}
+
+/// One way in which a defect has shown.
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct Sign {
+    pub(super) symptoms: Vec<Symptom>,
+    pub(super) workload: String,
+    /// The number of the first run with it.
+    pub(super) first_run: u64,
+    /// The seconds from the beginning of the search to the end of that run.
+    pub(super) seconds: f64,
+    /// The number of runs with it.
+    pub(super) runs: u64,
+    /// The folder of the first.
+    pub(super) run: String,
+}
+
+/// A shrunk test.
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct SmallTest {
+    pub(super) file: String,
+    /// The folder of a run in which it has failed.
+    pub(super) run: String,
+    /// Its runs with other seeds.
+    pub(super) tries: Tries,
+    pub(super) explanation: Option<Explanation>,
+    #[serde(skip)]
+    pub(super) spec: TestSpec,
+}
+
+/// The result of shrinking a finding.
+struct Reduction {
+    spec: TestSpec,
+    folder: RunFolder,
+    tries: Tries,
+    explanation: Option<Explanation>,
+}
+
+/// Groups and shrinks the findings, within the budget. Files are written to `folder`.
+pub(super) fn of(
+    findings: Vec<Finding>,
+    settings: &Exploration<'_>,
+    lab: &mut Lab,
+    folder: &Path,
+    budget: Budget,
+) -> Result<Vec<Defect>, Failure> {
+    let mut defects: Vec<Defect> = Vec::new();
+    let count = findings.len();
+
+    for (index, finding) in findings.into_iter().enumerate() {
+        let sign = Sign::of(&finding, folder)?;
+        if let Some(same) = find_same(&finding, &defects, lab, budget)? {
+            defects[same].signs.push(sign);
+            continue;
+        }
+
+        // Most later findings are signs of the same defect, so the first gets the larger part of the time.
+        let share = if index + 1 == count { budget.left() } else { budget.left() / 3 * 2 };
+        (settings.on_progress)(Progress::Shrinking { symptom: finding.symptom() });
+        let reduction = match lab {
+            _ if share.is_zero() => None,
+            Lab::Simulation { jobs } => simulation::reduce(&finding, *jobs, share, folder)?,
+            Lab::Processes(clusters) => processes::reduce(&finding, clusters, Budget::of(share), folder)?,
+        };
+
+        let file = folder.join(format!("defect-{}.toml", defects.len() + 1));
+        let small = reduction.map(|reduction| SmallTest::write(reduction, &file, lab)).transpose()?;
+        defects.push(Defect { signs: vec![sign], small });
+    }
+
+    Ok(defects)
+}
+
+/// Returns the index of the defect of which a finding is a sign.
+fn find_same(finding: &Finding, defects: &[Defect], lab: &Lab, budget: Budget) -> Result<Option<usize>, Failure> {
+    let shares_symptom = |defect: &Defect| {
+        defect.signs.iter().flat_map(|sign| &sign.symptoms).any(|symptom| finding.all_symptoms.contains(symptom))
+    };
+    if let Some(index) = defects.iter().position(shares_symptom) {
+        return Ok(Some(index));
+    }
+
+    for (index, defect) in defects.iter().enumerate() {
+        if let (Some(small), Lab::Simulation { jobs }) = (&defect.small, lab)
+            && budget.fits(Duration::ZERO)
+            && simulation::is_caused_by(finding, &small.spec, *jobs)?
+        {
+            return Ok(Some(index));
+        }
+    }
+    Ok(None)
+}
+
+impl Sign {
+    /// Describes a finding. A simulated one is run again, to write its folder below `store`.
+    fn of(finding: &Finding, store: &Path) -> Result<Sign, Failure> {
+        let folder = match &finding.folder {
+            Some(folder) => folder.clone(),
+            None => sim::run(&finding.spec)?.save(&finding.spec, Timestamp::now(), store)?.folder,
+        };
+
+        Ok(Sign {
+            symptoms: finding.symptoms.clone(),
+            workload: finding.spec.workload.clone(),
+            first_run: finding.number,
+            seconds: finding.after.as_secs_f64(),
+            runs: finding.runs,
+            run: store::relative(folder.path()),
+        })
+    }
+}
+
+impl SmallTest {
+    fn write(
+        Reduction { spec, folder, tries, explanation }: Reduction,
+        file: &Path,
+        lab: &Lab,
+    ) -> Result<SmallTest, Failure> {
+        let command = if matches!(lab, Lab::Simulation { .. }) { "sim" } else { "test" };
+
+        // This also lays the programs of a bundled test beside the file.
+        spec.write(file)?;
+        store::write(file, shrink::text(&spec, &Results::read(&folder)?.judgements, command)?.as_bytes())?;
+
+        if let Some(explanation) = &explanation {
+            explanation.attach_to(&folder)?;
+        }
+        Ok(SmallTest { file: store::relative(file), run: store::relative(folder.path()), tries, explanation, spec })
+    }
+}

@@ -1,0 +1,44 @@
+//! Findings: the first run with each symptom. Several of them may turn out to be one defect.
+
+use std::time::Duration;
+
+use super::trial::Trial;
+use crate::campaign::symptom::Symptom;
+use crate::nemesis::Schedule;
+use crate::spec::TestSpec;
+use crate::store::RunFolder;
+
+/// A run that has failed in a new way.
+pub(super) struct Finding {
+    /// The symptoms that no run had before, the most telling first; at least one.
+    pub(super) symptoms: Vec<Symptom>,
+    /// All symptoms of the run.
+    pub(super) all_symptoms: Vec<Symptom>,
+    pub(super) spec: TestSpec,
+    pub(super) schedule: Schedule,
+    /// Its folder, if it ran on real processes.
+    pub(super) folder: Option<RunFolder>,
+    /// The number of the run in its search, from 1.
+    pub(super) number: u64,
+    /// The time since the search began.
+    pub(super) after: Duration,
+    /// The number of runs that have failed alike.
+    pub(super) runs: u64,
+}
+
+impl Finding {
+    pub(super) fn new(
+        symptoms: Vec<Symptom>,
+        trial: Trial,
+        folder: Option<RunFolder>,
+        number: u64,
+        after: Duration,
+    ) -> Finding {
+        let Trial { spec, schedule, symptoms: all_symptoms, .. } = trial;
+        Finding { symptoms, all_symptoms, spec, schedule, folder, number, after, runs: 1 }
+    }
+
+    pub(super) fn symptom(&self) -> &Symptom {
+        &self.symptoms[0]
+    }
+}

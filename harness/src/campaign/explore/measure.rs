@@ -1,0 +1,246 @@
+//! Measures a system before the search: a healthy run, an election, and the restart of a node.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use grudge_checkers::history::Kind;
+use jiff::SignedDuration;
+use serde::Serialize;
+
+use super::lab::Lab;
+use super::space::SearchSpace;
+use super::timeline::What;
+use super::trial::Recording;
+use crate::campaign::clusters::{self, Campaign, Job};
+use crate::campaign::symptom::Symptom;
+use crate::campaign::trials::Budget;
+use crate::console::exit::Failure;
+use crate::console::names::value_name;
+use crate::fault::{BackendKind, FaultKind, KillFault, PartitionFault, PartitionShape, Targets};
+use crate::linux::disk::FileCall;
+use crate::nemesis::episodes::TimeScale;
+use crate::nemesis::episodes::cues::Cue;
+use crate::nemesis::{Step, Trigger};
+use crate::run::FinishedRun;
+use crate::spec::{self, TestSpec};
+use crate::store::RunFolder;
+
+/// The lengths of the runs that wait for an election. The second is tried if the first sees none.
+const ELECTION_RUNS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(40)];
+/// The length of the other runs.
+const SHORT_RUN: Duration = Duration::from_secs(5);
+/// The time of a run at which its fault begins.
+const FAULT_BEGINS: Duration = Duration::from_millis(500);
+/// The unit of faults for a system without elections, unless a restart takes longer.
+const DEFAULT_ELECTION: Duration = Duration::from_millis(500);
+/// The smallest unit of faults.
+const MIN_ELECTION: Duration = Duration::from_millis(100);
+
+/// What was measured. Times are in seconds.
+#[derive(Clone, Debug, Default, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Measurements {
+    /// From the start of a node's process until it accepts clients.
+    pub(super) start: Option<f64>,
+    /// From then until an operation succeeds there.
+    pub(super) catch_up: Option<f64>,
+    /// From cutting the leader off until another node leads.
+    pub(super) election: Option<f64>,
+    /// The number of successful operations from one snapshot to the next.
+    pub(super) snapshot_every: Option<u64>,
+}
+
+impl Measurements {
+    pub(super) fn scale(&self, spec: &TestSpec) -> TimeScale {
+        let restart = Duration::from_secs_f64(self.start.unwrap_or_default() + self.catch_up.unwrap_or_default());
+        let election = self.election.map_or(DEFAULT_ELECTION.max(restart), Duration::from_secs_f64);
+        TimeScale {
+            election: election.max(MIN_ELECTION),
+            restart,
+            ttl: spec::to_std(spec.ttl),
+            snapshot_every: self.snapshot_every,
+        }
+    }
+}
+
+/// The kinds of runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Probe {
+    Healthy,
+    Restart,
+    /// With the index of its length.
+    Election(usize),
+}
+
+/// The measuring runs of a system, and their results.
+pub(super) struct Survey<'a> {
+    space: &'a SearchSpace,
+    store: &'a Path,
+    /// All probes, of which so many have begun.
+    probes: Vec<Probe>,
+    begun: usize,
+    pub(super) measurements: Measurements,
+    /// The kinds of faults that this machine cannot inject.
+    pub(super) lacking: Vec<FaultKind>,
+    /// The runs, each with its folder if it has failed on real processes.
+    pub(super) runs: Vec<(Recording, Option<RunFolder>)>,
+}
+
+impl<'a> Survey<'a> {
+    /// Measures a system. Runs on real processes that fail are kept in `store`.
+    pub(super) fn take(space: &'a SearchSpace, lab: &mut Lab, store: &'a Path) -> Result<Survey<'a>, Failure> {
+        let probes = vec![Probe::Healthy];
+        let mut survey = Survey {
+            space,
+            store,
+            probes,
+            begun: 0,
+            measurements: Measurements::default(),
+            lacking: Vec::new(),
+            runs: Vec::new(),
+        };
+
+        survey.probes.extend(space.has(FaultKind::Kill).then_some(Probe::Restart));
+        let can_depose = space.has(FaultKind::Partition) || space.has(FaultKind::Kill);
+        survey
+            .probes
+            .extend((can_depose && space.has_leader() && space.fewest_nodes() > 1).then_some(Probe::Election(0)));
+
+        match lab {
+            Lab::Processes(clusters) => clusters.run(&mut survey, Budget::UNLIMITED)?,
+            Lab::Simulation { .. } => {
+                while let Some(&probe) = survey.probes.get(survey.begun) {
+                    survey.begun += 1;
+                    survey.read(probe, Recording::simulate(survey.test(probe))?, None);
+                }
+            }
+        }
+        Ok(survey)
+    }
+
+    fn test(&self, probe: Probe) -> TestSpec {
+        let (time, script) = match probe {
+            Probe::Healthy => (SHORT_RUN, Vec::new()),
+            Probe::Restart => {
+                let targets = if self.space.has_leader() { Targets::Leader } else { Targets::One };
+                (SHORT_RUN, vec![Step::new(Trigger::At(FAULT_BEGINS), KillFault(targets).into(), SHORT_RUN / 2)])
+            }
+            Probe::Election(attempt) => {
+                // A kill closes connections, which some systems notice long before a timeout.
+                let fault = match self.space.has(FaultKind::Partition) {
+                    true => PartitionFault(PartitionShape::Leader).into(),
+                    false => KillFault(Targets::Leader).into(),
+                };
+                let until = Some(Trigger::Leader { nth: 1, then: Duration::ZERO });
+                let time = ELECTION_RUNS[attempt];
+                (time, vec![Step { until, ..Step::new(Trigger::At(FAULT_BEGINS), fault, time) }])
+            }
+        };
+
+        let time = SignedDuration::try_from(time).unwrap_or_default();
+        let plain = self.space.plain_test();
+
+        // A few hundred operations would be over before the first snapshot.
+        let is_cheap = probe == Probe::Healthy && self.space.backend == BackendKind::Simulation;
+        TestSpec { time: if is_cheap { time * 6 } else { time }, script, ..plain }
+    }
+
+    fn read(&mut self, probe: Probe, run: Recording, folder: Option<RunFolder>) {
+        match probe {
+            Probe::Healthy => self.measurements.snapshot_every = snapshot_interval(&run),
+            Probe::Restart => {
+                self.measurements.start = restart(&run).map(|(began, accepted)| (accepted - began).as_secs_f64());
+                self.measurements.catch_up = catch_up(&run).map(|time| time.as_secs_f64());
+            }
+            Probe::Election(attempt) => {
+                self.measurements.election = election(&run);
+                if self.measurements.election.is_none() && attempt + 1 < ELECTION_RUNS.len() {
+                    self.probes.push(Probe::Election(attempt + 1));
+                }
+            }
+        }
+        self.runs.push((run, folder));
+    }
+}
+
+impl Campaign for Survey<'_> {
+    fn next(&mut self) -> Option<Job> {
+        let probe = *self.probes.get(self.begun)?;
+        let job = Job::new(self.test(probe), self.begun);
+        self.begun += 1;
+
+        // With `all`, the run names the faults that the machine lacks. None is due before it ends.
+        Some(match probe {
+            Probe::Healthy => {
+                let spec = TestSpec { record_files: true, ..job.spec };
+                Job { spec, arguments: ["--faults", "all", "--fault-gap", "1h"].map(str::to_owned).into(), ..job }
+            }
+            _ => job,
+        })
+    }
+
+    fn absorb(&mut self, job: Job, outcome: Result<FinishedRun, Failure>) -> Result<(), Failure> {
+        let probe = self.probes[job.label];
+        let run = match outcome {
+            Ok(run) => run,
+            Err(failure) if probe == Probe::Healthy => return Err(failure),
+            // The machine may lack its fault.
+            Err(failure) => {
+                tracing::warn!("a measurement has failed: {failure}");
+                return Ok(());
+            }
+        };
+
+        self.lacking.extend(&run.results.environment.left_out);
+        let recording = Recording::read(TestSpec { record_files: false, ..job.spec }, &run)?;
+        let has_failed = !Symptom::all(&run.results.judgements, run.results.environment.longest_stall).is_empty();
+        let folder = has_failed.then(|| clusters::keep(&run, self.store)).transpose()?;
+        self.read(probe, recording, folder);
+        Ok(())
+    }
+}
+
+/// Returns the seconds for which the leader was cut off, if the election of another has ended that.
+fn election(run: &Recording) -> Option<f64> {
+    let fault = run.schedule.faults.first().filter(|fault| fault.error.is_none())?;
+    let healed = run.history.events.iter().find(|event| event.kind == Kind::Invoke && event.f.starts_with("stop-"))?;
+    let healed = Duration::from_nanos(healed.time);
+    (healed < spec::to_std(run.spec.time)).then(|| healed.as_secs_f64() - fault.start)
+}
+
+/// Returns the times at which the killed node was started again, and at which it accepted clients.
+fn restart(run: &Recording) -> Option<(Duration, Duration)> {
+    let time = |kind| {
+        let event = run.history.events.iter().find(|event| event.kind == kind && event.f == "stop-kill")?;
+        Some(Duration::from_nanos(event.time))
+    };
+    time(Kind::Invoke).zip(time(Kind::Ok))
+}
+
+/// Returns the time from then until an operation has succeeded at that node.
+fn catch_up(run: &Recording) -> Option<Duration> {
+    let (_, accepted) = restart(run)?;
+    let killed = run.schedule.faults.first()?.done.as_ref()?.node_names();
+    let is_there = |node: Option<&str>| node.is_some_and(|node| killed.contains(&node));
+
+    let (served, _) = run.successes().find(|(at, node)| *at >= accepted && is_there(*node))?;
+    Some(served - accepted)
+}
+
+/// Returns the operations between two snapshots of a healthy node: it says so, or it replaces or adds a file.
+fn snapshot_interval(run: &Recording) -> Option<u64> {
+    let mut counts: BTreeMap<&Cue, u64> = BTreeMap::new();
+    for happening in run.timeline.iter().filter(|happening| happening.node == 0) {
+        let What::Cue(cue) = &happening.what else { continue };
+        let is_snapshot = match cue {
+            Cue::Point(point) => value_name(point).ends_with("snapshot-taken"),
+            Cue::File(call, _) => matches!(call, FileCall::Rename | FileCall::Create),
+            Cue::Observed(_) => false,
+        };
+        *counts.entry(cue).or_default() += u64::from(is_snapshot);
+    }
+
+    let snapshots = counts.into_values().max()?;
+    (run.successes().count() as u64).checked_div(snapshots).filter(|interval| *interval > 0)
+}

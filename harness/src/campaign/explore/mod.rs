@@ -1,0 +1,153 @@
+//! The search for defects that nobody has described.
+//!
+//! 1. It [measures](measure) the system, for the units in which faults are drawn.
+//! 2. The [planner] draws tests from the [space] of workloads, settings and [episodes](crate::nemesis::episodes).
+//! 3. The [search] runs them. From the [timeline] of each run it learns the [occasions] on which nodes do what, and
+//!    whether its [behaviour] is new. Such tests join the [corpus], and the planner varies them.
+//! 4. Runs that fail in a new way are [findings](finding), which are grouped into [defects], shrunk and explained.
+//!
+//! Nothing here knows a particular system or bug.
+
+mod behaviour;
+mod corpus;
+mod coverage;
+mod defects;
+mod finding;
+mod lab;
+pub(super) mod log_template;
+mod measure;
+mod occasions;
+mod planner;
+mod report;
+mod search;
+mod space;
+mod summary;
+mod timeline;
+mod trial;
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+
+use super::clusters::Clusters;
+use super::symptom::Symptom;
+use super::trials::{self, Budget};
+use crate::console::exit::Failure;
+use crate::console::interrupt;
+use crate::fault::BackendKind;
+use crate::store;
+use corpus::Corpus;
+use lab::Lab;
+use measure::Survey;
+pub(crate) use planner::Mechanism;
+use planner::Planner;
+pub(crate) use report::SearchReport;
+use search::Search;
+pub(crate) use space::SearchRequest;
+use space::SearchSpace;
+
+/// The settings of a search.
+pub(crate) struct Exploration<'a> {
+    pub(crate) backend: BackendKind,
+    pub(crate) budget: Duration,
+    /// The most tests to draw.
+    pub(crate) runs: Option<u64>,
+    /// The number of runs at a time; as many as the machine carries if absent.
+    pub(crate) jobs: Option<usize>,
+    pub(crate) until_failure: bool,
+    /// The time for shrinking and explaining; a part of the budget if absent.
+    pub(crate) shrink: Option<Duration>,
+    pub(crate) without: &'a [Mechanism],
+    /// Set to neither read nor write the corpus of the store.
+    pub(crate) fresh: bool,
+    pub(crate) store: &'a Path,
+    pub(crate) on_progress: &'a dyn Fn(Progress<'_>),
+}
+
+/// News of a search.
+pub(crate) enum Progress<'a> {
+    Searching { runs: u64, features: usize, findings: usize },
+    Found { symptom: &'a Symptom, workload: &'a str },
+    Shrinking { symptom: &'a Symptom },
+}
+
+impl Exploration<'_> {
+    /// Searches, and writes the report to a new folder of the store. Ctrl-C ends it early.
+    pub(crate) fn run(&self, request: SearchRequest) -> Result<SearchReport, Failure> {
+        let started = Timestamp::now();
+        let mut space = SearchSpace::new(request, self.backend)?;
+        if self.backend == BackendKind::Processes {
+            space.system.install()?;
+            space.system.installed()?;
+        }
+
+        let began = Instant::now();
+        let budget = Budget::of(self.budget);
+        let family = self.store.join(self.name(&space));
+        let folder = store::create_timestamped(&family, started)?;
+        let corpus_file = family.join("corpus.json");
+        let corpus = if self.fresh { Corpus::default() } else { Corpus::read(&corpus_file)? };
+
+        let mut lab = match self.backend {
+            BackendKind::Simulation => Lab::Simulation { jobs: self.jobs.unwrap_or_else(trials::all_cores) },
+            _ => Lab::Processes(Box::new(Clusters::new(folder.join("running"), self.jobs))),
+        };
+
+        let Survey { measurements, lacking, runs, .. } = Survey::take(&space, &mut lab, &folder)?;
+        space.remove_faults(&lacking, "this machine cannot inject them; `grudge doctor` says why");
+        space.require_faults()?;
+
+        let scale = measurements.scale(space.base());
+        let seed = space.base().seed;
+        let planner = Planner::new(space, scale, corpus, self.without, self.budget / 4);
+        let mut search = Search::new(self, planner, &folder, began);
+        let measuring_runs = runs.len() as u64;
+        for (recording, kept) in runs {
+            search.learn(recording.into_trial(scale), || Ok(kept))?;
+        }
+
+        search.run(&mut lab, budget)?;
+        let searched = began.elapsed();
+        let Search { mut planner, coverage, findings, .. } = search;
+
+        // With a finding near its end, the search takes longer than its budget.
+        findings.iter().rev().for_each(|finding| planner.corpus.add_failure(&finding.spec));
+        let time = self.shrink.unwrap_or(budget.left().max(self.time_for_shrinking()));
+        let defects = defects::of(findings, self, &mut lab, &folder, Budget::of(time))?;
+
+        if !self.fresh {
+            planner.corpus.save(&corpus_file)?;
+        }
+
+        let report = SearchReport {
+            system: planner.space.base().system.to_string(),
+            simulated: lab.backend() == BackendKind::Simulation,
+            started,
+            seed,
+            seconds: searched.as_secs_f64(),
+            side_by_side: lab.width(),
+            without: self.without.to_vec(),
+            interrupted: interrupt::requested(),
+            measuring_runs,
+            measurements,
+            outlook: coverage.outlook(&planner),
+            coverage,
+            defects,
+            folder: store::relative(&folder),
+        };
+        report.save(&folder)?;
+        Ok(report)
+    }
+
+    /// Returns the part of the budget that is kept for shrinking, once there is a finding.
+    fn time_for_shrinking(&self) -> Duration {
+        self.shrink.unwrap_or(self.budget / 3)
+    }
+
+    /// Returns the name of the folder with all searches of a system, and their corpus. Releases share it.
+    fn name(&self, space: &SearchSpace) -> String {
+        let place = if self.backend == BackendKind::Simulation { "sim-" } else { "" };
+        format!("explore-{place}{}", space.system.name)
+    }
+}

@@ -1,0 +1,237 @@
+//! Draws the next test of a search: a new one, a variation of a test of the corpus, or a continuation of one.
+
+use std::time::Duration;
+
+use clap::ValueEnum;
+use grudge_workloads::registry;
+use jiff::SignedDuration;
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use serde::Serialize;
+
+use super::corpus::{Corpus, Entry};
+use super::occasions::Sample;
+use super::space::SearchSpace;
+use crate::cluster::Observation;
+use crate::fault::targets::KnownRoles;
+use crate::fault::{BackendKind, FaultKind};
+use crate::nemesis::episodes::cues::{Cue, Cues, Occasion};
+use crate::nemesis::episodes::{self, Palette, TimeScale};
+use crate::nemesis::{FaultSelector, FaultSet, Step};
+use crate::spec::TestSpec;
+
+/// The length of a run in recoveries, each an election and a restart.
+const RECOVERIES: u32 = 20;
+/// The limits of a run's length. A real cluster takes seconds to start, so its runs are longer.
+const SIMULATED_LENGTHS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(60)];
+const REAL_LENGTHS: [Duration; 2] = [Duration::from_secs(20), Duration::from_secs(60)];
+
+/// A part of the search that can be switched off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Mechanism {
+    /// Other workloads, nodes, rates, keys, sizes and parameters than the usual ones
+    Settings,
+    /// Short faults that overlap, in place of those of `grudge test`
+    Episodes,
+    /// Faults at things that nodes do
+    Cues,
+    /// The cues that only the built-in replicas have: failpoints and messages
+    Failpoints,
+    /// Variations of tests that have shown something new
+    Variations,
+    /// Continuations of simulated runs from a moment at which they showed something new
+    Continuations,
+}
+
+/// The source of a search's tests.
+pub(super) struct Planner {
+    pub(super) space: SearchSpace,
+    pub(super) scale: TimeScale,
+    pub(super) cues: Cues,
+    pub(super) corpus: Corpus,
+    without: Vec<Mechanism>,
+    /// The length of a run.
+    length: Duration,
+    /// Tests that failed in earlier searches, and have not been run again.
+    failures: Vec<TestSpec>,
+    rng: ChaCha8Rng,
+}
+
+impl Planner {
+    /// Creates a planner whose runs on real processes take no longer than `longest`, unless the user says so.
+    pub(super) fn new(
+        space: SearchSpace,
+        scale: TimeScale,
+        corpus: Corpus,
+        without: &[Mechanism],
+        longest: Duration,
+    ) -> Planner {
+        let is_real = space.backend == BackendKind::Processes;
+        let [shortest, most] = if is_real { REAL_LENGTHS } else { SIMULATED_LENGTHS };
+        let length = (RECOVERIES * (scale.election + scale.restart)).clamp(shortest, most);
+        let length = if is_real { length.min(longest) } else { length };
+
+        let mut cues = Cues::default();
+        if is_real && space.fewest_nodes() > 1 {
+            // No run records connections, but a node that comes back has to make them.
+            cues.learn(Occasion::Restart, [&Cue::Observed(Observation::Connection)]);
+        }
+
+        let failures = corpus.failures.iter().rev().filter(|test| test.fits(&space));
+        Planner {
+            failures: failures.map(|test| test.to_spec(&space)).collect(),
+            length: space.given_time().unwrap_or(Duration::from_secs(length.as_secs().max(1))),
+            rng: ChaCha8Rng::seed_from_u64(space.base().seed),
+            without: without.to_vec(),
+            space,
+            scale,
+            cues,
+            corpus,
+        }
+    }
+
+    fn uses(&self, mechanism: Mechanism) -> bool {
+        !self.without.contains(&mechanism)
+    }
+
+    /// Learns on which occasions the nodes of a run have shown which cues.
+    pub(super) fn learn(&mut self, samples: &[Sample]) {
+        let is_inside =
+            |cue: &Cue| matches!(cue, Cue::Point(_) | Cue::Observed(Observation::Sent(_) | Observation::Received(_)));
+        let uses_cues = self.uses(Mechanism::Cues);
+        let uses_inside = self.uses(Mechanism::Failpoints);
+
+        for Sample { occasion, cues } in samples.iter().filter(|_| uses_cues) {
+            self.cues.learn(*occasion, cues.iter().filter(|cue| uses_inside || !is_inside(cue)));
+        }
+    }
+
+    pub(super) fn next(&mut self) -> TestSpec {
+        if let Some(failure) = self.failures.pop() {
+            return failure;
+        }
+
+        let continues = self.uses(Mechanism::Continuations) && self.space.backend == BackendKind::Simulation;
+        let derive = match self.rng.random_range(0..4) {
+            0 if self.uses(Mechanism::Variations) => Planner::variation,
+            1 if continues => Planner::continuation,
+            _ => return self.fresh(),
+        };
+
+        match self.corpus.choose(&self.space, &mut self.rng) {
+            Some(entry) => derive(self, &entry),
+            None => self.fresh(),
+        }
+    }
+
+    fn fresh(&mut self) -> TestSpec {
+        let mut spec = match self.uses(Mechanism::Settings) {
+            true => {
+                let workload = self.next_workload();
+                self.space.draw_settings(workload, self.scale, &mut self.rng)
+            }
+            false => self.space.plain_test(),
+        };
+        spec.seed = self.next_seed();
+
+        if !self.uses(Mechanism::Episodes) {
+            let all = FaultSet::All.choices(self.space.backend, self.space.system.replica).into_iter();
+            let is_used =
+                |it: &FaultSelector| self.uses(Mechanism::Failpoints) || !matches!(it, FaultSelector::AtFailpoint(..));
+            spec.faults = all.filter(|selector| self.space.has(selector.kind()) && is_used(selector)).collect();
+            return spec;
+        }
+
+        spec.time = SignedDuration::try_from(self.length).unwrap_or(spec.time);
+        self.fill(spec, Vec::new(), |palette, rng| palette.episode(rng))
+    }
+
+    /// Repeats the episode in which a feature was new, each time with other changes.
+    fn variation(&mut self, entry: &Entry) -> TestSpec {
+        let script = entry.test.script();
+        let begun = episodes::split(&script[..entry.steps_before]).last().unwrap_or_default();
+
+        let spec = TestSpec { seed: self.next_seed(), ..entry.test.to_spec(&self.space) };
+        self.fill(spec, Vec::new(), |palette, rng| palette.variation(begun, rng))
+    }
+
+    /// Repeats a simulated run exactly up to the moment at which a feature was new, and goes on with other faults.
+    fn continuation(&mut self, entry: &Entry) -> TestSpec {
+        let spec = entry.test.to_spec(&self.space);
+        let faults = self.swarm();
+        let palette = palette(&self.space, &self.cues, self.scale, &faults, &spec);
+
+        let node = format!("n{}", entry.sighting.node.min(spec.nodes - 1) + 1);
+        let mut script = spec.script[..entry.steps_before].to_vec();
+        script.extend(palette.interruption(entry.sighting.at, &node, &mut self.rng));
+
+        // The run ends soon after these faults.
+        let end = entry.sighting.at + 6 * (self.scale.election + self.scale.restart);
+        let time = SignedDuration::from_secs(end.as_secs().cast_signed() + 1);
+        let time = if self.space.given_time().is_some() { spec.time } else { time };
+        self.fill(TestSpec { time, ..spec }, script, |palette, rng| palette.episode(rng))
+    }
+
+    /// Adds episodes to a script until it outlasts the run.
+    fn fill(
+        &mut self,
+        spec: TestSpec,
+        mut script: Vec<Step>,
+        draw: impl Fn(Palette<'_>, &mut ChaCha8Rng) -> Vec<Step>,
+    ) -> TestSpec {
+        const MAX_STEPS: usize = 1_000;
+
+        let faults = self.swarm();
+        let palette = palette(&self.space, &self.cues, self.scale, &faults, &spec);
+
+        // Cues may come sooner than estimated.
+        while palette.length(&script) < spec.time.unsigned_abs() * 5 / 4 && script.len() < MAX_STEPS {
+            script.extend(draw(palette, &mut self.rng));
+        }
+
+        let has_disks = self.space.has(FaultKind::Disk) || self.space.has(FaultKind::Power);
+        let waits_for_files = self.cues.all().any(|cue| matches!(cue, Cue::File(..)));
+        let record_files = self.space.backend == BackendKind::Processes && (has_disks || waits_for_files);
+        TestSpec { script, record_files, ..spec }
+    }
+
+    /// Draws the faults of one run. Leaving some out lets the others meet more often: Groce et al., "Swarm Testing",
+    /// 2012. Those that take nodes away are left out more seldom.
+    fn swarm(&mut self) -> Vec<FaultSelector> {
+        let is_basic =
+            |kind: FaultKind| kind.about().at_failpoints || matches!(kind, FaultKind::Disk | FaultKind::Packets);
+        let mut faults = self.space.faults.clone();
+        faults.retain(|selector| self.rng.random_ratio(if is_basic(selector.kind()) { 3 } else { 1 }, 4));
+        if faults.is_empty() { self.space.faults.clone() } else { faults }
+    }
+
+    /// Returns one of the main workloads, or the next of all in turn.
+    fn next_workload(&mut self) -> String {
+        if self.rng.random_ratio(1, 2) {
+            return self.space.main_workloads().choose(&mut self.rng).cloned().unwrap_or_default();
+        }
+
+        // The turns go on where the last search has stopped.
+        let turn = self.corpus.turns;
+        self.corpus.turns += 1;
+        self.space.workloads[turn % self.space.workloads.len()].clone()
+    }
+
+    fn next_seed(&mut self) -> u64 {
+        u64::from(self.rng.random::<u32>())
+    }
+}
+
+fn palette<'a>(
+    space: &SearchSpace,
+    cues: &'a Cues,
+    scale: TimeScale,
+    faults: &'a [FaultSelector],
+    spec: &TestSpec,
+) -> Palette<'a> {
+    let lock_holder = registry::list().iter().any(|info| info.name == spec.workload && info.takes_locks);
+    let roles = KnownRoles { leader: space.has_leader(), lock_holder };
+    Palette { faults, nodes: spec.nodes, roles, backend: space.backend, scale, cues }
+}

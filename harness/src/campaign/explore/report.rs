@@ -1,0 +1,71 @@
+//! `explore.json`: the result of a search.
+
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use jiff::Timestamp;
+use serde::Serialize;
+
+use super::Mechanism;
+use super::coverage::{Coverage, Outlook};
+use super::defects::Defect;
+use super::measure::Measurements;
+use crate::console::exit::Exit;
+use crate::store;
+
+/// The result of a search.
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct SearchReport {
+    pub(super) system: String,
+    pub(super) simulated: bool,
+    pub(super) started: Timestamp,
+    pub(super) seed: u64,
+    /// The time of the search, without shrinking.
+    pub(super) seconds: f64,
+    /// The most runs at a time.
+    pub(super) side_by_side: usize,
+    pub(super) without: Vec<Mechanism>,
+    pub(super) interrupted: bool,
+    /// The number of runs that only measured the system.
+    pub(super) measuring_runs: u64,
+    pub(super) measurements: Measurements,
+    pub(super) defects: Vec<Defect>,
+    pub(super) coverage: Coverage,
+    pub(super) outlook: Outlook,
+    pub(super) folder: String,
+}
+
+impl SearchReport {
+    /// Returns the reason why the search says nothing although it has found no defect, if so.
+    pub(super) fn doubt(&self) -> Option<&'static str> {
+        let attempted = self.coverage.runs + self.coverage.failed_starts();
+        if self.interrupted {
+            Some("the search was interrupted")
+        } else if self.coverage.runs <= self.measuring_runs && self.coverage.errors.is_empty() {
+            Some("the budget was too short for any run beyond the measurements")
+        } else if 2 * self.coverage.checked_runs() <= attempted || self.coverage.faults.is_empty() {
+            Some("most runs could not be checked, or had no fault")
+        } else {
+            None
+        }
+    }
+
+    pub(crate) fn exit(&self) -> Exit {
+        match self.doubt() {
+            _ if !self.defects.is_empty() => Exit::Invalid,
+            Some(_) => Exit::Unknown,
+            None => Exit::Valid,
+        }
+    }
+
+    pub(crate) fn to_json(&self) -> Result<String> {
+        Ok(serde_json::to_string_pretty(self).context("cannot write the search's report as JSON")? + "\n")
+    }
+
+    /// Writes it to the folder of its search, and points `latest` at that.
+    pub(super) fn save(&self, folder: &Path) -> Result<()> {
+        store::write(&folder.join("explore.json"), self.to_json()?.as_bytes())?;
+        store::point_latest(folder).with_context(|| format!("cannot write {}: {}", folder.display(), store::ADVICE))
+    }
+}

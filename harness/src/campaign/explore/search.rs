@@ -1,0 +1,169 @@
+//! The search itself: draws tests, runs them, and learns from each.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use super::coverage::Coverage;
+use super::finding::Finding;
+use super::lab::Lab;
+use super::planner::Planner;
+use super::trial::{Recording, Trial};
+use super::{Exploration, Progress};
+use crate::campaign::clusters::{self, Campaign, Job};
+use crate::campaign::trials::{self, Budget};
+use crate::console::exit::Failure;
+use crate::run::FinishedRun;
+use crate::spec::TestSpec;
+use crate::store::RunFolder;
+
+/// The number of simulations that are drawn before any is learned from. It does not depend on the machine, and so
+/// neither does the search.
+const BATCH: u64 = 32;
+/// So many tests with a number of nodes must fail to start, and none succeed, before that number is given up.
+const MAX_FAILED_STARTS: u32 = 2;
+
+/// A search that is under way.
+pub(super) struct Search<'a> {
+    settings: &'a Exploration<'a>,
+    pub(super) planner: Planner,
+    pub(super) coverage: Coverage,
+    pub(super) findings: Vec<Finding>,
+    /// The folder for runs that are kept.
+    store: &'a Path,
+    began: Instant,
+    /// The time for the search once it has found something. The rest is for shrinking.
+    with_findings: Budget,
+    /// The number of tests that are left to be drawn.
+    runs_left: u64,
+    /// The tests that could not be run, by their number of nodes.
+    failed_starts: BTreeMap<usize, u32>,
+}
+
+impl<'a> Search<'a> {
+    pub(super) fn new(settings: &'a Exploration<'a>, planner: Planner, store: &'a Path, began: Instant) -> Search<'a> {
+        let with_findings = settings.budget.saturating_sub(settings.time_for_shrinking());
+        Search {
+            settings,
+            planner,
+            coverage: Coverage::default(),
+            findings: Vec::new(),
+            store,
+            began,
+            with_findings: Budget::of(with_findings.saturating_sub(began.elapsed())),
+            runs_left: settings.runs.unwrap_or(u64::MAX),
+            failed_starts: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn run(&mut self, lab: &mut Lab, budget: Budget) -> Result<(), Failure> {
+        match lab {
+            Lab::Simulation { jobs } => self.simulate(*jobs, budget),
+            Lab::Processes(clusters) => clusters.run(self, budget),
+        }
+    }
+
+    fn simulate(&mut self, jobs: usize, budget: Budget) -> Result<(), Failure> {
+        let scale = self.planner.scale;
+        while budget.fits(Duration::ZERO) {
+            let batch: Vec<TestSpec> = (0..BATCH).map_while(|_| self.next_test()).collect();
+            if batch.is_empty() {
+                break;
+            }
+
+            let outcomes = trials::run(0..batch.len() as u64, jobs, budget, |index| {
+                let recording = Recording::simulate(batch[index as usize].clone());
+                Ok(ControlFlow::Continue(recording.map(|recording| recording.into_trial(scale))))
+            })?;
+
+            for (spec, outcome) in batch.iter().zip(outcomes) {
+                match outcome {
+                    Ok(trial) => self.learn(trial, || Ok(None))?,
+                    Err(failure) => self.fail(spec, failure)?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn next_test(&mut self) -> Option<TestSpec> {
+        self.runs_left = self.runs_left.checked_sub(1).filter(|_| !self.is_over())?;
+        Some(self.planner.next())
+    }
+
+    /// Learns from a run. `keep` is called if it is the first with a symptom, and returns its folder if it has one.
+    pub(super) fn learn(
+        &mut self,
+        trial: Trial,
+        keep: impl FnOnce() -> anyhow::Result<Option<RunFolder>>,
+    ) -> Result<(), Failure> {
+        self.planner.learn(&trial.samples);
+
+        // Variations of a failing test would mostly fail again, and crowd out the search for other defects.
+        let is_new = trial.symptoms.is_empty() && self.planner.corpus.absorb(&trial);
+        self.coverage.add(&trial, is_new);
+
+        let is_known = |symptom: &&_| self.findings.iter().any(|finding| finding.symptoms.contains(symptom));
+        let new: Vec<_> = trial.symptoms.iter().filter(|symptom| !is_known(symptom)).cloned().collect();
+
+        if let Some(symptom) = new.first() {
+            (self.settings.on_progress)(Progress::Found { symptom, workload: &trial.spec.workload });
+            self.findings.push(Finding::new(new, trial, keep()?, self.coverage.runs, self.began.elapsed()));
+        } else if let Some(symptom) = trial.symptoms.first() {
+            let same = self.findings.iter_mut().filter(|finding| finding.symptoms.contains(symptom));
+            same.for_each(|finding| finding.runs += 1);
+        }
+
+        let features = self.planner.corpus.features();
+        (self.settings.on_progress)(Progress::Searching {
+            runs: self.coverage.runs,
+            features,
+            findings: self.findings.len(),
+        });
+        Ok(())
+    }
+
+    /// Counts a test that could not be run. That ends the search only if most cannot.
+    fn fail(&mut self, spec: &TestSpec, failure: Failure) -> Result<(), Failure> {
+        tracing::info!("{} could not be run: {failure}", spec.name());
+        self.coverage.add_error(&failure);
+
+        let failed = self.failed_starts.entry(spec.nodes).or_default();
+        *failed += 1;
+
+        let space = &mut self.planner.space;
+        let is_hopeless = *failed >= MAX_FAILED_STARTS && !self.coverage.nodes.contains_key(&spec.nodes);
+        if is_hopeless && spec.nodes != space.base().nodes && space.nodes.iter().any(|(nodes, _)| *nodes == spec.nodes)
+        {
+            space.nodes.retain(|(nodes, _)| *nodes != spec.nodes);
+            space.leave_out(vec![format!("{} nodes", spec.nodes)], "the system does not start with them");
+        }
+
+        match self.coverage.failed_starts() > BATCH + self.coverage.runs {
+            true => Err(failure),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Campaign for Search<'_> {
+    fn next(&mut self) -> Option<Job> {
+        self.next_test().map(|spec| Job::new(spec, 0))
+    }
+
+    fn absorb(&mut self, job: Job, outcome: Result<FinishedRun, Failure>) -> Result<(), Failure> {
+        let run = match outcome {
+            Ok(run) => run,
+            Err(failure) => return self.fail(&job.spec, failure),
+        };
+
+        let trial = Recording::read(job.spec, &run)?.into_trial(self.planner.scale);
+        let store = self.store;
+        self.learn(trial, || clusters::keep(&run, store).map(Some))
+    }
+
+    fn is_over(&self) -> bool {
+        !self.findings.is_empty() && (self.settings.until_failure || !self.with_findings.fits(Duration::ZERO))
+    }
+}

@@ -1,0 +1,166 @@
+//! The result of a search as text.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use super::SearchReport;
+use super::defects::{Defect, Sign};
+use crate::console::names::{counted, quoted};
+use crate::nemesis::Repeat;
+
+/// The most names in one line of the summary. The JSON has all.
+const MAX_NAMES: usize = 8;
+
+impl SearchReport {
+    pub(crate) fn summary(&self) -> String {
+        let mut lines = vec![self.header(), self.measured(), String::new()];
+        lines.extend(self.covered());
+
+        for (index, defect) in self.defects.iter().enumerate() {
+            lines.push(String::new());
+            lines.extend(self.defect(index + 1, defect));
+        }
+
+        lines.push(String::new());
+        lines.push(match (self.defects.len(), self.doubt()) {
+            (0, None) => "verdict: no defect found".to_owned(),
+            (0, Some(doubt)) => format!("verdict: unknown: {doubt}"),
+            (count, _) => format!("verdict: invalid: {}", counted(count, "defect")),
+        });
+        lines.push(format!("report: {}/explore.json\n", self.folder));
+        lines.join("\n")
+    }
+
+    fn header(&self) -> String {
+        let place = if self.simulated { "in simulation" } else { "on real processes" };
+        let runs = counted(self.coverage.runs, "run");
+        format!(
+            "{} {place}: {runs} in {:.0} s, up to {} at a time, seed {}",
+            self.system, self.seconds, self.side_by_side, self.seed
+        )
+    }
+
+    fn measured(&self) -> String {
+        let measured = &self.measurements;
+        let time = |seconds: Option<f64>| seconds.map_or("not seen".to_owned(), |seconds| format!("{seconds:.2} s"));
+        let snapshots =
+            measured.snapshot_every.map_or("not seen".to_owned(), |count| format!("every {count} operations"));
+        format!(
+            "measured: election {}, start {}, catch-up {}, snapshot {snapshots}",
+            time(measured.election),
+            time(measured.start),
+            time(measured.catch_up)
+        )
+    }
+
+    fn covered(&self) -> Vec<String> {
+        let SearchReport { coverage, outlook, .. } = self;
+        let mut lines = vec![
+            format!(
+                "covered: {}, {} successful operations, {} that began at {}",
+                counted(coverage.workloads.len(), "workload"),
+                coverage.operations,
+                counted(coverage.cues.values().sum::<u64>(), "fault"),
+                counted(coverage.cues.len(), "cue"),
+            ),
+            format!("  faults: {}", counts(&coverage.faults)),
+            format!("  runs by nodes: {}", counts(&coverage.nodes)),
+        ];
+        lines.extend(
+            (!coverage.parameters.is_empty()).then(|| format!("  runs by parameter: {}", counts(&coverage.parameters))),
+        );
+
+        let gaps = [
+            ("workloads never checked", &outlook.workloads_not_checked),
+            ("faults never injected", &outlook.faults_not_injected),
+            ("failpoints never reached", &outlook.failpoints_not_reached),
+            ("cues never hit", &outlook.cues_not_hit),
+        ];
+        lines.extend(
+            gaps.iter().filter(|(_, all)| !all.is_empty()).map(|(title, all)| format!("{title}: {}", names(all))),
+        );
+        lines.extend(outlook.left_out.iter().map(|it| format!("left out: {}: {}", names(&it.what), it.why)));
+
+        for (title, setbacks) in [("inconclusive", &coverage.inconclusive), ("could not be run", &coverage.errors)] {
+            lines.extend(
+                setbacks.values().map(|it| format!("{title}: {}, as in: {}", counted(it.runs, "run"), it.example)),
+            );
+        }
+
+        lines.push(format!(
+            "still new: {} of the last {} showed a new feature; {} were seen in {}, and at least about {} are unseen",
+            outlook.recent_runs_with_news,
+            counted(outlook.recent_runs, "run"),
+            outlook.features,
+            counted(outlook.corpus_runs, "run"),
+            outlook.unseen_features,
+        ));
+        lines
+    }
+
+    fn defect(&self, number: usize, Defect { signs, small }: &Defect) -> Vec<String> {
+        let first = &signs[0];
+        let runs: u64 = signs.iter().map(|sign| sign.runs).sum();
+        let mut lines = vec![
+            format!("defect {number}: {}", first.symptoms[0]),
+            format!("  {}", first.symptoms[0].reason),
+            format!(
+                "  in {}, first in run {} after {:.0} s: {}",
+                counted(runs, "run"),
+                first.first_run,
+                first.seconds,
+                first.run
+            ),
+        ];
+
+        let others: Vec<String> =
+            signs.iter().flat_map(|sign: &Sign| &sign.symptoms).skip(1).map(ToString::to_string).collect();
+        lines.extend(
+            (!others.is_empty()).then(|| format!("  seen with it, or caused by the same faults: {}", names(&others))),
+        );
+
+        let Some(small) = small else {
+            let real = if self.simulated { "" } else { " --real" };
+            lines.push(format!("  not shrunk in the time; try: grudge shrink {}{real}", quoted(&first.run)));
+            return lines;
+        };
+
+        let (command, reliability) = match self.simulated {
+            true => ("sim", format!("always fails with its seed, and with {} others", small.tries)),
+            false => ("test", format!("has failed in {} runs", small.tries)),
+        };
+        lines.push(format!("  small test: grudge {command} {}", quoted(&small.file)));
+        lines.push(format!(
+            "    {}, {}, {:#}; {reliability}",
+            small.spec.workload,
+            small.spec.nodes_and_workers(),
+            small.spec.time
+        ));
+        lines.extend(small.spec.parameters.iter().map(|(name, value)| format!("    with {name}={value}")));
+        lines.extend(small.spec.script.iter().enumerate().map(|(index, step)| format!("    {}. {step}", index + 1)));
+
+        if let Some(Repeat::Group { times, .. }) = small.spec.script.last().and_then(|step| step.repeat) {
+            lines.push(format!("    all of that {times} times"));
+        }
+
+        if let Some(explanation) = &small.explanation {
+            lines.push("  what had to happen:".to_owned());
+            lines.extend(explanation.lines().into_iter().map(|line| format!("    {line}")));
+        }
+        lines.push(format!("  report: {}/report.html", small.run));
+        lines
+    }
+}
+
+fn counts(counts: &BTreeMap<impl Display, u64>) -> String {
+    let all: Vec<String> = counts.iter().map(|(name, count)| format!("{name} ({count})")).collect();
+    if all.is_empty() { "none".to_owned() } else { all.join(", ") }
+}
+
+fn names(all: &[String]) -> String {
+    let shown = all[..all.len().min(MAX_NAMES)].join(", ");
+    match all.len().saturating_sub(MAX_NAMES) {
+        0 => shown,
+        more => format!("{shown}, and {more} more"),
+    }
+}

@@ -1,0 +1,95 @@
+//! What the search keeps of one run.
+
+use std::time::Duration;
+
+use grudge_checkers::history::{History, Kind, Process};
+
+use super::behaviour::Behaviour;
+use super::occasions::{self, Sample};
+use super::timeline::{self, Happening};
+use crate::campaign::symptom::Symptom;
+use crate::console::exit::Failure;
+use crate::nemesis::Schedule;
+use crate::nemesis::episodes::TimeScale;
+use crate::report::CheckRecord;
+use crate::run::FinishedRun;
+use crate::run::runner::history_file;
+use crate::run::sim::{self, Study};
+use crate::spec::TestSpec;
+use crate::store::{file_calls, lanes};
+
+/// All that a run has recorded.
+pub(super) struct Recording {
+    pub(super) spec: TestSpec,
+    pub(super) history: History,
+    pub(super) schedule: Schedule,
+    pub(super) timeline: Vec<Happening>,
+    pub(super) judgements: Vec<CheckRecord>,
+    /// The longest stall of the machine, in seconds.
+    stall: f64,
+}
+
+/// The essence of a run.
+pub(super) struct Trial {
+    pub(super) spec: TestSpec,
+    pub(super) schedule: Schedule,
+    pub(super) symptoms: Vec<Symptom>,
+    /// The reason why its operations were not checked, if they were not.
+    pub(super) doubt: Option<String>,
+    pub(super) behaviour: Behaviour,
+    pub(super) samples: Vec<Sample>,
+    pub(super) acknowledged: u64,
+}
+
+impl Recording {
+    /// Runs a test in simulation.
+    pub(super) fn simulate(spec: TestSpec) -> Result<Recording, Failure> {
+        let run = sim::study(&spec, Study { keeps_activity: true, branch: None })?;
+        let timeline = timeline::of_simulation(run.activity, &run.schedule);
+        Ok(Recording {
+            spec,
+            history: run.history,
+            schedule: run.schedule,
+            timeline,
+            judgements: run.judgements,
+            stall: 0.0,
+        })
+    }
+
+    /// Reads the folder of a run on real processes.
+    pub(super) fn read(spec: TestSpec, FinishedRun { results, folder }: &FinishedRun) -> Result<Recording, Failure> {
+        let schedule = Schedule::read(&folder.schedule())?;
+        Ok(Recording {
+            spec,
+            history: history_file::read(&folder.history())?,
+            timeline: timeline::of_processes(&lanes::read(&folder.lanes()), file_calls::read(folder.path()), &schedule),
+            schedule,
+            judgements: results.judgements.clone(),
+            stall: results.environment.longest_stall,
+        })
+    }
+
+    /// Returns the times at which operations have succeeded, each with its node.
+    pub(super) fn successes(&self) -> impl Iterator<Item = (Duration, Option<&str>)> {
+        let succeeded = self.history.events.iter().filter(|event| event.kind == Kind::Ok);
+        let of_clients = succeeded.filter(|event| event.process != Process::Nemesis);
+        of_clients.map(|event| (Duration::from_nanos(event.time), event.node.as_deref()))
+    }
+
+    pub(super) fn into_trial(self, scale: TimeScale) -> Trial {
+        // Steps of a drawn script wait for cues that may not come, which is no flaw of the run.
+        let mut counted = self.judgements.iter().filter(|record| !record.finding && record.checker != "faults");
+        let doubt = counted.find_map(|record| Some(format!("{}: {}", record.checker, record.verdict.reason()?)));
+        let symptoms = Symptom::all(&self.judgements, self.stall);
+
+        Trial {
+            doubt: doubt.filter(|_| symptoms.is_empty()),
+            symptoms,
+            behaviour: Behaviour::of(&self.timeline, self.spec.nodes, &self.spec.workload, &self.history),
+            samples: occasions::samples(&self.timeline, scale),
+            acknowledged: self.successes().count() as u64,
+            spec: self.spec,
+            schedule: self.schedule,
+        }
+    }
+}

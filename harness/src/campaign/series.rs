@@ -1,0 +1,79 @@
+//! A series: one test on real processes with many seeds.
+
+use std::ops::Range;
+use std::path::Path;
+
+use grudge_checkers::verdict::Verdict;
+use serde::Serialize;
+
+use super::clusters::{self, Campaign, Clusters, Job};
+use super::trials::Budget;
+use crate::console::exit::Failure;
+use crate::report::Triage;
+use crate::run::FinishedRun;
+use crate::spec::TestSpec;
+use crate::store;
+
+/// The settings of a series, and its results so far.
+pub(crate) struct Series<'a> {
+    /// The test; its own seed is not used.
+    pub(crate) spec: &'a TestSpec,
+    /// The seeds that have not begun.
+    pub(crate) seeds: Range<u64>,
+    /// Ends the series with the first run that is invalid.
+    pub(crate) until_failure: bool,
+    /// Further arguments of each `grudge test`.
+    pub(crate) arguments: Vec<String>,
+    /// The folder below which the runs that are not valid are kept.
+    pub(crate) store: &'a Path,
+    pub(crate) on_result: &'a dyn Fn(&SeriesRun),
+    pub(crate) runs: Vec<SeriesRun>,
+}
+
+/// The result of one seed.
+#[derive(Serialize)]
+pub(crate) struct SeriesRun {
+    pub(crate) seed: u64,
+    #[serde(flatten)]
+    pub(crate) verdict: Verdict,
+    pub(crate) triage: Option<Triage>,
+    /// Its folder, unless it is valid.
+    pub(crate) run: Option<String>,
+}
+
+impl Series<'_> {
+    /// Runs the seeds, so many at a time. Ctrl-C ends the series early.
+    pub(crate) fn run(mut self, jobs: usize) -> Result<Vec<SeriesRun>, Failure> {
+        let scratch = self.store.join(format!(".running-{}", std::process::id()));
+        Clusters::new(scratch, Some(jobs)).run(&mut self, Budget::UNLIMITED)?;
+        Ok(self.runs)
+    }
+}
+
+impl Campaign for Series<'_> {
+    fn next(&mut self) -> Option<Job> {
+        let spec = TestSpec { seed: self.seeds.next()?, ..self.spec.clone() };
+        Some(Job { arguments: self.arguments.clone(), ..Job::new(spec, 0) })
+    }
+
+    fn absorb(&mut self, job: Job, outcome: Result<FinishedRun, Failure>) -> Result<(), Failure> {
+        let run = outcome?;
+        let verdict = run.results.verdict.clone();
+
+        // The first failure has cut the other runs short, so they are `unknown` for no reason of their own.
+        if self.is_over() && matches!(verdict, Verdict::Unknown { .. }) {
+            return Ok(());
+        }
+
+        let folder = (verdict != Verdict::Valid).then(|| clusters::keep(&run, self.store)).transpose()?;
+        let folder = folder.map(|folder| store::relative(folder.path()));
+        let result = SeriesRun { seed: job.spec.seed, verdict, triage: run.results.triage, run: folder };
+        (self.on_result)(&result);
+        self.runs.push(result);
+        Ok(())
+    }
+
+    fn is_over(&self) -> bool {
+        self.until_failure && self.runs.iter().any(|run| matches!(run.verdict, Verdict::Invalid { .. }))
+    }
+}

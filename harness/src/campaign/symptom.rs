@@ -1,0 +1,74 @@
+//! Symptoms: the ways in which a run fails, told apart more finely than by the names of checks.
+
+use std::fmt;
+
+use grudge_checkers::verdict::Verdict;
+use serde::Serialize;
+
+use super::explore::log_template;
+use crate::console::names::shortened;
+use crate::report::{CheckRecord, FailureClass, Triage};
+
+/// Checks whose violations are causes of what clients see, and so say more.
+const CAUSES: [&str; 3] = ["replicas", "processes", "logs"];
+/// Words by which the line that explains a crash is known.
+const ALARMS: [&str; 5] = ["panic", "fatal", "assert", "exception", "error"];
+/// The most characters of a reason.
+const MAX_REASON: usize = 300;
+
+/// A failed check with its anomaly. Two are equal whatever their reasons.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Symptom {
+    pub(crate) check: String,
+    /// The anomaly, for a crash with what the node has logged.
+    pub(crate) anomaly: Option<String>,
+    /// The first line of the reason.
+    pub(crate) reason: String,
+}
+
+impl Symptom {
+    /// Returns the symptoms of a run, the most telling first. `longest_stall` is that of its machine, in seconds.
+    pub(crate) fn all(judgements: &[CheckRecord], longest_stall: f64) -> Vec<Symptom> {
+        // A cluster does not recover from most violations, so that counts only alone, and not on a stalled machine.
+        let class = Triage::of("", judgements, longest_stall).map(|triage| triage.class);
+        let Some(FailureClass::Violation | FailureClass::Liveness) = class else { return Vec::new() };
+
+        let failed = judgements.iter().filter(|record| !record.finding && record.class == class);
+        let mut symptoms: Vec<Symptom> = failed.filter_map(Symptom::of).collect();
+        symptoms.sort_by_key(|symptom| !CAUSES.contains(&symptom.check.as_str()));
+        symptoms
+    }
+
+    fn of(record: &CheckRecord) -> Option<Symptom> {
+        let Verdict::Invalid { witness } = &record.verdict else { return None };
+
+        let quotes_log = ["processes", "logs"].contains(&record.checker.as_str());
+        let is_alarm = |line: &&str| ALARMS.iter().any(|word| line.to_lowercase().contains(word));
+        let logged = witness.reason.lines().find(is_alarm).filter(|_| quotes_log).and_then(log_template::of);
+
+        let anomaly = match (&record.anomaly, logged) {
+            (Some(anomaly), Some(logged)) => Some(format!("{anomaly}: {logged}")),
+            (anomaly, _) => anomaly.clone(),
+        };
+        let reason = shortened(witness.reason.lines().next().unwrap_or_default(), MAX_REASON);
+        Some(Symptom { check: record.checker.clone(), anomaly, reason })
+    }
+
+    /// Returns true if its check is among those that have failed. One defect may give a check several anomalies.
+    pub(crate) fn is_among(&self, symptoms: &[Symptom]) -> bool {
+        symptoms.iter().any(|other| other.check == self.check)
+    }
+}
+
+impl PartialEq for Symptom {
+    fn eq(&self, other: &Symptom) -> bool {
+        self.check == other.check && self.anomaly == other.anomaly
+    }
+}
+
+impl fmt::Display for Symptom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.check)?;
+        self.anomaly.iter().filter(|anomaly| **anomaly != self.check).try_for_each(|anomaly| write!(f, ": {anomaly}"))
+    }
+}

@@ -1,0 +1,90 @@
+//! `grudge explain`: finds what had to happen for the violation of a run.
+
+use std::path::PathBuf;
+
+use anyhow::Context;
+use clap::Args;
+use jiff::SignedDuration;
+
+use super::explore::parse_budget;
+use crate::campaign::clusters::Clusters;
+use crate::campaign::explain::{self, needs};
+use crate::campaign::symptom::Symptom;
+use crate::campaign::trials::{self, Budget};
+use crate::console::exit::{Exit, Failure};
+use crate::console::interrupt;
+use crate::console::status::StatusLine;
+use crate::nemesis::Schedule;
+use crate::report::{Results, terminal};
+use crate::spec::TestSpec;
+use crate::store::{self, RunFolder};
+
+const AFTER_HELP: &str = "\
+Example:
+  grudge explain store/sim-raft-register/latest
+
+A simulated run is continued from many of its moments with other random choices, to find the event at which the \
+violation became likely. A run on real processes is repeated without each of its faults; shrink a long one first.
+
+Exit codes: 0 the explanation was written, 2 the violation did not come back in time, 254 bad arguments, 255 grudge \
+itself failed.";
+
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct ExplainArgs {
+    /// The folder of an invalid run
+    #[arg(value_name = "RUN", value_parser = super::stored_path())]
+    run: PathBuf,
+    /// On real processes, the number of runs without each fault
+    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    tries: u32,
+    /// Time limit
+    #[arg(long, value_name = "T", default_value = "30m", value_parser = parse_budget)]
+    budget: SignedDuration,
+    /// Print explanation.json instead of the sentences
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
+    let folder = RunFolder::open(&args.run).map_err(|error| Failure::BadArguments(format!("{error:#}")))?;
+    let results = Results::read(&folder)?;
+    let spec = TestSpec::read(&folder.test())?;
+
+    let symptoms = Symptom::all(&results.judgements, 0.0);
+    let symptom = symptoms.first().ok_or_else(|| {
+        Failure::BadArguments(format!(
+            "{}: this run was not invalid, so there is nothing to explain",
+            args.run.display()
+        ))
+    })?;
+
+    interrupt::install_handlers().context("cannot install signal handlers")?;
+    let status = StatusLine::new(&terminal::escaped(&format!("explaining {symptom}")));
+    let budget = Budget::of(args.budget.unsigned_abs());
+
+    let explanation = if results.environment.simulated {
+        explain::in_simulation(&spec, symptom, trials::all_cores(), budget)?
+    } else {
+        let store = folder.path().join("tries");
+        let clusters = &mut Clusters::new(store.join("running"), None);
+        let attempts = needs::Attempts { symptom, tries: args.tries, clusters, budget, store: &store };
+        needs::of_run(&spec, &Schedule::read(&folder.schedule())?, attempts)?
+    };
+    drop(status);
+
+    let Some(explanation) = explanation else {
+        terminal::print_error("the violation did not come back, or the time ended first; try more --tries or --budget");
+        return Ok(Exit::Unknown);
+    };
+
+    explanation.attach_to(&folder)?;
+    match args.json {
+        true => terminal::print_json(&explanation)?,
+        false => {
+            let report = store::relative(&folder.html());
+            terminal::print(&format!("{symptom}\n  {}\nreport: {report}\n", explanation.lines().join("\n  ")));
+        }
+    }
+    Ok(Exit::Valid)
+}

@@ -1,0 +1,168 @@
+//! Cues: things that nodes were seen to do, at which a fault can begin or end.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use grudge_nodes::replica::failpoint::Failpoint;
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
+use serde::{Deserialize, Serialize};
+
+use super::log_uniform;
+use crate::cluster::{FailpointStop, FileStop, NodeCondition, Observation};
+use crate::console::names::value_name;
+use crate::linux::disk::{FileCall, FileEvent, FilePattern, Moment};
+use crate::nemesis::Trigger;
+
+/// The most cues that are kept. A log whose lines all differ must not fill the memory.
+const MAX_CUES: usize = 2_000;
+
+/// Something that a node does.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Cue {
+    Point(Failpoint),
+    Observed(Observation),
+    /// A call on the files of a pattern.
+    File(FileCall, String),
+}
+
+/// A circumstance in which cues are seen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Occasion {
+    /// No fault has been in force for a while.
+    Calm,
+    /// A fault has just begun.
+    Loss,
+    /// The node has just been started again.
+    Restart,
+    /// The node has just been resumed or reconnected.
+    Rejoin,
+    /// An operator's action has just begun.
+    Action,
+}
+
+/// How often each cue was seen on each occasion.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Cues {
+    occasions: BTreeMap<Occasion, u64>,
+    seen: BTreeMap<Cue, BTreeMap<Occasion, u64>>,
+}
+
+impl Cues {
+    /// Counts an occasion, and the different cues that were seen on it.
+    pub(crate) fn learn<'a>(&mut self, occasion: Occasion, cues: impl IntoIterator<Item = &'a Cue>) {
+        *self.occasions.entry(occasion).or_default() += 1;
+        for cue in cues {
+            if !self.seen.contains_key(cue) && self.seen.len() < MAX_CUES {
+                self.seen.insert(cue.clone(), BTreeMap::new());
+            }
+            if let Some(counts) = self.seen.get_mut(cue) {
+                *counts.entry(occasion).or_default() += 1;
+            }
+        }
+    }
+
+    /// Returns all cues that were seen.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Cue> {
+        self.seen.keys()
+    }
+
+    /// Draws a trigger that is likely to fire on an occasion, at that node or at any.
+    pub(super) fn draw(&self, occasion: Occasion, node: Option<String>, rng: &mut ChaCha8Rng) -> Option<Trigger> {
+        // Each source gets the same share, or the hundreds of lines in a log would crowd out the few calls on files.
+        let mut sources: BTreeMap<Source, Vec<(&Cue, u64)>> = BTreeMap::new();
+        for (cue, counts) in self.seen.iter().filter(|(_, counts)| counts.contains_key(&occasion)) {
+            sources.entry(cue.source()).or_default().push((cue, self.weight(counts, occasion)));
+        }
+
+        let sources: Vec<_> = sources.into_iter().collect();
+        let (_, cues) = sources.choose_weighted(rng, |(source, _)| source.weight()).ok()?;
+        let (cue, _) = cues.choose_weighted(rng, |(_, weight)| *weight).ok()?;
+
+        let most = if self.is_routine(&self.seen[*cue]) { 12 } else { 3 };
+        let nth = if rng.random_ratio(1, 2) { 1 } else { log_uniform(rng, 1, most) };
+        cue.trigger(node, nth, rng)
+    }
+
+    /// Weighs a cue. The square root favours rare ones beyond their share, although they are often waited for in vain.
+    fn weight(&self, counts: &BTreeMap<Occasion, u64>, occasion: Occasion) -> u64 {
+        let share = (counts[&occasion] * 10_000 / self.occasions[&occasion]).isqrt() + 1;
+        if self.is_routine(counts) { share } else { 3 * share }
+    }
+
+    /// Returns true for a cue that a healthy cluster shows most of the time.
+    fn is_routine(&self, counts: &BTreeMap<Occasion, u64>) -> bool {
+        counts.get(&Occasion::Calm).is_some_and(|count| 2 * count > self.occasions[&Occasion::Calm])
+    }
+}
+
+/// The means by which a cue is seen.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Source {
+    Failpoint,
+    Message,
+    File,
+    Log,
+    Role,
+    Connection,
+}
+
+impl Source {
+    /// Returns its share of the triggers. Those that stop a node at the exact place get more.
+    fn weight(self) -> u32 {
+        match self {
+            Source::Failpoint | Source::Message | Source::File => 6,
+            Source::Log => 4,
+            Source::Role => 2,
+            Source::Connection => 1,
+        }
+    }
+}
+
+impl Cue {
+    /// Returns the cue that a trigger waits for, if it does.
+    pub(crate) fn of(trigger: &Trigger) -> Option<Cue> {
+        match trigger {
+            Trigger::Point(stop) => Some(Cue::Point(stop.point)),
+            Trigger::Observed(condition) => Some(Cue::Observed(condition.what.clone())),
+            Trigger::File(stop) => Some(Cue::File(stop.event.call, stop.event.file.to_string())),
+            _ => None,
+        }
+    }
+
+    fn source(&self) -> Source {
+        match self {
+            Cue::Point(_) => Source::Failpoint,
+            Cue::File(..) => Source::File,
+            Cue::Observed(Observation::Sent(_) | Observation::Received(_)) => Source::Message,
+            Cue::Observed(Observation::Log(_)) => Source::Log,
+            Cue::Observed(Observation::Role(_)) => Source::Role,
+            Cue::Observed(Observation::Connection) => Source::Connection,
+        }
+    }
+
+    fn trigger(&self, node: Option<String>, nth: u64, rng: &mut ChaCha8Rng) -> Option<Trigger> {
+        Some(match self.clone() {
+            Cue::Point(point) => Trigger::Point(FailpointStop { point, node, nth }),
+            Cue::Observed(what) => Trigger::Observed(NodeCondition { what, node, nth }),
+            Cue::File(call, pattern) => {
+                let moment = if rng.random() { Moment::Before } else { Moment::After };
+                let file = FilePattern::try_from(pattern).ok()?;
+                Trigger::File(FileStop { event: FileEvent { moment, call, file }, node, nth })
+            }
+        })
+    }
+}
+
+impl fmt::Display for Cue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Cue::Point(point) => write!(f, "reaches {}", value_name(point)),
+            Cue::Observed(observation) => observation.fmt(f),
+            Cue::File(call, pattern) => write!(f, "calls {} on `{pattern}`", value_name(call)),
+        }
+    }
+}

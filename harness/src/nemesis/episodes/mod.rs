@@ -1,0 +1,106 @@
+//! Episodes: a few faults that overlap, and so disturb a recovery that is under way.
+//!
+//! An episode begins in a healthy cluster. Its faults last from a fraction of an election to many, and begin after
+//! short delays or at [cues](cues), which are things that nodes do. Each [pattern](patterns) is a way in which real
+//! clusters get into trouble; none is made for a particular defect.
+
+pub(crate) mod cues;
+mod forms;
+mod patterns;
+mod sketch;
+mod variation;
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+
+use super::{FaultSelector, Step, Trigger};
+use crate::fault::BackendKind;
+use crate::fault::targets::KnownRoles;
+use cues::Cues;
+use sketch::Sketch;
+
+/// The times by which a system lives. Faults are drawn in these units.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TimeScale {
+    /// From the loss of a leader until another node leads.
+    pub(crate) election: Duration,
+    /// From the start of a node's process until it serves clients.
+    pub(crate) restart: Duration,
+    /// The time to live of sessions and leases.
+    pub(crate) ttl: Duration,
+    /// The number of successful operations from one snapshot to the next, if any was seen.
+    pub(crate) snapshot_every: Option<u64>,
+}
+
+/// All that episodes are drawn from.
+#[derive(Clone, Copy)]
+pub(crate) struct Palette<'a> {
+    /// The faults; at least one.
+    pub(crate) faults: &'a [FaultSelector],
+    pub(crate) nodes: usize,
+    pub(crate) roles: KnownRoles,
+    pub(crate) backend: BackendKind,
+    pub(crate) scale: TimeScale,
+    pub(crate) cues: &'a Cues,
+}
+
+impl Palette<'_> {
+    /// Draws an episode of any pattern.
+    pub(crate) fn episode(self, rng: &mut ChaCha8Rng) -> Vec<Step> {
+        let mut sketch = Sketch::new(self, rng);
+        patterns::draw(&mut sketch);
+        sketch.into_steps()
+    }
+
+    /// Draws an episode that begins as this one does, and differs in a few details.
+    pub(crate) fn variation(self, episode: &[Step], rng: &mut ChaCha8Rng) -> Vec<Step> {
+        variation::draw(self, episode, rng)
+    }
+
+    /// Draws faults that break into a run at this time, and hit that node first.
+    pub(crate) fn interruption(self, at: Duration, node: &str, rng: &mut ChaCha8Rng) -> Vec<Step> {
+        let mut sketch = Sketch::new(self, rng);
+        patterns::interruption(&mut sketch, at, node);
+        sketch.into_steps()
+    }
+
+    /// Estimates the time from the end of the faults before these steps to the end of theirs.
+    pub(crate) fn length(self, steps: &[Step]) -> Duration {
+        let mut begin = Duration::ZERO;
+        let mut end = Duration::ZERO;
+        for step in steps {
+            begin = match step.when {
+                Trigger::At(time) => time,
+                Trigger::Calm(wait) => end + wait,
+                Trigger::Previous(wait) => begin + wait,
+                _ => begin + step.patience() / 3,
+            };
+            end = end.max(begin + step.hold.unwrap_or_default());
+        }
+        end
+    }
+}
+
+/// Splits a script into its episodes.
+pub(crate) fn split(script: &[Step]) -> impl Iterator<Item = &[Step]> {
+    script.chunk_by(|_, next| !matches!(next.when, Trigger::Calm(_)))
+}
+
+/// Draws a number of which each order of magnitude between the limits is as likely as any other.
+pub(crate) fn log_uniform(rng: &mut ChaCha8Rng, low: u64, high: u64) -> u64 {
+    // Without floating point, whose functions differ between machines: a number is kept with the chance `floor / n`.
+    let low = low.max(1);
+    let high = high.max(low);
+    loop {
+        let floor = 1_u64 << rng.random_range(low.ilog2()..=high.ilog2());
+        let number = floor + rng.random_range(0..floor);
+        if (low..=high).contains(&number) && rng.random_range(0..number) < floor {
+            return number;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,204 @@
+//! The patterns of episodes. A new one is a function, and a line in [`PATTERNS`].
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::{IndexedRandom, SliceRandom};
+
+use super::cues::Occasion;
+use super::forms;
+use super::sketch::{Sketch, Wait, named, occasion_after};
+use crate::fault::{FaultKind, Targets};
+use crate::nemesis::Trigger;
+
+type Pattern = fn(&mut Sketch<'_>);
+
+/// The patterns, with their weights.
+const PATTERNS: [(Pattern, u32); 6] = [(single, 3), (burst, 6), (laggard, 4), (relapse, 2), (blackout, 2), (ambush, 1)];
+
+/// Draws an episode of any pattern. Some take place in a cluster that is slow.
+pub(super) fn draw(sketch: &mut Sketch<'_>) {
+    let slowness = sketch.chance(35).then(|| forms::slowness(sketch)).flatten();
+    let is_slow = slowness.is_some();
+    if let Some(fault) = slowness {
+        let opening = sketch.opening();
+        sketch.push(opening, fault, Duration::ZERO);
+    }
+
+    let (pattern, _) = PATTERNS.choose_weighted(sketch.rng, |(_, weight)| *weight).expect("there are patterns");
+    pattern(sketch);
+
+    if is_slow {
+        let length = sketch.palette.length(&sketch.steps[1..]);
+        sketch.steps[0].hold = Some(Duration::from_secs(length.as_secs() + 1));
+    }
+}
+
+/// One fault in any form. Some outlast sessions and leases.
+fn single(sketch: &mut Sketch<'_>) {
+    let opening = sketch.opening();
+    let targets = sketch.targets(&[(Targets::Leader, 3), (Targets::One, 1)]);
+    let fault = if sketch.chance(40) { sketch.outage(&targets) } else { sketch.any_fault() };
+    let hold = if sketch.chance(25) { sketch.time(sketch.palette.scale.ttl, 110, 200) } else { sketch.long() };
+    sketch.push(opening, fault, hold);
+}
+
+/// A fault, and more of them during the election and the recovery that it causes.
+fn burst(sketch: &mut Sketch<'_>) {
+    let opening = sketch.opening();
+    let targets = sketch.targets(&[(Targets::Leader, 6), (Targets::One, 1), (Targets::Followers, 2)]);
+    let fault = if sketch.chance(80) { sketch.outage(&targets) } else { sketch.any_fault() };
+    let hold = sketch.hold();
+    sketch.push(opening, fault, hold);
+
+    for _ in 0..sketch.rng.random_range(1..=4) {
+        follow_up(sketch);
+    }
+}
+
+/// A node falls behind while the others go on, restart or leave. It is hit when it comes back.
+fn laggard(sketch: &mut Sketch<'_>) {
+    let mut names = shuffled_names(sketch);
+    let node = names.pop().expect("a cluster has a node");
+    let opening = sketch.opening();
+    let absence = sketch.outage(&named(&node));
+    let occasion = occasion_after(&absence);
+    let lag = sketch.long();
+    sketch.push(opening, absence, lag);
+
+    // Some wait for a snapshot, after which the log no longer has what the node lacks.
+    let snapshot_every = sketch.palette.scale.snapshot_every;
+    let mut left = lag;
+    if let Some(nth) = snapshot_every.filter(|_| sketch.chance(25)) {
+        let step = sketch.steps.last_mut().expect("it was just pushed");
+        left = 3 * lag;
+        step.until = Some(Trigger::Acknowledged { nth, then: Duration::ZERO });
+        step.hold = Some(left);
+        step.anyway = true;
+    } else if !names.is_empty() && sketch.chance(70) {
+        let delay = sketch.time(lag, 30, 95);
+        left = lag.saturating_sub(delay);
+        meanwhile(sketch, &names, delay, left);
+    }
+
+    if sketch.chance(80) {
+        let moment = sketch.moment(occasion, Some(&node), left);
+        let targets = sketch.targets(&[(named(&node), 6), (Targets::Leader, 2), (Targets::All, 2)]);
+        hit(sketch, moment, &targets);
+    }
+    for _ in 0..sketch.rng.random_range(0..=2) {
+        follow_up(sketch);
+    }
+}
+
+/// Disturbs the other nodes while one is away, which it will be for `left` more.
+fn meanwhile(sketch: &mut Sketch<'_>, others: &[String], delay: Duration, left: Duration) {
+    let (targets, hold) = match sketch.rng.random_range(0..4) {
+        0 => (Targets::Nodes(others.to_vec()), sketch.brief()),
+        1 => (sketch.targets(&[(Targets::Leader, 1)]), sketch.hold()),
+        _ => {
+            // The cluster then needs the node that is behind for its quorum.
+            let away = others[..((sketch.palette.nodes - 1) / 2).max(1)].to_vec();
+            (Targets::Nodes(away), left + sketch.time(sketch.recovery(), 30, 300))
+        }
+    };
+
+    let fault = sketch.outage(&targets);
+    sketch.push(Trigger::Previous(delay).into(), fault, hold);
+}
+
+/// The same node is hit again and again while it recovers.
+fn relapse(sketch: &mut Sketch<'_>) {
+    let node = sketch.node();
+    let opening = sketch.opening();
+    let fault = sketch.outage(&named(&node));
+    let hold = sketch.hold();
+    sketch.push(opening, fault, hold);
+
+    for _ in 0..sketch.rng.random_range(1..=4) {
+        let moment = sketch.comeback(Some(&node));
+        let fault = sketch.outage(&named(&node));
+        let hold = sketch.brief();
+        sketch.push(moment, fault, hold);
+    }
+}
+
+/// All nodes go down at once, and come back at different times.
+fn blackout(sketch: &mut Sketch<'_>) {
+    let mut names = shuffled_names(sketch);
+    let late = names.split_off(sketch.palette.nodes / 2 + 1);
+    let late = sketch.targets(&[(Targets::Leader, 1), (Targets::Nodes(late.clone()), u32::from(!late.is_empty()))]);
+
+    let opening = sketch.opening();
+    if sketch.palette.nodes > 2 && sketch.chance(70) {
+        let fault = sketch.outage(&late);
+        let hold = sketch.long();
+        sketch.push(opening, fault, hold);
+        hit(sketch, Wait::AT_ONCE, &Targets::All);
+    } else {
+        hit(sketch, opening, &Targets::All);
+    }
+
+    if sketch.chance(50) {
+        follow_up(sketch);
+    }
+}
+
+/// A node is hit in the middle of its ordinary work, or of an operator's action.
+fn ambush(sketch: &mut Sketch<'_>) {
+    let opening = sketch.opening();
+    let fault = sketch.any_fault();
+    let occasion = if fault.kind() == FaultKind::Action { Occasion::Action } else { Occasion::Calm };
+    let hold = sketch.brief();
+    sketch.push(opening, fault, hold);
+
+    let moment = sketch.moment(occasion, None, Duration::ZERO);
+    let targets = if moment.has_node() { Targets::AtTrigger } else { Targets::One };
+    hit(sketch, moment, &targets);
+}
+
+/// Hits a node at an exact time of a run that is repeated, and goes on from there.
+pub(super) fn interruption(sketch: &mut Sketch<'_>, at: Duration, node: &str) {
+    let targets = sketch.targets(&[(named(node), 6), (Targets::Leader, 1), (Targets::One, 1), (Targets::All, 2)]);
+    hit(sketch, Trigger::At(at).into(), &targets);
+
+    for _ in 0..sketch.rng.random_range(0..=2) {
+        follow_up(sketch);
+    }
+}
+
+/// Adds a fault that begins with the last one, during its consequences, or when its nodes come back.
+pub(super) fn follow_up(sketch: &mut Sketch<'_>) {
+    let last = sketch.steps.last().expect("an episode opens with a fault");
+    let is_action = last.fault.kind() == FaultKind::Action;
+    let has_cue = last.within.is_some();
+
+    // After a fault at a cue, the state of that moment is lost unless the others are hit at once.
+    let moment = match sketch.rng.random_range(0..100) {
+        _ if is_action => sketch.moment(Occasion::Action, None, Duration::ZERO),
+        0..20 => Wait::AT_ONCE,
+        20..45 if has_cue => Wait::AT_ONCE,
+        20..75 => sketch.moment(Occasion::Loss, None, Duration::ZERO),
+        _ => sketch.comeback(None),
+    };
+
+    let here = if moment.has_node() { 30 } else { 0 };
+    let choices = [(Targets::AtTrigger, here), (Targets::Leader, 3), (Targets::One, 2), (Targets::All, 4)];
+    let targets = sketch.targets(&choices);
+    hit(sketch, moment, &targets);
+}
+
+/// Adds an outage of these nodes, or now and then another fault.
+fn hit(sketch: &mut Sketch<'_>, moment: Wait, targets: &Targets) {
+    let fault = if sketch.chance(92) { sketch.outage(targets) } else { sketch.any_fault() };
+
+    // Nothing happens while all nodes are down.
+    let hold = if *targets == Targets::All && sketch.chance(80) { sketch.brief() } else { sketch.hold() };
+    sketch.push(moment, fault, hold);
+}
+
+fn shuffled_names(sketch: &mut Sketch<'_>) -> Vec<String> {
+    let mut names: Vec<String> = (1..=sketch.palette.nodes).map(|id| format!("n{id}")).collect();
+    names.shuffle(sketch.rng);
+    names
+}

@@ -1,0 +1,202 @@
+//! An episode that is being drawn, and the choices that all patterns share.
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
+
+use super::cues::Occasion;
+use super::{Palette, forms, log_uniform};
+use crate::fault::{Fault, FaultKind, PartitionFault, PartitionShape, Targets};
+use crate::nemesis::{FaultSelector, Step, Trigger};
+
+/// The kinds of faults that take a node out of its cluster, with their weights.
+const OUTAGES: [(FaultKind, u32); 5] = [
+    (FaultKind::Kill, 4),
+    (FaultKind::Partition, 4),
+    (FaultKind::Power, 3),
+    (FaultKind::Pause, 2),
+    (FaultKind::Stop, 1),
+];
+
+/// The trigger of a step, with its time limit.
+pub(super) struct Wait {
+    when: Trigger,
+    within: Option<Duration>,
+}
+
+impl Wait {
+    pub(super) const AT_ONCE: Wait = Wait { when: Trigger::Previous(Duration::ZERO), within: None };
+
+    /// Returns true if it fires at a node, which the target `here` means.
+    pub(super) fn has_node(&self) -> bool {
+        self.within.is_some()
+    }
+}
+
+impl From<Trigger> for Wait {
+    fn from(when: Trigger) -> Wait {
+        Wait { when, within: None }
+    }
+}
+
+/// The steps of an episode so far.
+pub(super) struct Sketch<'a> {
+    pub(super) palette: Palette<'a>,
+    pub(super) rng: &'a mut ChaCha8Rng,
+    pub(super) steps: Vec<Step>,
+}
+
+impl<'a> Sketch<'a> {
+    pub(super) fn new(palette: Palette<'a>, rng: &'a mut ChaCha8Rng) -> Sketch<'a> {
+        Sketch { palette, rng, steps: Vec::new() }
+    }
+
+    pub(super) fn into_steps(self) -> Vec<Step> {
+        self.steps
+    }
+
+    pub(super) fn push(&mut self, wait: Wait, fault: Fault, hold: Duration) {
+        self.steps.push(Step { within: wait.within, ..Step::new(wait.when, fault, hold) });
+    }
+
+    /// Returns true in so many of a hundred cases.
+    pub(super) fn chance(&mut self, percent: u32) -> bool {
+        self.rng.random_ratio(percent, 100)
+    }
+
+    /// Draws a time between so many hundredths of a unit, in whole milliseconds.
+    pub(super) fn time(&mut self, unit: Duration, low: u64, high: u64) -> Duration {
+        let unit = u64::try_from(unit.as_millis()).unwrap_or(u64::MAX).max(1);
+        Duration::from_millis(log_uniform(self.rng, unit * low / 100, unit * high / 100))
+    }
+
+    /// Draws a time between so many hundredths of an election.
+    pub(super) fn elections(&mut self, low: u64, high: u64) -> Duration {
+        self.time(self.palette.scale.election, low, high)
+    }
+
+    /// Returns the time that a cluster needs to get over the loss and the return of a node.
+    pub(super) fn recovery(&self) -> Duration {
+        self.palette.scale.election + self.palette.scale.restart
+    }
+
+    /// Draws the duration of a fault that is over before the others replace a leader.
+    pub(super) fn brief(&mut self) -> Duration {
+        self.elections(3, 60)
+    }
+
+    /// Draws the duration of a fault during which the others recover and go on.
+    pub(super) fn long(&mut self) -> Duration {
+        self.time(self.recovery(), 130, 500)
+    }
+
+    /// Draws the duration of any fault.
+    pub(super) fn hold(&mut self) -> Duration {
+        match self.rng.random_range(0..100) {
+            0..30 => self.brief(),
+            30..55 => self.elections(80, 200),
+            _ => self.long(),
+        }
+    }
+
+    /// Draws the trigger of a step that opens an episode, or follows the slowness that does.
+    pub(super) fn opening(&mut self) -> Wait {
+        match self.steps.is_empty() {
+            true => Trigger::Calm(self.time(self.recovery(), 80, 200)).into(),
+            false => Trigger::Previous(self.elections(30, 150)).into(),
+        }
+    }
+
+    /// Draws a trigger for a moment of an occasion that begins after `delay`, at that node or at any.
+    pub(super) fn moment(&mut self, occasion: Occasion, node: Option<&str>, delay: Duration) -> Wait {
+        let cue = self.chance(75).then(|| self.palette.cues.draw(occasion, node.map(str::to_owned), self.rng));
+        let Some(when) = cue.flatten() else {
+            let unit = if occasion == Occasion::Restart { self.recovery() } else { self.palette.scale.election };
+            return Trigger::Previous(delay + self.time(unit, 5, 200)).into();
+        };
+        Wait { when, within: Some(delay + 2 * self.recovery()) }
+    }
+
+    /// Draws a trigger for a moment at which the nodes that the last step has hit come back.
+    pub(super) fn comeback(&mut self, node: Option<&str>) -> Wait {
+        let last = self.steps.last().expect("an episode opens with a fault");
+        let hold = last.hold.unwrap_or_default();
+        self.moment(occasion_after(&last.fault), node, hold)
+    }
+
+    /// Draws the name of a node.
+    pub(super) fn node(&mut self) -> String {
+        format!("n{}", self.rng.random_range(1..=self.palette.nodes))
+    }
+
+    /// Draws one of these targets by its weight. A random node stands in for a leader that cannot be known.
+    pub(super) fn targets(&mut self, choices: &[(Targets, u32)]) -> Targets {
+        let (targets, _) = choices.choose_weighted(self.rng, |(_, weight)| *weight).expect("there are choices");
+        match targets {
+            Targets::Leader if !self.palette.roles.leader => Targets::One,
+            Targets::Followers if !self.palette.roles.leader => Targets::Majority,
+            other => other.clone(),
+        }
+    }
+
+    /// Returns true if faults of this kind may hit any targets.
+    pub(super) fn has(&self, kind: FaultKind) -> bool {
+        self.palette.faults.contains(&FaultSelector::Any(kind))
+    }
+
+    /// Draws a fault that takes these nodes out of the cluster; any other if the palette has no such fault.
+    pub(super) fn outage(&mut self, targets: &Targets) -> Fault {
+        let can_cut = self.palette.nodes > 1 && isolation(targets).is_some();
+        let is_possible = |kind: FaultKind| self.has(kind) && (kind != FaultKind::Partition || can_cut);
+        let kinds: Vec<_> = OUTAGES.into_iter().filter(|(kind, _)| is_possible(*kind)).collect();
+
+        match kinds.choose_weighted(self.rng, |(_, weight)| *weight) {
+            Ok((kind, _)) => self.fault_on(*kind, targets),
+            Err(_) => self.any_fault(),
+        }
+    }
+
+    /// Draws a fault of a kind on these nodes.
+    pub(super) fn fault_on(&mut self, kind: FaultKind, targets: &Targets) -> Fault {
+        let fault = match kind {
+            FaultKind::Partition => isolation(targets).map(|shape| PartitionFault(shape).into()),
+            _ => kind.on(&targets.to_string(), self.rng).ok(),
+        };
+        fault.unwrap_or_else(|| self.any_fault())
+    }
+
+    /// Draws any fault of the palette, in any of its forms.
+    pub(super) fn any_fault(&mut self) -> Fault {
+        match self.palette.faults.choose(self.rng).expect("a palette has faults") {
+            FaultSelector::On(fault) => fault.redraw(self.rng),
+            selector => {
+                let usual = selector.kind().draw(self.palette.roles, self.rng);
+                forms::any_form(self, usual)
+            }
+        }
+    }
+}
+
+/// Returns the targets of one named node.
+pub(super) fn named(node: &str) -> Targets {
+    Targets::Nodes(vec![node.to_owned()])
+}
+
+/// Returns the occasion that the end of a fault is for its nodes.
+pub(super) fn occasion_after(fault: &Fault) -> Occasion {
+    if fault.kind().about().keeps_down { Occasion::Restart } else { Occasion::Rejoin }
+}
+
+/// Returns the partition that cuts these nodes off, if there is one.
+fn isolation(targets: &Targets) -> Option<PartitionShape> {
+    match targets {
+        Targets::One => Some(PartitionShape::One),
+        Targets::Leader => Some(PartitionShape::Leader),
+        Targets::Minority => Some(PartitionShape::Minority),
+        Targets::AtTrigger => Some(PartitionShape::AtTrigger),
+        Targets::Nodes(names) if names.len() == 1 => Some(PartitionShape::Node(names[0].clone())),
+        _ => None,
+    }
+}

@@ -1,0 +1,80 @@
+use grudge_nodes::kind::ReplicaKind;
+use grudge_nodes::replica::failpoint::Failpoint;
+use rand::SeedableRng;
+
+use super::cues::{Cue, Occasion};
+use super::*;
+use crate::cluster::{Observation, ObservedRole};
+use crate::fault::FaultKind;
+
+const SCALE: TimeScale = TimeScale {
+    election: Duration::from_millis(300),
+    restart: Duration::from_millis(100),
+    ttl: Duration::from_secs(4),
+    snapshot_every: Some(100),
+};
+
+fn palette<'a>(faults: &'a [FaultSelector], nodes: usize, backend: BackendKind, cues: &'a Cues) -> Palette<'a> {
+    Palette { faults, nodes, roles: KnownRoles { leader: true, lock_holder: false }, backend, scale: SCALE, cues }
+}
+
+/// Returns episodes and their variations, each with its seed.
+fn drawn(palette: Palette<'_>) -> impl Iterator<Item = (u64, Vec<Step>)> {
+    (0..300).flat_map(move |seed| {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let episode = palette.episode(&mut rng);
+        let variation = palette.variation(&episode, &mut rng);
+        [(seed, episode), (seed, variation)]
+    })
+}
+
+#[test]
+fn every_drawn_step_is_valid_for_its_backend_and_cluster() {
+    let mut cues = Cues::default();
+    for occasion in [Occasion::Calm, Occasion::Loss, Occasion::Restart, Occasion::Rejoin] {
+        cues.learn(
+            occasion,
+            &[Cue::Point(Failpoint::RaftVoted), Cue::Observed(Observation::Role(ObservedRole::Leader))],
+        );
+    }
+
+    for backend in [BackendKind::Simulation, BackendKind::Processes] {
+        let faults = FaultSelector::all(backend, None);
+        for nodes in 1..=5 {
+            let names: Vec<String> = (1..=nodes).map(|id| format!("n{id}")).collect();
+            for (seed, episode) in drawn(palette(&faults, nodes, backend, &cues)) {
+                let checked = episode.iter().try_for_each(|step| step.check(backend, Some(ReplicaKind::Raft), &names));
+                assert_eq!(checked, Ok(()), "seed {seed}, {nodes} nodes");
+            }
+        }
+    }
+}
+
+#[test]
+fn an_episode_has_only_the_faults_of_its_palette() {
+    let faults = ["kill:leader".parse().expect("a selector"), FaultSelector::Any(FaultKind::Pause)];
+    for (seed, episode) in drawn(palette(&faults, 3, BackendKind::Simulation, &Cues::default())) {
+        let is_allowed = |step: &Step| step.fault.kind() == FaultKind::Pause || step.fault.to_string() == "kill leader";
+        assert!(episode.iter().all(is_allowed), "seed {seed}: {episode:?}");
+    }
+}
+
+#[test]
+fn a_system_without_a_leader_gets_no_fault_that_needs_one() {
+    let faults = FaultSelector::all(BackendKind::Processes, None);
+    let cues = Cues::default();
+    let roles = KnownRoles { leader: false, lock_holder: false };
+    for (seed, episode) in drawn(Palette { roles, ..palette(&faults, 3, BackendKind::Processes, &cues) }) {
+        assert!(!episode.iter().any(Step::needs_leader), "seed {seed}: {episode:?}");
+    }
+}
+
+#[test]
+fn each_order_of_magnitude_is_drawn_about_as_often() {
+    let mut rng = ChaCha8Rng::seed_from_u64(1);
+    let mut counts = [0; 3];
+    for _ in 0..3_000 {
+        counts[log_uniform(&mut rng, 10, 9_999).ilog10() as usize - 1] += 1;
+    }
+    assert!(counts.iter().all(|count| (900..1_100).contains(count)), "{counts:?}");
+}

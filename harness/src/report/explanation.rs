@@ -1,0 +1,123 @@
+//! `explanation.json`: what had to happen for the violation of a run.
+
+use std::fmt;
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use serde::{Deserialize, Serialize};
+
+use crate::store::{self, RunFolder};
+
+const FILE_NAME: &str = "explanation.json";
+
+/// What had to happen for a violation.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", tag = "method")]
+pub(crate) enum Explanation {
+    /// In simulation: its probability over time, and the event at which that rises most, if it rises at all.
+    Odds { curve: Vec<Odds>, jump: Option<Jump> },
+    /// On real processes: how often the whole test fails, and how often without each part.
+    Needs { whole: Tries, parts: Vec<Need> },
+}
+
+/// Runs, and those of them that have shown the violation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Tries {
+    pub(crate) failed: u32,
+    pub(crate) runs: u32,
+}
+
+/// The continuations of a run from one moment.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Odds {
+    pub(crate) seconds: f64,
+    #[serde(flatten)]
+    pub(crate) tries: Tries,
+}
+
+/// An event, with the continuations from just before it and from just after it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Jump {
+    pub(crate) seconds: f64,
+    pub(crate) event: String,
+    pub(crate) before: Tries,
+    pub(crate) after: Tries,
+}
+
+/// A fault or a setting of a test, with the runs without it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Need {
+    pub(crate) part: String,
+    pub(crate) without: Tries,
+}
+
+impl Explanation {
+    /// Reads that of a run. Most have none.
+    pub(super) fn read(folder: &Path) -> Option<Explanation> {
+        serde_json::from_slice(&std::fs::read(folder.join(FILE_NAME)).ok()?).ok()
+    }
+
+    /// Writes it to the folder of a run, and into its report.
+    pub(crate) fn attach_to(&self, folder: &RunFolder) -> Result<()> {
+        let json = serde_json::to_string_pretty(self).context("cannot write the explanation as JSON")?;
+        store::write(&folder.path().join(FILE_NAME), (json + "\n").as_bytes())?;
+        super::rewrite(folder).map(drop)
+    }
+
+    /// Returns it as lines of text.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        match self {
+            Explanation::Odds { jump: None, .. } => {
+                vec!["no event makes the violation more likely: it does not depend on the faults' timing".to_owned()]
+            }
+            Explanation::Odds { jump: Some(Jump { seconds, event, before, after }), .. } => vec![
+                format!("at {seconds:.3} s {event}"),
+                format!("continued from just before that, {before} runs fail; from just after it, {after}"),
+            ],
+            Explanation::Needs { whole, parts } => {
+                let lines = parts.iter().map(|need| {
+                    format!("{}: `{}`; without it {} fail", need.conclusion(*whole), need.part, need.without)
+                });
+                [format!("with all parts, {whole} runs fail")].into_iter().chain(lines).collect()
+            }
+        }
+    }
+}
+
+impl Need {
+    /// Says what its tries show, beside those of the whole test.
+    pub(super) fn conclusion(&self, whole: Tries) -> &'static str {
+        // The chance that a test that fails as often as the whole one passes all these tries.
+        let by_luck = (1.0 - whole.share().min(0.75)).powi(self.without.runs.cast_signed());
+        match self.without.failed {
+            1.. => "not needed",
+            0 if by_luck <= 0.1 => "needed",
+            0 => "undecided",
+        }
+    }
+}
+
+impl Tries {
+    pub(crate) fn add(&mut self, has_failed: bool) {
+        self.runs += 1;
+        self.failed += u32::from(has_failed);
+    }
+
+    pub(super) fn share(self) -> f64 {
+        f64::from(self.failed) / f64::from(self.runs.max(1))
+    }
+}
+
+impl FromIterator<bool> for Tries {
+    fn from_iter<I: IntoIterator<Item = bool>>(failures: I) -> Tries {
+        let mut tries = Tries::default();
+        failures.into_iter().for_each(|has_failed| tries.add(has_failed));
+        tries
+    }
+}
+
+impl fmt::Display for Tries {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {}", self.failed, self.runs)
+    }
+}

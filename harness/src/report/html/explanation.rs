@@ -1,0 +1,48 @@
+//! The section with what had to happen for the violation, if the run was explained.
+
+use maud::{Markup, html};
+
+use super::layout::table;
+use super::plots::figure;
+use super::view::RunView;
+use crate::report::explanation::{Explanation, Need, Tries};
+use crate::report::plot::{self, TimeAxis};
+
+pub(super) fn section(run: &RunView<'_>) -> Markup {
+    let Some(explanation) = Explanation::read(run.folder) else { return Markup::default() };
+    html! {
+        section {
+            h2 { "What had to happen" }
+            @match &explanation {
+                Explanation::Odds { curve, jump } => {
+                    @for line in explanation.lines() { p { (sentence(&line)) } }
+                    @let axis = TimeAxis { moment: jump.as_ref().map(|jump| jump.seconds), ..run.axis() };
+                    (figure(&plot::odds::plot(&axis, curve)))
+                    p.quiet {
+                        "Each continuation has other delays and losses. In half of them the faults end at once, in the "
+                        "others at a random later time."
+                    }
+                }
+                Explanation::Needs { whole, parts } => (needs(*whole, parts)),
+            }
+        }
+    }
+}
+
+fn needs(whole: Tries, parts: &[Need]) -> Markup {
+    let rows = html! {
+        @for need in parts {
+            tr { td { (need.part) } td.number { (need.without) } td { (need.conclusion(whole)) } }
+        }
+    };
+
+    html! {
+        p { "With all its faults and settings, the test has failed in " (whole) " runs." }
+        (table(&["left out", "failed runs", "conclusion"], rows))
+    }
+}
+
+fn sentence(line: &str) -> String {
+    let mut letters = line.chars();
+    letters.next().map(|first| format!("{}{}.", first.to_uppercase(), letters.as_str())).unwrap_or_default()
+}

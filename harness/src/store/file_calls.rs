@@ -1,0 +1,31 @@
+//! `files.csv`: the calls by which the nodes have changed their files, on the clock of the history.
+
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use crate::linux::disk::FileCall;
+
+/// The name of the file in a run's folder.
+pub(crate) const FILE_NAME: &str = "files.csv";
+
+/// The calls of one kind that a node has made since its last such row.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileCallRow {
+    /// Nanoseconds since the run began.
+    pub time: u64,
+    /// The node's name.
+    pub node: String,
+    /// The kind of the calls.
+    pub call: FileCall,
+    /// A pattern for their files, as a trigger takes it.
+    pub file: String,
+    /// Their number.
+    pub count: u64,
+}
+
+/// Reads the rows up to the first that is damaged. Most runs have no such file.
+pub(crate) fn read(folder: &Path) -> Vec<FileCallRow> {
+    let rows = csv::Reader::from_path(folder.join(FILE_NAME));
+    rows.map(|rows| rows.into_deserialize().map_while(Result::ok).collect()).unwrap_or_default()
+}

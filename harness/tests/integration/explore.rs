@@ -1,0 +1,116 @@
+//! Tests of `grudge explore`, `grudge explain` and series of seeds. Each search has a seed and a number of runs, so it is
+//! the same on every machine.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::binary::{self, printed};
+
+/// The options of a short search with a planted bug.
+const STALE_READ: &str = "raft --bug raft-stale-read --workload register --faults partition:leader --nodes 3 --rate 30 \
+                          --concurrency 9 --seed 1 --runs 12 --time 3s";
+
+fn folder() -> TempDir {
+    tempfile::tempdir().expect("a temporary folder")
+}
+
+/// Runs a command that prints JSON, and ends with that exit code.
+fn json(folder: &Path, line: &str, code: i32) -> Value {
+    let output = binary::command(folder, &format!("{line} --json")).output().expect("grudge starts");
+    assert_eq!(output.status.code(), Some(code), "grudge {line}\n{}", printed(&output));
+    serde_json::from_slice(&output.stdout).expect("it prints JSON")
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_else(|| panic!("{value} is no text"))
+}
+
+#[test]
+fn a_planted_bug_becomes_a_small_test_that_fails() {
+    let folder = folder();
+    let report = json(folder.path(), &format!("explore {STALE_READ} --until-failure --shrink 20s"), 1);
+
+    let small = json(folder.path(), &format!("sim {}", text(&report["defects"][0]["small"]["file"])), 1);
+    assert_eq!(small["triage"]["class"], "violation");
+}
+
+#[test]
+fn the_explanation_of_a_stale_read_names_the_step_of_the_old_leader() {
+    let folder = folder();
+    let script = "system = 'raft'\nbugs = ['raft-stale-read']\nnodes = 3\nkeys = 1\nrate = 30.0\ntime = '2s'\nseed = 1\n\
+                  [[script]]\nwhen = { at = '200ms' }\nfault = { partition = 'leader' }";
+    fs::write(folder.path().join("stale.toml"), script).expect("it is written");
+    json(folder.path(), "sim stale.toml", 1);
+
+    let explanation = json(folder.path(), "explain store/sim-raft-register/latest", 0);
+    assert!(text(&explanation["jump"]["event"]).contains("(leader) handled a request and answered"), "{explanation}");
+
+    let page = fs::read_to_string(folder.path().join("store/sim-raft-register/latest/report.html")).expect("a report");
+    assert!(page.contains("What had to happen") && page.contains("<polyline"));
+}
+
+#[test]
+fn a_search_in_simulation_is_the_same_with_any_number_of_jobs() {
+    let folder = folder();
+    let search = |jobs| {
+        json(folder.path(), &format!("explore raft --seed 2 --runs 40 --time 2s --rate 20 --fresh --jobs {jobs}"), 0)
+    };
+
+    let one = search(1);
+    let three = search(3);
+    assert_eq!((&one["coverage"], &one["outlook"]), (&three["coverage"], &three["outlook"]));
+}
+
+#[test]
+fn a_search_goes_on_from_the_corpus_of_the_last() {
+    let folder = folder();
+    let runs = || {
+        json(folder.path(), "explore raft --seed 3 --runs 4 --time 3s --rate 30", 0)["outlook"]["corpus-runs"].clone()
+    };
+    assert_eq!([runs(), runs()], [7, 14]);
+}
+
+#[test]
+fn a_split_of_three_phase_commit_is_no_finding() {
+    let folder = folder();
+    let report = json(folder.path(), "explore 3pc --seed 1 --runs 10 --time 5s --rate 30", 0);
+    assert!(report["outlook"]["left-out"].to_string().contains("partition"), "{}", report["outlook"]);
+}
+
+#[test]
+fn a_step_can_wait_for_a_message_in_simulation() {
+    let folder = folder();
+    let script = "system = 'raft'\nnodes = 3\nrate = 30.0\ntime = '3s'\nseed = 1\n\
+                  [[script]]\nfault = { kill = 'leader' }\nhold = '1s'\n\
+                  [[script]]\nwhen = { received = 'Vote' }\nfault = { kill = 'here' }\nhold = '10ms'";
+    fs::write(folder.path().join("vote.toml"), script).expect("it is written");
+
+    let results = json(folder.path(), "sim vote.toml", 0);
+    let start = results["faults"][1]["start"].as_f64().expect("the second fault has begun");
+    assert!((1.1..1.9).contains(&start), "{}", results["faults"]);
+}
+
+#[test]
+fn a_search_on_real_processes_learns_cues_from_outside() {
+    let Some(_turn) = binary::turn("a_search_on_real_processes_learns_cues_from_outside") else { return };
+    let folder = folder();
+    let line =
+        "explore raft --real --nodes 3 --faults kill --seed 1 --runs 1 --time 3s --jobs 3 --without failpoints --json";
+    let output = binary::command(folder.path(), line).output().expect("grudge starts");
+    assert!(matches!(output.status.code(), Some(0 | 2)), "{}", printed(&output));
+
+    let report: Value = serde_json::from_slice(&output.stdout).expect("it prints JSON");
+    let cues = format!("{} {}", report["coverage"]["cues"], report["outlook"]["cues-not-hit"]);
+    assert!(cues.contains("logs `") && cues.contains("becomes leader") && !cues.contains("reaches"), "{cues}");
+}
+
+#[test]
+fn a_series_runs_each_of_its_seeds() {
+    let Some(_turn) = binary::turn("a_series_runs_each_of_its_seeds") else { return };
+    let folder = folder();
+    let series = json(folder.path(), "test raft --nodes 1 --faults none --time 1s --require ok=1 --seeds 4..6", 0);
+    assert_eq!([&series["runs"][0]["seed"], &series["runs"][1]["seed"]], [4, 5]);
+}
