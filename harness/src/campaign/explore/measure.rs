@@ -206,7 +206,7 @@ fn election(run: &Recording) -> Option<f64> {
     let fault = run.schedule.faults.first().filter(|fault| fault.error.is_none())?;
     let healed = run.history.events.iter().find(|event| event.kind == Kind::Invoke && event.f.starts_with("stop-"))?;
     let healed = Duration::from_nanos(healed.time);
-    (healed < spec::to_std(run.spec.time)).then(|| healed.as_secs_f64() - fault.start)
+    (healed < spec::to_std(run.spec.time)).then_some(healed.as_secs_f64() - fault.start)
 }
 
 /// Returns the times at which the killed node was started again, and at which it accepted clients.

@@ -103,8 +103,13 @@ impl Planner {
         let uses_cues = self.uses(Mechanism::Cues);
         let uses_inside = self.uses(Mechanism::Failpoints);
 
+        // A replica that is built on Raft reports its failpoints, but cannot be stopped there.
+        let replica = self.space.system.replica;
+        let is_foreign = |cue: &Cue| matches!(cue, Cue::Point(point) if Some(point.protocol()) != replica);
+        let is_usable = |cue: &&Cue| (uses_inside || !is_inside(cue)) && !is_foreign(cue);
+
         for Sample { occasion, cues } in samples.iter().filter(|_| uses_cues) {
-            self.cues.learn(*occasion, cues.iter().filter(|cue| uses_inside || !is_inside(cue)));
+            self.cues.learn(*occasion, cues.iter().filter(is_usable));
         }
     }
 
@@ -136,7 +141,10 @@ impl Planner {
         };
         spec.seed = self.next_seed();
 
-        if !self.uses(Mechanism::Episodes) {
+        // A failure detector is judged by long kills that come alone, which only the usual faults provide.
+        let detects_failures =
+            registry::list().iter().any(|it| it.name == spec.workload && it.detection_time(spec.nodes).is_some());
+        if !self.uses(Mechanism::Episodes) || detects_failures {
             let all = FaultSet::All.choices(self.space.backend, self.space.system.replica).into_iter();
             let is_used =
                 |it: &FaultSelector| self.uses(Mechanism::Failpoints) || !matches!(it, FaultSelector::AtFailpoint(..));
@@ -209,7 +217,8 @@ impl Planner {
 
     /// Returns one of the main workloads, or the next of all in turn.
     fn next_workload(&mut self) -> String {
-        if self.rng.random_ratio(1, 2) {
+        // The simulator checks the replicas themselves under any workload, so it has less need of the main ones.
+        if self.rng.random_ratio(1, if self.space.backend == BackendKind::Simulation { 4 } else { 2 }) {
             return self.space.main_workloads().choose(&mut self.rng).cloned().unwrap_or_default();
         }
 

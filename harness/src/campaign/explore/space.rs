@@ -1,6 +1,7 @@
 //! The space of a search: the workloads, faults and settings that it chooses from.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use grudge_workloads::registry;
@@ -22,6 +23,10 @@ use crate::system::{LeaderDiscovery, MEMBER_ACTION, ParameterValue, Promise, Sys
 const MAIN_WORKLOADS: [&str; 2] = ["set", "set-eventual"];
 /// The sizes of clusters with their weights. Most defects need only three nodes, and show soonest with them.
 const NODES: [(usize, u32); 3] = [(3, 16), (4, 1), (5, 3)];
+
+/// Operations a second. A simulation costs by its operations, and a real run mostly by its time.
+const SIMULATED_RATES: Range<u64> = 12..200;
+const REAL_RATES: Range<u64> = 30..300;
 
 /// What the user has asked to search.
 pub(crate) struct SearchRequest {
@@ -226,7 +231,8 @@ impl SearchSpace {
 
         spec.nodes = self.nodes.choose_weighted(rng, |(_, weight)| *weight).map_or(spec.nodes, |(nodes, _)| *nodes);
         spec.concurrency = (spec.nodes * log_uniform(rng, 2, 7) as usize).max(4);
-        spec.rate = Some(log_uniform(rng, 25, 300) as f64);
+        let rates = if self.backend == BackendKind::Simulation { SIMULATED_RATES } else { REAL_RATES };
+        spec.rate = Some(log_uniform(rng, rates.start, rates.end) as f64);
         spec.keys = rng.random_ratio(1, 3).then(|| log_uniform(rng, 1, 20) as usize);
 
         // With a short timeout, clients try again while the fault still lasts.

@@ -10,6 +10,8 @@ use crate::nemesis::Repeat;
 
 /// The most names in one line of the summary. The JSON has all.
 const MAX_NAMES: usize = 8;
+/// The most reasons for runs without a result.
+const MAX_SETBACKS: usize = 4;
 
 impl SearchReport {
     pub(crate) fn summary(&self) -> String {
@@ -83,7 +85,10 @@ impl SearchReport {
 
         for (title, setbacks) in [("inconclusive", &coverage.inconclusive), ("could not be run", &coverage.errors)] {
             lines.extend(
-                setbacks.values().map(|it| format!("{title}: {}, as in: {}", counted(it.runs, "run"), it.example)),
+                setbacks
+                    .values()
+                    .take(MAX_SETBACKS)
+                    .map(|it| format!("{title}: {}, as in: {}", counted(it.runs, "run"), it.example)),
             );
         }
 

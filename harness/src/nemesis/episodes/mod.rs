@@ -1,7 +1,7 @@
 //! Episodes: a few faults that overlap, and so disturb a recovery that is under way.
 //!
 //! An episode begins in a healthy cluster. Its faults last from a fraction of an election to many, and begin after
-//! short delays or at [cues](cues), which are things that nodes do. Each [pattern](patterns) is a way in which real
+//! short delays or at [cues], which are things that nodes do. Each [pattern](patterns) is a way in which real
 //! clusters get into trouble; none is made for a particular defect.
 
 pub(crate) mod cues;

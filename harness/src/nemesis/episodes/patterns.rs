@@ -38,8 +38,8 @@ pub(super) fn draw(sketch: &mut Sketch<'_>) {
 fn single(sketch: &mut Sketch<'_>) {
     let opening = sketch.opening();
     let targets = sketch.targets(&[(Targets::Leader, 3), (Targets::One, 1)]);
-    let fault = if sketch.chance(40) { sketch.outage(&targets) } else { sketch.any_fault() };
-    let hold = if sketch.chance(25) { sketch.time(sketch.palette.scale.ttl, 110, 200) } else { sketch.long() };
+    let fault = if sketch.chance(55) { sketch.outage(&targets) } else { sketch.any_fault() };
+    let hold = if sketch.chance(35) { sketch.time(sketch.palette.scale.ttl, 110, 160) } else { sketch.long() };
     sketch.push(opening, fault, hold);
 }
 
@@ -50,6 +50,7 @@ fn burst(sketch: &mut Sketch<'_>) {
     let fault = if sketch.chance(80) { sketch.outage(&targets) } else { sketch.any_fault() };
     let hold = sketch.hold();
     sketch.push(opening, fault, hold);
+    sketch.maybe_end_at_cue();
 
     for _ in 0..sketch.rng.random_range(1..=4) {
         follow_up(sketch);
@@ -195,6 +196,7 @@ fn hit(sketch: &mut Sketch<'_>, moment: Wait, targets: &Targets) {
     // Nothing happens while all nodes are down.
     let hold = if *targets == Targets::All && sketch.chance(80) { sketch.brief() } else { sketch.hold() };
     sketch.push(moment, fault, hold);
+    sketch.maybe_end_at_cue();
 }
 
 fn shuffled_names(sketch: &mut Sketch<'_>) -> Vec<String> {

@@ -16,7 +16,7 @@ const OUTAGES: [(FaultKind, u32); 5] = [
     (FaultKind::Kill, 4),
     (FaultKind::Partition, 4),
     (FaultKind::Power, 3),
-    (FaultKind::Pause, 2),
+    (FaultKind::Pause, 3),
     (FaultKind::Stop, 1),
 ];
 
@@ -124,6 +124,21 @@ impl<'a> Sketch<'a> {
         let last = self.steps.last().expect("an episode opens with a fault");
         let hold = last.hold.unwrap_or_default();
         self.moment(occasion_after(&last.fault), node, hold)
+    }
+
+    /// Now and then lets the last fault end at something that nodes do meanwhile, if that comes before its time.
+    pub(super) fn maybe_end_at_cue(&mut self) {
+        if !self.chance(20) {
+            return;
+        }
+
+        // Only one node can be held at a time, and the next step may want that.
+        let cue = self.palette.cues.draw(Occasion::Loss, None, self.rng).filter(|cue| !cue.holds_node());
+        let election = self.palette.roles.leader.then(|| Trigger::Leader { nth: 1, then: self.brief() });
+
+        let last = self.steps.last_mut().expect("an episode opens with a fault");
+        last.until = cue.or(election);
+        last.anyway = last.until.is_some();
     }
 
     /// Draws the name of a node.
