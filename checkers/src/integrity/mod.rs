@@ -2,7 +2,7 @@
 //!
 //! - [`Durability`]: acknowledged writes are there in the end, at every node.
 //! - [`written_values`]: no value is read that was not written.
-//! - [`versions`]: the numbers that a system gives to its writes are unique and ordered.
+//! - [`versions`](mod@versions): the numbers that a system gives to its writes are unique and ordered.
 //!
 //! An isolation level promises none of them. A serial order may put a lost transaction last, or a final read first.
 

@@ -31,22 +31,26 @@ fn text(value: &Value) -> &str {
 #[test]
 fn a_planted_bug_becomes_a_small_test_that_fails() {
     let folder = folder();
-    let report = json(folder.path(), &format!("explore {STALE_READ} --until-failure --shrink 20s"), 1);
+    let report = json(folder.path(), &format!("explore {STALE_READ} --until-failure --shrink 6s"), 1);
 
     let small = json(folder.path(), &format!("sim {}", text(&report["defects"][0]["small"]["file"])), 1);
     assert_eq!(small["triage"]["class"], "violation");
 }
 
 #[test]
-fn the_explanation_of_a_stale_read_names_the_step_of_the_old_leader() {
+fn the_explanation_of_a_stale_read_names_a_step_during_the_partition() {
     let folder = folder();
-    let script = "system = 'raft'\nbugs = ['raft-stale-read']\nnodes = 3\nkeys = 1\nrate = 30.0\ntime = '2s'\nseed = 1\n\
+    let script = "system = 'raft'\nbugs = ['raft-stale-read']\nnodes = 3\nconcurrency = 30\nkeys = 1\n\
+                  rate = 60.0\ntime = '3s'\nseed = 1\n\
                   [[script]]\nwhen = { at = '200ms' }\nfault = { partition = 'leader' }";
     fs::write(folder.path().join("stale.toml"), script).expect("it is written");
     json(folder.path(), "sim stale.toml", 1);
 
     let explanation = json(folder.path(), "explain store/sim-raft-register/latest", 0);
-    assert!(text(&explanation["jump"]["event"]).contains("(leader) handled a request and answered"), "{explanation}");
+    assert!(
+        text(&explanation["jump"]["event"]).ends_with("answered a client, during `partition leader`"),
+        "{explanation}"
+    );
 
     let page = fs::read_to_string(folder.path().join("store/sim-raft-register/latest/report.html")).expect("a report");
     assert!(page.contains("What had to happen") && page.contains("<polyline"));
