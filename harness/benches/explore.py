@@ -89,7 +89,8 @@ def scripted_rows() -> list[str]:
 
 def arguments(campaign: Campaign) -> list[str]:
     """Returns the arguments of `grudge explore`."""
-    common = ["--seed", str(campaign.seed), "--budget", f"{campaign.budget}s", "--shrink", "0s", "--fresh", "--json", "-q"]
+    common = ["--seed", str(campaign.seed), "--budget", f"{campaign.budget}s"]
+    common += ["--shrink", "0s", "--fresh", "--json", "--quiet"]
     if campaign.mode == "museum":
         return [campaign.row, "--until-failure", *common]
 
@@ -190,7 +191,9 @@ def main() -> None:
     budget = options.budget or BUDGETS[options.mode]
 
     seeds = range(options.first_seed, options.first_seed + options.campaigns)
-    campaigns = [Campaign(options.mode, row, column, seed, budget) for seed in seeds for column in columns for row in rows]
+    campaigns = [
+        Campaign(options.mode, row, column, seed, budget) for seed in seeds for column in columns for row in rows
+    ]
 
     lines = map(json.loads, options.results.read_text().splitlines() if options.results.exists() else [])
     earlier = {Campaign(**line["campaign"]): Outcome(**line["outcome"]) for line in lines}

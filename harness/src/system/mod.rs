@@ -126,7 +126,7 @@ pub struct System {
     /// The levels of consistency that it promises, which the atlas shows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promises: Option<Promises>,
-    /// The kinds of faults under which it keeps its promises, and so the only ones that a search injects; all if absent.
+    /// The kinds of faults under which it keeps its promises, which are all that a search injects; all if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerates: Option<Vec<String>>,
     /// The request or command that asks a node whether it is the leader, if its protocol cannot.

@@ -1,5 +1,5 @@
-//! Tests of `grudge explore`, `grudge explain` and series of seeds. Each search has a seed and a number of runs, so it is
-//! the same on every machine.
+//! Tests of `grudge explore`, `grudge explain` and series of seeds. Each search has a seed and a number of runs, so it
+//! is the same on every machine.
 
 use std::fs;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! The corpus: all features seen so far, and the tests that showed them first. It is kept in the store, so that a search
-//! goes on from the last one.
+//! The corpus: all features seen so far, and the tests that showed them first. It is kept in the store, so that a
+//! search goes on from the last one.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,8 +1,8 @@
 //! Turns the findings of a search into distinct defects, each with a small test and an explanation.
 //!
-//! One defect shows in many ways: each workload has its own checks. A finding is counted to an earlier defect if its run
-//! also has that defect's symptom, or if that defect's faults alone cause it. Every finding keeps its own run all the
-//! same, so a second defect that the same faults expose is not lost.
+//! One defect shows in many ways: each workload has its own checks. A finding is counted to an earlier defect if its
+//! run also has that defect's symptom, or if that defect's faults alone cause it. Every finding keeps its own run all
+//! the same, so a second defect that the same faults expose is not lost.
 
 mod processes;
 mod simulation;
