@@ -97,7 +97,7 @@ enum Command {
     Test(Box<test::TestArgs>),
     /// Run a test in deterministic simulation: much faster, and repeatable from its seed
     Sim(Box<sim::SimArgs>),
-    /// Search a system for unknown defects: vary workloads, settings and faults, and shrink what fails
+    /// Search a system for unknown defects, and shrink what fails
     Explore(Box<explore::ExploreArgs>),
     /// Check recorded histories for consistency violations
     Check(check::CheckArgs),
