@@ -22,7 +22,7 @@ const AFTER_HELP: &str = "\
 Examples:
   grudge explore my-system.toml --budget 30m
   grudge explore etcd --workload watch --until-failure
-  grudge explore raft --bug raft-vote-lost --budget 1m
+  grudge explore zab --bug zab-forget-accepted --budget 1m
 
 An option that is given holds for all runs; the search varies the others, whatever default is named above. Of a test \
 file it varies only the faults. Without --faults it uses all that destroy no data, and the system's actions.
