@@ -167,6 +167,15 @@ impl RecordedFault {
         Step { when, within, anyway: until.is_some(), fault, hold, until, repeat: None }
     }
 
+    /// Returns the step as it was drawn. If the next step has ended it, it lasts as long as it did, since a replay
+    /// may leave that step out.
+    fn self_contained(&self) -> Step {
+        let Some(Trigger::Next { .. }) = self.until else { return self.as_drawn() };
+
+        let lasted = self.stop.map(|stop| Duration::from_secs_f64((stop - self.start).max(0.0)));
+        Step { hold: lasted.or(self.hold), until: None, ..self.as_drawn() }
+    }
+
     /// Returns the step that repeats this fault in a run of this length.
     fn step(&self, trigger: ReplayTrigger, targets: TargetMode, time: Duration) -> Step {
         let when = self.replay_trigger(trigger);
@@ -179,8 +188,8 @@ impl RecordedFault {
 
         // If the leader does not change this time, the fault is injected all the same.
         let anyway = matches!(when, Trigger::Leader { .. } | Trigger::Acknowledged { .. });
-        let step =
-            Step { when, within: self.within, anyway, fault, hold: self.hold, until: self.until.clone(), repeat: None };
+        let Step { hold, until, .. } = self.self_contained();
+        let step = Step { when, within: self.within, anyway, fault, hold, until, repeat: None };
 
         // The trigger was waited for since the previous fault. Its time limit must leave room for a slower replay.
         let waited = self.since.previous.unwrap_or(self.start_time());

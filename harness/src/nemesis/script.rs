@@ -61,6 +61,13 @@ pub enum Trigger {
     Previous(Duration),
     /// A time after the end of all previous steps: `calm = "2s"`.
     Calm(Duration),
+    /// A time after the n-th following step has begun or was given up: `next = 1`. It can only end a fault.
+    Next {
+        /// The number of the step, from 1.
+        nth: u64,
+        /// The time after it.
+        then: Duration,
+    },
     /// A time after the n-th change of leader: `leader = 1, then = "50ms"`.
     Leader {
         /// The number of the change, from 1.
@@ -96,6 +103,8 @@ struct Written {
     previous: Option<Duration>,
     #[serde(skip_serializing_if = "Option::is_none", with = "compact::optional")]
     calm: Option<Duration>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     leader: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -141,6 +150,7 @@ impl TryFrom<Written> for Trigger {
             at,
             previous,
             calm,
+            next,
             leader,
             acknowledged,
             point,
@@ -167,6 +177,7 @@ impl TryFrom<Written> for Trigger {
             at.map(Trigger::At),
             previous.map(Trigger::Previous),
             calm.map(Trigger::Calm),
+            next.map(|nth| Trigger::Next { nth, then: delay }),
             leader.map(|nth| Trigger::Leader { nth, then: delay }),
             acknowledged.map(|nth| Trigger::Acknowledged { nth, then: delay }),
             point.map(|point| Trigger::Point(FailpointStop { point, node: node.clone(), nth: nth.unwrap_or(1) })),
@@ -187,17 +198,18 @@ impl TryFrom<Written> for Trigger {
         };
 
         // The remaining keys modify a trigger, and each fits only some kinds.
-        let is_counted = matches!(trigger, Trigger::Leader { .. } | Trigger::Acknowledged { .. });
+        let is_counted = matches!(trigger, Trigger::Leader { .. } | Trigger::Acknowledged { .. } | Trigger::Next { .. });
         let has_node_or_nth = node.is_some() || nth.is_some();
         match &trigger {
             Trigger::Leader { nth: 0, .. } | Trigger::Acknowledged { nth: 0, .. } => {
                 Err("`leader` and `acknowledged` count from 1".to_owned())
             }
+            Trigger::Next { nth: 0, .. } => Err("`next` counts from 1".to_owned()),
             Trigger::Point(FailpointStop { nth: 0, .. })
             | Trigger::Observed(NodeCondition { nth: 0, .. })
             | Trigger::File(FileStop { nth: 0, .. }) => Err("`nth` counts from 1".to_owned()),
             _ if then.is_some() && !is_counted => {
-                Err("`then` can only be used with `leader` and `acknowledged`".to_owned())
+                Err("`then` can only be used with `leader` and `acknowledged`, and with `next`".to_owned())
             }
             Trigger::Observed(NodeCondition { what: Observation::Log(text), .. }) if text.is_empty() => {
                 Err("`log` must not be empty: give it a part of the log line to wait for".to_owned())
@@ -223,6 +235,7 @@ impl From<Trigger> for Written {
             Trigger::At(time) => Written { at: Some(time), ..none },
             Trigger::Previous(time) => Written { previous: Some(time), ..none },
             Trigger::Calm(time) => Written { calm: Some(time), ..none },
+            Trigger::Next { nth, then } => Written { next: Some(nth), then: nonzero(then), ..none },
             Trigger::Leader { nth, then } => Written { leader: Some(nth), then: nonzero(then), ..none },
             Trigger::Acknowledged { nth, then } => Written { acknowledged: Some(nth), then: nonzero(then), ..none },
             Trigger::Point(FailpointStop { point, node, nth }) => {
@@ -300,6 +313,7 @@ impl Step {
                 Some("`anyway` can only be used with the triggers `leader` and `acknowledged`, or with `until`")
             }
             Some(Trigger::Calm(_) | Trigger::Previous(_)) => Some("`until` cannot be `calm` or `previous`: use `hold`"),
+            _ if matches!(self.when, Trigger::Next { .. }) => Some("`next` can only end a fault: use it with `until`"),
             _ if self.fault.is_at_trigger() && !has_node => {
                 Some("`here` needs a `point`, `log` or `role` trigger, or one on a file")
             }
@@ -370,6 +384,10 @@ impl fmt::Display for Trigger {
             Trigger::At(time) => write!(f, "at {time:?}"),
             Trigger::Previous(time) => write!(f, "{time:?} after the previous fault"),
             Trigger::Calm(time) => write!(f, "after {time:?} without faults"),
+            Trigger::Next { nth, then } => {
+                write!(f, "after {}", counted(*nth, "further fault"))?;
+                write_delay(f, then)
+            }
             Trigger::Leader { nth, then } => {
                 write!(f, "after {}", counted(*nth, "leader change"))?;
                 write_delay(f, then)

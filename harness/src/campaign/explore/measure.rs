@@ -28,6 +28,9 @@ use crate::store::RunFolder;
 
 /// The lengths of the runs that wait for an election. The second is tried if the first sees none.
 const ELECTION_RUNS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(40)];
+/// How often an election and a restart are measured. A single one may take twice as long as most.
+const SIMULATED_TRIES: usize = 5;
+const REAL_TRIES: usize = 2;
 /// The length of the other runs.
 const SHORT_RUN: Duration = Duration::from_secs(5);
 /// The time of a run at which its fault begins.
@@ -80,7 +83,8 @@ pub(super) struct Survey<'a> {
     /// All probes, of which so many have begun.
     probes: Vec<Probe>,
     begun: usize,
-    pub(super) measurements: Measurements,
+    /// The results of each run.
+    results: Vec<Measurements>,
     /// The kinds of faults that this machine cannot inject.
     pub(super) lacking: Vec<FaultKind>,
     /// The runs, each with its folder if it has failed on real processes.
@@ -96,23 +100,24 @@ impl<'a> Survey<'a> {
             store,
             probes,
             begun: 0,
-            measurements: Measurements::default(),
+            results: Vec::new(),
             lacking: Vec::new(),
             runs: Vec::new(),
         };
 
-        survey.probes.extend(space.has(FaultKind::Kill).then_some(Probe::Restart));
         let can_depose = space.has(FaultKind::Partition) || space.has(FaultKind::Kill);
-        survey
-            .probes
-            .extend((can_depose && space.has_leader() && space.fewest_nodes() > 1).then_some(Probe::Election(0)));
+        let has_elections = can_depose && space.has_leader() && space.fewest_nodes() > 1;
+        for _ in 0..if space.backend == BackendKind::Simulation { SIMULATED_TRIES } else { REAL_TRIES } {
+            survey.probes.extend(space.has(FaultKind::Kill).then_some(Probe::Restart));
+            survey.probes.extend(has_elections.then_some(Probe::Election(0)));
+        }
 
         match lab {
             Lab::Processes(clusters) => clusters.run(&mut survey, Budget::UNLIMITED)?,
             Lab::Simulation { .. } => {
                 while let Some(&probe) = survey.probes.get(survey.begun) {
-                    survey.begun += 1;
                     survey.read(probe, Recording::simulate(survey.test(probe))?, None);
+                    survey.begun += 1;
                 }
             }
         }
@@ -143,23 +148,45 @@ impl<'a> Survey<'a> {
 
         // A few hundred operations would be over before the first snapshot.
         let is_cheap = probe == Probe::Healthy && self.space.backend == BackendKind::Simulation;
-        TestSpec { time: if is_cheap { time * 6 } else { time }, script, ..plain }
+        let seed = plain.seed.wrapping_add(self.begun as u64);
+        TestSpec { time: if is_cheap { time * 6 } else { time }, script, seed, ..plain }
+    }
+
+    /// Returns the median of each measurement; of two values, the lower one.
+    pub(super) fn measurements(&self) -> Measurements {
+        let median = |value: fn(&Measurements) -> Option<f64>| {
+            let mut values: Vec<f64> = self.results.iter().filter_map(value).collect();
+            values.sort_by(f64::total_cmp);
+            values.get(values.len().checked_sub(1)? / 2).copied()
+        };
+
+        Measurements {
+            start: median(|it| it.start),
+            catch_up: median(|it| it.catch_up),
+            election: median(|it| it.election),
+            snapshot_every: self.results.iter().find_map(|it| it.snapshot_every),
+        }
     }
 
     fn read(&mut self, probe: Probe, run: Recording, folder: Option<RunFolder>) {
+        let mut result = Measurements::default();
         match probe {
-            Probe::Healthy => self.measurements.snapshot_every = snapshot_interval(&run),
+            Probe::Healthy => result.snapshot_every = snapshot_interval(&run),
             Probe::Restart => {
-                self.measurements.start = restart(&run).map(|(began, accepted)| (accepted - began).as_secs_f64());
-                self.measurements.catch_up = catch_up(&run).map(|time| time.as_secs_f64());
+                result.start = restart(&run).map(|(began, accepted)| (accepted - began).as_secs_f64());
+                result.catch_up = catch_up(&run).map(|time| time.as_secs_f64());
             }
             Probe::Election(attempt) => {
-                self.measurements.election = election(&run);
-                if self.measurements.election.is_none() && attempt + 1 < ELECTION_RUNS.len() {
-                    self.probes.push(Probe::Election(attempt + 1));
+                result.election = election(&run);
+
+                let longer = Probe::Election(attempt + 1);
+                if result.election.is_none() && attempt + 1 < ELECTION_RUNS.len() && !self.probes.contains(&longer) {
+                    self.probes.push(longer);
                 }
             }
         }
+
+        self.results.push(result);
         self.runs.push((run, folder));
     }
 }

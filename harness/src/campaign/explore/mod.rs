@@ -94,7 +94,9 @@ impl Exploration<'_> {
             _ => Lab::Processes(Box::new(Clusters::new(folder.join("running"), self.jobs))),
         };
 
-        let Survey { measurements, lacking, runs, .. } = Survey::take(&space, &mut lab, &folder)?;
+        let survey = Survey::take(&space, &mut lab, &folder)?;
+        let measurements = survey.measurements();
+        let Survey { lacking, runs, .. } = survey;
         space.remove_faults(&lacking, "this machine cannot inject them; `grudge doctor` says why");
         space.require_faults()?;
 

@@ -17,7 +17,7 @@ use crate::cluster::Observation;
 use crate::fault::targets::KnownRoles;
 use crate::fault::{BackendKind, FaultKind};
 use crate::nemesis::episodes::cues::{Cue, Cues, Occasion};
-use crate::nemesis::episodes::{self, Palette, TimeScale};
+use crate::nemesis::episodes::{self, Palette, Tempo, TimeScale};
 use crate::nemesis::{FaultSelector, FaultSet, Step};
 use crate::spec::TestSpec;
 
@@ -74,7 +74,7 @@ impl Planner {
         let length = if is_real { length.min(longest) } else { length };
 
         let mut cues = Cues::default();
-        if is_real && space.fewest_nodes() > 1 {
+        if is_real && space.fewest_nodes() > 1 && !without.contains(&Mechanism::Cues) {
             // No run records connections, but a node that comes back has to make them.
             cues.learn(Occasion::Restart, [&Cue::Observed(Observation::Connection)]);
         }
@@ -169,7 +169,8 @@ impl Planner {
     fn continuation(&mut self, entry: &Entry) -> TestSpec {
         let spec = entry.test.to_spec(&self.space);
         let faults = self.swarm();
-        let palette = palette(&self.space, &self.cues, self.scale, &faults, &spec);
+        let tempo = self.tempo(&spec);
+        let palette = palette(&self.space, &self.cues, self.scale, tempo, &faults, &spec);
 
         let node = format!("n{}", entry.sighting.node.min(spec.nodes - 1) + 1);
         let mut script = spec.script[..entry.steps_before].to_vec();
@@ -192,7 +193,8 @@ impl Planner {
         const MAX_STEPS: usize = 1_000;
 
         let faults = self.swarm();
-        let palette = palette(&self.space, &self.cues, self.scale, &faults, &spec);
+        let tempo = self.tempo(&spec);
+        let palette = palette(&self.space, &self.cues, self.scale, tempo, &faults, &spec);
 
         // Cues may come sooner than estimated.
         while palette.length(&script) < spec.time.unsigned_abs() * 5 / 4 && script.len() < MAX_STEPS {
@@ -215,10 +217,15 @@ impl Planner {
         if faults.is_empty() { self.space.faults.clone() } else { faults }
     }
 
+    /// Draws the tempo of one run. The main workloads test replication, and the others mostly what is built on it.
+    fn tempo(&mut self, spec: &TestSpec) -> Tempo {
+        let is_main = self.space.main_workloads().contains(&spec.workload);
+        if self.rng.random_ratio(if is_main { 5 } else { 2 }, 6) { Tempo::Fast } else { Tempo::Slow }
+    }
+
     /// Returns one of the main workloads, or the next of all in turn.
     fn next_workload(&mut self) -> String {
-        // The simulator checks the replicas themselves under any workload, so it has less need of the main ones.
-        if self.rng.random_ratio(1, if self.space.backend == BackendKind::Simulation { 4 } else { 2 }) {
+        if self.rng.random() {
             return self.space.main_workloads().choose(&mut self.rng).cloned().unwrap_or_default();
         }
 
@@ -237,10 +244,11 @@ fn palette<'a>(
     space: &SearchSpace,
     cues: &'a Cues,
     scale: TimeScale,
+    tempo: Tempo,
     faults: &'a [FaultSelector],
     spec: &TestSpec,
 ) -> Palette<'a> {
     let lock_holder = registry::list().iter().any(|info| info.name == spec.workload && info.takes_locks);
     let roles = KnownRoles { leader: space.has_leader(), lock_holder };
-    Palette { faults, nodes: spec.nodes, roles, backend: space.backend, scale, cues }
+    Palette { faults, nodes: spec.nodes, roles, backend: space.backend, scale, tempo, cues }
 }

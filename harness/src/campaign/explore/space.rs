@@ -24,9 +24,10 @@ const MAIN_WORKLOADS: [&str; 2] = ["set", "set-eventual"];
 /// The sizes of clusters with their weights. Most defects need only three nodes, and show soonest with them.
 const NODES: [(usize, u32); 3] = [(3, 16), (4, 1), (5, 3)];
 
-/// Operations a second. A simulation costs by its operations, and a real run mostly by its time.
-const SIMULATED_RATES: Range<u64> = 12..200;
-const REAL_RATES: Range<u64> = 30..300;
+/// Operations a second, with their weights. A simulation costs by its operations, so each of its ranges gets about
+/// the same processor time. A real run costs mostly by its length.
+const SIMULATED_RATES: &[(Range<u64>, u32)] = &[(5..15, 24), (15..45, 18), (45..135, 4), (135..400, 1)];
+const REAL_RATES: &[(Range<u64>, u32)] = &[(30..300, 1)];
 
 /// What the user has asked to search.
 pub(crate) struct SearchRequest {
@@ -232,6 +233,7 @@ impl SearchSpace {
         spec.nodes = self.nodes.choose_weighted(rng, |(_, weight)| *weight).map_or(spec.nodes, |(nodes, _)| *nodes);
         spec.concurrency = (spec.nodes * log_uniform(rng, 2, 7) as usize).max(4);
         let rates = if self.backend == BackendKind::Simulation { SIMULATED_RATES } else { REAL_RATES };
+        let (rates, _) = rates.choose_weighted(rng, |(_, weight)| *weight).expect("there are rates");
         spec.rate = Some(log_uniform(rng, rates.start, rates.end) as f64);
         spec.keys = rng.random_ratio(1, 3).then(|| log_uniform(rng, 1, 20) as usize);
 

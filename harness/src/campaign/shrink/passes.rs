@@ -147,6 +147,8 @@ fn begin_earlier(spec: &TestSpec, index: usize) -> Vec<TestSpec> {
 
         Trigger::Calm(wait) => rounder_durations(*wait).into_iter().map(|wait| when(Trigger::Calm(wait))).collect(),
 
+        Trigger::Next { .. } => Vec::new(),
+
         Trigger::Leader { nth, then } => {
             let sooner = rounder_durations(*then).into_iter().map(|then| Trigger::Leader { nth: *nth, then });
             (1..*nth).map(|nth| Trigger::Leader { nth, then: *then }).chain(sooner).map(when).collect()

@@ -9,7 +9,7 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-use super::log_uniform;
+use super::{Tempo, log_uniform};
 use crate::cluster::{FailpointStop, FileStop, NodeCondition, Observation};
 use crate::console::names::value_name;
 use crate::linux::disk::{FileCall, FileEvent, FilePattern, Moment};
@@ -71,31 +71,34 @@ impl Cues {
     }
 
     /// Draws a trigger that is likely to fire on an occasion, at that node or at any.
-    pub(super) fn draw(&self, occasion: Occasion, node: Option<String>, rng: &mut ChaCha8Rng) -> Option<Trigger> {
+    pub(super) fn draw(&self, occasion: Occasion, node: Option<String>, tempo: Tempo, rng: &mut ChaCha8Rng) -> Option<Trigger> {
         // Each source gets the same share, or the hundreds of lines in a log would crowd out the few calls on files.
         let mut sources: BTreeMap<Source, Vec<(&Cue, u64)>> = BTreeMap::new();
         for (cue, counts) in self.seen.iter().filter(|(_, counts)| counts.contains_key(&occasion)) {
-            sources.entry(cue.source()).or_default().push((cue, self.weight(counts, occasion)));
+            sources.entry(cue.source()).or_default().push((cue, self.weight(counts, occasion, tempo)));
         }
 
         let sources: Vec<_> = sources.into_iter().collect();
         let (_, cues) = sources.choose_weighted(rng, |(source, _)| source.weight()).ok()?;
         let (cue, _) = cues.choose_weighted(rng, |(_, weight)| *weight).ok()?;
 
-        let most = if self.is_routine(&self.seen[*cue]) { 12 } else { 3 };
-        let nth = if rng.random_ratio(1, 2) { 1 } else { log_uniform(rng, 1, most) };
+        let most = if self.is_routine(&self.seen[*cue]) { 12 } else { 2 };
+        let nth = if rng.random_ratio(2, 3) { 1 } else { log_uniform(rng, 1, most) };
         cue.trigger(node, nth, rng)
     }
 
-    /// Weighs a cue. The square root favours rare ones beyond their share, although they are often waited for in vain.
-    fn weight(&self, counts: &BTreeMap<Occasion, u64>, occasion: Occasion) -> u64 {
-        let share = (counts[&occasion] * 10_000 / self.occasions[&occasion]).isqrt() + 1;
-        if self.is_routine(counts) { share } else { 3 * share }
+    /// Weighs a cue by the share of the occasions that have shown it.
+    fn weight(&self, counts: &BTreeMap<Occasion, u64>, occasion: Occasion, tempo: Tempo) -> u64 {
+        let share = counts[&occasion] * 10_000 / self.occasions[&occasion] + 1;
+
+        // The root favours rare cues. They are often waited for in vain, which would break off a fast chain of faults.
+        let weight = if tempo == Tempo::Slow { share.isqrt() } else { share };
+        if self.is_routine(counts) { weight } else { 10 * weight }
     }
 
-    /// Returns true for a cue that a healthy cluster shows most of the time.
+    /// Returns true for a cue that a healthy cluster often shows.
     fn is_routine(&self, counts: &BTreeMap<Occasion, u64>) -> bool {
-        counts.get(&Occasion::Calm).is_some_and(|count| 2 * count > self.occasions[&Occasion::Calm])
+        counts.get(&Occasion::Calm).is_some_and(|count| 10 * count > self.occasions[&Occasion::Calm])
     }
 }
 

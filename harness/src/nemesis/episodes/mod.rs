@@ -7,6 +7,7 @@
 pub(crate) mod cues;
 mod forms;
 mod patterns;
+mod relay;
 mod sketch;
 mod variation;
 
@@ -34,6 +35,31 @@ pub(crate) struct TimeScale {
     pub(crate) snapshot_every: Option<u64>,
 }
 
+/// The pace of the episodes in one run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Tempo {
+    /// Most faults follow each other within an election. This strains the replication protocol.
+    Fast,
+    /// Many faults outlast timeouts, sessions and snapshots. This strains what is built on that protocol.
+    Slow,
+}
+
+/// A weight at each tempo.
+#[derive(Clone, Copy)]
+struct Weight {
+    fast: u32,
+    slow: u32,
+}
+
+impl Weight {
+    fn at(self, tempo: Tempo) -> u32 {
+        match tempo {
+            Tempo::Fast => self.fast,
+            Tempo::Slow => self.slow,
+        }
+    }
+}
+
 /// All that episodes are drawn from.
 #[derive(Clone, Copy)]
 pub(crate) struct Palette<'a> {
@@ -43,6 +69,7 @@ pub(crate) struct Palette<'a> {
     pub(crate) roles: KnownRoles,
     pub(crate) backend: BackendKind,
     pub(crate) scale: TimeScale,
+    pub(crate) tempo: Tempo,
     pub(crate) cues: &'a Cues,
 }
 
@@ -77,7 +104,9 @@ impl Palette<'_> {
                 Trigger::Previous(wait) => begin + wait,
                 _ => begin + step.patience() / 3,
             };
-            end = end.max(begin + step.hold.unwrap_or_default());
+
+            let hold = step.hold.unwrap_or_default();
+            end = end.max(begin + if step.until.is_some() { hold / 3 } else { hold });
         }
         end
     }

@@ -5,32 +5,44 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 
-use super::cues::Occasion;
-use super::forms;
+use super::cues::{Cue, Occasion};
+use super::relay::relay;
 use super::sketch::{Sketch, Wait, named, occasion_after};
+use super::{Weight, forms};
 use crate::fault::{FaultKind, Targets};
 use crate::nemesis::Trigger;
 
 type Pattern = fn(&mut Sketch<'_>);
 
-/// The patterns, with their weights.
-const PATTERNS: [(Pattern, u32); 6] = [(single, 3), (burst, 6), (laggard, 4), (relapse, 2), (blackout, 2), (ambush, 1)];
+const PATTERNS: [(Pattern, Weight); 7] = [
+    (single, Weight { fast: 1, slow: 10 }),
+    (burst, Weight { fast: 3, slow: 3 }),
+    (relay, Weight { fast: 18, slow: 3 }),
+    (laggard, Weight { fast: 2, slow: 4 }),
+    (relapse, Weight { fast: 1, slow: 1 }),
+    (blackout, Weight { fast: 1, slow: 1 }),
+    (ambush, Weight { fast: 2, slow: 2 }),
+];
 
 /// Draws an episode of any pattern. Some take place in a cluster that is slow.
 pub(super) fn draw(sketch: &mut Sketch<'_>) {
-    let slowness = sketch.chance(35).then(|| forms::slowness(sketch)).flatten();
+    let slowness = sketch.chance(30).then(|| forms::slowness(sketch)).flatten();
     let is_slow = slowness.is_some();
     if let Some(fault) = slowness {
         let opening = sketch.opening();
         sketch.push(opening, fault, Duration::ZERO);
     }
 
-    let (pattern, _) = PATTERNS.choose_weighted(sketch.rng, |(_, weight)| *weight).expect("there are patterns");
+    let tempo = sketch.palette.tempo;
+    let (pattern, _) = PATTERNS.choose_weighted(sketch.rng, |(_, weight)| weight.at(tempo)).expect("there are some");
     pattern(sketch);
 
     if is_slow {
         let length = sketch.palette.length(&sketch.steps[1..]);
-        sketch.steps[0].hold = Some(Duration::from_secs(length.as_secs() + 1));
+        sketch.steps[0].hold = Some(Duration::from_secs(2 * length.as_secs() + 1));
+
+        let then = sketch.elections(10, 300);
+        sketch.end_with_last_step(0, then);
     }
 }
 
@@ -38,8 +50,8 @@ pub(super) fn draw(sketch: &mut Sketch<'_>) {
 fn single(sketch: &mut Sketch<'_>) {
     let opening = sketch.opening();
     let targets = sketch.targets(&[(Targets::Leader, 3), (Targets::One, 1)]);
-    let fault = if sketch.chance(55) { sketch.outage(&targets) } else { sketch.any_fault() };
-    let hold = if sketch.chance(35) { sketch.time(sketch.palette.scale.ttl, 110, 160) } else { sketch.long() };
+    let fault = if sketch.chance(65) { sketch.outage(&targets) } else { sketch.any_fault() };
+    let hold = if sketch.chance(60) { sketch.time(sketch.palette.scale.ttl, 110, 160) } else { sketch.long() };
     sketch.push(opening, fault, hold);
 }
 
@@ -172,7 +184,7 @@ pub(super) fn interruption(sketch: &mut Sketch<'_>, at: Duration, node: &str) {
 pub(super) fn follow_up(sketch: &mut Sketch<'_>) {
     let last = sketch.steps.last().expect("an episode opens with a fault");
     let is_action = last.fault.kind() == FaultKind::Action;
-    let has_cue = last.within.is_some();
+    let has_cue = Cue::of(&last.when).is_some();
 
     // After a fault at a cue, the state of that moment is lost unless the others are hit at once.
     let moment = match sketch.rng.random_range(0..100) {

@@ -7,17 +7,18 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
 use super::cues::Occasion;
-use super::{Palette, forms, log_uniform};
+use super::{Palette, Tempo, Weight, forms, log_uniform};
 use crate::fault::{Fault, FaultKind, PartitionFault, PartitionShape, Targets};
 use crate::nemesis::{FaultSelector, Step, Trigger};
 
-/// The kinds of faults that take a node out of its cluster, with their weights.
-const OUTAGES: [(FaultKind, u32); 5] = [
-    (FaultKind::Kill, 4),
-    (FaultKind::Partition, 4),
-    (FaultKind::Power, 3),
-    (FaultKind::Pause, 3),
-    (FaultKind::Stop, 1),
+/// The kinds of faults that take a node out of its cluster. A node that is cut off goes on serving its clients, and
+/// one that was paused for long acts on all that has expired meanwhile.
+const OUTAGES: [(FaultKind, Weight); 5] = [
+    (FaultKind::Kill, Weight { fast: 4, slow: 4 }),
+    (FaultKind::Partition, Weight { fast: 7, slow: 5 }),
+    (FaultKind::Power, Weight { fast: 3, slow: 2 }),
+    (FaultKind::Pause, Weight { fast: 3, slow: 6 }),
+    (FaultKind::Stop, Weight { fast: 1, slow: 1 }),
 ];
 
 /// The trigger of a step, with its time limit.
@@ -31,7 +32,7 @@ impl Wait {
 
     /// Returns true if it fires at a node, which the target `here` means.
     pub(super) fn has_node(&self) -> bool {
-        self.within.is_some()
+        matches!(self.when, Trigger::Point(_) | Trigger::Observed(_) | Trigger::File(_))
     }
 }
 
@@ -58,7 +59,8 @@ impl<'a> Sketch<'a> {
     }
 
     pub(super) fn push(&mut self, wait: Wait, fault: Fault, hold: Duration) {
-        self.steps.push(Step { within: wait.within, ..Step::new(wait.when, fault, hold) });
+        let anyway = matches!(wait.when, Trigger::Acknowledged { .. });
+        self.steps.push(Step { within: wait.within, anyway, ..Step::new(wait.when, fault, hold) });
     }
 
     /// Returns true in so many of a hundred cases.
@@ -104,6 +106,7 @@ impl<'a> Sketch<'a> {
     /// Draws the trigger of a step that opens an episode, or follows the slowness that does.
     pub(super) fn opening(&mut self) -> Wait {
         match self.steps.is_empty() {
+            true if self.palette.tempo == Tempo::Fast => Trigger::Calm(self.time(self.recovery(), 50, 130)).into(),
             true => Trigger::Calm(self.time(self.recovery(), 80, 200)).into(),
             false => Trigger::Previous(self.elections(30, 150)).into(),
         }
@@ -111,12 +114,22 @@ impl<'a> Sketch<'a> {
 
     /// Draws a trigger for a moment of an occasion that begins after `delay`, at that node or at any.
     pub(super) fn moment(&mut self, occasion: Occasion, node: Option<&str>, delay: Duration) -> Wait {
-        let cue = self.chance(75).then(|| self.palette.cues.draw(occasion, node.map(str::to_owned), self.rng));
+        let cue = self.chance(85).then(|| self.cue(occasion, node));
         let Some(when) = cue.flatten() else {
             let unit = if occasion == Occasion::Restart { self.recovery() } else { self.palette.scale.election };
             return Trigger::Previous(delay + self.time(unit, 5, 200)).into();
         };
-        Wait { when, within: Some(delay + 2 * self.recovery()) }
+        Wait { when, within: Some(delay + self.palette.scale.election + self.recovery()) }
+    }
+
+    fn cue(&mut self, occasion: Occasion, node: Option<&str>) -> Option<Trigger> {
+        self.palette.cues.draw(occasion, node.map(str::to_owned), self.palette.tempo, self.rng)
+    }
+
+    /// Draws a trigger for the moment at which a few more operations have succeeded.
+    pub(super) fn progress(&mut self) -> Wait {
+        let when = Trigger::Acknowledged { nth: log_uniform(self.rng, 2, 16), then: Duration::ZERO };
+        Wait { when, within: Some(2 * self.recovery()) }
     }
 
     /// Draws a trigger for a moment at which the nodes that the last step has hit come back.
@@ -133,12 +146,19 @@ impl<'a> Sketch<'a> {
         }
 
         // Only one node can be held at a time, and the next step may want that.
-        let cue = self.palette.cues.draw(Occasion::Loss, None, self.rng).filter(|cue| !cue.holds_node());
+        let cue = self.cue(Occasion::Loss, None).filter(|cue| !cue.holds_node());
         let election = self.palette.roles.leader.then(|| Trigger::Leader { nth: 1, then: self.brief() });
 
         let last = self.steps.last_mut().expect("an episode opens with a fault");
         last.until = cue.or(election);
-        last.anyway = last.until.is_some();
+        last.anyway |= last.until.is_some();
+    }
+
+    /// Lets the fault of an earlier step end so long after the last one begins, if that comes before its time.
+    pub(super) fn end_with_last_step(&mut self, index: usize, then: Duration) {
+        let nth = (self.steps.len() - 1 - index) as u64;
+        self.steps[index].until = Some(Trigger::Next { nth, then });
+        self.steps[index].anyway = true;
     }
 
     /// Draws the name of a node.
@@ -161,15 +181,31 @@ impl<'a> Sketch<'a> {
         self.palette.faults.contains(&FaultSelector::Any(kind))
     }
 
+    /// Draws a kind of fault that can take these nodes out of the cluster, if the palette has one.
+    pub(super) fn outage_kind(&mut self, targets: &Targets) -> Option<FaultKind> {
+        let can_cut = self.palette.nodes > 1 && isolation(targets).is_some();
+        self.outage_among(|kind| kind != FaultKind::Partition || can_cut)
+    }
+
+    fn outage_among(&mut self, fits: impl Fn(FaultKind) -> bool) -> Option<FaultKind> {
+        let kinds: Vec<_> = OUTAGES.into_iter().filter(|(kind, _)| self.has(*kind) && fits(*kind)).collect();
+        let tempo = self.palette.tempo;
+        kinds.choose_weighted(self.rng, |(_, weight)| weight.at(tempo)).ok().map(|(kind, _)| *kind)
+    }
+
     /// Draws a fault that takes these nodes out of the cluster; any other if the palette has no such fault.
     pub(super) fn outage(&mut self, targets: &Targets) -> Fault {
-        let can_cut = self.palette.nodes > 1 && isolation(targets).is_some();
-        let is_possible = |kind: FaultKind| self.has(kind) && (kind != FaultKind::Partition || can_cut);
-        let kinds: Vec<_> = OUTAGES.into_iter().filter(|(kind, _)| is_possible(*kind)).collect();
+        match self.outage_kind(targets) {
+            Some(kind) => self.fault_on(kind, targets),
+            None => self.any_fault(),
+        }
+    }
 
-        match kinds.choose_weighted(self.rng, |(_, weight)| *weight) {
-            Ok((kind, _)) => self.fault_on(*kind, targets),
-            Err(_) => self.any_fault(),
+    /// Draws a fault that ends the processes of these nodes; another outage if the palette has no such fault.
+    pub(super) fn crash(&mut self, targets: &Targets) -> Fault {
+        match self.outage_among(|kind| matches!(kind, FaultKind::Kill | FaultKind::Power)) {
+            Some(kind) => self.fault_on(kind, targets),
+            None => self.outage(targets),
         }
     }
 

@@ -105,6 +105,12 @@ impl FaultScheduler {
             (Trigger::Calm(_), _) | (_, None) => Due::Blocked,
             (Trigger::Previous(then), Some(base)) => Due::At(base.at + then),
 
+            (Trigger::Next { nth, then }, Some(_)) => {
+                let mut following = self.entries[step..].iter().filter(|entry| !entry.is_end);
+                let next = usize::try_from(nth - 1).ok().and_then(|skipped| following.nth(skipped)?.begun);
+                next.map_or(Due::Blocked, |next| Due::At(next.at + then))
+            }
+
             // These two wait for a count, and then for a time.
             (Trigger::Leader { nth, then }, Some(base)) => {
                 let seen = progress.leaders >= base.progress.leaders + nth;
