@@ -221,7 +221,7 @@ impl RecordedFault {
     }
 
     /// Returns the time of the run at which it was decided.
-    fn start_time(&self) -> Duration {
+    pub(crate) fn start_time(&self) -> Duration {
         Duration::from_secs_f64(self.start.max(0.0))
     }
 

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use crate::campaign::trials;
 
 /// The most clusters for each processor, however little they do.
-const MAX_PER_CORE: usize = 8;
+const MAX_PER_CORE: usize = 12;
 /// No cluster is added while the processors are busier. The rest is for those that start or recover meanwhile.
-const MAX_BUSY_SHARE: f64 = 0.7;
+const MAX_BUSY_SHARE: f64 = 0.8;
 /// No cluster is added while less memory is available.
 const MIN_AVAILABLE_KIB: u64 = 1 << 20;
 /// The time over which the load is measured, and in which at most one cluster is added.

@@ -4,7 +4,7 @@
 //! be seen again. This follows the abstract timelines of Mallory (Meng, Pîrlea, Roychoudhury and Sergey, "Greybox
 //! Fuzzing of Distributed Systems", 2023), from what can be seen without instrumenting a program.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
 use std::time::Duration;
 
@@ -14,27 +14,36 @@ use serde::{Deserialize, Serialize};
 use super::timeline::{Happening, What};
 use crate::cluster::{Observation, ObservedRole};
 use crate::fault::FaultKind;
-use crate::nemesis::episodes::cues::Cue;
+use crate::nemesis::episodes::cues::{Cue, Cues};
 use crate::report::first_words;
+use crate::spec::TestSpec;
 
 /// A node that has applied so many entries fewer than another is behind, and not just about to apply them.
-const BEHIND: u64 = 8;
+const BEHIND: u64 = 2;
 
 /// The hash of a feature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Feature(u32);
 
-/// The first occurrence of a feature in a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Sighting {
+/// A telling cue, with the state of the cluster that it was first seen in.
+pub(super) struct Moment {
+    pub(super) feature: Feature,
+    pub(super) cue: Cue,
+    /// The time of the run.
     pub(super) at: Duration,
-    /// The node's index, from 0.
-    pub(super) node: usize,
+    /// The number of times that any node had shown the cue before.
+    pub(super) earlier: usize,
 }
 
-/// The features of a run.
+/// What a run has shown.
 #[derive(Default)]
-pub(super) struct Behaviour(pub(super) BTreeMap<Feature, Sighting>);
+pub(super) struct Behaviour {
+    pub(super) features: BTreeSet<Feature>,
+    /// The features from which another run can go on.
+    pub(super) moments: Vec<Moment>,
+    /// The times at which each telling cue was shown.
+    pub(super) times: BTreeMap<Cue, Vec<Duration>>,
+}
 
 /// The state of a node, as far as features tell states apart.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -45,6 +54,8 @@ struct NodeState {
     is_away: bool,
     is_behind: bool,
     has_old_epoch: bool,
+    /// Set if it has followed no other node since it led. Its log may have entries that no other has.
+    has_led: bool,
 }
 
 /// All that is known of a node at a point of the timeline.
@@ -54,69 +65,74 @@ struct NodeView<'a> {
     faults: Vec<FaultKind>,
     applied: u64,
     epoch: u64,
+    has_led: bool,
     /// The different cues since the cluster last changed, the latest last.
     cues: Vec<&'a Cue>,
 }
 
 impl Behaviour {
-    /// Returns the behaviour of a run of a workload.
-    pub(super) fn of(timeline: &[Happening], nodes: usize, workload: &str, history: &History) -> Behaviour {
+    /// Returns the behaviour of a run. `cues` says which of its cues are telling.
+    pub(super) fn of(timeline: &[Happening], spec: &TestSpec, history: &History, cues: &Cues) -> Behaviour {
         let mut behaviour = Behaviour::default();
-        behaviour.add_timeline(timeline, nodes);
-        behaviour.add_outcomes(workload, history);
+        behaviour.add_timeline(timeline, spec.nodes, cues);
+        behaviour.add_outcomes(&spec.workload, history);
         behaviour
     }
 
-    fn add(&mut self, feature: impl Hash, sighting: Sighting) {
+    /// Adds a feature, and returns it if this run did not have it yet.
+    fn add(&mut self, feature: impl Hash) -> Option<Feature> {
         let mut hasher = crc32fast::Hasher::new();
         feature.hash(&mut hasher);
-        self.0.entry(Feature(hasher.finalize())).or_insert(sighting);
+
+        let feature = Feature(hasher.finalize());
+        self.features.insert(feature).then_some(feature)
     }
 
     /// Adds the states of the cluster, each cue and fault with the state of its node, and pairs of cues.
-    fn add_timeline(&mut self, timeline: &[Happening], nodes: usize) {
+    fn add_timeline(&mut self, timeline: &[Happening], nodes: usize, cues: &Cues) {
+        let telling: Vec<&Cue> = cues.all().filter(|cue| cues.is_telling(cue)).collect();
         let mut views = vec![NodeView::default(); nodes];
         let mut last: Option<(usize, &Cue)> = None;
 
         for &Happening { at, node, ref what } in timeline.iter().filter(|happening| happening.node < nodes) {
-            let sighting = Sighting { at, node };
+            views[node].update(what);
+            let is_change =
+                matches!(what, What::FaultBegan(_) | What::FaultEnded(_) | What::Cue(Cue::Observed(Observation::Role(_))));
+
             match what {
-                What::Applied(position) => views[node].applied = *position,
-                What::Epoch(epoch) => views[node].epoch = *epoch,
-                What::Cue(Cue::Observed(Observation::Role(role))) => views[node].role = Some(*role),
-
-                What::Cue(cue) if views[node].cues.contains(&cue) => {}
+                What::FaultBegan(kind) => drop(self.add(("hit", kind, views[node].cues.last()))),
                 What::Cue(cue) => {
-                    views[node].cues.push(cue);
-                    self.add(("cue", cue, state(&views, node)), sighting);
+                    let is_first = !views[node].cues.contains(&cue);
+                    if telling.binary_search(&cue).is_ok() {
+                        self.add_telling(cue, at, is_first.then(|| (state(&views, node), states(&views))));
+                    }
 
-                    if let Some((other, before)) = last.replace((node, cue)) {
-                        self.add(("pair", before, cue, other == node), sighting);
+                    if is_first {
+                        views[node].cues.push(cue);
+                        self.add(("cue", cue, state(&views, node)));
+                        if let Some((other, before)) = last.replace((node, cue)) {
+                            self.add(("pair", before, cue, other == node));
+                        }
                     }
                 }
-
-                What::FaultBegan(kind) => {
-                    self.add(("hit", kind, views[node].cues.last()), sighting);
-                    views[node].faults.push(*kind);
-                    views[node].role.take_if(|_| kind.about().keeps_down);
-                }
-                What::FaultEnded(kind) => {
-                    let faults = &mut views[node].faults;
-                    faults.iter().position(|other| other == kind).map(|index| faults.swap_remove(index));
-                }
+                _ => {}
             }
 
-            if matches!(
-                what,
-                What::FaultBegan(_) | What::FaultEnded(_) | What::Cue(Cue::Observed(Observation::Role(_)))
-            ) {
+            if is_change {
                 views.iter_mut().for_each(|view| view.cues.clear());
-
-                let mut states: Vec<NodeState> = (0..nodes).map(|node| state(&views, node)).collect();
-                states.sort_unstable();
-                states.dedup();
-                self.add(("states", states), sighting);
+                self.add(("states", states(&views)));
             }
+        }
+    }
+
+    /// Counts a telling cue. With the states of its node and of the cluster, it may be a moment.
+    fn add_telling(&mut self, cue: &Cue, at: Duration, states: Option<(NodeState, BTreeSet<NodeState>)>) {
+        let times = self.times.entry(cue.clone()).or_default();
+        let earlier = times.len();
+        times.push(at);
+
+        if let Some(feature) = states.and_then(|states| self.add(("moment", cue, states))) {
+            self.moments.push(Moment { feature, cue: cue.clone(), at, earlier });
         }
     }
 
@@ -133,11 +149,36 @@ impl Behaviour {
                 seen.push((&event.f, &event.error));
 
                 let outcome = (event.kind == Kind::Info, event.error.as_deref().map(first_words));
-                let sighting = Sighting { at: Duration::from_nanos(event.time), node: 0 };
-                self.add(("outcome", workload, &event.f, outcome, fault), sighting);
+                self.add(("outcome", workload, &event.f, outcome, fault));
             }
         }
     }
+}
+
+impl NodeView<'_> {
+    fn update(&mut self, what: &What) {
+        match what {
+            What::Applied(position) => self.applied = *position,
+            What::Epoch(epoch) => self.epoch = *epoch,
+            What::Cue(Cue::Observed(Observation::Role(role))) => {
+                self.role = Some(*role);
+                self.has_led = *role == ObservedRole::Leader || (self.has_led && *role == ObservedRole::Looking);
+            }
+            What::Cue(_) => {}
+            What::FaultBegan(kind) => {
+                self.faults.push(*kind);
+                self.role.take_if(|_| kind.about().keeps_down);
+            }
+            What::FaultEnded(kind) => {
+                self.faults.iter().position(|other| other == kind).map(|index| self.faults.swap_remove(index));
+            }
+        }
+    }
+}
+
+/// Returns the different states that nodes are in.
+fn states(views: &[NodeView<'_>]) -> BTreeSet<NodeState> {
+    (0..views.len()).map(|node| state(views, node)).collect()
 }
 
 fn state(views: &[NodeView<'_>], node: usize) -> NodeState {
@@ -148,5 +189,6 @@ fn state(views: &[NodeView<'_>], node: usize) -> NodeState {
         is_away: view.faults.iter().any(|kind| matches!(kind, FaultKind::Pause | FaultKind::Partition)),
         is_behind: views.iter().any(|other| other.applied.saturating_sub(view.applied) > BEHIND),
         has_old_epoch: views.iter().any(|other| other.epoch > view.epoch),
+        has_led: view.has_led,
     }
 }

@@ -8,57 +8,43 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use jiff::SignedDuration;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-use super::behaviour::{Feature, Sighting};
-use super::space::SearchSpace;
+use super::behaviour::{Feature, Moment};
+use super::drawn_test::DrawnTest;
 use super::trial::Trial;
-use crate::nemesis::{FaultSelector, Step, Trigger};
+use crate::nemesis::Trigger;
+use crate::nemesis::episodes::Approach;
 use crate::spec::TestSpec;
 use crate::store;
-use crate::system::ParameterValues;
 
 /// The most tests that are kept. Those whose feature has become the most common go first.
-const MAX_ENTRIES: usize = 1_000;
+const MAX_ENTRIES: usize = 3_000;
 /// The most failing tests that are kept.
 const MAX_FAILURES: usize = 20;
+/// A way that costs so much more than another is as unattractive as one that was used once more.
+const COST_OF_A_USE: u64 = 20;
 /// The number of tests of which the most promising is chosen.
 const TOURNAMENT: usize = 4;
 
-/// What a search has drawn of a test. The system is not a part of it: the next search tests that of its own day.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) struct DrawnTest {
-    workload: String,
-    nodes: usize,
-    concurrency: usize,
-    keys: Option<usize>,
-    rate: Option<f64>,
-    value_size: Option<usize>,
-    resume: bool,
-    burst: Option<SignedDuration>,
-    lull: Option<SignedDuration>,
-    timeout: SignedDuration,
-    parameters: ParameterValues,
-    time: SignedDuration,
-    seed: u64,
-    script: Vec<Step>,
-}
-
-/// A test that has shown a new feature.
+/// The way to a moment.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct Entry {
-    pub(super) test: DrawnTest,
     feature: Feature,
-    pub(super) sighting: Sighting,
-    /// The number of steps that had begun, or were given up, by then.
-    pub(super) steps_before: usize,
-    /// The number of tests that were made of it.
+    /// The test, whose steps up to the moment are those of the approach.
+    pub(super) test: DrawnTest,
+    pub(super) approach: Approach,
+    /// The time of the run.
+    pub(super) at: Duration,
+    /// An estimate of the work that it takes to get there.
+    cost: u64,
+    /// The number of tests that were made of the moment.
     uses: u64,
+    /// The number of those that took this way.
+    uses_of_way: u64,
 }
 
 /// The memory of all searches of a system.
@@ -70,112 +56,10 @@ pub(super) struct Corpus {
     pub(super) turns: usize,
     /// The number of runs with each feature.
     features: BTreeMap<Feature, u64>,
+    /// In the order of their features.
     entries: Vec<Entry>,
     /// Tests that have failed, which the next search runs first.
     pub(super) failures: Vec<DrawnTest>,
-}
-
-impl DrawnTest {
-    pub(super) fn of(spec: &TestSpec) -> DrawnTest {
-        let TestSpec {
-            workload,
-            nodes,
-            concurrency,
-            keys,
-            rate,
-            value_size,
-            resume,
-            burst,
-            lull,
-            timeout,
-            parameters,
-            time,
-            seed,
-            script,
-            ..
-        } = spec.clone();
-        DrawnTest {
-            workload,
-            nodes,
-            concurrency,
-            keys,
-            rate,
-            value_size,
-            resume,
-            burst,
-            lull,
-            timeout,
-            parameters,
-            time,
-            seed,
-            script,
-        }
-    }
-
-    /// Returns the whole test, with all that the user has fixed for this search.
-    pub(super) fn to_spec(&self, space: &SearchSpace) -> TestSpec {
-        let DrawnTest {
-            workload,
-            nodes,
-            concurrency,
-            keys,
-            rate,
-            value_size,
-            resume,
-            burst,
-            lull,
-            timeout,
-            mut parameters,
-            time,
-            seed,
-            script,
-        } = self.clone();
-        let base = space.base().clone();
-        if space.is_fixed() {
-            return TestSpec { time, seed, script, ..base };
-        }
-
-        parameters.retain(|name, value| space.parameters.get(name).is_some_and(|values| values.contains(value)));
-        parameters.extend(base.parameters.clone());
-        let spec = TestSpec {
-            workload,
-            nodes,
-            concurrency,
-            keys,
-            rate,
-            value_size,
-            resume,
-            burst,
-            lull,
-            timeout,
-            parameters,
-            time,
-            seed,
-            script,
-            ..base
-        };
-        space.with_overrides(spec)
-    }
-
-    /// Returns true if this search could have drawn it.
-    pub(super) fn fits(&self, space: &SearchSpace) -> bool {
-        let is_allowed = |step: &Step| {
-            space.faults.iter().any(|selector| match selector {
-                FaultSelector::On(fault) => {
-                    fault.kind() == step.fault.kind() && fault.selection() == step.fault.selection()
-                }
-                _ => selector.kind() == step.fault.kind(),
-            })
-        };
-
-        space.workloads.contains(&self.workload)
-            && space.nodes.iter().any(|(nodes, _)| *nodes == self.nodes)
-            && self.script.iter().all(is_allowed)
-    }
-
-    pub(super) fn script(&self) -> &[Step] {
-        &self.script
-    }
 }
 
 impl Corpus {
@@ -204,41 +88,43 @@ impl Corpus {
         fs::rename(&temporary, path).with_context(|| format!("cannot write {}: {}", path.display(), store::ADVICE))
     }
 
-    /// Counts the features of a run, and keeps its test if one is new. Returns true in that case.
+    /// Counts the features of a run, and keeps the ways to its moments. Returns true if a feature is new.
     pub(super) fn absorb(&mut self, trial: &Trial) -> bool {
         self.runs += 1;
         let known = self.features.len();
-        let mut last_new: Option<(Feature, Sighting)> = None;
-        for (feature, sighting) in &trial.behaviour.0 {
-            let runs = self.features.entry(*feature).or_default();
-            *runs += 1;
-
-            // Faults end with the main phase.
-            let is_in_reach = sighting.at < trial.spec.time.unsigned_abs();
-            if *runs == 1 && is_in_reach && last_new.is_none_or(|(_, last)| last.at < sighting.at) {
-                last_new = Some((*feature, *sighting));
-            }
+        for feature in &trial.behaviour.features {
+            *self.features.entry(*feature).or_default() += 1;
         }
 
-        // Only scripts of episodes can be varied, and each of them opens after a calm.
+        // Only scripts of episodes can be continued. Each of them opens after a calm, and ends with the main phase.
         let is_drawn = trial.spec.script.first().is_some_and(|step| matches!(step.when, Trigger::Calm(_)));
-        if let Some((feature, sighting)) = last_new.filter(|_| is_drawn) {
-            self.add_entry(trial, feature, sighting);
+        let is_in_reach = |moment: &&Moment| is_drawn && moment.at < trial.spec.time.unsigned_abs();
+        for moment in trial.behaviour.moments.iter().filter(is_in_reach) {
+            self.offer(trial, moment);
         }
         self.features.len() > known
     }
 
-    fn add_entry(&mut self, trial: &Trial, feature: Feature, sighting: Sighting) {
-        let is_before = |start: f64| Duration::from_secs_f64(start) <= sighting.at;
-        let steps_before = trial.schedule.faults.iter().take_while(|fault| is_before(fault.start)).count();
-        if steps_before > 0 {
-            let steps_before = steps_before.min(trial.spec.script.len());
-            self.entries.push(Entry { test: DrawnTest::of(&trial.spec), feature, sighting, steps_before, uses: 0 });
+    /// Keeps the way to a moment if it is the first, or cheaper than the known one.
+    fn offer(&mut self, trial: &Trial, moment: &Moment) {
+        let cost = trial.cost_until(moment.at);
+        let place = self.entries.binary_search_by_key(&moment.feature, |entry| entry.feature);
+
+        // Two ways to a moment differ in what no feature tells, so one that was often taken yields to a dearer one.
+        let is_wanted = match place.map(|index| &self.entries[index]) {
+            Ok(known) => 2 * cost < known.cost.saturating_mul(1 + known.uses_of_way),
+            Err(_) => self.entries.len() < MAX_ENTRIES || self.features[&moment.feature] == 1,
+        };
+        let Some(entry) = is_wanted.then(|| Entry::new(trial, moment, cost)).flatten() else { return };
+
+        match place {
+            Ok(index) => self.entries[index] = Entry { uses: self.entries[index].uses, ..entry },
+            Err(index) => self.entries.insert(index, entry),
         }
 
         if self.entries.len() > MAX_ENTRIES {
             let most_worn = (0..self.entries.len()).max_by_key(|index| self.wear(*index));
-            most_worn.map(|index| self.entries.swap_remove(index));
+            most_worn.map(|index| self.entries.remove(index));
         }
     }
 
@@ -250,21 +136,24 @@ impl Corpus {
         self.failures.truncate(MAX_FAILURES);
     }
 
-    /// Chooses a test whose feature is still rare, and that was seldom used.
-    pub(super) fn choose(&mut self, space: &SearchSpace, rng: &mut ChaCha8Rng) -> Option<Entry> {
+    /// Chooses a moment that is still rare and was seldom used, among those that fit.
+    pub(super) fn choose(&mut self, fits: impl Fn(&Entry) -> bool, rng: &mut ChaCha8Rng) -> Option<Entry> {
         if self.entries.is_empty() {
             return None;
         }
 
         let drawn = (0..TOURNAMENT).map(|_| rng.random_range(0..self.entries.len()));
-        let index = drawn.filter(|index| self.entries[*index].fits(space)).min_by_key(|index| self.wear(*index))?;
-        self.entries[index].uses += 1;
-        Some(self.entries[index].clone())
+        let index = drawn.filter(|index| fits(&self.entries[*index])).min_by_key(|index| self.wear(*index))?;
+
+        let entry = &mut self.entries[index];
+        entry.uses += 1;
+        entry.uses_of_way += 1;
+        Some(entry.clone())
     }
 
     fn wear(&self, index: usize) -> u64 {
         let entry = &self.entries[index];
-        entry.uses + self.features.get(&entry.feature).copied().unwrap_or_default()
+        entry.uses + self.features.get(&entry.feature).map_or(0, |runs| runs.isqrt()) + entry.cost / COST_OF_A_USE
     }
 
     pub(super) fn features(&self) -> usize {
@@ -287,7 +176,16 @@ impl Corpus {
 }
 
 impl Entry {
-    fn fits(&self, space: &SearchSpace) -> bool {
-        (1..=self.test.script.len()).contains(&self.steps_before) && self.test.fits(space)
+    fn new(trial: &Trial, moment: &Moment, cost: u64) -> Option<Entry> {
+        let times = &trial.behaviour.times[&moment.cue][..=moment.earlier];
+        Some(Entry {
+            feature: moment.feature,
+            test: DrawnTest::without_script(&trial.spec),
+            approach: Approach::to(&moment.cue, times, &trial.spec.script, &trial.schedule)?,
+            at: moment.at,
+            cost,
+            uses: 0,
+            uses_of_way: 0,
+        })
     }
 }

@@ -12,6 +12,7 @@ mod behaviour;
 mod corpus;
 mod coverage;
 mod defects;
+mod drawn_test;
 mod finding;
 mod lab;
 pub(super) mod log_template;
@@ -106,7 +107,8 @@ impl Exploration<'_> {
         let mut search = Search::new(self, planner, &folder, began);
         let measuring_runs = runs.len() as u64;
         for (recording, kept) in runs {
-            search.learn(recording.into_trial(scale), || Ok(kept))?;
+            let trial = recording.into_trial(scale, &search.planner.cues);
+            search.learn(trial, || Ok(kept))?;
         }
 
         search.run(&mut lab, budget)?;

@@ -17,7 +17,7 @@ use crate::cluster::Observation;
 use crate::fault::targets::KnownRoles;
 use crate::fault::{BackendKind, FaultKind};
 use crate::nemesis::episodes::cues::{Cue, Cues, Occasion};
-use crate::nemesis::episodes::{self, Palette, Tempo, TimeScale};
+use crate::nemesis::episodes::{Palette, Tempo, TimeScale};
 use crate::nemesis::{FaultSelector, FaultSet, Step};
 use crate::spec::TestSpec;
 
@@ -25,7 +25,7 @@ use crate::spec::TestSpec;
 const RECOVERIES: u32 = 20;
 /// The limits of a run's length. A real cluster takes seconds to start, so its runs are longer.
 const SIMULATED_LENGTHS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(60)];
-const REAL_LENGTHS: [Duration; 2] = [Duration::from_secs(20), Duration::from_secs(60)];
+const REAL_LENGTHS: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(60)];
 
 /// A part of the search that can be switched off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
@@ -118,14 +118,21 @@ impl Planner {
             return failure;
         }
 
+        // A continuation costs a fraction of a new test, so the two get about the same time.
         let continues = self.uses(Mechanism::Continuations) && self.space.backend == BackendKind::Simulation;
-        let derive = match self.rng.random_range(0..4) {
-            0 if self.uses(Mechanism::Variations) => Planner::variation,
-            1 if continues => Planner::continuation,
-            _ => return self.fresh(),
+        let derive = match () {
+            () if continues && self.rng.random_ratio(2, 3) => Planner::continuation,
+            () if self.uses(Mechanism::Variations) && self.rng.random_ratio(1, 4) => Planner::variation,
+            () => return self.fresh(),
         };
 
-        match self.corpus.choose(&self.space, &mut self.rng) {
+        let fits = |Entry { test, approach, .. }: &Entry| {
+            let mut cues = approach.steps.iter().flat_map(Step::triggers).filter_map(Cue::of);
+            let can_wait = self.cues.has(&approach.cue) && cues.all(|cue| self.cues.has(&cue));
+            let can_inject = approach.steps.iter().all(|step| self.space.allows(&step.fault));
+            approach.is_whole() && can_wait && can_inject && test.fits(&self.space)
+        };
+        match self.corpus.choose(fits, &mut self.rng) {
             Some(entry) => derive(self, &entry),
             None => self.fresh(),
         }
@@ -153,43 +160,32 @@ impl Planner {
         }
 
         spec.time = SignedDuration::try_from(self.length).unwrap_or(spec.time);
-        self.fill(spec, Vec::new(), |palette, rng| palette.episode(rng))
+        self.fill(spec, |palette, rng| palette.episode(rng))
     }
 
-    /// Repeats the episode in which a feature was new, each time with other changes.
+    /// Repeats the episode that has led to a moment, each time with other faults from there on.
     fn variation(&mut self, entry: &Entry) -> TestSpec {
-        let script = entry.test.script();
-        let begun = episodes::split(&script[..entry.steps_before]).last().unwrap_or_default();
-
-        let spec = TestSpec { seed: self.next_seed(), ..entry.test.to_spec(&self.space) };
-        self.fill(spec, Vec::new(), |palette, rng| palette.variation(begun, rng))
+        let approach = entry.approach.within_episode();
+        let time = SignedDuration::try_from(self.length).unwrap_or_default();
+        let spec = TestSpec { seed: self.next_seed(), time, ..entry.test.to_spec(&self.space) };
+        self.fill(spec, |palette, rng| palette.sequel(&approach, rng))
     }
 
-    /// Repeats a simulated run exactly up to the moment at which a feature was new, and goes on with other faults.
+    /// Repeats a simulated run exactly up to a moment, and goes on with other faults.
     fn continuation(&mut self, entry: &Entry) -> TestSpec {
         let spec = entry.test.to_spec(&self.space);
-        let faults = self.swarm();
         let tempo = self.tempo(&spec);
-        let palette = palette(&self.space, &self.cues, self.scale, tempo, &faults, &spec);
+        let palette = palette(&self.space, &self.cues, self.scale, tempo, &self.space.faults, &spec);
+        let script = palette.sequel(&entry.approach, &mut self.rng);
 
-        let node = format!("n{}", entry.sighting.node.min(spec.nodes - 1) + 1);
-        let mut script = spec.script[..entry.steps_before].to_vec();
-        script.extend(palette.interruption(entry.sighting.at, &node, &mut self.rng));
-
-        // The run ends soon after these faults.
-        let end = entry.sighting.at + 6 * (self.scale.election + self.scale.restart);
-        let time = SignedDuration::from_secs(end.as_secs().cast_signed() + 1);
-        let time = if self.space.given_time().is_some() { spec.time } else { time };
-        self.fill(TestSpec { time, ..spec }, script, |palette, rng| palette.episode(rng))
+        // The run ends with these faults.
+        let end = entry.at + palette.length(&script[entry.approach.steps.len()..]);
+        let time = self.space.given_time().unwrap_or(Duration::from_secs(end.as_secs() + 1));
+        TestSpec { script, time: SignedDuration::try_from(time).unwrap_or(spec.time), ..spec }
     }
 
-    /// Adds episodes to a script until it outlasts the run.
-    fn fill(
-        &mut self,
-        spec: TestSpec,
-        mut script: Vec<Step>,
-        draw: impl Fn(Palette<'_>, &mut ChaCha8Rng) -> Vec<Step>,
-    ) -> TestSpec {
+    /// Gives a test episodes until they outlast the run.
+    fn fill(&mut self, spec: TestSpec, draw: impl Fn(Palette<'_>, &mut ChaCha8Rng) -> Vec<Step>) -> TestSpec {
         const MAX_STEPS: usize = 1_000;
 
         let faults = self.swarm();
@@ -197,6 +193,7 @@ impl Planner {
         let palette = palette(&self.space, &self.cues, self.scale, tempo, &faults, &spec);
 
         // Cues may come sooner than estimated.
+        let mut script = Vec::new();
         while palette.length(&script) < spec.time.unsigned_abs() * 5 / 4 && script.len() < MAX_STEPS {
             script.extend(draw(palette, &mut self.rng));
         }
@@ -225,7 +222,8 @@ impl Planner {
 
     /// Returns one of the main workloads, or the next of all in turn.
     fn next_workload(&mut self) -> String {
-        if self.rng.random() {
+        // A search on real processes has time for only a few dozen runs.
+        if self.rng.random_ratio(if self.space.backend == BackendKind::Simulation { 3 } else { 4 }, 6) {
             return self.space.main_workloads().choose(&mut self.rng).cloned().unwrap_or_default();
         }
 

@@ -72,9 +72,10 @@ impl<'a> Search<'a> {
                 break;
             }
 
+            let cues = &self.planner.cues;
             let outcomes = trials::run(0..batch.len() as u64, jobs, budget, |index| {
                 let recording = Recording::simulate(batch[index as usize].clone());
-                Ok(ControlFlow::Continue(recording.map(|recording| recording.into_trial(scale))))
+                Ok(ControlFlow::Continue(recording.map(|recording| recording.into_trial(scale, cues))))
             })?;
 
             for (spec, outcome) in batch.iter().zip(outcomes) {
@@ -158,7 +159,7 @@ impl Campaign for Search<'_> {
             Err(failure) => return self.fail(&job.spec, failure),
         };
 
-        let trial = Recording::read(job.spec, &run)?.into_trial(self.planner.scale);
+        let trial = Recording::read(job.spec, &run)?.into_trial(self.planner.scale, &self.planner.cues);
         let store = self.store;
         self.learn(trial, || clusters::keep(&run, store).map(Some))
     }

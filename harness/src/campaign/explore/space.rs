@@ -27,7 +27,9 @@ const NODES: [(usize, u32); 3] = [(3, 16), (4, 1), (5, 3)];
 /// Operations a second, with their weights. A simulation costs by its operations, so each of its ranges gets about
 /// the same processor time. A real run costs mostly by its length.
 const SIMULATED_RATES: &[(Range<u64>, u32)] = &[(5..15, 24), (15..45, 18), (45..135, 4), (135..400, 1)];
-const REAL_RATES: &[(Range<u64>, u32)] = &[(30..300, 1)];
+const REAL_RATES: &[(Range<u64>, u32)] = &[(15..45, 12), (45..135, 4), (135..400, 1)];
+/// A system whose elections take longer gets lower rates in simulation, so that a fault costs as many operations.
+const BRISK_ELECTION: Duration = Duration::from_millis(400);
 
 /// What the user has asked to search.
 pub(crate) struct SearchRequest {
@@ -196,6 +198,14 @@ impl SearchSpace {
         self.faults.iter().any(|selector| selector.kind() == kind)
     }
 
+    /// Returns true if this search could have drawn the fault.
+    pub(super) fn allows(&self, fault: &Fault) -> bool {
+        self.faults.iter().any(|selector| match selector {
+            FaultSelector::On(named) => named.kind() == fault.kind() && named.selection() == fault.selection(),
+            _ => selector.kind() == fault.kind(),
+        })
+    }
+
     pub(super) fn has_leader(&self) -> bool {
         self.system.leaders() == LeaderDiscovery::Known
     }
@@ -232,9 +242,7 @@ impl SearchSpace {
 
         spec.nodes = self.nodes.choose_weighted(rng, |(_, weight)| *weight).map_or(spec.nodes, |(nodes, _)| *nodes);
         spec.concurrency = (spec.nodes * log_uniform(rng, 2, 7) as usize).max(4);
-        let rates = if self.backend == BackendKind::Simulation { SIMULATED_RATES } else { REAL_RATES };
-        let (rates, _) = rates.choose_weighted(rng, |(_, weight)| *weight).expect("there are rates");
-        spec.rate = Some(log_uniform(rng, rates.start, rates.end) as f64);
+        spec.rate = Some(self.draw_rate(scale, rng));
         spec.keys = rng.random_ratio(1, 3).then(|| log_uniform(rng, 1, 20) as usize);
 
         // With a short timeout, clients try again while the fault still lasts.
@@ -262,6 +270,16 @@ impl SearchSpace {
             spec = self.if_supported(TestSpec { resume: true, ..spec.clone() }).unwrap_or(spec);
         }
         self.with_overrides(spec)
+    }
+
+    fn draw_rate(&self, scale: TimeScale, rng: &mut ChaCha8Rng) -> f64 {
+        let is_simulated = self.backend == BackendKind::Simulation;
+        let ranges = if is_simulated { SIMULATED_RATES } else { REAL_RATES };
+        let (range, _) = ranges.choose_weighted(rng, |(_, weight)| *weight).expect("there are rates");
+        let rate = log_uniform(rng, range.start, range.end) as f64;
+
+        let slowness = if is_simulated { scale.election.div_duration_f64(BRISK_ELECTION) } else { 1.0 };
+        (rate / slowness.clamp(1.0, 2.0)).ceil()
     }
 
     fn if_supported(&self, spec: TestSpec) -> Option<TestSpec> {

@@ -11,6 +11,7 @@ use crate::campaign::symptom::Symptom;
 use crate::console::exit::Failure;
 use crate::nemesis::Schedule;
 use crate::nemesis::episodes::TimeScale;
+use crate::nemesis::episodes::cues::Cues;
 use crate::report::CheckRecord;
 use crate::run::FinishedRun;
 use crate::run::runner::history_file;
@@ -39,6 +40,15 @@ pub(super) struct Trial {
     pub(super) behaviour: Behaviour,
     pub(super) samples: Vec<Sample>,
     pub(super) acknowledged: u64,
+    /// The number of things that have happened at its nodes, for each second of its main phase.
+    pace: f64,
+}
+
+impl Trial {
+    /// Estimates the work that a run of this test takes up to a time and a little beyond, in hundreds of happenings.
+    pub(super) fn cost_until(&self, at: Duration) -> u64 {
+        (self.pace * (at + Duration::from_secs(2)).as_secs_f64() / 100.0) as u64 + 1
+    }
 }
 
 impl Recording {
@@ -76,7 +86,7 @@ impl Recording {
         of_clients.map(|event| (Duration::from_nanos(event.time), event.node.as_deref()))
     }
 
-    pub(super) fn into_trial(self, scale: TimeScale) -> Trial {
+    pub(super) fn into_trial(self, scale: TimeScale, cues: &Cues) -> Trial {
         // Steps of a drawn script wait for cues that may not come, which is no flaw of the run.
         let mut counted = self.judgements.iter().filter(|record| !record.finding && record.checker != "faults");
         let doubt = counted.find_map(|record| Some(format!("{}: {}", record.checker, record.verdict.reason()?)));
@@ -85,9 +95,10 @@ impl Recording {
         Trial {
             doubt: doubt.filter(|_| symptoms.is_empty()),
             symptoms,
-            behaviour: Behaviour::of(&self.timeline, self.spec.nodes, &self.spec.workload, &self.history),
+            behaviour: Behaviour::of(&self.timeline, &self.spec, &self.history, cues),
             samples: occasions::samples(&self.timeline, scale),
             acknowledged: self.successes().count() as u64,
+            pace: self.timeline.len() as f64 / self.spec.time.as_secs_f64().max(1.0),
             spec: self.spec,
             schedule: self.schedule,
         }

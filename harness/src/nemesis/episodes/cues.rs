@@ -9,7 +9,7 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-use super::{Tempo, log_uniform};
+use super::Tempo;
 use crate::cluster::{FailpointStop, FileStop, NodeCondition, Observation};
 use crate::console::names::value_name;
 use crate::linux::disk::{FileCall, FileEvent, FilePattern, Moment};
@@ -70,35 +70,49 @@ impl Cues {
         self.seen.keys()
     }
 
+    /// Returns true if the cue was seen.
+    pub(crate) fn has(&self, cue: &Cue) -> bool {
+        self.seen.contains_key(cue)
+    }
+
+    /// Returns true for a cue that was seen, and that marks a special moment of a run.
+    pub(crate) fn is_telling(&self, cue: &Cue) -> bool {
+        // A routine message or line says little about the moment, but any write may be one that a recovery relies on.
+        self.has(cue) && (!self.is_routine(cue) || cue.source() == Source::File)
+    }
+
     /// Draws a trigger that is likely to fire on an occasion, at that node or at any.
     pub(super) fn draw(&self, occasion: Occasion, node: Option<String>, tempo: Tempo, rng: &mut ChaCha8Rng) -> Option<Trigger> {
         // Each source gets the same share, or the hundreds of lines in a log would crowd out the few calls on files.
         let mut sources: BTreeMap<Source, Vec<(&Cue, u64)>> = BTreeMap::new();
-        for (cue, counts) in self.seen.iter().filter(|(_, counts)| counts.contains_key(&occasion)) {
-            sources.entry(cue.source()).or_default().push((cue, self.weight(counts, occasion, tempo)));
+        for (cue, _) in self.seen.iter().filter(|(_, counts)| counts.contains_key(&occasion)) {
+            sources.entry(cue.source()).or_default().push((cue, self.weight(cue, occasion, tempo)));
         }
 
         let sources: Vec<_> = sources.into_iter().collect();
         let (_, cues) = sources.choose_weighted(rng, |(source, _)| source.weight()).ok()?;
         let (cue, _) = cues.choose_weighted(rng, |(_, weight)| *weight).ok()?;
 
-        let most = if self.is_routine(&self.seen[*cue]) { 12 } else { 2 };
-        let nth = if rng.random_ratio(2, 3) { 1 } else { log_uniform(rng, 1, most) };
+        // A recovery takes several steps that look alike from outside, such as writes to one file.
+        let nth = match self.is_routine(cue) {
+            true => rng.random_range(1..=6),
+            false => 1 + u64::from(rng.random_ratio(1, 8)),
+        };
         cue.trigger(node, nth, rng)
     }
 
     /// Weighs a cue by the share of the occasions that have shown it.
-    fn weight(&self, counts: &BTreeMap<Occasion, u64>, occasion: Occasion, tempo: Tempo) -> u64 {
-        let share = counts[&occasion] * 10_000 / self.occasions[&occasion] + 1;
+    fn weight(&self, cue: &Cue, occasion: Occasion, tempo: Tempo) -> u64 {
+        let share = self.seen[cue][&occasion] * 10_000 / self.occasions[&occasion] + 1;
 
         // The root favours rare cues. They are often waited for in vain, which would break off a fast chain of faults.
         let weight = if tempo == Tempo::Slow { share.isqrt() } else { share };
-        if self.is_routine(counts) { weight } else { 10 * weight }
+        if self.is_telling(cue) { 10 * weight } else { weight }
     }
 
     /// Returns true for a cue that a healthy cluster often shows.
-    fn is_routine(&self, counts: &BTreeMap<Occasion, u64>) -> bool {
-        counts.get(&Occasion::Calm).is_some_and(|count| 10 * count > self.occasions[&Occasion::Calm])
+    fn is_routine(&self, cue: &Cue) -> bool {
+        self.seen[cue].get(&Occasion::Calm).is_some_and(|count| 10 * count > self.occasions[&Occasion::Calm])
     }
 }
 
@@ -147,7 +161,7 @@ impl Cue {
         }
     }
 
-    fn trigger(&self, node: Option<String>, nth: u64, rng: &mut ChaCha8Rng) -> Option<Trigger> {
+    pub(super) fn trigger(&self, node: Option<String>, nth: u64, rng: &mut ChaCha8Rng) -> Option<Trigger> {
         Some(match self.clone() {
             Cue::Point(point) => Trigger::Point(FailpointStop { point, node, nth }),
             Cue::Observed(what) => Trigger::Observed(NodeCondition { what, node, nth }),

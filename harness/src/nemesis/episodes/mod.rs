@@ -4,12 +4,12 @@
 //! short delays or at [cues], which are things that nodes do. Each [pattern](patterns) is a way in which real
 //! clusters get into trouble; none is made for a particular defect.
 
+mod approach;
 pub(crate) mod cues;
 mod forms;
 mod patterns;
 mod relay;
 mod sketch;
-mod variation;
 
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use rand_chacha::ChaCha8Rng;
 use super::{FaultSelector, Step, Trigger};
 use crate::fault::BackendKind;
 use crate::fault::targets::KnownRoles;
+pub(crate) use approach::Approach;
 use cues::Cues;
 use sketch::Sketch;
 
@@ -81,15 +82,10 @@ impl Palette<'_> {
         sketch.into_steps()
     }
 
-    /// Draws an episode that begins as this one does, and differs in a few details.
-    pub(crate) fn variation(self, episode: &[Step], rng: &mut ChaCha8Rng) -> Vec<Step> {
-        variation::draw(self, episode, rng)
-    }
-
-    /// Draws faults that break into a run at this time, and hit that node first.
-    pub(crate) fn interruption(self, at: Duration, node: &str, rng: &mut ChaCha8Rng) -> Vec<Step> {
+    /// Returns the steps that lead up to a moment, and new ones that break in there.
+    pub(crate) fn sequel(self, approach: &Approach, rng: &mut ChaCha8Rng) -> Vec<Step> {
         let mut sketch = Sketch::new(self, rng);
-        patterns::interruption(&mut sketch, at, node);
+        relay::break_in(&mut sketch, approach);
         sketch.into_steps()
     }
 

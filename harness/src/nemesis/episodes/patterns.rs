@@ -170,18 +170,8 @@ fn ambush(sketch: &mut Sketch<'_>) {
     hit(sketch, moment, &targets);
 }
 
-/// Hits a node at an exact time of a run that is repeated, and goes on from there.
-pub(super) fn interruption(sketch: &mut Sketch<'_>, at: Duration, node: &str) {
-    let targets = sketch.targets(&[(named(node), 6), (Targets::Leader, 1), (Targets::One, 1), (Targets::All, 2)]);
-    hit(sketch, Trigger::At(at).into(), &targets);
-
-    for _ in 0..sketch.rng.random_range(0..=2) {
-        follow_up(sketch);
-    }
-}
-
 /// Adds a fault that begins with the last one, during its consequences, or when its nodes come back.
-pub(super) fn follow_up(sketch: &mut Sketch<'_>) {
+fn follow_up(sketch: &mut Sketch<'_>) {
     let last = sketch.steps.last().expect("an episode opens with a fault");
     let is_action = last.fault.kind() == FaultKind::Action;
     let has_cue = Cue::of(&last.when).is_some();

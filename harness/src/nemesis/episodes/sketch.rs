@@ -7,7 +7,7 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
 use super::cues::Occasion;
-use super::{Palette, Tempo, Weight, forms, log_uniform};
+use super::{Approach, Palette, Tempo, Weight, forms, log_uniform};
 use crate::fault::{Fault, FaultKind, PartitionFault, PartitionShape, Targets};
 use crate::nemesis::{FaultSelector, Step, Trigger};
 
@@ -120,6 +120,14 @@ impl<'a> Sketch<'a> {
             return Trigger::Previous(delay + self.time(unit, 5, 200)).into();
         };
         Wait { when, within: Some(delay + self.palette.scale.election + self.recovery()) }
+    }
+
+    /// Draws a trigger for the moment to which an approach leads.
+    pub(super) fn end_of(&mut self, approach: &Approach) -> Wait {
+        match approach.cue.trigger(None, approach.nth, self.rng) {
+            Some(when) => Wait { when, within: Some(approach.wait + self.recovery()) },
+            None => Trigger::Previous(approach.wait).into(),
+        }
     }
 
     fn cue(&mut self, occasion: Occasion, node: Option<&str>) -> Option<Trigger> {

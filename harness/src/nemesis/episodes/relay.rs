@@ -1,0 +1,102 @@
+//! The relay: an outage that moves from node to node at the steps of a recovery.
+//!
+//! The node that was away comes back when the next one leaves, so a quorum is always about to form. The cluster goes
+//! through many elections and synchronisations in a short time, and finishes few of them.
+
+use std::time::Duration;
+
+use rand::RngExt;
+
+use super::Approach;
+use super::cues::Occasion;
+use super::sketch::{Sketch, Wait, occasion_after};
+use crate::fault::{FaultKind, Targets};
+
+/// Draws a relay of two to five legs.
+pub(super) fn relay(sketch: &mut Sketch<'_>) {
+    // Defects that need the same kind of fault several times would hardly get it from independent choices.
+    let kind = sketch.outage_kind(&Targets::One).filter(|_| sketch.chance(60));
+
+    let opening = sketch.opening();
+    let targets = sketch.targets(&[(Targets::Leader, 4), (Targets::One, 1)]);
+    let away = leave(sketch, opening, kind, &targets);
+
+    // Nothing is to be waited for after the loss of a follower, but the others get ahead of it.
+    let moment = if targets == Targets::Leader { next_moment(sketch) } else { sketch.progress() };
+    let legs = sketch.rng.random_range(1..=4);
+    run_legs(sketch, vec![away], moment, kind, legs);
+}
+
+/// Takes the steps of an approach, and goes on as a relay at its moment.
+pub(super) fn break_in(sketch: &mut Sketch<'_>, approach: &Approach) {
+    sketch.steps.clone_from(&approach.steps);
+
+    let moment = sketch.end_of(approach);
+    let legs = if sketch.chance(60) { 1 } else { 2 };
+    run_legs(sketch, approach.in_force.clone(), moment, None, legs);
+}
+
+/// Adds legs from a moment on. `away` has the steps whose faults are in force then.
+fn run_legs(sketch: &mut Sketch<'_>, mut away: Vec<usize>, mut moment: Wait, kind: Option<FaultKind>, legs: u32) {
+    for leg in 1..=legs {
+        let next = hand_over(sketch, moment, kind);
+        for earlier in std::mem::replace(&mut away, vec![next]) {
+            if sketch.chance(80) {
+                let then = if sketch.chance(70) { Duration::ZERO } else { sketch.brief() };
+                sketch.end_with_last_step(earlier, then);
+            }
+        }
+
+        if leg == legs {
+            sketch.steps[next].hold = Some(sketch.time(sketch.recovery(), 80, 200));
+            return;
+        }
+        moment = next_moment(sketch);
+    }
+}
+
+/// Draws the moment of the next leg: in the election, in the return of a node, or when clients are served again.
+fn next_moment(sketch: &mut Sketch<'_>) -> Wait {
+    let returning = sketch.steps.iter().rev().skip(1).find(|step| step.until.is_some());
+    match returning.map(|step| occasion_after(&step.fault)) {
+        _ if sketch.chance(25) => sketch.progress(),
+        Some(occasion) if sketch.chance(35) => sketch.moment(occasion, None, Duration::ZERO),
+        _ => sketch.moment(Occasion::Loss, None, Duration::ZERO),
+    }
+}
+
+/// Takes the next node away, and returns the index of that step. Now and then nodes crash at the same moment, and have
+/// only their disks to remind them of it.
+fn hand_over(sketch: &mut Sketch<'_>, moment: Wait, kind: Option<FaultKind>) -> usize {
+    let here = if moment.has_node() { 20 } else { 0 };
+
+    if moment.has_node() && sketch.chance(25) {
+        crash(sketch, moment, &Targets::AtTrigger);
+        return leave(sketch, Wait::AT_ONCE, kind, &Targets::One);
+    }
+
+    let targets = sketch.targets(&[(Targets::AtTrigger, here), (Targets::Leader, 4), (Targets::One, 1)]);
+    let away = leave(sketch, moment, kind, &targets);
+    if sketch.chance(35) {
+        crash(sketch, Wait::AT_ONCE, &Targets::All);
+    }
+    away
+}
+
+/// Adds an outage that outlasts an election, of this kind if there is one. Returns the index of its step.
+fn leave(sketch: &mut Sketch<'_>, moment: Wait, kind: Option<FaultKind>, targets: &Targets) -> usize {
+    let fault = match kind {
+        Some(kind) => sketch.fault_on(kind, targets),
+        None => sketch.outage(targets),
+    };
+
+    let hold = sketch.time(sketch.recovery(), 150, 300);
+    sketch.push(moment, fault, hold);
+    sketch.steps.len() - 1
+}
+
+fn crash(sketch: &mut Sketch<'_>, moment: Wait, targets: &Targets) {
+    let fault = sketch.crash(targets);
+    let hold = sketch.elections(1, 20);
+    sketch.push(moment, fault, hold);
+}
