@@ -20,7 +20,7 @@ import sys
 import tempfile
 import tomllib
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -133,15 +133,33 @@ def search(grudge: str, campaign: Campaign, store: str) -> tuple[dict[str, Any],
 
 
 def measure(grudge: str, campaign: Campaign, keep: str | None) -> Outcome:
-    with tempfile.TemporaryDirectory() as temporary:
-        report, processor = search(grudge, campaign, keep or temporary)
-        signs = [sign for defect in report["defects"] for sign in defect["signs"]]
-        hits = [sign for sign in signs if campaign.mode != "museum" or is_expected(campaign.row, sign)]
+    """Runs a campaign. An old release may have other defects, too: after one of them, it begins anew in the time left."""
+    spent = 0.0
+    runs = 0
+    others = []
 
-    symptom = ": ".join(filter(None, map((hits or signs)[0]["symptoms"][0].get, ["check", "anomaly"]))) if signs else ""
-    if not hits:
-        return Outcome(None, report["coverage"]["runs"], symptom)
-    return Outcome(processor if campaign.mode == "sim" else hits[0]["seconds"], hits[0]["first-run"], symptom)
+    while spent < campaign.budget:
+        rest = replace(campaign, budget=math.ceil(campaign.budget - spent), seed=campaign.seed + 1000 * len(others))
+        with tempfile.TemporaryDirectory() as temporary:
+            report, processor = search(grudge, rest, keep or temporary)
+            signs = [sign for defect in report["defects"] for sign in defect["signs"]]
+            hits = [sign for sign in signs if campaign.mode != "museum" or is_expected(campaign.row, sign)]
+
+        if hits:
+            seconds = processor if campaign.mode == "sim" else spent + hits[0]["seconds"]
+            return Outcome(seconds, runs + hits[0]["first-run"], symptom_of(hits[0]))
+
+        runs += report["coverage"]["runs"]
+        spent += report["seconds"]
+        if not signs:
+            break
+        others.append(symptom_of(signs[0]))
+
+    return Outcome(None, runs, ", ".join(others))
+
+
+def symptom_of(sign: dict[str, Any]) -> str:
+    return ": ".join(filter(None, map(sign["symptoms"][0].get, ["check", "anomaly"])))
 
 
 def median(outcomes: list[Outcome]) -> float:

@@ -17,7 +17,7 @@ use crate::cluster::Observation;
 use crate::fault::targets::KnownRoles;
 use crate::fault::{BackendKind, FaultKind};
 use crate::nemesis::episodes::cues::{Cue, Cues, Occasion};
-use crate::nemesis::episodes::{Palette, Tempo, TimeScale};
+use crate::nemesis::episodes::{self, Palette, Tempo, TimeScale};
 use crate::nemesis::{FaultSelector, FaultSet, Step};
 use crate::spec::TestSpec;
 
@@ -178,8 +178,8 @@ impl Planner {
         let palette = palette(&self.space, &self.cues, self.scale, tempo, &self.space.faults, &spec);
         let script = palette.sequel(&entry.approach, &mut self.rng);
 
-        // The run ends with these faults.
-        let end = entry.at + palette.length(&script[entry.approach.steps.len()..]);
+        // The run ends soon after these faults.
+        let end = entry.at + palette.length(&script[entry.approach.steps.len()..]) + self.scale.election;
         let time = self.space.given_time().unwrap_or(Duration::from_secs(end.as_secs() + 1));
         TestSpec { script, time: SignedDuration::try_from(time).unwrap_or(spec.time), ..spec }
     }
@@ -205,10 +205,9 @@ impl Planner {
     }
 
     /// Draws the faults of one run. Leaving some out lets the others meet more often: Groce et al., "Swarm Testing",
-    /// 2012. Those that take nodes away are left out more seldom.
+    /// 2012. Those that the patterns of episodes are made of are left out more seldom.
     fn swarm(&mut self) -> Vec<FaultSelector> {
-        let is_basic =
-            |kind: FaultKind| kind.about().at_failpoints || matches!(kind, FaultKind::Disk | FaultKind::Packets);
+        let is_basic = |kind: FaultKind| episodes::is_outage(kind) || episodes::is_procedure(kind);
         let mut faults = self.space.faults.clone();
         faults.retain(|selector| self.rng.random_ratio(if is_basic(selector.kind()) { 3 } else { 1 }, 4));
         if faults.is_empty() { self.space.faults.clone() } else { faults }
@@ -217,14 +216,26 @@ impl Planner {
     /// Draws the tempo of one run. The main workloads test replication, and the others mostly what is built on it.
     fn tempo(&mut self, spec: &TestSpec) -> Tempo {
         let is_main = self.space.main_workloads().contains(&spec.workload);
-        if self.rng.random_ratio(if is_main { 5 } else { 2 }, 6) { Tempo::Fast } else { Tempo::Slow }
+        let fast_sixths = match is_main {
+            // The only workload has to serve both purposes.
+            _ if self.space.workloads.len() == 1 => 2,
+            true => 5,
+            false => 1,
+        };
+        if self.rng.random_ratio(fast_sixths, 6) { Tempo::Fast } else { Tempo::Slow }
     }
 
-    /// Returns one of the main workloads, or the next of all in turn.
+    /// Returns one of the main workloads, one of the basic ones, or the next of all in turn.
     fn next_workload(&mut self) -> String {
         // A search on real processes has time for only a few dozen runs.
-        if self.rng.random_ratio(if self.space.backend == BackendKind::Simulation { 3 } else { 4 }, 6) {
-            return self.space.main_workloads().choose(&mut self.rng).cloned().unwrap_or_default();
+        let main_percent = if self.space.backend == BackendKind::Simulation { 50 } else { 65 };
+        let favourites = match self.rng.random_ratio(main_percent, 100) {
+            true => self.space.main_workloads(),
+            false if self.rng.random() => self.space.basic_workloads(),
+            false => Vec::new(),
+        };
+        if let Some(workload) = favourites.choose(&mut self.rng) {
+            return workload.clone();
         }
 
         // The turns go on where the last search has stopped.

@@ -21,6 +21,8 @@ use crate::system::{LeaderDiscovery, MEMBER_ACTION, ParameterValue, Promise, Sys
 
 /// Workloads that show most defects of replication, beside the system's own. They get most of the runs.
 const MAIN_WORKLOADS: [&str; 2] = ["set", "set-eventual"];
+/// Workloads that each test another part of a server. The rest mostly use those parts in other ways.
+const BASIC_WORKLOADS: [&str; 7] = ["lease", "watch", "session", "multi", "lock", "log", "list-append"];
 /// The sizes of clusters with their weights. Most defects need only three nodes, and show soonest with them.
 const NODES: [(usize, u32); 3] = [(3, 16), (4, 1), (5, 3)];
 
@@ -231,6 +233,11 @@ impl SearchSpace {
         let usual = self.plain_test().workload;
         let others = self.workloads.iter().filter(|name| MAIN_WORKLOADS.contains(&name.as_str()));
         [usual.clone(), usual].into_iter().chain(others.cloned()).collect()
+    }
+
+    /// Returns the workloads that get most of the other runs.
+    pub(super) fn basic_workloads(&self) -> Vec<String> {
+        self.workloads.iter().filter(|name| BASIC_WORKLOADS.contains(&name.as_str())).cloned().collect()
     }
 
     /// Draws the settings of a test with this workload.

@@ -51,6 +51,16 @@ pub(super) fn slowness(sketch: &mut Sketch<'_>) -> Option<Fault> {
     })
 }
 
+/// Draws a delay of all packets of these nodes that is long enough for the others to replace a leader.
+pub(super) fn late_packets(sketch: &mut Sketch<'_>, targets: Targets) -> Fault {
+    let delay = sketch.elections(150, 400).min(STALL);
+    PacketFault { delay, direction: Direction::Both, ..PacketFault::none(targets) }.into()
+}
+
+pub(super) fn stalled_disk(targets: Targets) -> Fault {
+    DiskFault { targets, trouble: DiskDefect::Slow(STALL) }.into()
+}
+
 /// Draws a cut of a single link, or of the clients.
 fn partition(sketch: &mut Sketch<'_>) -> Fault {
     let one = sketch.node();

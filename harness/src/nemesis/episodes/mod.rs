@@ -17,11 +17,12 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::{FaultSelector, Step, Trigger};
-use crate::fault::BackendKind;
 use crate::fault::targets::KnownRoles;
+use crate::fault::{BackendKind, FaultKind};
 pub(crate) use approach::Approach;
 use cues::Cues;
 use sketch::Sketch;
+pub(crate) use sketch::is_outage;
 
 /// The times by which a system lives. Faults are drawn in these units.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,6 +107,11 @@ impl Palette<'_> {
         }
         end
     }
+}
+
+/// Returns true for the kinds of faults that an operator performs on purpose, and that only some systems declare.
+pub(crate) fn is_procedure(kind: FaultKind) -> bool {
+    matches!(kind, FaultKind::Action | FaultKind::Upgrade | FaultKind::Downgrade | FaultKind::Member)
 }
 
 /// Splits a script into its episodes.

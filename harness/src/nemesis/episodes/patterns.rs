@@ -12,16 +12,23 @@ use super::{Weight, forms};
 use crate::fault::{FaultKind, Targets};
 use crate::nemesis::Trigger;
 
-type Pattern = fn(&mut Sketch<'_>);
+/// A way in which a cluster gets into trouble.
+struct Pattern {
+    draw: fn(&mut Sketch<'_>),
+    weight: Weight,
+    /// Returns false for a cluster or for faults with which it would do nothing.
+    fits: fn(&Sketch<'_>) -> bool,
+}
 
-const PATTERNS: [(Pattern, Weight); 7] = [
-    (single, Weight { fast: 1, slow: 10 }),
-    (burst, Weight { fast: 3, slow: 3 }),
-    (relay, Weight { fast: 18, slow: 3 }),
-    (laggard, Weight { fast: 2, slow: 4 }),
-    (relapse, Weight { fast: 1, slow: 1 }),
-    (blackout, Weight { fast: 1, slow: 1 }),
-    (ambush, Weight { fast: 2, slow: 2 }),
+const PATTERNS: [Pattern; 8] = [
+    Pattern { draw: single, weight: Weight { fast: 1, slow: 10 }, fits: |_| true },
+    Pattern { draw: burst, weight: Weight { fast: 3, slow: 3 }, fits: |_| true },
+    Pattern { draw: relay, weight: Weight { fast: 20, slow: 3 }, fits: |sketch| sketch.palette.nodes > 2 },
+    Pattern { draw: laggard, weight: Weight { fast: 2, slow: 5 }, fits: |sketch| sketch.palette.nodes > 1 },
+    Pattern { draw: relapse, weight: Weight { fast: 1, slow: 2 }, fits: |_| true },
+    Pattern { draw: blackout, weight: Weight { fast: 1, slow: 2 }, fits: |_| true },
+    Pattern { draw: ambush, weight: Weight { fast: 1, slow: 3 }, fits: |_| true },
+    Pattern { draw: mishap, weight: Weight { fast: 4, slow: 8 }, fits: |sketch| !sketch.procedures().is_empty() },
 ];
 
 /// Draws an episode of any pattern. Some take place in a cluster that is slow.
@@ -34,8 +41,9 @@ pub(super) fn draw(sketch: &mut Sketch<'_>) {
     }
 
     let tempo = sketch.palette.tempo;
-    let (pattern, _) = PATTERNS.choose_weighted(sketch.rng, |(_, weight)| weight.at(tempo)).expect("there are some");
-    pattern(sketch);
+    let patterns: Vec<&Pattern> = PATTERNS.iter().filter(|pattern| (pattern.fits)(sketch)).collect();
+    let pattern = patterns.choose_weighted(sketch.rng, |pattern| pattern.weight.at(tempo)).expect("some always fit");
+    (pattern.draw)(sketch);
 
     if is_slow {
         let length = sketch.palette.length(&sketch.steps[1..]);
@@ -130,7 +138,7 @@ fn relapse(sketch: &mut Sketch<'_>) {
 
     for _ in 0..sketch.rng.random_range(1..=4) {
         let moment = sketch.comeback(Some(&node));
-        let fault = sketch.outage(&named(&node));
+        let fault = if sketch.chance(60) { sketch.crash(&named(&node)) } else { sketch.outage(&named(&node)) };
         let hold = sketch.brief();
         sketch.push(moment, fault, hold);
     }
@@ -157,17 +165,50 @@ fn blackout(sketch: &mut Sketch<'_>) {
     }
 }
 
-/// A node is hit in the middle of its ordinary work, or of an operator's action.
+/// A node is hit in the middle of its ordinary work, or of a chore that it does now and then.
 fn ambush(sketch: &mut Sketch<'_>) {
+    // An episode can only wait for a cue once it has begun.
+    if sketch.steps.is_empty() {
+        let opening = sketch.opening();
+        let fault = sketch.any_fault();
+        let hold = sketch.brief();
+        sketch.push(opening, fault, hold);
+    }
+
+    let occasion = if sketch.chance(60) { Occasion::Calm } else { Occasion::Loss };
+    let patience = sketch.long();
+    let moment = sketch.moment_within(occasion, patience);
+    strike(sketch, moment);
+}
+
+/// A node is hit during an operator's procedure, or as soon as that is done.
+fn mishap(sketch: &mut Sketch<'_>) {
     let opening = sketch.opening();
-    let fault = sketch.any_fault();
-    let occasion = if fault.kind() == FaultKind::Action { Occasion::Action } else { Occasion::Calm };
+    let procedures = sketch.procedures();
+    let procedure = procedures.choose(sketch.rng).expect("the pattern fits");
+    let fault = sketch.fault_of(procedure);
+    let occasion = if fault.kind() == FaultKind::Action { Occasion::Action } else { Occasion::Restart };
     let hold = sketch.brief();
     sketch.push(opening, fault, hold);
 
-    let moment = sketch.moment(occasion, None, Duration::ZERO);
-    let targets = if moment.has_node() { Targets::AtTrigger } else { Targets::One };
-    hit(sketch, moment, &targets);
+    let moment = sketch.moment(occasion, None, hold);
+    strike(sketch, moment);
+    if sketch.chance(40) {
+        follow_up(sketch);
+    }
+}
+
+/// Adds a fault at the node that has shown a cue, mostly a crash.
+fn strike(sketch: &mut Sketch<'_>, moment: Wait) {
+    let here = if moment.has_node() { 8 } else { 0 };
+    let targets = sketch.targets(&[(Targets::AtTrigger, here), (Targets::All, 2), (Targets::One, 1)]);
+    if sketch.chance(35) {
+        return hit(sketch, moment, &targets);
+    }
+
+    let fault = sketch.crash(&targets);
+    let hold = if sketch.chance(70) { sketch.brief() } else { sketch.hold() };
+    sketch.push(moment, fault, hold);
 }
 
 /// Adds a fault that begins with the last one, during its consequences, or when its nodes come back.

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::Approach;
 use super::cues::Occasion;
 use super::sketch::{Sketch, Wait, occasion_after};
+use super::{Approach, Tempo};
 use crate::fault::{FaultKind, Targets};
 
 /// Draws a relay of two to five legs.
@@ -48,21 +48,28 @@ fn run_legs(sketch: &mut Sketch<'_>, mut away: Vec<usize>, mut moment: Wait, kin
         }
 
         if leg == legs {
-            sketch.steps[next].hold = Some(sketch.time(sketch.recovery(), 80, 200));
+            let is_slow = sketch.palette.tempo == Tempo::Slow;
+            let hold = if is_slow { sketch.long() } else { sketch.time(sketch.recovery(), 100, 220) };
+            sketch.steps[next].hold = Some(hold);
             return;
         }
         moment = next_moment(sketch);
     }
 }
 
-/// Draws the moment of the next leg: in the election, in the return of a node, or when clients are served again.
+/// Draws the moment of the next leg: when clients are served again, in the middle of that work, in the return of a
+/// node, or in the election.
 fn next_moment(sketch: &mut Sketch<'_>) -> Wait {
     let returning = sketch.steps.iter().rev().skip(1).find(|step| step.until.is_some());
-    match returning.map(|step| occasion_after(&step.fault)) {
-        _ if sketch.chance(25) => sketch.progress(),
-        Some(occasion) if sketch.chance(35) => sketch.moment(occasion, None, Duration::ZERO),
-        _ => sketch.moment(Occasion::Loss, None, Duration::ZERO),
-    }
+    let comeback = returning.map(|step| occasion_after(&step.fault));
+
+    let occasion = match sketch.rng.random_range(0..100) {
+        0..22 => return sketch.progress(),
+        22..36 => Occasion::Calm,
+        36..58 => comeback.unwrap_or(Occasion::Loss),
+        _ => Occasion::Loss,
+    };
+    sketch.moment(occasion, None, Duration::ZERO)
 }
 
 /// Takes the next node away, and returns the index of that step. Now and then nodes crash at the same moment, and have

@@ -7,18 +7,23 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
 use super::cues::Occasion;
-use super::{Approach, Palette, Tempo, Weight, forms, log_uniform};
+use super::{Approach, Palette, Tempo, Weight, forms, is_procedure, log_uniform};
 use crate::fault::{Fault, FaultKind, PartitionFault, PartitionShape, Targets};
 use crate::nemesis::{FaultSelector, Step, Trigger};
 
-/// The kinds of faults that take a node out of its cluster. A node that is cut off goes on serving its clients, and
-/// one that was paused for long acts on all that has expired meanwhile.
-const OUTAGES: [(FaultKind, Weight); 5] = [
+/// The kinds of faults that take a node out of its cluster, each in its own way.
+const OUTAGES: [(FaultKind, Weight); 7] = [
     (FaultKind::Kill, Weight { fast: 4, slow: 4 }),
-    (FaultKind::Partition, Weight { fast: 7, slow: 5 }),
     (FaultKind::Power, Weight { fast: 3, slow: 2 }),
-    (FaultKind::Pause, Weight { fast: 3, slow: 6 }),
-    (FaultKind::Stop, Weight { fast: 1, slow: 1 }),
+    (FaultKind::Stop, Weight { fast: 1, slow: 2 }),
+    // It goes on serving its clients.
+    (FaultKind::Partition, Weight { fast: 8, slow: 5 }),
+    // Afterwards it acts on all that has expired meanwhile.
+    (FaultKind::Pause, Weight { fast: 2, slow: 6 }),
+    // Its messages are not lost, but come when they are out of date.
+    (FaultKind::Packets, Weight { fast: 3, slow: 2 }),
+    // Only those of its threads stand still that write.
+    (FaultKind::Disk, Weight { fast: 1, slow: 2 }),
 ];
 
 /// The trigger of a step, with its time limit.
@@ -134,6 +139,14 @@ impl<'a> Sketch<'a> {
         self.palette.cues.draw(occasion, node.map(str::to_owned), self.palette.tempo, self.rng)
     }
 
+    /// Draws a trigger for a moment of an occasion that may come at any time within `patience`.
+    pub(super) fn moment_within(&mut self, occasion: Occasion, patience: Duration) -> Wait {
+        match self.cue(occasion, None) {
+            Some(when) => Wait { when, within: Some(patience) },
+            None => Trigger::Previous(self.time(patience, 5, 50)).into(),
+        }
+    }
+
     /// Draws a trigger for the moment at which a few more operations have succeeded.
     pub(super) fn progress(&mut self) -> Wait {
         let when = Trigger::Acknowledged { nth: log_uniform(self.rng, 2, 16), then: Duration::ZERO };
@@ -192,7 +205,12 @@ impl<'a> Sketch<'a> {
     /// Draws a kind of fault that can take these nodes out of the cluster, if the palette has one.
     pub(super) fn outage_kind(&mut self, targets: &Targets) -> Option<FaultKind> {
         let can_cut = self.palette.nodes > 1 && isolation(targets).is_some();
-        self.outage_among(|kind| kind != FaultKind::Partition || can_cut)
+        let can_delay = self.palette.nodes > 1 && targets.is_single();
+        self.outage_among(|kind| match kind {
+            FaultKind::Partition => can_cut,
+            FaultKind::Packets => can_delay,
+            _ => true,
+        })
     }
 
     fn outage_among(&mut self, fits: impl Fn(FaultKind) -> bool) -> Option<FaultKind> {
@@ -221,14 +239,26 @@ impl<'a> Sketch<'a> {
     pub(super) fn fault_on(&mut self, kind: FaultKind, targets: &Targets) -> Fault {
         let fault = match kind {
             FaultKind::Partition => isolation(targets).map(|shape| PartitionFault(shape).into()),
+            FaultKind::Packets => Some(forms::late_packets(self, targets.clone())),
+            FaultKind::Disk => Some(forms::stalled_disk(targets.clone())),
             _ => kind.on(&targets.to_string(), self.rng).ok(),
         };
         fault.unwrap_or_else(|| self.any_fault())
     }
 
+    /// Returns the faults of the palette that an operator performs on purpose.
+    pub(super) fn procedures(&self) -> Vec<&'a FaultSelector> {
+        self.palette.faults.iter().filter(|selector| is_procedure(selector.kind())).collect()
+    }
+
     /// Draws any fault of the palette, in any of its forms.
     pub(super) fn any_fault(&mut self) -> Fault {
-        match self.palette.faults.choose(self.rng).expect("a palette has faults") {
+        let selector = self.palette.faults.choose(self.rng).expect("a palette has faults");
+        self.fault_of(selector)
+    }
+
+    pub(super) fn fault_of(&mut self, selector: &FaultSelector) -> Fault {
+        match selector {
             FaultSelector::On(fault) => fault.redraw(self.rng),
             selector => {
                 let usual = selector.kind().draw(self.palette.roles, self.rng);
@@ -236,6 +266,11 @@ impl<'a> Sketch<'a> {
             }
         }
     }
+}
+
+/// Returns true for the kinds of faults that can take a node out of its cluster.
+pub(crate) fn is_outage(kind: FaultKind) -> bool {
+    OUTAGES.iter().any(|(outage, _)| *outage == kind)
 }
 
 /// Returns the targets of one named node.

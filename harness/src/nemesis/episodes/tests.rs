@@ -15,7 +15,7 @@ const SCALE: TimeScale = TimeScale {
 };
 
 fn palette<'a>(faults: &'a [FaultSelector], nodes: usize, backend: BackendKind, cues: &'a Cues) -> Palette<'a> {
-    Palette { faults, nodes, roles: KnownRoles { leader: true, lock_holder: false }, backend, scale: SCALE, cues }
+    Palette { faults, nodes, roles: KnownRoles { leader: true, lock_holder: false }, backend, scale: SCALE, tempo: Tempo::Fast, cues }
 }
 
 /// Returns episodes and their variations, each with its seed.
