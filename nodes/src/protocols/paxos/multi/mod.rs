@@ -37,7 +37,7 @@ use crate::replica::info::ReplicaInfo;
 use crate::replica::replicated_log::{
     Entry, Index, LogConfig, LogEffect, NoLeader, Position, ReadId, ReplicatedLog, Snapshot, Term,
 };
-use crate::replica::{NodeId, ReplicaEvent, Time};
+use crate::replica::{NodeId, ReplicaEvent, Time, variant_name};
 
 pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
     systems: &["multi-paxos"],
@@ -245,6 +245,10 @@ impl MultiPaxos {
 impl ReplicatedLog for MultiPaxos {
     type Record = MultiRecord;
     type Message = MultiMessage;
+
+    fn message_name((_, step): &MultiMessage) -> String {
+        variant_name(step)
+    }
 
     fn recover(mut config: LogConfig, now: Time, records: Vec<MultiRecord>) -> Self {
         config.peers.retain(|peer| *peer != config.id);
