@@ -14,8 +14,8 @@ const FILE_NAME: &str = "explanation.json";
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "method")]
 pub(crate) enum Explanation {
-    /// In simulation: its probability over time, and the event at which that rises most, if it rises at all.
-    Odds { curve: Vec<Odds>, jump: Option<Jump> },
+    /// In simulation: its probability over time under each remedy, the more telling curve first.
+    Odds { curves: Vec<Curve> },
     /// On real processes: how often the whole test fails, and how often without each part.
     Needs { whole: Tries, parts: Vec<Need> },
 }
@@ -25,6 +25,25 @@ pub(crate) enum Explanation {
 pub(crate) struct Tries {
     pub(crate) failed: u32,
     pub(crate) runs: u32,
+}
+
+/// What is done at a moment of a simulated run to avoid its violation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Remedy {
+    /// The faults end.
+    Heal,
+    /// The faults end, and all nodes lose power and start again.
+    Restart,
+}
+
+/// The probability of a violation in spite of a remedy, by the time at which that is applied.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Curve {
+    pub(crate) remedy: Remedy,
+    pub(crate) points: Vec<Odds>,
+    /// The event at which it rises most, if it rises at all.
+    pub(crate) jump: Option<Jump>,
 }
 
 /// The continuations of a run from one moment.
@@ -67,19 +86,36 @@ impl Explanation {
     /// Returns it as lines of text.
     pub(crate) fn lines(&self) -> Vec<String> {
         match self {
-            Explanation::Odds { jump: None, .. } => {
-                vec!["no event makes the violation more likely: it does not depend on the faults' timing".to_owned()]
-            }
-            Explanation::Odds { jump: Some(Jump { seconds, event, before, after }), .. } => vec![
-                format!("at {seconds:.3} s {event}"),
-                format!("continued from just before that, {before} runs fail; from just after it, {after}"),
-            ],
+            Explanation::Odds { curves } => curves.iter().flat_map(Curve::lines).collect(),
             Explanation::Needs { whole, parts } => {
                 let lines = parts.iter().map(|need| {
                     format!("{}: `{}`; without it {} fail", need.conclusion(*whole), need.part, need.without)
                 });
                 [format!("with all parts, {whole} runs fail")].into_iter().chain(lines).collect()
             }
+        }
+    }
+}
+
+impl Remedy {
+    /// Returns it as a clause that can follow "if".
+    pub(super) fn clause(self) -> &'static str {
+        match self {
+            Remedy::Heal => "the faults end",
+            Remedy::Restart => "the faults end and all nodes restart",
+        }
+    }
+}
+
+impl Curve {
+    pub(super) fn lines(&self) -> Vec<String> {
+        let remedy = self.remedy.clause();
+        match &self.jump {
+            None => vec![format!("it makes no difference when {remedy}")],
+            Some(Jump { seconds, event, before, after }) => vec![
+                format!("at {seconds:.3} s {event}"),
+                format!("if {remedy} just before that, {before} runs fail; just after it, {after}"),
+            ],
         }
     }
 }

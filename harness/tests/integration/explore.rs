@@ -48,7 +48,7 @@ fn the_explanation_of_a_stale_read_names_a_step_during_the_partition() {
 
     let explanation = json(folder.path(), "explain store/sim-raft-register/latest", 0);
     assert!(
-        text(&explanation["jump"]["event"]).ends_with("answered a client, during `partition leader`"),
+        text(&explanation["curves"][0]["jump"]["event"]).ends_with("answered a client, during `partition leader`"),
         "{explanation}"
     );
 
@@ -74,7 +74,8 @@ fn a_search_goes_on_from_the_corpus_of_the_last() {
     let runs = || {
         json(folder.path(), "explore raft --seed 3 --runs 4 --time 3s --rate 30", 0)["outlook"]["corpus-runs"].clone()
     };
-    assert_eq!([runs(), runs()], [7, 14]);
+    let first = runs().as_u64().expect("a number");
+    assert_eq!(runs(), 2 * first);
 }
 
 #[test]

@@ -20,10 +20,14 @@ pub(super) fn describe(run: &SimulatedRun, at: Duration) -> String {
     let past = &run.activity[..run.activity.partition_point(|activity| activity.at <= at)];
     let injected = || run.schedule.faults.iter().filter_map(|recorded| Some((recorded, recorded.done.as_ref()?)));
 
+    // A node that is killed may start again at once, which is not what it had done before.
+    let death = past.iter().position(|activity| activity.at == at && activity.kind == ActivityKind::Died);
+    let before_faults = &past[..death.unwrap_or(past.len())];
+
     let begun = injected().filter(|(recorded, _)| time(recorded.start) == at);
-    let ended = injected().filter(|(recorded, _)| recorded.stop.map(time) == Some(at));
+    let ended = injected().filter(|(recorded, _)| time(recorded.start) < at && recorded.stop.map(time) == Some(at));
     let faults: Vec<String> = begun
-        .map(|(recorded, fault)| beginning(recorded, fault, past))
+        .map(|(recorded, fault)| beginning(recorded, fault, before_faults))
         .chain(ended.map(|(recorded, _)| format!("the fault `{}` ended", recorded.drawn)))
         .collect();
     if !faults.is_empty() {

@@ -1,38 +1,42 @@
 //! The probability of a violation over the time of a simulated run, and the event at which it jumps.
 //!
-//! The run is repeated exactly up to a moment, and continued many times with other delays, losses and effects of
-//! crashes. In half of the continuations the faults end at once, in the others at a random later time. The share that
-//! still ends in the violation is its probability at that moment. The steepest part of that curve is then halved until
-//! it is a single event.
+//! The run is repeated exactly up to a moment, a [`Remedy`] is applied, and it is continued many times with other
+//! delays, losses and effects of crashes. The share that still ends in the violation is its probability at that moment.
+//! The steepest part of that curve is then halved until it is a single event.
+//!
+//! Once the end of the faults no longer helps, they have done their part. Once a restart of all nodes no longer helps,
+//! the damage has reached a disk or a client, which is mostly nearer to the faulty step.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::time::Duration;
-
-use rand::{RngExt, SeedableRng};
-use rand_chacha::ChaCha8Rng;
 
 use super::event;
 use crate::campaign::symptom::Symptom;
 use crate::campaign::trials::{self, Budget};
 use crate::console::exit::Failure;
-use crate::report::explanation::{Explanation, Jump, Odds, Tries};
-use crate::run::sim::{self, Branch, Study};
+use crate::nemesis::schedule::RecordedFault;
+use crate::report::explanation::{Curve, Explanation, Jump, Odds, Remedy, Tries};
+use crate::run::sim::{self, Branch, SimulatedRun, Study};
 use crate::spec::{self, TestSpec};
 
 /// The continuations of each moment.
-const CONTINUATIONS: u64 = 24;
+const CONTINUATIONS: u64 = 12;
 /// The number of equal parts into which the run is first divided.
 const PARTS: u32 = 12;
+/// The time after the main phase in which a cluster still recovers from its last faults.
+const AFTERMATH: Duration = Duration::from_secs(2);
 
-/// The curve of a run, as far as it is known.
-struct Curve<'a> {
+/// A curve of a run, as far as it is known.
+struct Survey<'a> {
     spec: &'a TestSpec,
     symptom: &'a Symptom,
+    remedy: Remedy,
     jobs: usize,
     budget: Budget,
     /// The times at which anything happens, in order.
-    times: Vec<Duration>,
+    times: &'a [Duration],
     /// The continuations of some of these, by index.
     points: BTreeMap<usize, Tries>,
 }
@@ -55,22 +59,59 @@ pub(crate) fn in_simulation(
     times.sort_unstable();
     times.dedup();
 
-    let mut curve = Curve { spec, symptom, jobs, budget, times, points: BTreeMap::new() };
-    let steepest = curve.steepest()?;
+    let mut curves = Vec::new();
+    for remedy in [Remedy::Restart, Remedy::Heal] {
+        let survey = Survey { spec, symptom, remedy, jobs, budget, times: &times, points: BTreeMap::new() };
+        curves.extend(survey.into_curve(&run)?);
+    }
 
-    let odds = |(index, tries): (&usize, &Tries)| Odds { seconds: curve.times[*index].as_secs_f64(), tries: *tries };
-    Ok(steepest.map(|index| Explanation::Odds {
-        curve: curve.points.iter().map(odds).collect(),
-        jump: curve.rise(index).map(|(before, after)| Jump {
-            seconds: curve.times[index].as_secs_f64(),
-            before,
-            after,
-            event: event::describe(&run, curve.times[index]),
-        }),
-    }))
+    curves.sort_by_key(|curve| Reverse(Evidence::of(curve, spec, &run)));
+    Ok((!curves.is_empty()).then_some(Explanation::Odds { curves }))
 }
 
-impl Curve<'_> {
+/// How much the jump of a curve tells, the least first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Evidence {
+    /// There is none, or only the final reads make it: the damage was in the nodes' memory all the time.
+    None,
+    /// The faults have done their part.
+    Faults,
+    /// The damage has reached a disk or a client.
+    Damage,
+    /// The last fault that was needed has interrupted a node's work.
+    Interruption,
+}
+
+impl Evidence {
+    fn of(curve: &Curve, spec: &TestSpec, run: &SimulatedRun) -> Evidence {
+        let Some(at) = curve.jump.as_ref().map(|jump| event::time(jump.seconds)) else { return Evidence::None };
+        let interrupts = |fault: &RecordedFault| fault.here.is_some() && event::time(fault.start) == at;
+
+        match curve.remedy {
+            Remedy::Heal if run.schedule.faults.iter().any(interrupts) => Evidence::Interruption,
+            Remedy::Heal => Evidence::Faults,
+            Remedy::Restart if at < spec::to_std(spec.time) + AFTERMATH => Evidence::Damage,
+            Remedy::Restart => Evidence::None,
+        }
+    }
+}
+
+impl Survey<'_> {
+    /// Measures the curve. Returns none if the time ends first.
+    fn into_curve(mut self, run: &SimulatedRun) -> Result<Option<Curve>, Failure> {
+        let Some(steepest) = self.steepest()? else { return Ok(None) };
+        let at = self.times[steepest];
+        let jump = self.rise(steepest).map(|(before, after)| Jump {
+            seconds: at.as_secs_f64(),
+            before,
+            after,
+            event: event::describe(run, at),
+        });
+
+        let odds = |(index, tries): (&usize, &Tries)| Odds { seconds: self.times[*index].as_secs_f64(), tries: *tries };
+        Ok(Some(Curve { remedy: self.remedy, points: self.points.iter().map(odds).collect(), jump }))
+    }
+
     /// Returns the index of the event at which the probability rises most; none if the time ends first.
     fn steepest(&mut self) -> Result<Option<usize>, Failure> {
         let last = self.times.len() - 1;
@@ -114,8 +155,9 @@ impl Curve<'_> {
             return Ok(true);
         }
 
-        let failures = trials::run(0..CONTINUATIONS, self.jobs, self.budget, |number| {
-            let branch = Some(self.branch(self.times[index], number));
+        let failures = trials::run(0..CONTINUATIONS, self.jobs, self.budget, |seed| {
+            // Every moment has the same seeds, which steadies the curve.
+            let branch = Some(Branch { at: self.times[index], seed, restarts: self.remedy == Remedy::Restart });
             let run = sim::study(self.spec, Study { keeps_activity: false, branch })?;
             Ok(ControlFlow::Continue(self.symptom.is_among(&Symptom::all(&run.judgements, 0.0))))
         })?;
@@ -123,13 +165,5 @@ impl Curve<'_> {
         let is_complete = failures.len() as u64 == CONTINUATIONS;
         self.points.insert(index, failures.into_iter().collect());
         Ok(is_complete)
-    }
-
-    /// Returns a continuation. Those with one number make the same choices at every moment, which steadies the curve.
-    fn branch(&self, at: Duration, number: u64) -> Branch {
-        let mut rng = ChaCha8Rng::seed_from_u64(number);
-        let left = spec::to_std(self.spec.time).saturating_sub(at);
-        let delay = if number.is_multiple_of(2) { Duration::ZERO } else { left * rng.random_range(1..=100) / 100 };
-        Branch { at, seed: rng.random(), heal_at: at + delay + Duration::from_nanos(1) }
     }
 }

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use super::layout::table;
 use super::plots::figure;
 use super::view::RunView;
-use crate::report::explanation::{Explanation, Need, Tries};
+use crate::report::explanation::{Curve, Explanation, Need, Tries};
 use crate::report::plot::{self, TimeAxis};
 
 pub(super) fn section(run: &RunView<'_>) -> Markup {
@@ -14,18 +14,21 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
         section {
             h2 { "What had to happen" }
             @match &explanation {
-                Explanation::Odds { curve, jump } => {
-                    @for line in explanation.lines() { p { (sentence(&line)) } }
-                    @let axis = TimeAxis { moment: jump.as_ref().map(|jump| jump.seconds), ..run.axis() };
-                    (figure(&plot::odds::plot(&axis, curve)))
-                    p.quiet {
-                        "Each continuation has other delays and losses. In half of them the faults end at once, in the "
-                        "others at a random later time."
-                    }
+                Explanation::Odds { curves } => {
+                    @for curve in curves { (odds(run, curve)) }
+                    p.quiet { "Each continuation has other delays, losses and effects of crashes." }
                 }
                 Explanation::Needs { whole, parts } => (needs(*whole, parts)),
             }
         }
+    }
+}
+
+fn odds(run: &RunView<'_>, curve: &Curve) -> Markup {
+    let axis = TimeAxis { moment: curve.jump.as_ref().map(|jump| jump.seconds), ..run.axis() };
+    html! {
+        @for line in curve.lines() { p { (sentence(&line)) } }
+        (figure(&plot::odds::plot(&axis, curve)))
     }
 }
 

@@ -96,15 +96,15 @@ pub(crate) struct Study {
     pub(crate) branch: Option<Branch>,
 }
 
-/// A departure from the run that a test and its seed define.
+/// A departure from the run that a test and its seed define. All faults end there, and no further one begins.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Branch {
     /// The last time of the run up to which all is the same, with the faults that are due then.
     pub(crate) at: Duration,
     /// The seed of all later delays, losses and effects of crashes.
     pub(crate) seed: u64,
-    /// The later time at which all faults end, and no further one begins.
-    pub(crate) heal_at: Duration,
+    /// Set if all nodes lose power then, and start again.
+    pub(crate) restarts: bool,
 }
 
 impl SimulatedRun {

@@ -14,7 +14,7 @@ use grudge_checkers::paired::PairedHistory;
 use grudge_nodes::command::NodeArgs;
 use grudge_nodes::kind::ReplicaKind;
 use grudge_nodes::replica::{NodeId, ReplicaEvent, Time};
-use grudge_nodes::runtime::sim::{Activity, Death, SimOptions, World};
+use grudge_nodes::runtime::sim::{Activity, Crash, Death, SimOptions, World};
 use grudge_workloads::check::{Check, check_paired};
 use grudge_workloads::generator::Generator;
 use grudge_workloads::operation::Invocation;
@@ -45,6 +45,8 @@ use crate::store::lanes::LaneEvent;
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum time by which one step advances past the end of a phase while operations are pending.
 const DRAIN_STEP: Duration = Duration::from_secs(30);
+/// The time in which a reply reaches its client, and an fsync ends.
+const STANDSTILL: Duration = Duration::from_millis(20);
 
 /// Runs a test with replicas of one protocol. `config` gets the arguments of a process, and its machine's wall clock
 /// at its start.
@@ -87,7 +89,7 @@ pub(super) fn play<P: SimReplica>(
     }
     run.activity = study.keeps_activity.then(Vec::new);
     run.branch = study.branch;
-    run.heal_at = study.branch.map_or(Duration::MAX, |branch| branch.heal_at);
+    run.heal_at = study.branch.map_or(Duration::MAX, |branch| branch.at + Duration::from_nanos(1));
 
     run.main(&mut *main, spec::to_std(spec.time))?;
     let unrecovered = run.liveness(&mut *liveness, spec::to_std(spec.recovery))?;
@@ -107,6 +109,8 @@ struct SimRun<P: SimReplica> {
     branch: Option<Branch>,
     /// The time at which a branch ends the faults early.
     heal_at: Duration,
+    /// The time at which a branch restarts all nodes, until it has.
+    restart_at: Option<Duration>,
     /// The conditions under which the scheduler is asked again.
     wait: Wait,
     /// Set if an event has happened after which the scheduler is always asked.
@@ -143,6 +147,7 @@ impl<P: SimReplica> SimRun<P> {
             activity: None,
             branch: None,
             heal_at: Duration::MAX,
+            restart_at: None,
             wait: Wait::default(),
             has_event: true,
             scheduler_done: false,
@@ -265,6 +270,8 @@ impl<P: SimReplica> SimRun<P> {
         // The world stops as soon as the generator, the scheduler or a client has something to do.
         let until = self.wait.until.map_or(until, |wait| until.min(wait));
         self.take_branch();
+        self.restart_if_due();
+        let until = self.restart_at.map_or(until, |at| until.min(at));
         let until = self.branch.map_or(until, |branch| until.min(branch.at + Duration::from_nanos(1)));
         let limit = (self.start + until).min(self.workers.wake());
         let notices = self.run_world(limit);
@@ -290,8 +297,24 @@ impl<P: SimReplica> SimRun<P> {
     /// Departs from the run of the test's own seed, once the time of the branch has passed.
     fn take_branch(&mut self) {
         let now = self.now();
-        if let Some(branch) = self.branch.take_if(|branch| branch.at < now) {
-            self.cluster.lock().world.reseed(branch.seed);
+        let Some(branch) = self.branch.take_if(|branch| branch.at < now) else { return };
+        let world = &mut self.cluster.lock().world;
+        world.reseed(branch.seed);
+
+        // The nodes stand still first, so that their last replies and writes count for the steps that made them.
+        if branch.restarts {
+            world.ids().into_iter().for_each(|node| world.pause(node));
+            self.restart_at = Some(now + STANDSTILL);
+        }
+    }
+
+    /// Cuts the power of all nodes and starts them again, if a branch has asked for that by now.
+    fn restart_if_due(&mut self) {
+        let now = self.now();
+        if self.restart_at.take_if(|at| *at <= now).is_some() {
+            let world = &mut self.cluster.lock().world;
+            world.ids().into_iter().for_each(|node| world.crash(node, Crash::PowerLoss));
+            world.ids().into_iter().for_each(|node| contain(|| world.restart(node)));
         }
     }
 
