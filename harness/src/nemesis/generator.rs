@@ -2,7 +2,7 @@
 //!
 //! Most steps begin in a healthy system: one fault or two, then recovery. A fault at a failpoint is drawn together with
 //! one that makes nodes reach it: the leader is hit, and so is the node that reaches the failpoint in the election or
-//! recovery that follows.
+//! recovery that follows. Now and then comes an [episode](super::episodes) of short faults that overlap.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -13,6 +13,7 @@ use grudge_nodes::replica::failpoint::Failpoint;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::episodes::{Outline, UnmeasuredEpisodes};
 use super::fault_set::points;
 use super::{FailpointStop, FaultSelector, Step, TimeRange, Trigger};
 use crate::cluster::FileStop;
@@ -29,6 +30,9 @@ const HOLD: Range<u64> = 2_000..5_000;
 const DELAY: Range<u64> = 200..2_000;
 /// The time for which a kill outlasts the limit for its detection, so that views are read meanwhile.
 const DETECTION_MARGIN: Duration = Duration::from_millis(1_500);
+
+/// The number of faults of the list that come before each episode.
+const DRAWS_PER_EPISODE: u32 = 3;
 
 /// Share of the steps with a second fault of another kind.
 const SECOND_FAULT_SHARE: f64 = 0.3;
@@ -66,6 +70,9 @@ pub(crate) struct FaultGenerator {
     /// The least duration of a kill, if the workload checks that it is detected.
     detection: Option<Duration>,
     has_drawn: bool,
+    episodes: Option<UnmeasuredEpisodes>,
+    /// The number of faults of the list that were drawn since the last episode.
+    since_episode: u32,
     /// The rest of this round: each fault is drawn once before one is drawn again.
     round: Vec<FaultSelector>,
     /// Steps that were drawn together with one that was returned.
@@ -101,6 +108,8 @@ impl FaultGenerator {
             hold: HOLD,
             detection: None,
             has_drawn: false,
+            episodes: None,
+            since_episode: 0,
             round: Vec::new(),
             drawn: VecDeque::new(),
             rng,
@@ -124,6 +133,11 @@ impl FaultGenerator {
         FaultGenerator { detection: time.map(|time| time + DETECTION_MARGIN), ..self }
     }
 
+    /// Lets episodes come between the other faults.
+    pub(crate) fn with_episodes(self, seed: u64, outline: Outline) -> FaultGenerator {
+        FaultGenerator { episodes: UnmeasuredEpisodes::new(seed, &self.faults, outline), ..self }
+    }
+
     /// Draws the pause before the trigger of a step on a file is set.
     pub(super) fn draw_gap(&mut self) -> Duration {
         self.milliseconds(self.gap.clone())
@@ -137,6 +151,15 @@ impl FaultGenerator {
     /// Draws the next steps that belong together.
     fn draw(&mut self) {
         let gap = self.milliseconds(self.gap.clone());
+
+        // The short faults of an episode keep neither to a duration that the user has set, nor to a detector's.
+        let is_episode_due = self.since_episode == DRAWS_PER_EPISODE && self.hold == HOLD && self.detection.is_none();
+        if let Some(episodes) = self.episodes.as_mut().filter(|_| is_episode_due) {
+            self.since_episode = 0;
+            return self.drawn.extend(episodes.draw(self.roles, gap));
+        }
+
+        self.since_episode = DRAWS_PER_EPISODE.min(self.since_episode + 1);
         if self.round.is_empty() {
             self.round.clone_from(&self.faults);
         }
@@ -243,7 +266,7 @@ impl FaultGenerator {
     }
 
     fn push(&mut self, when: Trigger, within: Option<Duration>, fault: Fault, hold: Duration) {
-        self.drawn.push_back(Step { when, within, anyway: false, fault, hold: Some(hold), until: None, repeat: None });
+        self.drawn.push_back(Step { within, ..Step::new(when, fault, hold) });
     }
 
     fn milliseconds(&mut self, range: Range<u64>) -> Duration {
@@ -321,6 +344,23 @@ mod tests {
             let leader = Fault::from(PartitionFault(PartitionShape::Leader));
             assert!(steps.iter().any(|step| step.fault == leader), "seed {seed}: the leader was never cut off");
         }
+    }
+
+    /// Returns the shortest of many kills in a cluster of three.
+    fn shortest_kill(hold: Option<TimeRange>) -> Duration {
+        let outline = Outline { nodes: 3, is_built_in: true, ttl: Duration::from_secs(4) };
+        let steps = generator(1, &[FaultSelector::Any(FaultKind::Kill)]).with_episodes(1, outline);
+        steps.with_times(None, hold).take(100).filter_map(|step| step.hold).min().expect("there are steps")
+    }
+
+    #[test]
+    fn some_nodes_restart_within_an_election() {
+        assert!(shortest_kill(None) < Duration::from_millis(150));
+    }
+
+    #[test]
+    fn no_episode_undercuts_a_given_duration() {
+        assert!(shortest_kill(Some("3s..4s".parse().expect("a range"))) >= Duration::from_secs(3));
     }
 
     #[test]

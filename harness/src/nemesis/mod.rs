@@ -60,6 +60,7 @@ pub use time_range::TimeRange;
 /// Streams of the seed. Each purpose has its own, so that further draws for one never change those of another.
 const PLAN_STREAM: u64 = 1;
 const TARGET_STREAM: u64 = 2;
+const EPISODE_STREAM: u64 = 3;
 /// Interval between two looks for crashed nodes.
 const CRASH_POLL_INTERVAL: Duration = Duration::from_millis(250);
 

@@ -39,6 +39,9 @@ pub struct RecordedFault {
     /// The intended duration; until the end of the run if absent.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
     pub hold: Option<Duration>,
+    /// The time without faults after which its trigger was set, if the script had one.
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
+    pub gap: Option<Duration>,
     /// The time limit for its trigger, if the script set one.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
     pub within: Option<Duration>,
@@ -121,8 +124,26 @@ impl Schedule {
     /// Returns the script that repeats the injected faults in their order, in a run of this length.
     #[must_use]
     pub fn script(&self, trigger: ReplayTrigger, targets: TargetMode, time: Duration) -> Vec<Step> {
-        let injected = self.faults.iter().filter(|entry| entry.error.is_none());
-        injected.map(|entry| entry.step(trigger, targets, time)).collect()
+        let injected = self.faults.iter().enumerate().filter(|(_, entry)| entry.error.is_none());
+        let steps = injected.map(|(index, entry)| {
+            let step = entry.step(trigger, targets, time);
+
+            // A duration cannot say that a fault ends only after another has begun at the same instant.
+            match self.handover(index).filter(|_| matches!(trigger, ReplayTrigger::Time)) {
+                Some(until) => Step { until: Some(until), hold: entry.hold, anyway: true, ..step },
+                None => step,
+            }
+        });
+        steps.collect()
+    }
+
+    /// Returns the trigger that ends a fault with a later one, counted among those that were injected.
+    fn handover(&self, index: usize) -> Option<Trigger> {
+        let Some(Trigger::Next { nth, then }) = self.faults[index].until else { return None };
+        let following = self.faults[index + 1..].get(..usize::try_from(nth).ok()?)?;
+
+        let nth = following.iter().filter(|entry| entry.error.is_none()).count() as u64;
+        following.last()?.error.is_none().then_some(Trigger::Next { nth, then })
     }
 
     /// Records the decision to inject a fault, and returns its index.
@@ -131,6 +152,7 @@ impl Schedule {
             start: seconds(now),
             stop: None,
             hold: step.hold,
+            gap: step.gap,
             within: step.within,
             error: None,
             here: here.map(str::to_owned),
@@ -163,8 +185,8 @@ impl Schedule {
 impl RecordedFault {
     /// Returns the step as it was drawn or scripted.
     pub(crate) fn as_drawn(&self) -> Step {
-        let RecordedFault { when, within, drawn: fault, hold, until, .. } = self.clone();
-        Step { when, within, anyway: until.is_some(), fault, hold, until, repeat: None }
+        let RecordedFault { when, gap, within, drawn: fault, hold, until, .. } = self.clone();
+        Step { when, gap, within, anyway: until.is_some(), fault, hold, until, repeat: None }
     }
 
     /// Returns the step as it was drawn. If the next step has ended it, it lasts as long as it did, since a replay
@@ -188,8 +210,7 @@ impl RecordedFault {
 
         // If the leader does not change this time, the fault is injected all the same.
         let anyway = matches!(when, Trigger::Leader { .. } | Trigger::Acknowledged { .. });
-        let Step { hold, until, .. } = self.self_contained();
-        let step = Step { when, within: self.within, anyway, fault, hold, until, repeat: None };
+        let step = Step { when, anyway, fault, ..self.self_contained() };
 
         // The trigger was waited for since the previous fault. Its time limit must leave room for a slower replay.
         let waited = self.since.previous.unwrap_or(self.start_time());

@@ -72,8 +72,6 @@ struct ScheduledStep {
     previous: Option<usize>,
     /// Set if it is only the `until` of that step: its trigger ends that fault, and begins none.
     is_end: bool,
-    /// The pause without faults after which its trigger is set, if it is a random step at a call on a file.
-    gap: Option<Duration>,
     state: StepState,
     decided: RunProgress,
     begun: Option<Baseline>,
@@ -123,7 +121,7 @@ impl FaultScheduler {
     #[must_use]
     pub fn scripted(script: &[Step]) -> FaultScheduler {
         let mut scheduler = FaultScheduler::default();
-        unrolled(script).unwrap_or_else(|_| script.to_vec()).into_iter().for_each(|step| scheduler.push(step, None));
+        unrolled(script).unwrap_or_else(|_| script.to_vec()).into_iter().for_each(|step| scheduler.push(step));
         scheduler
     }
 
@@ -324,12 +322,17 @@ impl FaultScheduler {
             }
         }
 
+        // A step that was dropped leaves its `until` behind.
+        if let Some(action) = self.close_ends(now) {
+            return Decision::Act(action);
+        }
+
         if self.open.is_empty() { Decision::Done } else { Decision::Wait(Wait::default()) }
     }
 
     /// Draws the next random step once all before it have begun.
     fn draw(&mut self) {
-        let begun = |step: &usize| self.entries[*step].begun.is_some();
+        let begun = |step: &usize| self.entries[*step].is_end || self.entries[*step].begun.is_some();
         if !self.open.iter().all(begun) {
             return;
         }
@@ -337,12 +340,18 @@ impl FaultScheduler {
         let Some(generator) = &mut self.generator else { return };
         if let Some(step) = generator.next() {
             let gap = matches!(step.when, Trigger::File(_)).then(|| generator.draw_gap());
-            self.push(step, gap);
+            self.push(Step { gap, ..step });
         }
     }
 
-    fn push(&mut self, step: Step, gap: Option<Duration>) {
-        let end = step.until.clone().map(|when| Step { when, within: Some(NO_LIMIT), anyway: false, ..step.clone() });
+    fn push(&mut self, step: Step) {
+        let end = step.until.clone().map(|when| Step {
+            when,
+            gap: None,
+            within: Some(NO_LIMIT),
+            anyway: false,
+            ..step.clone()
+        });
         for (step, is_end) in [(step, false)].into_iter().chain(end.map(|end| (end, true))) {
             let previous = self.entries.iter().rposition(|entry| !entry.is_end);
             self.open.push(self.entries.len());
@@ -350,7 +359,6 @@ impl FaultScheduler {
                 step,
                 previous,
                 is_end,
-                gap,
                 state: StepState::Waiting { seen: None },
                 decided: RunProgress::default(),
                 begun: None,

@@ -31,6 +31,9 @@ pub struct Step {
     /// Its trigger; a second after the end of all previous steps if absent.
     #[serde(default)]
     pub when: Trigger,
+    /// Sets its trigger only when all steps before it have been over for so long.
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
+    pub gap: Option<Duration>,
     /// Time limit for a trigger that may never fire, after which the step is given up; 10 s if absent.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
     pub within: Option<Duration>,
@@ -198,7 +201,8 @@ impl TryFrom<Written> for Trigger {
         };
 
         // The remaining keys modify a trigger, and each fits only some kinds.
-        let is_counted = matches!(trigger, Trigger::Leader { .. } | Trigger::Acknowledged { .. } | Trigger::Next { .. });
+        let is_counted =
+            matches!(trigger, Trigger::Leader { .. } | Trigger::Acknowledged { .. } | Trigger::Next { .. });
         let has_node_or_nth = node.is_some() || nth.is_some();
         match &trigger {
             Trigger::Leader { nth: 0, .. } | Trigger::Acknowledged { nth: 0, .. } => {
@@ -266,7 +270,12 @@ impl From<Trigger> for Written {
 impl Step {
     /// Creates a step with a fault that lasts for `hold`.
     pub(crate) fn new(when: Trigger, fault: Fault, hold: Duration) -> Step {
-        Step { when, within: None, anyway: false, fault, hold: Some(hold), until: None, repeat: None }
+        Step { when, gap: None, within: None, anyway: false, fault, hold: Some(hold), until: None, repeat: None }
+    }
+
+    /// Returns the time for which it waits after the end of all steps before it, if it waits for that.
+    pub(crate) fn calm(&self) -> Option<Duration> {
+        if let Trigger::Calm(time) = self.when { Some(time) } else { self.gap }
     }
 
     /// Returns the time limit for its trigger.
@@ -307,13 +316,16 @@ impl Step {
 
         self.fault.check_backend(backend).map_err(|why| format!("`{self}`: {why}"))?;
         let is_counted = matches!(self.when, Trigger::Leader { .. } | Trigger::Acknowledged { .. });
-        let has_node = matches!(self.when, Trigger::Point(_) | Trigger::Observed(_) | Trigger::File(_));
+        let has_node = self.when.fires_at_node();
         let mistake = match &self.until {
             None if self.anyway && !is_counted => {
                 Some("`anyway` can only be used with the triggers `leader` and `acknowledged`, or with `until`")
             }
             Some(Trigger::Calm(_) | Trigger::Previous(_)) => Some("`until` cannot be `calm` or `previous`: use `hold`"),
             _ if matches!(self.when, Trigger::Next { .. }) => Some("`next` can only end a fault: use it with `until`"),
+            _ if self.gap.is_some() && !has_node => {
+                Some("`gap` needs a trigger that fires at a node: use `when = { calm = … }` to wait for a time")
+            }
             _ if self.fault.is_at_trigger() && !has_node => {
                 Some("`here` needs a `point`, `log` or `role` trigger, or one on a file")
             }
@@ -363,6 +375,11 @@ impl Trigger {
         }
     }
 
+    /// Returns true if it fires at a node, which the target `here` means.
+    pub(crate) fn fires_at_node(&self) -> bool {
+        matches!(self, Trigger::Point(_) | Trigger::Observed(_) | Trigger::File(_))
+    }
+
     /// Returns true if it holds a node until the nemesis lets it go.
     pub(super) fn holds_node(&self) -> bool {
         matches!(self, Trigger::Point(_) | Trigger::File(_))
@@ -371,6 +388,9 @@ impl Trigger {
 
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(gap) = self.gap {
+            write!(f, "{}, ", Trigger::Calm(gap))?;
+        }
         write!(f, "{}: {}", self.when, self.fault)
     }
 }

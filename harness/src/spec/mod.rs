@@ -32,6 +32,7 @@ use toml::de::DeValue;
 use crate::console::exit::Failure;
 use crate::console::names::counted;
 use crate::fault::{self, BackendKind, FaultKind, Preparation};
+use crate::nemesis::episodes::Outline;
 use crate::nemesis::{FaultGenerator, FaultScheduler, FaultSelector, LeaderDiscovery, Step, Trigger};
 use crate::store;
 use crate::store::bundled::{self, BundledFile};
@@ -115,7 +116,7 @@ impl TestSpec {
         }
     }
 
-    fn workload_info(&self) -> Option<&'static WorkloadInfo> {
+    pub(crate) fn workload_info(&self) -> Option<&'static WorkloadInfo> {
         registry::list().iter().find(|info| info.name == self.workload)
     }
 
@@ -387,7 +388,10 @@ impl TestSpec {
             let takes_locks = info.is_some_and(|info| info.takes_locks);
             let detection = info.and_then(|info| info.detection_time(self.nodes));
 
+            let outline = Outline { nodes: self.nodes, is_built_in: protocol.is_some(), ttl: to_std(self.ttl) };
+
             let generator = FaultGenerator::new(self.seed, &self.menu(), protocol, leaders).with_locks(takes_locks);
+            let generator = generator.with_episodes(self.seed, outline);
             FaultScheduler::planned(generator.with_times(self.fault_gap, self.fault_hold).with_detection(detection))
         } else {
             FaultScheduler::scripted(&self.script)

@@ -67,19 +67,38 @@ impl RepeatedTest {
         let mut steps = self.steps.clone();
         let removed = steps.remove(index);
 
-        if let Some(next) = steps.get_mut(index)
-            && let Trigger::Previous(delay) = next.when
-        {
-            (next.when, next.within) = match removed.when {
-                Trigger::Calm(wait) => (Trigger::Calm(wait + delay), None),
-                Trigger::Previous(wait) => (Trigger::Previous(wait + delay), None),
-                Trigger::At(time) => (Trigger::At(time + delay), None),
-                other if delay.is_zero() => (other, removed.within),
-                _ => (Trigger::Previous(delay), None),
-            };
+        // A fault that ended with that step now ends with the one after it.
+        for (earlier, step) in steps[..index].iter_mut().enumerate() {
+            if let Some(Trigger::Next { nth, .. }) = &mut step.until {
+                *nth -= u64::from(earlier as u64 + *nth > index as u64);
+            }
+        }
+
+        if let Some(next) = steps.get_mut(index) {
+            take_over_wait(next, removed);
         }
         RepeatedTest { steps, ..self.clone() }
     }
+}
+
+/// Lets a step wait for what the removed step before it has waited for, as far as one trigger can.
+fn take_over_wait(next: &mut Step, removed: Step) {
+    let Trigger::Previous(delay) = next.when else {
+        next.gap = next.gap.or(removed.calm().filter(|_| next.when.fires_at_node()));
+        return;
+    };
+
+    next.when = match (removed.calm(), removed.when) {
+        (_, Trigger::Previous(wait)) => Trigger::Previous(wait + delay),
+        (_, Trigger::At(time)) => Trigger::At(time + delay),
+        (_, other) if delay.is_zero() => {
+            next.gap = removed.gap;
+            next.within = removed.within;
+            other
+        }
+        (Some(calm), _) => Trigger::Calm(calm + delay),
+        (None, _) => Trigger::Previous(delay),
+    };
 }
 
 /// Explains a recorded run. Returns none if its faults do not show the symptom again.

@@ -96,8 +96,10 @@ impl Behaviour {
 
         for &Happening { at, node, ref what } in timeline.iter().filter(|happening| happening.node < nodes) {
             views[node].update(what);
-            let is_change =
-                matches!(what, What::FaultBegan(_) | What::FaultEnded(_) | What::Cue(Cue::Observed(Observation::Role(_))));
+            let is_change = matches!(
+                what,
+                What::FaultBegan(_) | What::FaultEnded(_) | What::Cue(Cue::Observed(Observation::Role(_)))
+            );
 
             match what {
                 What::FaultBegan(kind) => drop(self.add(("hit", kind, views[node].cues.last()))),

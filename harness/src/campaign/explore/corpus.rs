@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 use super::behaviour::{Feature, Moment};
 use super::drawn_test::DrawnTest;
 use super::trial::Trial;
-use crate::nemesis::Trigger;
 use crate::nemesis::episodes::Approach;
 use crate::spec::TestSpec;
 use crate::store;
@@ -97,7 +96,7 @@ impl Corpus {
         }
 
         // Only scripts of episodes can be continued. Each of them opens after a calm, and ends with the main phase.
-        let is_drawn = trial.spec.script.first().is_some_and(|step| matches!(step.when, Trigger::Calm(_)));
+        let is_drawn = trial.spec.script.first().is_some_and(|step| step.calm().is_some());
         let is_in_reach = |moment: &&Moment| is_drawn && moment.at < trial.spec.time.unsigned_abs();
         for moment in trial.behaviour.moments.iter().filter(is_in_reach) {
             self.offer(trial, moment);

@@ -95,15 +95,8 @@ impl<'a> Survey<'a> {
     /// Measures a system. Runs on real processes that fail are kept in `store`.
     pub(super) fn take(space: &'a SearchSpace, lab: &mut Lab, store: &'a Path) -> Result<Survey<'a>, Failure> {
         let probes = vec![Probe::Healthy];
-        let mut survey = Survey {
-            space,
-            store,
-            probes,
-            begun: 0,
-            results: Vec::new(),
-            lacking: Vec::new(),
-            runs: Vec::new(),
-        };
+        let mut survey =
+            Survey { space, store, probes, begun: 0, results: Vec::new(), lacking: Vec::new(), runs: Vec::new() };
 
         let can_depose = space.has(FaultKind::Partition) || space.has(FaultKind::Kill);
         let has_elections = can_depose && space.has_leader() && space.fewest_nodes() > 1;

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
-use grudge_workloads::registry;
 use jiff::SignedDuration;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -26,6 +25,9 @@ const RECOVERIES: u32 = 20;
 /// The limits of a run's length. A real cluster takes seconds to start, so its runs are longer.
 const SIMULATED_LENGTHS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(60)];
 const REAL_LENGTHS: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(60)];
+
+/// One of so many new tests has the usual faults.
+const USUAL_EVERY: u32 = 12;
 
 /// A part of the search that can be switched off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
@@ -120,10 +122,12 @@ impl Planner {
 
         // A continuation costs a fraction of a new test, so the two get about the same time.
         let continues = self.uses(Mechanism::Continuations) && self.space.backend == BackendKind::Simulation;
-        let derive = match () {
-            () if continues && self.rng.random_ratio(2, 3) => Planner::continuation,
-            () if self.uses(Mechanism::Variations) && self.rng.random_ratio(1, 4) => Planner::variation,
-            () => return self.fresh(),
+        let derive = if continues && self.rng.random_ratio(2, 3) {
+            Planner::continuation
+        } else if self.uses(Mechanism::Variations) && self.rng.random_ratio(1, 4) {
+            Planner::variation
+        } else {
+            return self.fresh();
         };
 
         let fits = |Entry { test, approach, .. }: &Entry| {
@@ -139,28 +143,37 @@ impl Planner {
     }
 
     fn fresh(&mut self) -> TestSpec {
-        let mut spec = match self.uses(Mechanism::Settings) {
-            true => {
-                let workload = self.next_workload();
-                self.space.draw_settings(workload, self.scale, &mut self.rng)
-            }
-            false => self.space.plain_test(),
-        };
+        // Some tests are those of `grudge test`, so that the search misses nothing that they find soon.
+        let is_usual = self.rng.random_ratio(1, USUAL_EVERY);
+        let is_plain = !self.uses(Mechanism::Settings) || (is_usual && self.rng.random());
+
+        let mut spec = self.space.plain_test();
+        if !is_plain {
+            let workload = self.next_workload();
+            spec = self.space.draw_settings(workload, self.scale, &mut self.rng);
+        }
         spec.seed = self.next_seed();
 
         // A failure detector is judged by long kills that come alone, which only the usual faults provide.
-        let detects_failures =
-            registry::list().iter().any(|it| it.name == spec.workload && it.detection_time(spec.nodes).is_some());
-        if !self.uses(Mechanism::Episodes) || detects_failures {
-            let all = FaultSet::All.choices(self.space.backend, self.space.system.replica).into_iter();
-            let is_used =
-                |it: &FaultSelector| self.uses(Mechanism::Failpoints) || !matches!(it, FaultSelector::AtFailpoint(..));
-            spec.faults = all.filter(|selector| self.space.has(selector.kind()) && is_used(selector)).collect();
-            return spec;
+        let detects_failures = spec.workload_info().is_some_and(|info| info.detection_time(spec.nodes).is_some());
+        if is_usual || detects_failures || !self.uses(Mechanism::Episodes) {
+            return self.with_usual_faults(spec);
         }
 
         spec.time = SignedDuration::try_from(self.length).unwrap_or(spec.time);
         self.fill(spec, |palette, rng| palette.episode(rng))
+    }
+
+    /// Gives a test the random faults of `grudge test`.
+    fn with_usual_faults(&self, spec: TestSpec) -> TestSpec {
+        let all = FaultSet::All.choices(self.space.backend, self.space.system.replica).into_iter();
+        let at_moments = all.filter(|selector| match selector {
+            FaultSelector::AtFailpoint(kind, _) => {
+                self.uses(Mechanism::Failpoints) && self.space.faults.contains(&FaultSelector::Any(*kind))
+            }
+            _ => false,
+        });
+        TestSpec { faults: self.space.faults.iter().cloned().chain(at_moments).collect(), ..spec }
     }
 
     /// Repeats the episode that has led to a moment, each time with other faults from there on.
@@ -257,7 +270,7 @@ fn palette<'a>(
     faults: &'a [FaultSelector],
     spec: &TestSpec,
 ) -> Palette<'a> {
-    let lock_holder = registry::list().iter().any(|info| info.name == spec.workload && info.takes_locks);
+    let lock_holder = spec.workload_info().is_some_and(|info| info.takes_locks);
     let roles = KnownRoles { leader: space.has_leader(), lock_holder };
     Palette { faults, nodes: spec.nodes, roles, backend: space.backend, scale, tempo, cues }
 }

@@ -28,7 +28,7 @@ const NODES: [(usize, u32); 3] = [(3, 16), (4, 1), (5, 3)];
 
 /// Operations a second, with their weights. A simulation costs by its operations, so each of its ranges gets about
 /// the same processor time. A real run costs mostly by its length.
-const SIMULATED_RATES: &[(Range<u64>, u32)] = &[(5..15, 24), (15..45, 18), (45..135, 4), (135..400, 1)];
+const SIMULATED_RATES: &[(Range<u64>, u32)] = &[(5..15, 16), (15..45, 18), (45..135, 6), (135..400, 1)];
 const REAL_RATES: &[(Range<u64>, u32)] = &[(15..45, 12), (45..135, 4), (135..400, 1)];
 /// A system whose elections take longer gets lower rates in simulation, so that a fault costs as many operations.
 const BRISK_ELECTION: Duration = Duration::from_millis(400);
@@ -250,7 +250,13 @@ impl SearchSpace {
         spec.nodes = self.nodes.choose_weighted(rng, |(_, weight)| *weight).map_or(spec.nodes, |(nodes, _)| *nodes);
         spec.concurrency = (spec.nodes * log_uniform(rng, 2, 7) as usize).max(4);
         spec.rate = Some(self.draw_rate(scale, rng));
-        spec.keys = rng.random_ratio(1, 3).then(|| log_uniform(rng, 1, 20) as usize);
+
+        // At a low rate, operations meet only if there are very few keys.
+        spec.keys = match rng.random_range(0..6) {
+            0..2 => Some(1),
+            2 => Some(log_uniform(rng, 2, 20) as usize),
+            _ => None,
+        };
 
         // With a short timeout, clients try again while the fault still lasts.
         let election = u64::try_from(scale.election.as_millis()).unwrap_or(u64::MAX);

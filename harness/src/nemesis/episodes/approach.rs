@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::cues::Cue;
-use crate::nemesis::{Schedule, Step, Trigger};
+use crate::nemesis::{Schedule, Step};
 
 /// The faults that led up to a cue.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -43,7 +43,7 @@ impl Approach {
 
     /// Leaves out all episodes but the last.
     pub(crate) fn within_episode(&self) -> Approach {
-        let first = self.steps.iter().rposition(|step| matches!(step.when, Trigger::Calm(_))).unwrap_or(0);
+        let first = self.steps.iter().rposition(|step| step.calm().is_some()).unwrap_or(0);
         Approach {
             steps: self.steps[first..].to_vec(),
             in_force: self.in_force.iter().filter_map(|index| index.checked_sub(first)).collect(),

@@ -82,7 +82,13 @@ impl Cues {
     }
 
     /// Draws a trigger that is likely to fire on an occasion, at that node or at any.
-    pub(super) fn draw(&self, occasion: Occasion, node: Option<String>, tempo: Tempo, rng: &mut ChaCha8Rng) -> Option<Trigger> {
+    pub(super) fn draw(
+        &self,
+        occasion: Occasion,
+        node: Option<String>,
+        tempo: Tempo,
+        rng: &mut ChaCha8Rng,
+    ) -> Option<Trigger> {
         // Each source gets the same share, or the hundreds of lines in a log would crowd out the few calls on files.
         let mut sources: BTreeMap<Source, Vec<(&Cue, u64)>> = BTreeMap::new();
         for (cue, _) in self.seen.iter().filter(|(_, counts)| counts.contains_key(&occasion)) {

@@ -10,6 +10,7 @@ mod forms;
 mod patterns;
 mod relay;
 mod sketch;
+mod unmeasured;
 
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ pub(crate) use approach::Approach;
 use cues::Cues;
 use sketch::Sketch;
 pub(crate) use sketch::is_outage;
+pub(crate) use unmeasured::{Outline, UnmeasuredEpisodes};
 
 /// The times by which a system lives. Faults are drawn in these units.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,7 +101,7 @@ impl Palette<'_> {
                 Trigger::At(time) => time,
                 Trigger::Calm(wait) => end + wait,
                 Trigger::Previous(wait) => begin + wait,
-                _ => begin + step.patience() / 3,
+                _ => step.gap.map_or(begin, |gap| end + gap) + step.patience() / 5,
             };
 
             let hold = step.hold.unwrap_or_default();
@@ -116,7 +118,7 @@ pub(crate) fn is_procedure(kind: FaultKind) -> bool {
 
 /// Splits a script into its episodes.
 pub(crate) fn split(script: &[Step]) -> impl Iterator<Item = &[Step]> {
-    script.chunk_by(|_, next| !matches!(next.when, Trigger::Calm(_)))
+    script.chunk_by(|_, next| next.calm().is_none())
 }
 
 /// Draws a number of which each order of magnitude between the limits is as likely as any other.

@@ -36,7 +36,7 @@ pub(super) fn draw(sketch: &mut Sketch<'_>) {
     let slowness = sketch.chance(30).then(|| forms::slowness(sketch)).flatten();
     let is_slow = slowness.is_some();
     if let Some(fault) = slowness {
-        let opening = sketch.opening();
+        let opening = sketch.timed_opening();
         sketch.push(opening, fault, Duration::ZERO);
     }
 
@@ -167,23 +167,15 @@ fn blackout(sketch: &mut Sketch<'_>) {
 
 /// A node is hit in the middle of its ordinary work, or of a chore that it does now and then.
 fn ambush(sketch: &mut Sketch<'_>) {
-    // An episode can only wait for a cue once it has begun.
-    if sketch.steps.is_empty() {
-        let opening = sketch.opening();
-        let fault = sketch.any_fault();
-        let hold = sketch.brief();
-        sketch.push(opening, fault, hold);
-    }
-
     let occasion = if sketch.chance(60) { Occasion::Calm } else { Occasion::Loss };
     let patience = sketch.long();
-    let moment = sketch.moment_within(occasion, patience);
+    let moment = sketch.opening_at(occasion, patience);
     strike(sketch, moment);
 }
 
 /// A node is hit during an operator's procedure, or as soon as that is done.
 fn mishap(sketch: &mut Sketch<'_>) {
-    let opening = sketch.opening();
+    let opening = sketch.timed_opening();
     let procedures = sketch.procedures();
     let procedure = procedures.choose(sketch.rng).expect("the pattern fits");
     let fault = sketch.fault_of(procedure);

@@ -29,21 +29,22 @@ const OUTAGES: [(FaultKind, Weight); 7] = [
 /// The trigger of a step, with its time limit.
 pub(super) struct Wait {
     when: Trigger,
+    gap: Option<Duration>,
     within: Option<Duration>,
 }
 
 impl Wait {
-    pub(super) const AT_ONCE: Wait = Wait { when: Trigger::Previous(Duration::ZERO), within: None };
+    pub(super) const AT_ONCE: Wait = Wait { when: Trigger::Previous(Duration::ZERO), gap: None, within: None };
 
     /// Returns true if it fires at a node, which the target `here` means.
     pub(super) fn has_node(&self) -> bool {
-        matches!(self.when, Trigger::Point(_) | Trigger::Observed(_) | Trigger::File(_))
+        self.when.fires_at_node()
     }
 }
 
 impl From<Trigger> for Wait {
     fn from(when: Trigger) -> Wait {
-        Wait { when, within: None }
+        Wait { when, gap: None, within: None }
     }
 }
 
@@ -65,7 +66,7 @@ impl<'a> Sketch<'a> {
 
     pub(super) fn push(&mut self, wait: Wait, fault: Fault, hold: Duration) {
         let anyway = matches!(wait.when, Trigger::Acknowledged { .. });
-        self.steps.push(Step { within: wait.within, anyway, ..Step::new(wait.when, fault, hold) });
+        self.steps.push(Step { gap: wait.gap, within: wait.within, anyway, ..Step::new(wait.when, fault, hold) });
     }
 
     /// Returns true in so many of a hundred cases.
@@ -109,7 +110,23 @@ impl<'a> Sketch<'a> {
     }
 
     /// Draws the trigger of a step that opens an episode, or follows the slowness that does.
+    ///
+    /// A node that is not busy is idle at most times, so many episodes open in the middle of some work.
     pub(super) fn opening(&mut self) -> Wait {
+        match self.chance(40) {
+            true => self.opening_at(Occasion::Calm, 3 * self.recovery()),
+            false => self.timed_opening(),
+        }
+    }
+
+    /// Draws an opening that waits so long for a cue of an occasion, if there is one.
+    pub(super) fn opening_at(&mut self, occasion: Occasion, patience: Duration) -> Wait {
+        let timed = self.timed_opening();
+        let gap = if let Trigger::Calm(gap) = timed.when { Some(gap) } else { None };
+        self.cue(occasion, None).map_or(timed, |when| Wait { when, gap, within: Some(patience) })
+    }
+
+    pub(super) fn timed_opening(&mut self) -> Wait {
         match self.steps.is_empty() {
             true if self.palette.tempo == Tempo::Fast => Trigger::Calm(self.time(self.recovery(), 50, 130)).into(),
             true => Trigger::Calm(self.time(self.recovery(), 80, 200)).into(),
@@ -124,13 +141,13 @@ impl<'a> Sketch<'a> {
             let unit = if occasion == Occasion::Restart { self.recovery() } else { self.palette.scale.election };
             return Trigger::Previous(delay + self.time(unit, 5, 200)).into();
         };
-        Wait { when, within: Some(delay + self.palette.scale.election + self.recovery()) }
+        Wait { when, gap: None, within: Some(delay + self.palette.scale.election + self.recovery()) }
     }
 
     /// Draws a trigger for the moment to which an approach leads.
     pub(super) fn end_of(&mut self, approach: &Approach) -> Wait {
         match approach.cue.trigger(None, approach.nth, self.rng) {
-            Some(when) => Wait { when, within: Some(approach.wait + self.recovery()) },
+            Some(when) => Wait { when, gap: None, within: Some(approach.wait + self.recovery()) },
             None => Trigger::Previous(approach.wait).into(),
         }
     }
@@ -139,18 +156,10 @@ impl<'a> Sketch<'a> {
         self.palette.cues.draw(occasion, node.map(str::to_owned), self.palette.tempo, self.rng)
     }
 
-    /// Draws a trigger for a moment of an occasion that may come at any time within `patience`.
-    pub(super) fn moment_within(&mut self, occasion: Occasion, patience: Duration) -> Wait {
-        match self.cue(occasion, None) {
-            Some(when) => Wait { when, within: Some(patience) },
-            None => Trigger::Previous(self.time(patience, 5, 50)).into(),
-        }
-    }
-
     /// Draws a trigger for the moment at which a few more operations have succeeded.
     pub(super) fn progress(&mut self) -> Wait {
         let when = Trigger::Acknowledged { nth: log_uniform(self.rng, 2, 16), then: Duration::ZERO };
-        Wait { when, within: Some(2 * self.recovery()) }
+        Wait { when, gap: None, within: Some(2 * self.recovery()) }
     }
 
     /// Draws a trigger for a moment at which the nodes that the last step has hit come back.

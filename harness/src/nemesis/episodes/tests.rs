@@ -15,16 +15,32 @@ const SCALE: TimeScale = TimeScale {
 };
 
 fn palette<'a>(faults: &'a [FaultSelector], nodes: usize, backend: BackendKind, cues: &'a Cues) -> Palette<'a> {
-    Palette { faults, nodes, roles: KnownRoles { leader: true, lock_holder: false }, backend, scale: SCALE, tempo: Tempo::Fast, cues }
+    Palette {
+        faults,
+        nodes,
+        roles: KnownRoles { leader: true, lock_holder: false },
+        backend,
+        scale: SCALE,
+        tempo: Tempo::Fast,
+        cues,
+    }
 }
 
-/// Returns episodes and their variations, each with its seed.
+/// Returns episodes and sequels with their seeds, at both tempos.
 fn drawn(palette: Palette<'_>) -> impl Iterator<Item = (u64, Vec<Step>)> {
     (0..300).flat_map(move |seed| {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let palette = Palette { tempo: if seed % 2 == 0 { Tempo::Fast } else { Tempo::Slow }, ..palette };
         let episode = palette.episode(&mut rng);
-        let variation = palette.variation(&episode, &mut rng);
-        [(seed, episode), (seed, variation)]
+
+        let approach = Approach {
+            steps: episode[..1].to_vec(),
+            in_force: vec![0],
+            cue: Cue::Point(Failpoint::RaftVoted),
+            nth: 1,
+            wait: SCALE.election,
+        };
+        [(seed, episode), (seed, palette.sequel(&approach, &mut rng))]
     })
 }
 

@@ -325,6 +325,16 @@ fn random_faults_continue_until_the_end_and_are_all_stopped() {
 
 /// Checks that the same events bring the same faults at the same times, with either kind of trigger.
 #[test]
+fn a_run_can_end_before_a_random_fault_with_an_until_has_begun() {
+    let text = r#"step = [{ fault = { pause = "one" }, until = { next = 1 } }]"#;
+    let mut scheduler =
+        FaultScheduler { generator: random_faults(1).generator, ..FaultScheduler::scripted(&script(text)) };
+
+    scheduler.end();
+    assert!(matches!(scheduler.next(Duration::ZERO, &RunProgress::default()), Decision::Done));
+}
+
+#[test]
 fn a_replayed_schedule_injects_the_same_faults() {
     for seed in 0..grudge_testing::scaled(3, 20) {
         let mut events: Vec<(u64, SystemEvent)> = (1..200).map(|i| (i * 333, SystemEvent::Reached("n2"))).collect();
@@ -400,6 +410,29 @@ fn a_fault_ends_at_its_until_and_the_next_step_counts_from_its_beginning() {
         "  1000 start pause one\n  1000 look when any node logs `elected`\n  1500 stop pause one\n\
          \x20 3000 start kill one\n  3600 stop kill one\n"
     );
+}
+
+#[test]
+fn a_fault_can_end_when_a_later_one_has_begun() {
+    let text = r#"
+        step = [
+            { when = { at = "1s" }, fault = { pause = "one" }, until = { next = 2, then = "100ms" } },
+            { when = { at = "2s" }, fault = { kill = "one" }, hold = "500ms" },
+            { when = { at = "3s" }, fault = { kill = "all" }, hold = "500ms" },
+        ]"#;
+    let log = played(text, &[], 9_000);
+    assert!(log.contains("  3000 start kill all\n  3100 stop pause one\n"), "{log}");
+}
+
+#[test]
+fn a_trigger_with_a_gap_is_set_only_after_that_calm() {
+    let text = r#"
+        step = [
+            { when = { at = "1s" }, fault = { pause = "one" }, hold = "1s" },
+            { when = { log = "elected" }, gap = "500ms", fault = { kill = "here" } },
+        ]"#;
+    let log = played(text, &[], 3_000);
+    assert!(log.contains("  2000 stop pause one\n  2500 look when"), "{log}");
 }
 
 #[test]

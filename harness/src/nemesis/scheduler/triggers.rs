@@ -85,10 +85,10 @@ impl FaultScheduler {
     /// Returns the time or event that a waiting step needs next.
     fn due(&mut self, step: usize, now: Duration, progress: &RunProgress) -> Due {
         // A trigger counts from the beginning of the step before it, and cannot fire until that has begun.
-        let ScheduledStep { previous, is_end, gap, .. } = self.entries[step];
+        let ScheduledStep { previous, is_end, .. } = self.entries[step];
         let base = previous.map_or(Some(Baseline::default()), |previous| self.entries[previous].begun);
         let is_first = self.open.first() == Some(&step);
-        match gap {
+        match self.entries[step].step.gap {
             _ if is_end && base.is_none() => return Due::Blocked,
             Some(_) if !is_first => return Due::Blocked,
             Some(gap) if now < self.calm_since + gap => return Due::Later(self.calm_since + gap),

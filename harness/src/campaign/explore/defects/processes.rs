@@ -16,7 +16,7 @@ use crate::campaign::explore::finding::Finding;
 use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
 use crate::nemesis::schedule::RecordedFault;
-use crate::nemesis::{Step, Trigger, episodes};
+use crate::nemesis::{Step, episodes};
 use crate::report::Results;
 use crate::report::explanation::Tries;
 use crate::spec::TestSpec;
@@ -106,7 +106,7 @@ fn injected(spec: &TestSpec, episode: &[Step], recorded: &[&RecordedFault]) -> O
         test = test.without_step(index);
     }
 
-    let calm = if let Trigger::Calm(calm) = episode[0].when { calm } else { Duration::ZERO };
+    let calm = episode[0].calm().unwrap_or_default() + episode[0].gap.map_or(Duration::ZERO, |_| episode[0].patience());
     let end = recorded.iter().filter_map(|fault| fault.stop).reduce(f64::max)?;
     let length = calm + Duration::from_secs_f64((end - recorded[0].start).max(0.0)) + MARGIN;
 
