@@ -15,8 +15,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use futures::stream::FuturesUnordered;
-use futures::{StreamExt, poll};
+use futures::poll;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -39,6 +38,7 @@ pub mod script;
 #[cfg(test)]
 mod tests;
 mod time_range;
+mod watches;
 
 pub use crate::cluster::{FailpointStop, NodeCondition};
 pub use crate::system::LeaderDiscovery;
@@ -56,6 +56,7 @@ pub(crate) use scheduler::FaultPeriod;
 pub use scheduler::{Action, Decision, FaultScheduler, RunProgress, StepId, Wait};
 pub use script::{Step, Trigger};
 pub use time_range::TimeRange;
+use watches::Watches;
 
 /// Streams of the seed. Each purpose has its own, so that further draws for one never change those of another.
 const PLAN_STREAM: u64 = 1;
@@ -127,8 +128,7 @@ struct NemesisState {
     deferred: Vec<FaultTask>,
     /// Set if the schedule has changed since it was written.
     is_unsaved: bool,
-    /// Conditions that are watched for. The end of the run does not wait for them.
-    watched: FuturesUnordered<FaultTask>,
+    watches: Watches,
     /// Number of times that a node became leader.
     leaders: watch::Receiver<u64>,
 }
@@ -145,7 +145,7 @@ impl Nemesis {
             working: JoinSet::new(),
             deferred: Vec::new(),
             is_unsaved: true,
-            watched: FuturesUnordered::new(),
+            watches: Watches::default(),
             leaders: self.cluster.leaders(),
         };
 
@@ -183,13 +183,16 @@ impl Nemesis {
 
     /// Begins an action, and lets it go on in the background.
     async fn act(&mut self, action: Action, state: &mut NemesisState) -> Result<()> {
-        let observes = matches!(action, Action::Observe { .. } | Action::WatchFiles { .. });
+        let watcher = match action {
+            Action::Observe { step, .. } | Action::WatchFiles { step, .. } => Some(step),
+            _ => None,
+        };
         state.is_unsaved |= matches!(action, Action::GiveUp { .. });
         let task = state.executor.act(action, self).await?;
 
         let Some(mut task) = task else { return Ok(()) };
-        if observes {
-            state.watched.push(task);
+        if let Some(step) = watcher {
+            state.watches.add(step, task);
             return Ok(());
         }
 
@@ -215,7 +218,7 @@ impl Nemesis {
             Ok(_) = self.acknowledged.wait_for(|count| *count >= target) => None,
             Ok(()) = state.leaders.changed() => None,
             done = state.working.join_next(), if !state.working.is_empty() => done,
-            Some(observed) = state.watched.next() => Some(Ok(observed)),
+            Some(observed) = state.watches.next() => Some(observed),
             process = self.cluster.wait_until_stopped(), if !state.executor.holds_process() => {
                 state.executor.halted(&process.node, Some(&process));
                 None
@@ -239,6 +242,7 @@ impl Nemesis {
 
     /// Does what has been put off so that no action is late.
     fn catch_up(&self, state: &mut NemesisState) -> Result<()> {
+        state.watches.retain(|step| state.executor.scheduler.watches_for(step));
         for measurement in state.deferred.drain(..) {
             state.working.spawn(measurement);
         }

@@ -165,6 +165,11 @@ impl FaultScheduler {
         self.entries[step.0].record.expect("a step is recorded when it is decided or given up") + 1
     }
 
+    /// Returns true if the trigger of a step is set, and has neither fired nor been given up.
+    pub(super) fn watches_for(&self, step: StepId) -> bool {
+        matches!(self.entries[step.0].state, StepState::Armed { .. } | StepState::Observing { .. })
+    }
+
     /// Ends the run: no further fault begins, and active ones end.
     pub fn end(&mut self) {
         self.ending = true;

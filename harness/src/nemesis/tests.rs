@@ -4,20 +4,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use grudge_checkers::history::Kind;
 use rand_chacha::ChaCha8Rng;
-use tokio::sync::{Semaphore, mpsc, watch};
-use tokio::time::{Instant, timeout};
+use tokio::sync::{Mutex, Semaphore, mpsc, watch};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::NemesisRow;
-use super::{Backend, FaultScheduler, Nemesis, Step};
+use super::{Backend, FailpointStop, FaultScheduler, Nemesis, NemesisEvent, NemesisRow, NodeCondition, Step};
 use crate::cluster::Crash;
 use crate::console::stop;
 use crate::fault::{Evidence, Fault, FaultError, InjectedFault, Receipt};
 
-/// A backend on which a pause begins only after a kill has ended.
+/// A backend on which a pause begins only after a kill has ended, and where a look for a condition needs the lock
+/// that arming a failpoint needs, too.
 struct SlowBackend {
     kills_ended: Semaphore,
+    lock: Arc<Mutex<()>>,
 }
 
 #[async_trait]
@@ -40,6 +42,21 @@ impl Backend for SlowBackend {
         Ok(Vec::new())
     }
 
+    fn wait_for_condition(&self, _: &NodeCondition) -> BoxFuture<'static, String> {
+        let lock = Arc::clone(&self.lock);
+        Box::pin(async move {
+            loop {
+                let _held = lock.lock().await;
+                sleep(Duration::from_millis(30)).await;
+            }
+        })
+    }
+
+    async fn arm(&self, _: &FailpointStop) -> Result<(), FaultError> {
+        drop(self.lock.lock().await);
+        Ok(())
+    }
+
     fn crashes(&self) -> Vec<Crash> {
         Vec::new()
     }
@@ -49,24 +66,18 @@ fn receipt() -> Receipt {
     Receipt { nodes: Vec::new(), evidence: Evidence::Killed(Vec::new()), took: Duration::ZERO }
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_slow_injection_does_not_delay_the_end_of_another_fault() {
+/// Plays a script for half a second, and returns the nemesis's rows of the history.
+async fn play(script: &str) -> Vec<NemesisEvent> {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let script: toml::Table = r#"
-        step = [
-            { when = { at = "0s" }, fault = { kill = "one" }, hold = "50ms" },
-            { when = { at = "0s" }, fault = { pause = "one" }, hold = "10ms" },
-        ]"#
-    .parse()
-    .expect("a script");
+    let script: toml::Table = script.parse().expect("a script");
+    let script: Vec<Step> = script["step"].clone().try_into().expect("steps");
 
-    let script: Vec<Step> = script["step"].clone().try_into().expect("two steps");
     let (rows, mut written) = mpsc::unbounded_channel();
     let (_acknowledge, acknowledged) = watch::channel(0);
     let (_stopper, stop) = stop::pair();
     let start = Instant::now();
     let nemesis = Nemesis {
-        cluster: Arc::new(SlowBackend { kills_ended: Semaphore::new(0) }),
+        cluster: Arc::new(SlowBackend { kills_ended: Semaphore::new(0), lock: Arc::default() }),
         schedule: folder.path().join("schedule.toml"),
         seed: 1,
         rows,
@@ -82,23 +93,43 @@ async fn a_slow_injection_does_not_delay_the_end_of_another_fault() {
             let row: NemesisRow = row;
             // A nemesis that has ended needs no answer.
             let _ = row.written.send(start.elapsed());
-            history.push((row.event.kind, row.event.f, row.event.value["fault"].as_u64()));
+            history.push(row.event);
         }
 
         history
     });
 
-    let report = timeout(Duration::from_secs(60), nemesis.run(FaultScheduler::scripted(&script)))
-        .await
-        .expect("no fault waits for another");
-    assert_eq!(report.expect("the harness does not fail").in_force, 2);
+    let report = timeout(Duration::from_secs(60), nemesis.run(FaultScheduler::scripted(&script))).await;
+    report.expect("the nemesis does not hang").expect("the harness does not fail");
+    history.await.expect("no panic")
+}
 
-    let history = history.await.expect("no panic");
-    let completed = |number: u64| -> Vec<&str> {
-        let rows = history.iter().filter(|(kind, _, fault)| *kind == Kind::Ok && *fault == Some(number));
-        rows.map(|(_, f, _)| f.as_str()).collect()
-    };
+/// Returns the phases that the fault with this number has completed.
+fn completed(history: &[NemesisEvent], number: u64) -> Vec<&str> {
+    let rows = history.iter().filter(|row| row.kind == Kind::Ok && row.value["fault"] == number);
+    rows.map(|row| row.f.as_str()).collect()
+}
 
-    assert_eq!(completed(1), ["start-kill", "stop-kill"]);
-    assert_eq!(completed(2), ["start-pause", "stop-pause"]);
+#[tokio::test(start_paused = true)]
+async fn a_slow_injection_does_not_delay_the_end_of_another_fault() {
+    let script = r#"
+        step = [
+            { when = { at = "0s" }, fault = { kill = "one" }, hold = "50ms" },
+            { when = { at = "0s" }, fault = { pause = "one" }, hold = "10ms" },
+        ]"#;
+
+    let history = play(script).await;
+    assert_eq!(completed(&history, 1), ["start-kill", "stop-kill"]);
+    assert_eq!(completed(&history, 2), ["start-pause", "stop-pause"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_look_for_a_condition_does_not_block_the_next_step() {
+    let script = r#"
+        step = [
+            { when = { log = "never" }, within = "50ms", fault = { kill = "here" } },
+            { when = { point = "raft-voted" }, within = "50ms", fault = { kill = "here" } },
+            { when = { previous = "0s" }, fault = { kill = "one" }, hold = "10ms" },
+        ]"#;
+    assert_eq!(completed(&play(script).await, 3), ["start-kill", "stop-kill"]);
 }

@@ -3,7 +3,7 @@
 mod load;
 
 use std::fs::{self, File};
-use std::os::unix::process::CommandExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ExitStatus, Output};
 use std::time::{Duration, Instant};
@@ -26,6 +26,8 @@ use load::MachineLoad;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A process is killed if it takes so much longer than its test may.
 const TIME_MARGIN: Duration = Duration::from_secs(300);
+/// A process is killed if it takes so long to end after it was asked to.
+const TIME_TO_END: Duration = Duration::from_secs(60);
 /// The files with the standard output and error of a process.
 const OUTPUTS: [&str; 2] = ["stdout", "stderr"];
 
@@ -78,7 +80,8 @@ struct RunningJob {
     child: Child,
     store: PathBuf,
     began: Instant,
-    is_interrupted: bool,
+    /// The time at which it was asked to end early.
+    interrupted: Option<Instant>,
 }
 
 impl Clusters {
@@ -147,7 +150,7 @@ impl Clusters {
         unsafe { command.pre_exec(|| prctl::set_pdeathsig(Signal::SIGKILL).map_err(std::io::Error::from)) };
 
         let child = command.spawn().context("cannot start `grudge test`")?;
-        Ok(RunningJob { job, child, store, began: Instant::now(), is_interrupted: false })
+        Ok(RunningJob { job, child, store, began: Instant::now(), interrupted: None })
     }
 
     fn finish(
@@ -169,14 +172,20 @@ impl Clusters {
         }
 
         // A run that was interrupted before its cluster was up has failed for no other reason.
-        if ended.is_interrupted && outcome.is_err() { Ok(()) } else { campaign.absorb(job.clone(), outcome) }
+        let has_hung = status.signal() == Some(Signal::SIGKILL as i32);
+        if ended.interrupted.is_some() && outcome.is_err() && !has_hung {
+            return Ok(());
+        }
+        campaign.absorb(job.clone(), outcome)
     }
 }
 
 impl RunningJob {
     /// Asks it to end early, with a verdict on what has happened so far.
     fn interrupt(&mut self) {
-        if !std::mem::replace(&mut self.is_interrupted, true) {
+        if self.interrupted.is_none() {
+            self.interrupted = Some(Instant::now());
+
             // It is not reaped yet, so the number is still its own.
             let _ = kill(Pid::from_raw(self.child.id().cast_signed()), Signal::SIGINT);
         }
@@ -185,7 +194,8 @@ impl RunningJob {
     /// Returns its status once it has ended, and kills it if it hangs.
     fn status(&mut self) -> anyhow::Result<Option<ExitStatus>> {
         let spec = &self.job.spec;
-        if self.began.elapsed() > spec::to_std(spec.time + spec.recovery) + TIME_MARGIN {
+        let is_overdue = self.began.elapsed() > spec::to_std(spec.time + spec.recovery) + TIME_MARGIN;
+        if is_overdue || self.interrupted.is_some_and(|since| since.elapsed() > TIME_TO_END) {
             self.child.kill().context("cannot end `grudge test`")?;
         }
         self.child.try_wait().context("cannot wait for `grudge test`")
