@@ -251,7 +251,7 @@ fn report_panics() {
         let message = payload.downcast_ref::<&str>().copied();
         let message = message.or_else(|| payload.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message");
 
-        if crate::run::sim::panic_is_contained() {
+        if crate::console::simulated::is_simulated() {
             tracing::debug!("a simulated replica panicked: {message} (at {place})");
             return;
         }

@@ -7,10 +7,12 @@ use std::sync::{Mutex, PoisonError};
 
 use indicatif::ProgressBar;
 use tracing::Level;
-use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::filter::{FilterExt, LevelFilter, Targets, dynamic_filter_fn};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, fmt};
+
+use super::simulated::is_simulated;
 
 static QUIET: AtomicBool = AtomicBool::new(false);
 static RUN_LOG: Mutex<Option<File>> = Mutex::new(None);
@@ -28,12 +30,15 @@ pub fn init(verbose: u8, quiet: bool) {
         _ => LevelFilter::TRACE,
     };
 
+    // The complaints of simulated replicas would flood the screen in a sweep.
+    let is_shown = dynamic_filter_fn(move |_, _| verbose > 0 || !is_simulated());
+
     let screen = fmt::layer()
         .with_ansi(io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none())
         .with_target(false)
         .without_time()
         .with_writer(|| Screen)
-        .with_filter(targets(level, LevelFilter::ERROR.min(level)));
+        .with_filter(targets(level, LevelFilter::ERROR.min(level)).and(is_shown));
 
     let file = fmt::layer()
         .with_ansi(false)

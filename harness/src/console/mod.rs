@@ -5,5 +5,6 @@ pub(crate) mod heading;
 pub mod interrupt;
 pub mod logging;
 pub mod names;
+pub(crate) mod simulated;
 pub(crate) mod status;
 pub mod stop;

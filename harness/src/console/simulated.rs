@@ -1,21 +1,21 @@
-//! Panics of simulated replicas, which are findings and not defects of the harness.
+//! Marks the code of simulated replicas. Their panics are findings and not defects of the harness, and their log lines
+//! are not for the screen.
 
 use std::cell::Cell;
 
 thread_local! {
-    static CONTAINED: Cell<bool> = const { Cell::new(false) };
+    static IS_SIMULATED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Returns true if a panic on this thread is that of a replica, which the world catches and reports. For the panic
-/// hook.
-pub(crate) fn panic_is_contained() -> bool {
-    CONTAINED.get()
+/// Returns true while this thread runs replicas, whose panics the world catches and reports.
+pub(crate) fn is_simulated() -> bool {
+    IS_SIMULATED.get()
 }
 
-/// Runs replicas, and marks their panics.
-pub(super) fn contain<T>(act: impl FnOnce() -> T) -> T {
-    let outer = CONTAINED.replace(true);
+/// Runs replicas, and marks their panics and log lines.
+pub(crate) fn contain<T>(act: impl FnOnce() -> T) -> T {
+    let outer = IS_SIMULATED.replace(true);
     let done = act();
-    CONTAINED.set(outer);
+    IS_SIMULATED.set(outer);
     done
 }

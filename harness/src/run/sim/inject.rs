@@ -11,9 +11,9 @@ use grudge_nodes::replica::NodeId;
 use grudge_nodes::runtime::sim::{Death, DirectedLink, World};
 use rand_chacha::ChaCha8Rng;
 
-use super::panics::contain;
 use super::protocol::SimReplica;
 use crate::cluster::Crash;
+use crate::console::simulated::contain;
 use crate::fault::simulation::{LinkFaults, NodeFaults, simulated_packets};
 use crate::fault::targets::{ClientCandidates, ClusterView, Resolved};
 use crate::fault::{BackendKind, Evidence, Fault, FaultError, InjectedFault, NamedLink, Receipt, SimulatedEffect};

@@ -26,7 +26,6 @@ mod digest;
 mod etcd;
 mod inject;
 mod memory_history;
-mod panics;
 mod protocol;
 mod replica_check;
 mod roaming;
@@ -54,7 +53,6 @@ use tracing::Level;
 use tracing::subscriber::{NoSubscriber, with_default};
 
 pub(crate) use conditions::role;
-pub(crate) use panics::panic_is_contained;
 
 use crate::console::exit::Failure;
 use crate::nemesis::Schedule;

@@ -24,12 +24,12 @@ use super::clients::TimeLimits;
 use super::conditions::Conditions;
 use super::inject::SimCluster;
 use super::memory_history::MemoryHistory;
-use super::panics::contain;
 use super::protocol::{SimReplica, SimWorkload};
 use super::replica_check::replicas;
 use super::workers::Workers;
 use super::{Branch, SimulatedRun, Study};
 use crate::console::exit::Failure;
+use crate::console::simulated::contain;
 use crate::nemesis::{
     Action, Decision, FaultExecutor, FaultLog, LeaderDiscovery, NemesisEvent, RunProgress, Step, Trigger, Wait,
 };
