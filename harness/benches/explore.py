@@ -28,12 +28,11 @@ HARNESS = Path(__file__).resolve().parent.parent
 
 # Each column adds a mechanism to the one before it.
 COLUMNS = {
-    "usual faults": "settings,episodes,cues,variations,continuations",
-    "+ settings": "episodes,cues,variations,continuations",
-    "+ episodes": "cues,variations,continuations",
-    "+ cues": "variations,continuations",
-    "+ variations": "continuations",
-    "+ continuations": "",
+    "usual faults": "settings,episodes,cues,variations",
+    "+ settings": "episodes,cues,variations",
+    "+ episodes": "cues,variations",
+    "+ cues": "variations",
+    "+ variations": "",
 }
 
 REAL_BUGS = [
@@ -184,6 +183,12 @@ def print_table(rows: list[str], columns: list[str], outcomes: dict[Campaign, Ou
 
     found = (sum(math.isfinite(median(of(row, column))) for row in rows) for column in columns)
     print("| **found** | " + " | ".join(f"{count} of {len(rows)}" for count in found) + " |")
+
+    # A campaign without a hit counts with its whole budget.
+    def mean(column: str) -> float:
+        return statistics.mean(it.seconds or key.budget for key, it in outcomes.items() if key.column == column)
+
+    print("| **mean** | " + " | ".join(f"{mean(column):.1f}" for column in columns) + " |")
 
 
 def parse_arguments() -> argparse.Namespace:

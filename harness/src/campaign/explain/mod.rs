@@ -1,6 +1,6 @@
 //! Explains a violation: what had to happen for it.
 //!
-//! In simulation that is the event after which it could no longer be avoided ([`odds`]). On real processes it is the
+//! In simulation those are the events after which it could no longer be avoided ([`odds`]). On real processes it is the
 //! faults without which it does not come back ([`needs`]).
 
 mod event;

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use rand::RngExt;
@@ -33,11 +32,9 @@ const TOURNAMENT: usize = 4;
 #[serde(rename_all = "kebab-case")]
 pub(super) struct Entry {
     feature: Feature,
-    /// The test, whose steps up to the moment are those of the approach.
+    /// The test, without its script.
     pub(super) test: DrawnTest,
     pub(super) approach: Approach,
-    /// The time of the run.
-    pub(super) at: Duration,
     /// An estimate of the work that it takes to get there.
     cost: u64,
     /// The number of tests that were made of the moment.
@@ -95,7 +92,7 @@ impl Corpus {
             *self.features.entry(*feature).or_default() += 1;
         }
 
-        // Only scripts of episodes can be continued. Each of them opens after a calm, and ends with the main phase.
+        // Only scripts of episodes can be varied. Each of them opens after a calm, and ends with the main phase.
         let is_drawn = trial.spec.script.first().is_some_and(|step| step.calm().is_some());
         let is_in_reach = |moment: &&Moment| is_drawn && moment.at < trial.spec.time.unsigned_abs();
         for moment in trial.behaviour.moments.iter().filter(is_in_reach) {
@@ -181,7 +178,6 @@ impl Entry {
             feature: moment.feature,
             test: DrawnTest::without_script(&trial.spec),
             approach: Approach::to(&moment.cue, times, &trial.spec.script, &trial.schedule)?,
-            at: moment.at,
             cost,
             uses: 0,
             uses_of_way: 0,

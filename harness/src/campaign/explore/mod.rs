@@ -3,7 +3,7 @@
 //! 1. It [measures](measure) the system, for the units in which faults are drawn.
 //! 2. The [planner] draws tests from the [space] of workloads, settings and [episodes](crate::nemesis::episodes).
 //! 3. The [search] runs them. From the [timeline] of each run it learns the [occasions] on which nodes do what, and
-//!    whether its [behaviour] is new. Such tests join the [corpus], and the planner varies them.
+//!    whether its [behaviour] is new. The ways to its moments join the [corpus], and the planner varies them.
 //! 4. Runs that fail in a new way are [findings](finding), which are grouped into [defects], shrunk and explained.
 //!
 //! Nothing here knows a particular system or bug.

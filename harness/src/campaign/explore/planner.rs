@@ -1,4 +1,4 @@
-//! Draws the next test of a search: a new one, a variation of a test of the corpus, or a continuation of one.
+//! Draws the next test of a search: a new one, or a variation of a test of the corpus.
 
 use std::time::Duration;
 
@@ -26,6 +26,8 @@ const RECOVERIES: u32 = 20;
 const SIMULATED_LENGTHS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(60)];
 const REAL_LENGTHS: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(60)];
 
+/// One of so many tests is a variation.
+const VARIATION_EVERY: u32 = 4;
 /// One of so many new tests has the usual faults.
 const USUAL_EVERY: u32 = 12;
 
@@ -41,10 +43,8 @@ pub(crate) enum Mechanism {
     Cues,
     /// The cues that only the built-in replicas have: failpoints and messages
     Failpoints,
-    /// Variations of tests that have shown something new
+    /// Variations of the episodes that have led to a rare moment
     Variations,
-    /// Continuations of simulated runs from a moment at which they showed something new
-    Continuations,
 }
 
 /// The source of a search's tests.
@@ -120,15 +120,9 @@ impl Planner {
             return failure;
         }
 
-        // A continuation costs a fraction of a new test, so the two get about the same time.
-        let continues = self.uses(Mechanism::Continuations) && self.space.backend == BackendKind::Simulation;
-        let derive = if continues && self.rng.random_ratio(2, 3) {
-            Planner::continuation
-        } else if self.uses(Mechanism::Variations) && self.rng.random_ratio(1, 4) {
-            Planner::variation
-        } else {
+        if !self.uses(Mechanism::Variations) || !self.rng.random_ratio(1, VARIATION_EVERY) {
             return self.fresh();
-        };
+        }
 
         let fits = |Entry { test, approach, .. }: &Entry| {
             let mut cues = approach.steps.iter().flat_map(Step::triggers).filter_map(Cue::of);
@@ -137,7 +131,7 @@ impl Planner {
             approach.is_whole() && can_wait && can_inject && test.fits(&self.space)
         };
         match self.corpus.choose(fits, &mut self.rng) {
-            Some(entry) => derive(self, &entry),
+            Some(entry) => self.variation(&entry),
             None => self.fresh(),
         }
     }
@@ -178,23 +172,9 @@ impl Planner {
 
     /// Repeats the episode that has led to a moment, each time with other faults from there on.
     fn variation(&mut self, entry: &Entry) -> TestSpec {
-        let approach = entry.approach.within_episode();
         let time = SignedDuration::try_from(self.length).unwrap_or_default();
         let spec = TestSpec { seed: self.next_seed(), time, ..entry.test.to_spec(&self.space) };
-        self.fill(spec, |palette, rng| palette.sequel(&approach, rng))
-    }
-
-    /// Repeats a simulated run exactly up to a moment, and goes on with other faults.
-    fn continuation(&mut self, entry: &Entry) -> TestSpec {
-        let spec = entry.test.to_spec(&self.space);
-        let tempo = self.tempo(&spec);
-        let palette = palette(&self.space, &self.cues, self.scale, tempo, &self.space.faults, &spec);
-        let script = palette.sequel(&entry.approach, &mut self.rng);
-
-        // The run ends soon after these faults.
-        let end = entry.at + palette.length(&script[entry.approach.steps.len()..]) + self.scale.election;
-        let time = self.space.given_time().unwrap_or(Duration::from_secs(end.as_secs() + 1));
-        TestSpec { script, time: SignedDuration::try_from(time).unwrap_or(spec.time), ..spec }
+        self.fill(spec, |palette, rng| palette.sequel(&entry.approach, rng))
     }
 
     /// Gives a test episodes until they outlast the run.
@@ -203,7 +183,16 @@ impl Planner {
 
         let faults = self.swarm();
         let tempo = self.tempo(&spec);
-        let palette = palette(&self.space, &self.cues, self.scale, tempo, &faults, &spec);
+        let lock_holder = spec.workload_info().is_some_and(|info| info.takes_locks);
+        let palette = Palette {
+            faults: &faults,
+            nodes: spec.nodes,
+            roles: KnownRoles { leader: self.space.has_leader(), lock_holder },
+            backend: self.space.backend,
+            scale: self.scale,
+            tempo,
+            cues: &self.cues,
+        };
 
         // Cues may come sooner than estimated.
         let mut script = Vec::new();
@@ -260,17 +249,4 @@ impl Planner {
     fn next_seed(&mut self) -> u64 {
         u64::from(self.rng.random::<u32>())
     }
-}
-
-fn palette<'a>(
-    space: &SearchSpace,
-    cues: &'a Cues,
-    scale: TimeScale,
-    tempo: Tempo,
-    faults: &'a [FaultSelector],
-    spec: &TestSpec,
-) -> Palette<'a> {
-    let lock_holder = spec.workload_info().is_some_and(|info| info.takes_locks);
-    let roles = KnownRoles { leader: space.has_leader(), lock_holder };
-    Palette { faults, nodes: spec.nodes, roles, backend: space.backend, scale, tempo, cues }
 }

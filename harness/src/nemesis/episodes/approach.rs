@@ -11,7 +11,7 @@ use crate::nemesis::{Schedule, Step};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct Approach {
-    /// The steps that had begun, or were given up, by then.
+    /// The steps of its episode that had begun, or were given up, by then.
     pub(crate) steps: Vec<Step>,
     /// The indices of those whose fault was in force.
     pub(super) in_force: Vec<usize>,
@@ -29,26 +29,20 @@ impl Approach {
         let begun = &schedule.faults[..schedule.faults.partition_point(|fault| fault.start_time() < at)];
         let since = begun.last()?.start_time();
 
+        let steps = script.get(..begun.len())?;
+        let first = steps.iter().rposition(|step| step.calm().is_some()).unwrap_or(0);
+        let begun = &begun[first..];
+
         let is_in_force = |index: &usize| {
             begun[*index].done.is_some() && begun[*index].stop.is_none_or(|stop| stop > at.as_secs_f64())
         };
         Some(Approach {
-            steps: script.get(..begun.len())?.to_vec(),
+            steps: steps[first..].to_vec(),
             in_force: (0..begun.len()).filter(is_in_force).collect(),
             cue: cue.clone(),
             nth: times.iter().rev().take_while(|time| **time > since).count() as u64,
             wait: at - since,
         })
-    }
-
-    /// Leaves out all episodes but the last.
-    pub(crate) fn within_episode(&self) -> Approach {
-        let first = self.steps.iter().rposition(|step| step.calm().is_some()).unwrap_or(0);
-        Approach {
-            steps: self.steps[first..].to_vec(),
-            in_force: self.in_force.iter().filter_map(|index| index.checked_sub(first)).collect(),
-            ..self.clone()
-        }
     }
 
     /// Returns false if the file that it was read from contradicts itself.
