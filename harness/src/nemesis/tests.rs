@@ -10,7 +10,9 @@ use rand_chacha::ChaCha8Rng;
 use tokio::sync::{Mutex, Semaphore, mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Backend, FailpointStop, FaultScheduler, Nemesis, NemesisEvent, NemesisRow, NodeCondition, Step};
+use super::{
+    Backend, FailpointStop, FaultScheduler, Nemesis, NemesisEvent, NemesisReport, NemesisRow, NodeCondition, Step,
+};
 use crate::cluster::Crash;
 use crate::console::stop;
 use crate::fault::{Evidence, Fault, FaultError, InjectedFault, Receipt};
@@ -66,8 +68,8 @@ fn receipt() -> Receipt {
     Receipt { nodes: Vec::new(), evidence: Evidence::Killed(Vec::new()), took: Duration::ZERO }
 }
 
-/// Plays a script for half a second, and returns the nemesis's rows of the history.
-async fn play(script: &str) -> Vec<NemesisEvent> {
+/// Plays a script for half a second, and returns the nemesis's report and its rows of the history.
+async fn play(script: &str) -> (NemesisReport, Vec<NemesisEvent>) {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let script: toml::Table = script.parse().expect("a script");
     let script: Vec<Step> = script["step"].clone().try_into().expect("steps");
@@ -100,8 +102,8 @@ async fn play(script: &str) -> Vec<NemesisEvent> {
     });
 
     let report = timeout(Duration::from_secs(60), nemesis.run(FaultScheduler::scripted(&script))).await;
-    report.expect("the nemesis does not hang").expect("the harness does not fail");
-    history.await.expect("no panic")
+    let report = report.expect("the nemesis does not hang").expect("the harness does not fail");
+    (report, history.await.expect("no panic"))
 }
 
 /// Returns the phases that the fault with this number has completed.
@@ -118,7 +120,8 @@ async fn a_slow_injection_does_not_delay_the_end_of_another_fault() {
             { when = { at = "0s" }, fault = { pause = "one" }, hold = "10ms" },
         ]"#;
 
-    let history = play(script).await;
+    let (report, history) = play(script).await;
+    assert_eq!(report.in_force, 2);
     assert_eq!(completed(&history, 1), ["start-kill", "stop-kill"]);
     assert_eq!(completed(&history, 2), ["start-pause", "stop-pause"]);
 }
@@ -131,5 +134,7 @@ async fn a_look_for_a_condition_does_not_block_the_next_step() {
             { when = { point = "raft-voted" }, within = "50ms", fault = { kill = "here" } },
             { when = { previous = "0s" }, fault = { kill = "one" }, hold = "10ms" },
         ]"#;
-    assert_eq!(completed(&play(script).await, 3), ["start-kill", "stop-kill"]);
+
+    let (_, history) = play(script).await;
+    assert_eq!(completed(&history, 3), ["start-kill", "stop-kill"]);
 }

@@ -74,8 +74,9 @@ fn a_search_goes_on_from_the_corpus_of_the_last() {
     let runs = || {
         json(folder.path(), "explore raft --seed 3 --runs 4 --time 3s --rate 30", 0)["outlook"]["corpus-runs"].clone()
     };
-    let first = runs().as_u64().expect("a number");
-    assert_eq!(runs(), 2 * first);
+
+    // Each search has eleven runs that measure the system, and four that it draws.
+    assert_eq!([runs(), runs()], [15, 30]);
 }
 
 #[test]

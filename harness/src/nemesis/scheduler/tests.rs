@@ -323,7 +323,6 @@ fn random_faults_continue_until_the_end_and_are_all_stopped() {
     }
 }
 
-/// Checks that the same events bring the same faults at the same times, with either kind of trigger.
 #[test]
 fn a_run_can_end_before_a_random_fault_with_an_until_has_begun() {
     let text = r#"step = [{ fault = { pause = "one" }, until = { next = 1 } }]"#;
@@ -334,6 +333,7 @@ fn a_run_can_end_before_a_random_fault_with_an_until_has_begun() {
     assert!(matches!(scheduler.next(Duration::ZERO, &RunProgress::default()), Decision::Done));
 }
 
+/// Checks that the same events bring the same faults at the same times, with either kind of trigger.
 #[test]
 fn a_replayed_schedule_injects_the_same_faults() {
     for seed in 0..grudge_testing::scaled(3, 20) {
