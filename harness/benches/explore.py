@@ -14,6 +14,8 @@ import json
 import math
 import os
 import re
+import resource
+import signal
 import statistics
 import subprocess
 import sys
@@ -49,6 +51,9 @@ REAL_BUGS = [
 ]
 
 BUDGETS = {"sim": 60, "real": 300, "museum": 900}
+
+# A simulated campaign is limited by its processor time. On a busy machine it may take so many times as long.
+SLOWDOWN = 30
 
 
 @dataclass(frozen=True)
@@ -88,7 +93,8 @@ def scripted_rows() -> list[str]:
 
 def arguments(campaign: Campaign) -> list[str]:
     """Returns the arguments of `grudge explore`."""
-    common = ["--seed", str(campaign.seed), "--budget", f"{campaign.budget}s"]
+    budget = campaign.budget * (SLOWDOWN if campaign.mode == "sim" else 1)
+    common = ["--seed", str(campaign.seed), "--budget", f"{budget}s"]
     common += ["--shrink", "0s", "--fresh", "--json", "--quiet"]
     if campaign.mode == "museum":
         return [campaign.row, "--until-failure", *common]
@@ -118,17 +124,26 @@ def is_expected(row: str, sign: dict[str, Any]) -> bool:
     return not names.isdisjoint(expected) and has_evidence
 
 
-def search(grudge: str, campaign: Campaign, store: str) -> tuple[dict[str, Any], float]:
-    """Runs a campaign, and returns its report and its processor time."""
+def search(grudge: str, campaign: Campaign, store: str) -> tuple[dict[str, Any] | None, float]:
+    """Runs a campaign, and returns its report and its processor time. It has no report if it used up that time."""
     command = [grudge, "explore", *arguments(campaign), "--store", store]
     with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
+        if campaign.mode == "sim":
+            resource.prlimit(process.pid, resource.RLIMIT_CORE, (0, 0))
+            resource.prlimit(process.pid, resource.RLIMIT_CPU, (campaign.budget, campaign.budget + 1))
+
         assert process.stdout is not None
         output = process.stdout.read()
         _, status, usage = os.wait4(process.pid, 0)
 
-    if os.waitstatus_to_exitcode(status) not in (0, 1, 2):
+    processor = usage.ru_utime + usage.ru_stime
+    code = os.waitstatus_to_exitcode(status)
+    if code == -signal.SIGXCPU:
+        return None, processor
+
+    if code not in (0, 1, 2):
         sys.exit(f"this command has failed: {' '.join(command)}")
-    return json.loads(output), usage.ru_utime + usage.ru_stime
+    return json.loads(output), processor
 
 
 def measure(grudge: str, campaign: Campaign, keep: str | None) -> Outcome:
@@ -141,6 +156,9 @@ def measure(grudge: str, campaign: Campaign, keep: str | None) -> Outcome:
         rest = replace(campaign, budget=math.ceil(campaign.budget - spent), seed=campaign.seed + 1000 * len(others))
         with tempfile.TemporaryDirectory() as temporary:
             report, processor = search(grudge, rest, keep or temporary)
+            if report is None:
+                break
+
             signs = [sign for defect in report["defects"] for sign in defect["signs"]]
             hits = [sign for sign in signs if campaign.mode != "museum" or is_expected(campaign.row, sign)]
 
@@ -191,6 +209,18 @@ def print_table(rows: list[str], columns: list[str], outcomes: dict[Campaign, Ou
     print("| **mean** | " + " | ".join(f"{mean(column):.1f}" for column in columns) + " |")
 
 
+def print_explored_rows(outcomes: dict[Campaign, Outcome], seed: int, budget: int) -> None:
+    """Prints the campaigns of one seed as the table of `harness/suites/museum.toml`, from which the page gets them."""
+    seconds = {campaign.row: outcome.seconds for campaign, outcome in outcomes.items() if campaign.seed == seed}
+    missed = [row for row, time in seconds.items() if time is None]
+
+    print(f"\n[museum.explored]\nminutes = {math.ceil(budget / 60)}\nmissed = {json.dumps(missed)}")
+    print("\n[museum.explored.found]")
+    for row, time in seconds.items():
+        if time is not None:
+            print(f"{row} = {time:.0f}")
+
+
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("grudge")
@@ -233,7 +263,10 @@ def main() -> None:
     # A search on real processes fills the machine by itself.
     with ThreadPoolExecutor(options.jobs or (os.cpu_count() if options.mode == "sim" else 1)) as pool:
         outcomes = dict(zip(campaigns, pool.map(outcome_of, campaigns), strict=True))
+
     print_table(rows, columns, outcomes)
+    if options.mode == "museum":
+        print_explored_rows(outcomes, options.first_seed, budget)
 
 
 if __name__ == "__main__":

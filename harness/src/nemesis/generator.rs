@@ -24,8 +24,8 @@ use crate::system::LeaderDiscovery;
 
 /// The pause between two steps, in milliseconds: long enough for clients to see a healthy system again.
 const GAP: Range<u64> = 1_000..3_000;
-/// Duration of a fault, in milliseconds: from about one election to several.
-const HOLD: Range<u64> = 2_000..5_000;
+/// Duration of a fault, in milliseconds.
+const HOLD: Range<u64> = TimeRange::USUAL_HOLD.milliseconds();
 /// Time from the first fault of a step to the second, in milliseconds.
 const DELAY: Range<u64> = 200..2_000;
 /// The time for which a kill outlasts the limit for its detection, so that views are read meanwhile.
@@ -67,6 +67,7 @@ pub(crate) struct FaultGenerator {
     /// The pause between two steps and the duration of a fault, in milliseconds.
     gap: Range<u64>,
     hold: Range<u64>,
+    is_hold_given: bool,
     /// The least duration of a kill, if the workload checks that it is detected.
     detection: Option<Duration>,
     has_drawn: bool,
@@ -106,6 +107,7 @@ impl FaultGenerator {
             points,
             gap: GAP,
             hold: HOLD,
+            is_hold_given: false,
             detection: None,
             has_drawn: false,
             episodes: None,
@@ -124,7 +126,8 @@ impl FaultGenerator {
     /// Sets the pause between two steps and the duration of a fault, where they are given.
     pub(crate) fn with_times(self, gap: Option<TimeRange>, hold: Option<TimeRange>) -> FaultGenerator {
         let gap = gap.map_or(GAP, TimeRange::milliseconds);
-        FaultGenerator { gap, hold: hold.map_or(HOLD, TimeRange::milliseconds), ..self }
+        let is_hold_given = hold.is_some();
+        FaultGenerator { gap, hold: hold.map_or(HOLD, TimeRange::milliseconds), is_hold_given, ..self }
     }
 
     /// Sets the time in which nodes must detect a death. Then the first fault is a kill, and every kill comes alone and
@@ -153,7 +156,7 @@ impl FaultGenerator {
         let gap = self.milliseconds(self.gap.clone());
 
         // The short faults of an episode keep neither to a duration that the user has set, nor to a detector's.
-        let is_episode_due = self.since_episode == DRAWS_PER_EPISODE && self.hold == HOLD && self.detection.is_none();
+        let is_episode_due = self.since_episode == DRAWS_PER_EPISODE && !self.is_hold_given && self.detection.is_none();
         if let Some(episodes) = self.episodes.as_mut().filter(|_| is_episode_due) {
             self.since_episode = 0;
             return self.drawn.extend(episodes.draw(self.roles, gap));
@@ -361,6 +364,7 @@ mod tests {
     #[test]
     fn no_episode_undercuts_a_given_duration() {
         assert!(shortest_kill(Some("3s..4s".parse().expect("a range"))) >= Duration::from_secs(3));
+        assert!(shortest_kill(Some(TimeRange::USUAL_HOLD)) >= Duration::from_secs(2));
     }
 
     #[test]

@@ -19,9 +19,12 @@ pub struct TimeRange {
 }
 
 impl TimeRange {
+    /// The duration of a random fault outside of episodes: from about one election to several.
+    pub(crate) const USUAL_HOLD: TimeRange = TimeRange { from: 2_000, to: 5_000 };
+
     /// Returns the milliseconds that can be drawn.
-    pub(super) fn milliseconds(self) -> Range<u64> {
-        self.from..self.to.max(self.from + 1)
+    pub(super) const fn milliseconds(self) -> Range<u64> {
+        self.from..if self.to > self.from { self.to } else { self.from + 1 }
     }
 }
 

@@ -29,7 +29,7 @@ const PARTS: u32 = 12;
 const AFTERMATH: Duration = Duration::from_secs(2);
 
 /// A curve of a run, as far as it is known.
-struct Survey<'a> {
+struct Sampler<'a> {
     spec: &'a TestSpec,
     symptom: &'a Symptom,
     remedy: Remedy,
@@ -61,17 +61,17 @@ pub(crate) fn in_simulation(
 
     let mut curves = Vec::new();
     for remedy in [Remedy::Restart, Remedy::Heal] {
-        let survey = Survey { spec, symptom, remedy, jobs, budget, times: &times, points: BTreeMap::new() };
-        curves.extend(survey.into_curve(&run)?);
+        let sampler = Sampler { spec, symptom, remedy, jobs, budget, times: &times, points: BTreeMap::new() };
+        curves.extend(sampler.into_curve(&run)?);
     }
 
-    curves.sort_by_key(|curve| Reverse(Evidence::of(curve, spec, &run)));
+    curves.sort_by_key(|curve| Reverse(Significance::of(curve, spec, &run)));
     Ok((!curves.is_empty()).then_some(Explanation::Odds { curves }))
 }
 
 /// How much the jump of a curve tells, the least first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Evidence {
+enum Significance {
     /// There is none, or only the final reads make it: the damage was in the nodes' memory all the time.
     None,
     /// The faults have done their part.
@@ -82,21 +82,21 @@ enum Evidence {
     Interruption,
 }
 
-impl Evidence {
-    fn of(curve: &Curve, spec: &TestSpec, run: &SimulatedRun) -> Evidence {
-        let Some(at) = curve.jump.as_ref().map(|jump| event::time(jump.seconds)) else { return Evidence::None };
+impl Significance {
+    fn of(curve: &Curve, spec: &TestSpec, run: &SimulatedRun) -> Significance {
+        let Some(at) = curve.jump.as_ref().map(|jump| event::time(jump.seconds)) else { return Significance::None };
         let interrupts = |fault: &RecordedFault| fault.here.is_some() && event::time(fault.start) == at;
 
         match curve.remedy {
-            Remedy::Heal if run.schedule.faults.iter().any(interrupts) => Evidence::Interruption,
-            Remedy::Heal => Evidence::Faults,
-            Remedy::Restart if at < spec::to_std(spec.time) + AFTERMATH => Evidence::Damage,
-            Remedy::Restart => Evidence::None,
+            Remedy::Heal if run.schedule.faults.iter().any(interrupts) => Significance::Interruption,
+            Remedy::Heal => Significance::Faults,
+            Remedy::Restart if at < spec::to_std(spec.time) + AFTERMATH => Significance::Damage,
+            Remedy::Restart => Significance::None,
         }
     }
 }
 
-impl Survey<'_> {
+impl Sampler<'_> {
     /// Measures the curve. Returns none if the time ends first.
     fn into_curve(mut self, run: &SimulatedRun) -> Result<Option<Curve>, Failure> {
         let Some(steepest) = self.steepest()? else { return Ok(None) };

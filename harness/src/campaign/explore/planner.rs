@@ -17,7 +17,7 @@ use crate::fault::targets::KnownRoles;
 use crate::fault::{BackendKind, FaultKind};
 use crate::nemesis::episodes::cues::{Cue, Cues, Occasion};
 use crate::nemesis::episodes::{self, Palette, Tempo, TimeScale};
-use crate::nemesis::{FaultSelector, FaultSet, Step};
+use crate::nemesis::{FaultSelector, FaultSet, Step, TimeRange};
 use crate::spec::TestSpec;
 
 /// The length of a run in recoveries, each an election and a restart.
@@ -37,7 +37,7 @@ const USUAL_EVERY: u32 = 12;
 pub(crate) enum Mechanism {
     /// Other workloads, nodes, rates, keys, sizes and parameters than the usual ones
     Settings,
-    /// Short faults that overlap, in place of those of `grudge test`
+    /// Short faults that overlap, in place of faults of 2 to 5 seconds
     Episodes,
     /// Faults at things that nodes do
     Cues,
@@ -167,7 +167,11 @@ impl Planner {
             }
             _ => false,
         });
-        TestSpec { faults: self.space.faults.iter().cloned().chain(at_moments).collect(), ..spec }
+        let faults = self.space.faults.iter().cloned().chain(at_moments).collect();
+
+        // The usual faults have episodes, too, unless their duration is given.
+        let fault_hold = spec.fault_hold.or((!self.uses(Mechanism::Episodes)).then_some(TimeRange::USUAL_HOLD));
+        TestSpec { faults, fault_hold, ..spec }
     }
 
     /// Repeats the episode that has led to a moment, each time with other faults from there on.

@@ -49,8 +49,6 @@ use grudge_nodes::service::{HttpReplica, Launcher};
 use grudge_nodes::stores::kv;
 use grudge_nodes::stores::znode;
 use grudge_workloads::registry::Protocol;
-use tracing::Level;
-use tracing::subscriber::{NoSubscriber, with_default};
 
 pub(crate) use conditions::role;
 
@@ -105,6 +103,13 @@ pub(crate) struct Branch {
     pub(crate) restarts: bool,
 }
 
+impl Branch {
+    /// Returns the first time at which the runs differ.
+    fn departure(self) -> Duration {
+        self.at + Duration::from_nanos(1)
+    }
+}
+
 impl SimulatedRun {
     /// Returns the worst verdict, without informational results.
     #[must_use]
@@ -157,14 +162,8 @@ pub(crate) fn study(spec: &TestSpec, study: Study) -> Result<SimulatedRun, Failu
     let begun = Instant::now();
     let system = spec.configured_system()?;
     let node = protocol::node(spec, &system)?;
-    let play = || node.protocol.visit(Simulation { spec, system: &system, node: &node, study });
 
-    // Warnings of replicas are a consequence of the faults.
-    let mut simulated = match tracing::enabled!(target: "grudge_nodes", Level::INFO) {
-        true => play()?,
-        false => with_default(NoSubscriber::new(), play)?,
-    };
-
+    let mut simulated = node.protocol.visit(Simulation { spec, system: &system, node: &node, study })?;
     simulated.wall = begun.elapsed();
     Ok(simulated)
 }

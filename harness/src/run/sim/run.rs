@@ -89,7 +89,7 @@ pub(super) fn play<P: SimReplica>(
     }
     run.activity = study.keeps_activity.then(Vec::new);
     run.branch = study.branch;
-    run.heal_at = study.branch.map_or(Duration::MAX, |branch| branch.at + Duration::from_nanos(1));
+    run.heal_at = study.branch.map_or(Duration::MAX, Branch::departure);
 
     run.main(&mut *main, spec::to_std(spec.time))?;
     let unrecovered = run.liveness(&mut *liveness, spec::to_std(spec.recovery))?;
@@ -272,7 +272,7 @@ impl<P: SimReplica> SimRun<P> {
         self.take_branch();
         self.restart_if_due();
         let until = self.restart_at.map_or(until, |at| until.min(at));
-        let until = self.branch.map_or(until, |branch| until.min(branch.at + Duration::from_nanos(1)));
+        let until = self.branch.map_or(until, |branch| until.min(branch.departure()));
         let limit = (self.start + until).min(self.workers.wake());
         let notices = self.run_world(limit);
         let now = self.now();

@@ -4,6 +4,7 @@
 //! control several times. The runs are [counted](tally) by row, and [written](page) as a page.
 
 mod exhibit;
+mod explored;
 mod page;
 mod tally;
 #[cfg(test)]
@@ -23,6 +24,7 @@ use crate::linux::disk::DATA;
 use crate::store::{self, RunFolder};
 pub(super) use exhibit::ExhibitFiles;
 pub use exhibit::{Exhibit, ExhibitKind, PublicReport};
+pub use explored::ExploredRows;
 pub use tally::{MuseumRun, RunRole};
 
 /// The table `[museum]` of a suite file.
@@ -42,6 +44,8 @@ pub struct MuseumSettings {
     /// The reports that no row finds.
     #[serde(default)]
     pub out_of_reach: Vec<MissedReport>,
+    /// What a search finds without the scripts.
+    pub explored: Option<ExploredRows>,
 }
 
 /// A report that was tried, and not found again.
@@ -64,6 +68,9 @@ pub struct Museum {
     pub rows: Vec<Exhibit>,
     /// The reports that no row finds.
     pub out_of_reach: Vec<MissedReport>,
+    /// What a search finds without the scripts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub explored: Option<ExploredRows>,
     /// The machine, and how many tests it has run at a time; empty before the suite is run.
     pub machine: String,
 }
@@ -75,8 +82,13 @@ impl MuseumSettings {
             return Err("`hits` must be 1 to `runs`, and `controls` at least 1".to_owned());
         }
 
+        if let Some(explored) = &self.explored {
+            explored.check(&rows)?;
+        }
+
         let out_of_reach = self.out_of_reach.clone();
-        Ok(Museum { allowed_misses: self.runs - self.hits, rows, out_of_reach, machine: String::new() })
+        let explored = self.explored.clone();
+        Ok(Museum { allowed_misses: self.runs - self.hits, rows, out_of_reach, explored, machine: String::new() })
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use super::tally::Tally;
-use super::{Exhibit, ExhibitKind, MissedReport, Museum, PublicReport, RunRole};
+use super::{Exhibit, ExhibitKind, ExploredRows, MissedReport, Museum, PublicReport, RunRole};
 use crate::campaign::suite::report::SuiteReport;
 use crate::campaign::suite::row::TestRow;
 use crate::console::names::{counted, quoted};
@@ -14,9 +14,8 @@ The command of a row installs its release, runs the test, and ends with exit cod
 runs the repaired release or the safe setting, and ends with 0. *Hits* are the runs that showed the expected finding.
 *Time* is the median of the whole command in those runs, without the installation.";
 
-const HEADER: &str = "\
-| system | release | report | what goes wrong | command | hits | time | control | clean |
-|---|---|---|---|---|---:|---:|---|---:|";
+const TITLES: &str = "| system | release | report | what goes wrong | command | hits | time | control | clean |";
+const ALIGNMENTS: &str = "|---|---|---|---|---|---:|---:|---|---:|";
 
 /// The characters that Markdown could read as markup, in a text or in a table.
 const MARKUP: &str = "\\`*[]<>|&~";
@@ -39,14 +38,21 @@ pub(super) fn markdown(museum: &Museum, report: &SuiteReport) -> String {
         museum.machine,
     );
 
+    let mut header = format!("{TITLES}\n{ALIGNMENTS}");
+    if let Some(explored) = &museum.explored {
+        header = format!("{TITLES} without script |\n{ALIGNMENTS}---:|");
+        let _ = write!(page, "\n{}\n", explored.method());
+    }
+
     let sections = [
         (ExhibitKind::Defect, "Defects", "The system breaks a promise of its own."),
         (ExhibitKind::TradeOff, "Trade-offs", "The system's manual says that the setting gives this promise up."),
     ];
     for (kind, title, meaning) in sections {
-        let lines: String = rows.iter().filter(|row| row.kind == kind).map(|row| line(row, &report.tests)).collect();
+        let of_kind = rows.iter().filter(|row| row.kind == kind);
+        let lines: String = of_kind.map(|row| line(row, &report.tests, museum.explored.as_ref())).collect();
         if !lines.is_empty() {
-            let _ = write!(page, "\n## {title}\n\n{meaning}\n\n{HEADER}\n{lines}");
+            let _ = write!(page, "\n## {title}\n\n{meaning}\n\n{header}\n{lines}");
         }
     }
 
@@ -60,13 +66,13 @@ pub(super) fn markdown(museum: &Museum, report: &SuiteReport) -> String {
 }
 
 /// Renders the line of a row.
-fn line(exhibit: &Exhibit, tests: &[TestRow]) -> String {
+fn line(exhibit: &Exhibit, tests: &[TestRow], explored: Option<&ExploredRows>) -> String {
     let hits = Tally::of(exhibit, RunRole::Test, tests);
     let controls = Tally::of(exhibit, RunRole::Control, tests);
     let share = |tally: &Tally| format!("{} of {}", tally.successes.len(), tally.runs);
     let median = hits.successes.get(hits.successes.len() / 2);
 
-    let cells = [
+    let mut cells = vec![
         text(&exhibit.system),
         exhibit.release.as_ref().map_or("installed", |release| release.as_str()).to_owned(),
         link(&exhibit.report),
@@ -77,6 +83,7 @@ fn line(exhibit: &Exhibit, tests: &[TestRow]) -> String {
         code(&exhibit.control),
         share(&controls),
     ];
+    cells.extend(explored.map(|explored| explored.cell(&exhibit.name)));
     format!("| {} |\n", cells.join(" | "))
 }
 

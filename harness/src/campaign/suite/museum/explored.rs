@@ -1,0 +1,56 @@
+//! What `grudge explore` finds of the rows when it is not given their scripts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::Exhibit;
+
+/// The table `[museum.explored]` of a suite file. The suite does not measure it, since that takes hours.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ExploredRows {
+    /// The budget of each search.
+    pub minutes: u32,
+    /// The rows whose finding a search has shown, with the seconds until then.
+    pub found: BTreeMap<String, u32>,
+    /// The rows whose finding it has not shown.
+    #[serde(default)]
+    pub missed: BTreeSet<String>,
+}
+
+impl ExploredRows {
+    /// Fails if it names a row that does not exist, or one row twice.
+    pub(super) fn check(&self, rows: &[Exhibit]) -> Result<(), String> {
+        let mut names = self.found.keys().chain(&self.missed);
+        if let Some(unknown) = names.find(|name| !rows.iter().any(|row| row.name == **name)) {
+            return Err(format!("`explored` names `{unknown}`, which is no row"));
+        }
+
+        match self.missed.iter().find(|name| self.found.contains_key(*name)) {
+            Some(both) => Err(format!("`explored` has `{both}` under both `found` and `missed`")),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the cell of a row on the page.
+    pub(super) fn cell(&self, row: &str) -> String {
+        match self.found.get(row) {
+            Some(seconds) => format!("{seconds} s"),
+            None if self.missed.contains(row) => "missed".to_owned(),
+            None => "–".to_owned(),
+        }
+    }
+
+    /// Returns the paragraph that explains its column.
+    pub(super) fn method(&self) -> String {
+        format!(
+            "*Without script* is the time in which one search by `grudge explore ROW` showed the same finding. It keeps the\n\
+             row's workload and settings, and chooses the faults. It found {} of {} rows within {} minutes each; \
+             a dash marks\nthe rows that were not searched.",
+            self.found.len(),
+            self.found.len() + self.missed.len(),
+            self.minutes,
+        )
+    }
+}
