@@ -9,10 +9,13 @@ use serde::Serialize;
 use super::clusters::{self, Campaign, Clusters, Job};
 use super::trials::Budget;
 use crate::console::exit::Failure;
-use crate::report::Triage;
+use crate::report::{Triage, terminal};
 use crate::run::FinishedRun;
 use crate::spec::TestSpec;
 use crate::store;
+
+/// A series ends when so many seeds in a row could not be run.
+const MAX_ERRORS_IN_A_ROW: usize = 3;
 
 /// The settings of a series, and its results so far.
 pub(crate) struct Series<'a> {
@@ -27,7 +30,22 @@ pub(crate) struct Series<'a> {
     /// The folder below which the runs that are not valid are kept.
     pub(crate) store: &'a Path,
     pub(crate) on_result: &'a dyn Fn(&SeriesRun),
+    pub(crate) results: SeriesResults,
+}
+
+/// The results of all seeds that have ended.
+#[derive(Default)]
+pub(crate) struct SeriesResults {
     pub(crate) runs: Vec<SeriesRun>,
+    pub(crate) errors: Vec<SeriesError>,
+    errors_in_a_row: usize,
+}
+
+/// A seed that has no verdict, since the harness has failed.
+#[derive(Serialize)]
+pub(crate) struct SeriesError {
+    seed: u64,
+    error: String,
 }
 
 /// The result of one seed.
@@ -43,21 +61,33 @@ pub(crate) struct SeriesRun {
 
 impl Series<'_> {
     /// Runs the seeds, so many at a time. Ctrl-C ends the series early.
-    pub(crate) fn run(mut self, jobs: usize) -> Result<Vec<SeriesRun>, Failure> {
+    pub(crate) fn run(mut self, jobs: usize) -> Result<SeriesResults, Failure> {
         let scratch = self.store.join(format!(".running-{}", std::process::id()));
         Clusters::new(scratch, Some(jobs)).run(&mut self, Budget::UNLIMITED)?;
-        Ok(self.runs)
+        Ok(self.results)
     }
 }
 
 impl Campaign for Series<'_> {
     fn next(&mut self) -> Option<Job> {
-        let spec = TestSpec { seed: self.seeds.next()?, ..self.spec.clone() };
+        let seed = self.seeds.next().filter(|_| self.results.errors_in_a_row < MAX_ERRORS_IN_A_ROW)?;
+        let spec = TestSpec { seed, ..self.spec.clone() };
         Some(Job { arguments: self.arguments.clone(), ..Job::new(spec, 0) })
     }
 
     fn absorb(&mut self, job: Job, outcome: Result<FinishedRun, Failure>) -> Result<(), Failure> {
-        let run = outcome?;
+        let run = match outcome {
+            Ok(run) => run,
+            Err(failure @ Failure::BadArguments(_)) => return Err(failure),
+            Err(failure) => {
+                terminal::print_error(&format!("seed {} could not be run: {failure}", job.spec.seed));
+                self.results.errors.push(SeriesError { seed: job.spec.seed, error: failure.to_string() });
+                self.results.errors_in_a_row += 1;
+                return Ok(());
+            }
+        };
+
+        self.results.errors_in_a_row = 0;
         let verdict = run.results.verdict.clone();
 
         // The first failure has cut the other runs short, so they are `unknown` for no reason of their own.
@@ -69,11 +99,11 @@ impl Campaign for Series<'_> {
         let folder = folder.map(|folder| store::relative(folder.path()));
         let result = SeriesRun { seed: job.spec.seed, verdict, triage: run.results.triage, run: folder };
         (self.on_result)(&result);
-        self.runs.push(result);
+        self.results.runs.push(result);
         Ok(())
     }
 
     fn is_over(&self) -> bool {
-        self.until_failure && self.runs.iter().any(|run| matches!(run.verdict, Verdict::Invalid { .. }))
+        self.until_failure && self.results.runs.iter().any(|run| matches!(run.verdict, Verdict::Invalid { .. }))
     }
 }

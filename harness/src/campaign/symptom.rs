@@ -50,7 +50,11 @@ impl Symptom {
             (Some(anomaly), Some(logged)) => Some(format!("{anomaly}: {logged}")),
             (anomaly, _) => anomaly.clone(),
         };
-        let reason = shortened(witness.reason.lines().next().unwrap_or_default(), MAX_REASON);
+
+        // A line that ends with a colon announces the next ones in its last clause.
+        let line = witness.reason.lines().next().unwrap_or_default();
+        let line = line.rsplit_once("; ").filter(|_| line.ends_with(':')).map_or(line, |(rest, _)| rest);
+        let reason = shortened(line, MAX_REASON);
         Some(Symptom { check: record.checker.clone(), anomaly, reason })
     }
 
@@ -58,6 +62,13 @@ impl Symptom {
     pub(crate) fn is_among(&self, symptoms: &[Symptom]) -> bool {
         symptoms.iter().any(|other| other.check == self.check)
     }
+}
+
+/// Returns the reason why the operations of a run without symptoms were not checked, if they were not.
+pub(crate) fn doubt(judgements: &[CheckRecord]) -> Option<String> {
+    // Steps of a drawn script wait for cues that may not come, which is no flaw of the run.
+    let mut counted = judgements.iter().filter(|record| !record.finding && record.checker != "faults");
+    counted.find_map(|record| Some(format!("{}: {}", record.checker, record.verdict.reason()?)))
 }
 
 impl PartialEq for Symptom {

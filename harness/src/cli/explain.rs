@@ -41,6 +41,9 @@ pub(super) struct ExplainArgs {
     /// Time limit
     #[arg(long, value_name = "T", default_value = "30m", value_parser = parse_budget)]
     budget: SignedDuration,
+    /// Number of runs at a time [default: one simulation per core, or as many clusters as the machine carries]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
     /// Print explanation.json instead of the sentences
     #[arg(long)]
     json: bool,
@@ -63,18 +66,22 @@ pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
     let status = StatusLine::new(&terminal::escaped(&format!("explaining {symptom}")));
     let budget = Budget::of(args.budget.unsigned_abs());
 
+    let jobs = args.jobs.map(usize::from);
     let explanation = if results.environment.simulated {
-        explain::in_simulation(&spec, symptom, trials::all_cores(), budget)?
+        explain::in_simulation(&spec, symptom, jobs.unwrap_or_else(trials::all_cores), budget)?
     } else {
         let store = folder.path().join("tries");
-        let clusters = &mut Clusters::new(store.join("running"), None);
+        let clusters = &mut Clusters::new(store.join("running"), jobs);
         let attempts = needs::Attempts { symptom, tries: args.tries, clusters, budget, store: &store };
         needs::of_run(&spec, &Schedule::read(&folder.schedule())?, attempts)?
     };
     drop(status);
 
     let Some(explanation) = explanation else {
-        terminal::print_error("the violation did not come back, or the time ended first; try more --tries or --budget");
+        terminal::print_error(match results.environment.simulated {
+            true => "the time ended first, or the run was simulated by another release; try a larger --budget",
+            false => "the violation did not come back, or the time ended first; try more --tries or --budget",
+        });
         return Ok(Exit::Unknown);
     };
 

@@ -12,7 +12,7 @@ use super::firewall_args::FirewallArgs;
 use super::heading;
 use super::hosts_args::HostsArgs;
 use super::spec_args::SpecArgs;
-use crate::campaign::series::{Series, SeriesRun};
+use crate::campaign::series::{Series, SeriesResults, SeriesRun};
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::names::counted;
@@ -104,20 +104,27 @@ fn run_series(args: &TestArgs, spec: &TestSpec, deployment: &Deployment) -> Resu
             let text = terminal::escaped(&result_line(run));
             status.above(|| if args.json { terminal::print_status(&text) } else { terminal::print(&text) });
         },
-        runs: Vec::new(),
+        results: SeriesResults::default(),
     };
-    let runs = series.run(usize::from(args.jobs))?;
+    let SeriesResults { runs, errors, .. } = series.run(usize::from(args.jobs))?;
     drop(status);
 
     let count = |verdict: &str| runs.iter().filter(|run| run.verdict.name() == verdict).count();
     let verdicts = format!("{} valid, {} invalid, {} unknown", count("valid"), count("invalid"), count("unknown"));
+    let verdicts = if errors.is_empty() { verdicts } else { format!("{verdicts}, {} not run", errors.len()) };
+    let seeds = counted(runs.len() + errors.len(), "seed");
     match args.json {
-        true => terminal::print_json(&serde_json::json!({ "test": spec.name(), "runs": runs }))?,
-        false => terminal::print(&format!("{}, {}: {verdicts}\n", spec.name(), counted(runs.len(), "seed"))),
+        true => terminal::print_json(&serde_json::json!({ "test": spec.name(), "runs": runs, "errors": errors }))?,
+        false => terminal::print(&format!("{}, {seeds}: {verdicts}\n", spec.name())),
     }
 
     let worst = runs.into_iter().map(|run| run.verdict).fold(Verdict::Valid, Verdict::worst);
-    Ok(if worst == Verdict::Valid && interrupt::requested() { Exit::Unknown } else { Exit::from(&worst) })
+    Ok(match worst {
+        Verdict::Invalid { .. } => Exit::Invalid,
+        _ if !errors.is_empty() => Exit::HarnessFailed,
+        _ if interrupt::requested() => Exit::Unknown,
+        _ => Exit::from(&worst),
+    })
 }
 
 fn result_line(SeriesRun { seed, verdict, triage, run }: &SeriesRun) -> String {

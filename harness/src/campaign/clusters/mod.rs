@@ -28,6 +28,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const TIME_MARGIN: Duration = Duration::from_secs(300);
 /// A process is killed if it takes so long to end after it was asked to.
 const TIME_TO_END: Duration = Duration::from_secs(60);
+/// A campaign ends when so many tests in a row are too long for the rest of its budget.
+const MAX_SKIPPED: u32 = 32;
 /// The files with the standard output and error of a process.
 const OUTPUTS: [&str; 2] = ["stdout", "stderr"];
 
@@ -100,14 +102,17 @@ impl Clusters {
                 running.iter_mut().for_each(RunningJob::interrupt);
             }
 
-            if has_time && !is_over && self.has_room(running.len()) {
-                match campaign.next() {
-                    Some(job) if budget.fits(spec::to_std(job.spec.time) + self.overhead) => {
+            if !is_over && self.has_room(running.len()) {
+                let mut skipped = 0;
+                while let Some(job) = has_time.then(|| campaign.next()).flatten() {
+                    if budget.fits(spec::to_std(job.spec.time) + self.overhead) {
                         running.push(self.start(job)?);
                         self.widest = self.widest.max(running.len());
+                        break;
                     }
-                    Some(_) => has_time = false,
-                    None => {}
+
+                    skipped += 1;
+                    has_time = skipped < MAX_SKIPPED;
                 }
             }
 

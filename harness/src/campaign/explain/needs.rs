@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::campaign::clusters::{self, Campaign, Clusters, Job};
 use crate::campaign::shrink::passes;
-use crate::campaign::symptom::Symptom;
+use crate::campaign::symptom::{self, Symptom};
 use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
 use crate::console::interrupt;
@@ -172,13 +172,17 @@ impl Campaign for Round<'_> {
 
     fn absorb(&mut self, job: Job, outcome: Result<FinishedRun, Failure>) -> Result<(), Failure> {
         // A test that could not be run says nothing, and is no try.
-        let Ok(run) = outcome.inspect_err(|failure| tracing::info!("a try could not be run: {failure}")) else {
+        let Ok(run) = outcome.inspect_err(|failure| tracing::warn!("a try could not be run: {failure}")) else {
             return Ok(());
         };
 
-        let has_failed =
-            self.symptom.is_among(&Symptom::all(&run.results.judgements, run.results.environment.longest_stall));
-        if !has_failed && interrupt::requested() {
+        let judgements = &run.results.judgements;
+        let symptoms = Symptom::all(judgements, run.results.environment.longest_stall);
+        let has_failed = self.symptom.is_among(&symptoms);
+
+        // Nor is a run that was not checked to its end: it would make the part that it lacks look needed.
+        let is_unchecked = symptoms.is_empty() && symptom::doubt(judgements).is_some();
+        if !has_failed && (is_unchecked || interrupt::requested()) {
             return Ok(());
         }
 

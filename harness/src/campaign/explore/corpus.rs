@@ -1,18 +1,20 @@
 //! The corpus: all features seen so far, and the tests that showed them first. It is kept in the store, so that a
-//! search goes on from the last one.
+//! search goes on from the last one with the same options.
 
 use std::collections::BTreeMap;
-use std::fs;
+use std::fs::{self, File};
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
+use super::Mechanism;
 use super::behaviour::{Feature, Moment};
 use super::drawn_test::DrawnTest;
+use super::space::SearchSpace;
 use super::trial::Trial;
 use crate::nemesis::episodes::Approach;
 use crate::spec::TestSpec;
@@ -43,8 +45,8 @@ pub(super) struct Entry {
     uses_of_way: u64,
 }
 
-/// The memory of all searches of a system.
-#[derive(Default, Serialize, Deserialize)]
+/// The memory of all searches of a system with the same options.
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct Corpus {
     pub(super) runs: u64,
@@ -59,6 +61,16 @@ pub(super) struct Corpus {
 }
 
 impl Corpus {
+    /// Returns the file of a search's corpus in the folder of its system.
+    ///
+    /// The options that shape its tests are part of the name. Otherwise a search with `--timeout 1ms` would leave
+    /// failing tests for all later ones.
+    pub(super) fn path(folder: &Path, space: &SearchSpace, without: &[Mechanism]) -> Result<PathBuf> {
+        let given = DrawnTest::without_script(&TestSpec { seed: 0, ..space.base().clone() });
+        let options = serde_json::to_vec(&(given, space.is_fixed(), without)).context("cannot name the corpus")?;
+        Ok(folder.join(format!("corpus-{:08x}.json", crc32fast::hash(&options))))
+    }
+
     /// Reads the corpus in a file; an empty one if there is none, or if another release has written it.
     pub(super) fn read(path: &Path) -> Result<Corpus> {
         match fs::read(path) {
@@ -77,11 +89,41 @@ impl Corpus {
         }
     }
 
-    /// Replaces the file at once, so that a search that is killed leaves the old one.
+    /// Writes it, together with what other searches have saved meanwhile. A search that is killed leaves the old file.
     pub(super) fn save(&self, path: &Path) -> Result<()> {
-        let temporary = path.with_extension(format!("{}.tmp", std::process::id()));
-        store::write(&temporary, &serde_json::to_vec(self).context("cannot write the corpus as JSON")?)?;
-        fs::rename(&temporary, path).with_context(|| format!("cannot write {}: {}", path.display(), store::ADVICE))
+        let advice = || format!("cannot write {}: {}", path.display(), store::ADVICE);
+        let folder = File::open(path.with_file_name(".")).with_context(advice)?;
+        folder.lock().with_context(advice)?;
+
+        let mut merged = self.clone();
+        merged.merge(Corpus::read(path)?);
+
+        let temporary = path.with_extension("tmp");
+        store::write(&temporary, &serde_json::to_vec(&merged).context("cannot write the corpus as JSON")?)?;
+        fs::rename(&temporary, path).with_context(advice)
+    }
+
+    /// Adds what only another corpus has. Both may stem from the same one, so of two counts the higher holds.
+    fn merge(&mut self, other: Corpus) {
+        self.runs = self.runs.max(other.runs);
+        self.turns = self.turns.max(other.turns);
+        for (feature, runs) in other.features {
+            let own = self.features.entry(feature).or_default();
+            *own = runs.max(*own);
+        }
+
+        for entry in other.entries {
+            let place = self.entries.binary_search_by_key(&entry.feature, |own| own.feature);
+            if let Some(index) = place.err().filter(|_| self.entries.len() < MAX_ENTRIES) {
+                self.entries.insert(index, entry);
+            }
+        }
+
+        for test in other.failures {
+            if self.failures.len() < MAX_FAILURES && !self.failures.contains(&test) {
+                self.failures.push(test);
+            }
+        }
     }
 
     /// Counts the features of a run, and keeps the ways to its moments. Returns true if a feature is new.
@@ -182,5 +224,24 @@ impl Entry {
             uses: 0,
             uses_of_way: 0,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_searches_that_share_a_file_keep_each_others_failures() {
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        let path = folder.path().join("corpus.json");
+        let test: TestSpec = toml::from_str("system = 'raft'").expect("a test");
+
+        for seed in [1, 2] {
+            let mut corpus = Corpus::default();
+            corpus.add_failure(&TestSpec { seed, ..test.clone() });
+            corpus.save(&path).expect("it is written");
+        }
+        assert_eq!(Corpus::read(&path).expect("it is read").failures.len(), 2);
     }
 }

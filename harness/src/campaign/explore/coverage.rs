@@ -23,6 +23,10 @@ const MAX_REASON: usize = 300;
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct Coverage {
     pub(super) runs: u64,
+    /// The first of them, which only measured the system.
+    pub(super) measuring_runs: u64,
+    /// Those of the others that had a fault, and were checked to their end or have failed.
+    pub(super) runs_with_faults: u64,
     /// Operations that have succeeded.
     pub(super) operations: u64,
     /// The sum of the runs' main phases.
@@ -100,6 +104,9 @@ impl Coverage {
             *self.parameters.entry(format!("{name}={value}")).or_default() += 1;
         }
 
+        let has_fault = trial.schedule.faults.iter().any(|fault| fault.done.is_some());
+        self.runs_with_faults += u64::from(has_fault && self.runs > self.measuring_runs);
+
         for fault in trial.schedule.faults.iter().filter(|fault| fault.done.is_some()) {
             *self.faults.entry(fault.drawn.kind().to_string()).or_default() += 1;
             if let Some(cue) = Cue::of(&fault.when) {
@@ -110,11 +117,6 @@ impl Coverage {
 
     pub(super) fn add_error(&mut self, failure: &Failure) {
         Setback::count(&mut self.errors, &failure.to_string());
-    }
-
-    /// Returns the number of runs that were checked to their end, or have failed.
-    pub(super) fn checked_runs(&self) -> u64 {
-        self.workloads.values().sum()
     }
 
     pub(super) fn failed_starts(&self) -> u64 {

@@ -16,8 +16,7 @@ pub(super) struct Finding {
     pub(super) all_symptoms: Vec<Symptom>,
     pub(super) spec: TestSpec,
     pub(super) schedule: Schedule,
-    /// Its folder, if it ran on real processes.
-    pub(super) folder: Option<RunFolder>,
+    pub(super) folder: RunFolder,
     /// The number of the run in its search, from 1.
     pub(super) number: u64,
     /// The time since the search began.
@@ -30,7 +29,7 @@ impl Finding {
     pub(super) fn new(
         symptoms: Vec<Symptom>,
         trial: Trial,
-        folder: Option<RunFolder>,
+        folder: RunFolder,
         number: u64,
         after: Duration,
     ) -> Finding {

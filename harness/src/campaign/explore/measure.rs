@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use grudge_checkers::history::Kind;
 use jiff::SignedDuration;
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
 use super::lab::Lab;
@@ -16,12 +18,13 @@ use crate::campaign::clusters::{self, Campaign, Job};
 use crate::campaign::symptom::Symptom;
 use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
+use crate::console::interrupt;
 use crate::console::names::value_name;
-use crate::fault::{BackendKind, FaultKind, KillFault, PartitionFault, PartitionShape, Targets};
+use crate::fault::{BackendKind, Fault, FaultKind, KillFault, PartitionFault, PartitionShape, Targets};
 use crate::linux::disk::FileCall;
 use crate::nemesis::episodes::TimeScale;
 use crate::nemesis::episodes::cues::Cue;
-use crate::nemesis::{Step, Trigger};
+use crate::nemesis::{FaultSelector, Step, Trigger};
 use crate::run::FinishedRun;
 use crate::spec::{self, TestSpec};
 use crate::store::RunFolder;
@@ -98,11 +101,9 @@ impl<'a> Survey<'a> {
         let mut survey =
             Survey { space, store, probes, begun: 0, results: Vec::new(), lacking: Vec::new(), runs: Vec::new() };
 
-        let can_depose = space.has(FaultKind::Partition) || space.has(FaultKind::Kill);
-        let has_elections = can_depose && space.has_leader() && space.fewest_nodes() > 1;
         for _ in 0..if space.backend == BackendKind::Simulation { SIMULATED_TRIES } else { REAL_TRIES } {
-            survey.probes.extend(space.has(FaultKind::Kill).then_some(Probe::Restart));
-            survey.probes.extend(has_elections.then_some(Probe::Election(0)));
+            survey.probes.extend(crash(space).map(|_| Probe::Restart));
+            survey.probes.extend(deposition(space).map(|_| Probe::Election(0)));
         }
 
         match lab {
@@ -121,18 +122,14 @@ impl<'a> Survey<'a> {
         let (time, script) = match probe {
             Probe::Healthy => (SHORT_RUN, Vec::new()),
             Probe::Restart => {
-                let targets = if self.space.has_leader() { Targets::Leader } else { Targets::One };
-                (SHORT_RUN, vec![Step::new(Trigger::At(FAULT_BEGINS), KillFault(targets).into(), SHORT_RUN / 2)])
+                let step = |fault| Step::new(Trigger::At(FAULT_BEGINS), fault, SHORT_RUN / 2);
+                (SHORT_RUN, Vec::from_iter(crash(self.space).map(step)))
             }
             Probe::Election(attempt) => {
-                // A kill closes connections, which some systems notice long before a timeout.
-                let fault = match self.space.has(FaultKind::Partition) {
-                    true => PartitionFault(PartitionShape::Leader).into(),
-                    false => KillFault(Targets::Leader).into(),
-                };
                 let until = Some(Trigger::Leader { nth: 1, then: Duration::ZERO });
                 let time = ELECTION_RUNS[attempt];
-                (time, vec![Step { until, ..Step::new(Trigger::At(FAULT_BEGINS), fault, time) }])
+                let step = |fault| Step { until, ..Step::new(Trigger::At(FAULT_BEGINS), fault, time) };
+                (time, Vec::from_iter(deposition(self.space).map(step)))
             }
         };
 
@@ -170,7 +167,8 @@ impl<'a> Survey<'a> {
                 result.catch_up = catch_up(&run).map(|time| time.as_secs_f64());
             }
             Probe::Election(attempt) => {
-                result.election = election(&run);
+                // An interruption heals the fault, too.
+                result.election = election(&run).filter(|_| !interrupt::requested());
 
                 let longer = Probe::Election(attempt + 1);
                 if result.election.is_none() && attempt + 1 < ELECTION_RUNS.len() && !self.probes.contains(&longer) {
@@ -221,6 +219,28 @@ impl Campaign for Survey<'_> {
     }
 }
 
+/// Returns a fault of the search that ends the process of a node, if it has one.
+fn crash(space: &SearchSpace) -> Option<Fault> {
+    let targets = if space.has_leader() { Targets::Leader } else { Targets::One };
+    let kinds = [FaultKind::Kill, FaultKind::Power];
+
+    let mut rng = ChaCha8Rng::seed_from_u64(space.base().seed);
+    let usual = kinds.into_iter().filter_map(|kind| kind.on(&targets.to_string(), &mut rng).ok());
+    let named = space.faults.iter().filter_map(|selector| match selector {
+        FaultSelector::On(fault) if kinds.contains(&fault.kind()) => Some(fault.clone()),
+        _ => None,
+    });
+    usual.chain(named).find(|fault| space.allows(fault))
+}
+
+/// Returns a fault of the search that makes the other nodes replace their leader, if it has one.
+fn deposition(space: &SearchSpace) -> Option<Fault> {
+    // A kill closes connections, which some systems notice long before a timeout.
+    let faults: [Fault; 2] = [PartitionFault(PartitionShape::Leader).into(), KillFault(Targets::Leader).into()];
+    let has_elections = space.has_leader() && space.fewest_nodes() > 1;
+    faults.into_iter().find(|fault| has_elections && space.allows(fault))
+}
+
 /// Returns the seconds for which the leader was cut off, if the election of another has ended that.
 fn election(run: &Recording) -> Option<f64> {
     let fault = run.schedule.faults.first().filter(|fault| fault.error.is_none())?;
@@ -232,7 +252,7 @@ fn election(run: &Recording) -> Option<f64> {
 /// Returns the times at which the killed node was started again, and at which it accepted clients.
 fn restart(run: &Recording) -> Option<(Duration, Duration)> {
     let time = |kind| {
-        let event = run.history.events.iter().find(|event| event.kind == kind && event.f == "stop-kill")?;
+        let event = run.history.events.iter().find(|event| event.kind == kind && event.f.starts_with("stop-"))?;
         Some(Duration::from_nanos(event.time))
     };
     time(Kind::Invoke).zip(time(Kind::Ok))

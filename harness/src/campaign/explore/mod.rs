@@ -26,6 +26,7 @@ mod summary;
 mod timeline;
 mod trial;
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -87,8 +88,9 @@ impl Exploration<'_> {
         let budget = Budget::of(self.budget);
         let family = self.store.join(self.name(&space));
         let folder = store::create_timestamped(&family, started)?;
-        let corpus_file = family.join("corpus.json");
-        let corpus = if self.fresh { Corpus::default() } else { Corpus::read(&corpus_file)? };
+        let without = self.switched_off(&space);
+        let corpus_file = (!self.fresh).then(|| Corpus::path(&family, &space, &without)).transpose()?;
+        let corpus = corpus_file.as_deref().map(Corpus::read).transpose()?.unwrap_or_default();
 
         let mut lab = match self.backend {
             BackendKind::Simulation => Lab::Simulation { jobs: self.jobs.unwrap_or_else(trials::all_cores) },
@@ -103,26 +105,22 @@ impl Exploration<'_> {
 
         let scale = measurements.scale(space.base());
         let seed = space.base().seed;
-        let planner = Planner::new(space, scale, corpus, self.without, self.budget / 4);
-        let mut search = Search::new(self, planner, &folder, began);
-        let measuring_runs = runs.len() as u64;
+        let planner = Planner::new(space, scale, corpus, &without, self.budget / 4);
+        let mut search = Search::new(self, planner, &folder, corpus_file, began);
+        search.coverage.measuring_runs = runs.len() as u64;
         for (recording, kept) in runs {
             let trial = recording.into_trial(scale, &search.planner.cues);
             search.learn(trial, || Ok(kept))?;
         }
 
         search.run(&mut lab, budget)?;
+        search.save_corpus()?;
         let searched = began.elapsed();
-        let Search { mut planner, coverage, findings, .. } = search;
+        let Search { planner, coverage, findings, .. } = search;
 
         // With a finding near its end, the search takes longer than its budget.
-        findings.iter().rev().for_each(|finding| planner.corpus.add_failure(&finding.spec));
         let time = self.shrink.unwrap_or(budget.left().max(self.time_for_shrinking()));
         let defects = defects::of(findings, self, &mut lab, &folder, Budget::of(time))?;
-
-        if !self.fresh {
-            planner.corpus.save(&corpus_file)?;
-        }
 
         let report = SearchReport {
             system: planner.space.base().system.to_string(),
@@ -131,9 +129,8 @@ impl Exploration<'_> {
             seed,
             seconds: searched.as_secs_f64(),
             side_by_side: lab.width(),
-            without: self.without.to_vec(),
+            without,
             interrupted: interrupt::requested(),
-            measuring_runs,
             measurements,
             outlook: coverage.outlook(&planner),
             coverage,
@@ -142,6 +139,14 @@ impl Exploration<'_> {
         };
         report.save(&folder)?;
         Ok(report)
+    }
+
+    /// Returns the mechanisms that are not used, in their order.
+    fn switched_off(&self, space: &SearchSpace) -> Vec<Mechanism> {
+        // Episodes choose their own times.
+        let episodes = space.has_given_fault_times().then_some(Mechanism::Episodes);
+        let all: BTreeSet<Mechanism> = self.without.iter().copied().chain(episodes).collect();
+        all.into_iter().collect()
     }
 
     /// Returns the part of the budget that is kept for shrinking, once there is a finding.

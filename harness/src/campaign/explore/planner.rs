@@ -32,7 +32,7 @@ const VARIATION_EVERY: u32 = 4;
 const USUAL_EVERY: u32 = 12;
 
 /// A part of the search that can be switched off.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Mechanism {
     /// Other workloads, nodes, rates, keys, sizes and parameters than the usual ones
@@ -54,8 +54,10 @@ pub(super) struct Planner {
     pub(super) cues: Cues,
     pub(super) corpus: Corpus,
     without: Vec<Mechanism>,
-    /// The length of a run.
+    /// The length of a run with episodes.
     length: Duration,
+    /// The limit for the length of a run with the usual faults.
+    longest: Duration,
     /// Tests that failed in earlier searches, and have not been run again.
     failures: Vec<TestSpec>,
     rng: ChaCha8Rng,
@@ -73,7 +75,7 @@ impl Planner {
         let is_real = space.backend == BackendKind::Processes;
         let [shortest, most] = if is_real { REAL_LENGTHS } else { SIMULATED_LENGTHS };
         let length = (RECOVERIES * (scale.election + scale.restart)).clamp(shortest, most);
-        let length = if is_real { length.min(longest) } else { length };
+        let longest = if is_real { Duration::from_secs(longest.as_secs().max(1)) } else { Duration::MAX };
 
         let mut cues = Cues::default();
         if is_real && space.fewest_nodes() > 1 && !without.contains(&Mechanism::Cues) {
@@ -84,7 +86,8 @@ impl Planner {
         let failures = corpus.failures.iter().rev().filter(|test| test.fits(&space));
         Planner {
             failures: failures.map(|test| test.to_spec(&space)).collect(),
-            length: space.given_time().unwrap_or(Duration::from_secs(length.as_secs().max(1))),
+            length: space.given_time().unwrap_or(Duration::from_secs(length.as_secs()).min(longest)),
+            longest: space.given_time().unwrap_or(longest),
             rng: ChaCha8Rng::seed_from_u64(space.base().seed),
             without: without.to_vec(),
             space,
@@ -151,7 +154,8 @@ impl Planner {
         // A failure detector is judged by long kills that come alone, which only the usual faults provide.
         let detects_failures = spec.workload_info().is_some_and(|info| info.detection_time(spec.nodes).is_some());
         if is_usual || detects_failures || !self.uses(Mechanism::Episodes) {
-            return self.with_usual_faults(spec);
+            let longest = SignedDuration::try_from(self.longest).unwrap_or(spec.time);
+            return self.with_usual_faults(TestSpec { time: spec.time.min(longest), ..spec });
         }
 
         spec.time = SignedDuration::try_from(self.length).unwrap_or(spec.time);

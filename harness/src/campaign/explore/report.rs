@@ -27,8 +27,6 @@ pub(crate) struct SearchReport {
     pub(super) side_by_side: usize,
     pub(super) without: Vec<Mechanism>,
     pub(super) interrupted: bool,
-    /// The number of runs that only measured the system.
-    pub(super) measuring_runs: u64,
     pub(super) measurements: Measurements,
     pub(super) defects: Vec<Defect>,
     pub(super) coverage: Coverage,
@@ -39,12 +37,12 @@ pub(crate) struct SearchReport {
 impl SearchReport {
     /// Returns the reason why the search says nothing although it has found no defect, if so.
     pub(super) fn doubt(&self) -> Option<&'static str> {
-        let attempted = self.coverage.runs + self.coverage.failed_starts();
+        let drawn = self.coverage.runs - self.coverage.measuring_runs + self.coverage.failed_starts();
         if self.interrupted {
             Some("the search was interrupted")
-        } else if self.coverage.runs <= self.measuring_runs && self.coverage.errors.is_empty() {
+        } else if drawn == 0 {
             Some("the budget was too short for any run beyond the measurements")
-        } else if 2 * self.coverage.checked_runs() <= attempted || self.coverage.faults.is_empty() {
+        } else if 2 * self.coverage.runs_with_faults <= drawn {
             Some("most runs could not be checked, or had no fault")
         } else {
             None

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
 
 use super::coverage::Coverage;
 use super::finding::Finding;
@@ -14,7 +16,7 @@ use super::{Exploration, Progress};
 use crate::campaign::clusters::{self, Campaign, Job};
 use crate::campaign::trials::{self, Budget};
 use crate::console::exit::Failure;
-use crate::run::FinishedRun;
+use crate::run::{FinishedRun, sim};
 use crate::spec::TestSpec;
 use crate::store::RunFolder;
 
@@ -23,6 +25,8 @@ use crate::store::RunFolder;
 const BATCH: u64 = 32;
 /// So many tests with a number of nodes must fail to start, and none succeed, before that number is given up.
 const MAX_FAILED_STARTS: u32 = 2;
+/// The corpus is saved so often, and with each finding. A search that is killed loses no more.
+const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A search that is under way.
 pub(super) struct Search<'a> {
@@ -32,17 +36,26 @@ pub(super) struct Search<'a> {
     pub(super) findings: Vec<Finding>,
     /// The folder for runs that are kept.
     store: &'a Path,
+    /// The file of the corpus, unless that is not kept.
+    corpus_file: Option<PathBuf>,
+    saved: Instant,
     began: Instant,
     /// The time for the search once it has found something. The rest is for shrinking.
     with_findings: Budget,
     /// The number of tests that are left to be drawn.
     runs_left: u64,
-    /// The tests that could not be run, by their number of nodes.
+    /// The tests whose clusters did not start, by their number of nodes.
     failed_starts: BTreeMap<usize, u32>,
 }
 
 impl<'a> Search<'a> {
-    pub(super) fn new(settings: &'a Exploration<'a>, planner: Planner, store: &'a Path, began: Instant) -> Search<'a> {
+    pub(super) fn new(
+        settings: &'a Exploration<'a>,
+        planner: Planner,
+        store: &'a Path,
+        corpus_file: Option<PathBuf>,
+        began: Instant,
+    ) -> Search<'a> {
         let with_findings = settings.budget.saturating_sub(settings.time_for_shrinking());
         Search {
             settings,
@@ -50,6 +63,8 @@ impl<'a> Search<'a> {
             coverage: Coverage::default(),
             findings: Vec::new(),
             store,
+            corpus_file,
+            saved: began,
             began,
             with_findings: Budget::of(with_findings.saturating_sub(began.elapsed())),
             runs_left: settings.runs.unwrap_or(u64::MAX),
@@ -110,10 +125,24 @@ impl<'a> Search<'a> {
 
         if let Some(symptom) = new.first() {
             (self.settings.on_progress)(Progress::Found { symptom, workload: &trial.spec.workload });
-            self.findings.push(Finding::new(new, trial, keep()?, self.coverage.runs, self.began.elapsed()));
+            let after = self.began.elapsed();
+
+            // A simulated run is repeated, to write its folder.
+            let folder = match keep()? {
+                Some(folder) => folder,
+                None => sim::run(&trial.spec)?.save(&trial.spec, Timestamp::now(), self.store)?.folder,
+            };
+
+            self.planner.corpus.add_failure(&trial.spec);
+            self.save_corpus()?;
+            self.findings.push(Finding::new(new, trial, folder, self.coverage.runs, after));
         } else if let Some(symptom) = trial.symptoms.first() {
             let same = self.findings.iter_mut().filter(|finding| finding.symptoms.contains(symptom));
             same.for_each(|finding| finding.runs += 1);
+        }
+
+        if self.saved.elapsed() > SAVE_INTERVAL {
+            self.save_corpus()?;
         }
 
         let features = self.planner.corpus.features();
@@ -125,13 +154,18 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
+    pub(super) fn save_corpus(&mut self) -> anyhow::Result<()> {
+        self.saved = Instant::now();
+        self.corpus_file.iter().try_for_each(|file| self.planner.corpus.save(file))
+    }
+
     /// Counts a test that could not be run. That ends the search only if most cannot.
     fn fail(&mut self, spec: &TestSpec, failure: Failure) -> Result<(), Failure> {
         tracing::info!("{} could not be run: {failure}", spec.name());
         self.coverage.add_error(&failure);
 
         let failed = self.failed_starts.entry(spec.nodes).or_default();
-        *failed += 1;
+        *failed += u32::from(matches!(failure, Failure::Harness(_)));
 
         let space = &mut self.planner.space;
         let is_hopeless = *failed >= MAX_FAILED_STARTS && !self.coverage.nodes.contains_key(&spec.nodes);

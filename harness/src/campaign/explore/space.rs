@@ -85,6 +85,9 @@ impl SearchSpace {
 
         space.choose_workloads()?;
         space.choose_faults()?;
+
+        // An option that no run could have is refused now, and not by each run.
+        space.with_overrides(space.plain_test()).resolve(backend)?;
         Ok(space)
     }
 
@@ -308,6 +311,12 @@ impl SearchSpace {
     /// Returns the length of all runs, if the user has given one.
     pub(super) fn given_time(&self) -> Option<Duration> {
         self.request.overrides.given_time().map(SignedDuration::unsigned_abs)
+    }
+
+    /// Returns true if the user has set the duration of faults, or the pause between them.
+    pub(super) fn has_given_fault_times(&self) -> bool {
+        let given = self.with_overrides(TestSpec { fault_gap: None, fault_hold: None, ..self.base().clone() });
+        given.fault_gap.is_some() || given.fault_hold.is_some()
     }
 
     /// Returns true if only the faults vary.

@@ -6,7 +6,7 @@ use std::fmt::Display;
 use super::SearchReport;
 use super::defects::{Defect, Sign};
 use crate::console::names::{counted, quoted};
-use crate::nemesis::Repeat;
+use crate::nemesis::{Repeat, Step};
 
 /// The most names in one line of the summary. The JSON has all.
 const MAX_NAMES: usize = 8;
@@ -59,10 +59,11 @@ impl SearchReport {
         let SearchReport { coverage, outlook, .. } = self;
         let mut lines = vec![
             format!(
-                "covered: {}, {} successful operations, {} that began at {}",
+                "covered: {}, {} successful operations, {}, of which {} began at {}",
                 counted(coverage.workloads.len(), "workload"),
                 coverage.operations,
-                counted(coverage.cues.values().sum::<u64>(), "fault"),
+                counted(coverage.faults.values().sum::<u64>(), "fault"),
+                coverage.cues.values().sum::<u64>(),
                 counted(coverage.cues.len(), "cue"),
             ),
             format!("  faults: {}", counts(&coverage.faults)),
@@ -126,7 +127,9 @@ impl SearchReport {
 
         let Some(small) = small else {
             let real = if self.simulated { "" } else { " --real" };
-            lines.push(format!("  not shrunk in the time; try: grudge shrink {}{real}", quoted(&first.run)));
+            let advice = format!("grudge shrink {}{real}", quoted(&first.run));
+            lines.push(format!("  no smaller test has shown it in the time for shrinking; try: {advice}"));
+            lines.extend((number > 1).then(|| "  it may be a further sign of an earlier defect".to_owned()));
             return lines;
         };
 
@@ -142,7 +145,7 @@ impl SearchReport {
             small.spec.time
         ));
         lines.extend(small.spec.parameters.iter().map(|(name, value)| format!("    with {name}={value}")));
-        lines.extend(small.spec.script.iter().enumerate().map(|(index, step)| format!("    {}. {step}", index + 1)));
+        lines.extend(small.spec.script.iter().enumerate().map(|(index, step)| step_line(index + 1, step)));
 
         if let Some(Repeat::Group { times, .. }) = small.spec.script.last().and_then(|step| step.repeat) {
             lines.push(format!("    all of that {times} times"));
@@ -151,10 +154,18 @@ impl SearchReport {
         if let Some(explanation) = &small.explanation {
             lines.push("  what had to happen:".to_owned());
             lines.extend(explanation.lines().into_iter().map(|line| format!("    {line}")));
+        } else {
+            lines.push(format!("  not explained in the time; try: grudge explain {}", quoted(&small.run)));
         }
         lines.push(format!("  report: {}/report.html", small.run));
         lines
     }
+}
+
+fn step_line(number: usize, step: &Step) -> String {
+    let limit = if step.until.is_some() { "at most " } else { "" };
+    let hold = step.hold.map(|hold| format!(", for {limit}{:.3} s", hold.as_secs_f64()));
+    format!("    {number}. {step}{}", hold.unwrap_or_default())
 }
 
 fn counts(counts: &BTreeMap<impl Display, u64>) -> String {

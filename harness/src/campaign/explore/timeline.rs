@@ -79,7 +79,8 @@ fn lane_cue(event: &LaneEvent) -> Option<Cue> {
         LaneKind::Leaderless => Some(role_cue(ObservedRole::Looking)),
         LaneKind::Unreachable => None,
         LaneKind::Failpoint => Failpoint::from_str(&event.text, false).ok().map(Cue::Point),
-        LaneKind::Log if event.is_omission() => None,
+        // An indented line continues the one before it, as in a stack trace.
+        LaneKind::Log if event.is_omission() || event.text.starts_with([' ', '\t']) => None,
         LaneKind::Log => log_template::of(&event.text).map(|text| Cue::Observed(Observation::Log(text.to_owned()))),
     }
 }

@@ -7,7 +7,7 @@ use grudge_checkers::history::{History, Kind, Process};
 use super::behaviour::Behaviour;
 use super::occasions::{self, Sample};
 use super::timeline::{self, Happening};
-use crate::campaign::symptom::Symptom;
+use crate::campaign::symptom::{self, Symptom};
 use crate::console::exit::Failure;
 use crate::nemesis::Schedule;
 use crate::nemesis::episodes::TimeScale;
@@ -87,13 +87,10 @@ impl Recording {
     }
 
     pub(super) fn into_trial(self, scale: TimeScale, cues: &Cues) -> Trial {
-        // Steps of a drawn script wait for cues that may not come, which is no flaw of the run.
-        let mut counted = self.judgements.iter().filter(|record| !record.finding && record.checker != "faults");
-        let doubt = counted.find_map(|record| Some(format!("{}: {}", record.checker, record.verdict.reason()?)));
         let symptoms = Symptom::all(&self.judgements, self.stall);
 
         Trial {
-            doubt: doubt.filter(|_| symptoms.is_empty()),
+            doubt: symptom::doubt(&self.judgements).filter(|_| symptoms.is_empty()),
             symptoms,
             behaviour: Behaviour::of(&self.timeline, &self.spec, &self.history, cues),
             samples: occasions::samples(&self.timeline, scale),

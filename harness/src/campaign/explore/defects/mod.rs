@@ -10,7 +10,6 @@ mod simulation;
 use std::path::Path;
 use std::time::Duration;
 
-use jiff::Timestamp;
 use serde::Serialize;
 
 use super::finding::Finding;
@@ -22,7 +21,6 @@ use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
 use crate::report::Results;
 use crate::report::explanation::{Explanation, Tries};
-use crate::run::sim;
 use crate::spec::TestSpec;
 use crate::store::{self, RunFolder};
 
@@ -86,7 +84,7 @@ pub(super) fn of(
     let count = findings.len();
 
     for (index, finding) in findings.into_iter().enumerate() {
-        let sign = Sign::of(&finding, folder)?;
+        let sign = Sign::of(&finding);
         if let Some(same) = find_same(&finding, &defects, lab, budget)? {
             defects[same].signs.push(sign);
             continue;
@@ -130,31 +128,28 @@ fn find_same(finding: &Finding, defects: &[Defect], lab: &Lab, budget: Budget) -
 }
 
 impl Sign {
-    /// Describes a finding. A simulated one is run again, to write its folder below `store`.
-    fn of(finding: &Finding, store: &Path) -> Result<Sign, Failure> {
-        let folder = match &finding.folder {
-            Some(folder) => folder.clone(),
-            None => sim::run(&finding.spec)?.save(&finding.spec, Timestamp::now(), store)?.folder,
-        };
-
-        Ok(Sign {
+    fn of(finding: &Finding) -> Sign {
+        Sign {
             symptoms: finding.symptoms.clone(),
             workload: finding.spec.workload.clone(),
             first_run: finding.number,
             seconds: finding.after.as_secs_f64(),
             runs: finding.runs,
-            run: store::relative(folder.path()),
-        })
+            run: store::relative(finding.folder.path()),
+        }
     }
 }
 
 impl SmallTest {
     fn write(
-        Reduction { spec, folder, tries, explanation }: Reduction,
+        Reduction { mut spec, folder, tries, explanation }: Reduction,
         file: &Path,
         lab: &Lab,
     ) -> Result<SmallTest, Failure> {
         let command = if matches!(lab, Lab::Simulation { .. }) { "sim" } else { "test" };
+
+        // It has few operations, and should be valid once the defect is mended.
+        spec.require.ok = spec.require.ok.min(1);
 
         // This also lays the programs of a bundled test beside the file.
         spec.write(file)?;

@@ -16,7 +16,7 @@ use crate::campaign::explore::finding::Finding;
 use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
 use crate::nemesis::schedule::RecordedFault;
-use crate::nemesis::{Step, episodes};
+use crate::nemesis::{Step, Trigger, episodes};
 use crate::report::Results;
 use crate::report::explanation::Tries;
 use crate::spec::TestSpec;
@@ -78,7 +78,7 @@ fn is_unreliable(tries: Tries) -> bool {
 
 /// Returns the last episodes before the violation one by one, the latest first, and then all of them together.
 fn suspects(finding: &Finding) -> Result<Vec<RepeatedTest>, Failure> {
-    let moment = finding.folder.as_ref().map(Results::read).transpose()?.and_then(|results| results.moment());
+    let moment = Results::read(&finding.folder)?.moment();
     let is_before = |fault: &&RecordedFault| moment.is_none_or(|moment| fault.start <= moment);
     let recorded: Vec<&RecordedFault> = finding.schedule.faults.iter().take_while(is_before).collect();
     let steps: Vec<Step> = recorded.iter().map(|fault| fault.as_drawn()).collect();
@@ -101,7 +101,13 @@ fn suspects(finding: &Finding) -> Result<Vec<RepeatedTest>, Failure> {
 
 /// Returns a test that repeats those faults of an episode that were injected, if any was.
 fn injected(spec: &TestSpec, episode: &[Step], recorded: &[&RecordedFault]) -> Option<RepeatedTest> {
-    let mut test = RepeatedTest { spec: plain(spec), steps: episode.to_vec(), times: 1 };
+    // A step at a fixed time, as a measuring run has it, could not be repeated.
+    let mut episode = episode.to_vec();
+    if let Trigger::At(time) = episode[0].when {
+        episode[0].when = Trigger::Calm(time);
+    }
+
+    let mut test = RepeatedTest { spec: plain(spec), steps: episode.clone(), times: 1 };
     for index in (0..episode.len()).rev().filter(|index| recorded[*index].done.is_none()) {
         test = test.without_step(index);
     }
