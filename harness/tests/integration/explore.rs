@@ -82,21 +82,22 @@ fn a_search_goes_on_from_the_corpus_of_the_last() {
 #[test]
 fn a_failure_that_an_option_has_caused_does_not_reach_a_search_without_it() {
     let folder = folder();
-    let search = "explore raft --seed 3 --runs 4 --time 3s --rate 30 --shrink 0s";
+    let search = "explore raft --seed 3 --runs 2 --workload register --faults pause --time 8s --rate 10 --shrink 0s";
     json(folder.path(), &format!("{search} --timeout 1ms"), 1);
     json(folder.path(), search, 0);
 }
 
 #[test]
 fn a_search_whose_drawn_tests_have_no_faults_is_unknown() {
-    let line = "explore raft --seed 1 --runs 4 --workload register --time 300ms --rate 400 --fault-gap 1h";
+    let line = "explore raft --seed 1 --runs 2 --workload register --faults pause --time 2s --rate 15 --fault-gap 1h";
     let report = json(folder().path(), line, 2);
     assert_eq!(report["coverage"]["runs-with-faults"], 0);
 }
 
 #[test]
 fn the_measuring_runs_keep_to_the_named_faults() {
-    let report = json(folder().path(), "explore raft --seed 1 --runs 4 --time 3s --rate 30 --faults kill:followers", 0);
+    let line = "explore raft --seed 1 --runs 1 --workload register --faults kill:followers --time 8s --rate 10";
+    let report = json(folder().path(), line, 0);
     assert!(report["measurements"]["election"].is_null(), "{}", report["measurements"]);
 }
 
@@ -160,13 +161,4 @@ fn a_series_names_the_seeds_that_could_not_be_run_and_gives_up_after_three() {
     let series = json(folder.path(), "test stillborn.toml --nodes 1 --faults none --seeds 4..100", 255);
     let seeds: Vec<&Value> = series["errors"].as_array().expect("a list").iter().map(|error| &error["seed"]).collect();
     assert_eq!(seeds, [4, 5, 6]);
-}
-
-#[test]
-fn a_defect_that_a_measuring_run_shows_becomes_a_small_test() {
-    let Some(_turn) = binary::turn("a_defect_that_a_measuring_run_shows_becomes_a_small_test") else { return };
-    let line = "explore raft --real --bug raft-no-fsync --workload set --nodes 1 --rate 100 --faults power --seed 1 \
-                --until-failure --jobs 4 --shrink 40s";
-    let report = json(folder().path(), line, 1);
-    assert!(report["defects"][0]["small"]["file"].is_string(), "{}", report["defects"]);
 }

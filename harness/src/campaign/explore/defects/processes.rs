@@ -125,3 +125,21 @@ fn injected(spec: &TestSpec, episode: &[Step], recorded: &[&RecordedFault]) -> O
 fn plain(spec: &TestSpec) -> TestSpec {
     TestSpec { script: Vec::new(), faults: Vec::new(), record_files: false, ..spec.clone() }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::sim;
+
+    #[test]
+    fn a_step_at_a_fixed_time_becomes_one_that_can_be_repeated() {
+        let text = "system = 'raft'\nnodes = 3\nrate = 5.0\ntime = '1s'\nseed = 1\n\
+                    [[script]]\nwhen = { at = '200ms' }\nfault = { kill = 'leader' }\nhold = '200ms'";
+        let spec: TestSpec = toml::from_str(text).expect("a test");
+        let schedule = sim::run(&spec).expect("it runs").schedule;
+
+        let test = injected(&spec, &spec.script, &[&schedule.faults[0]]).expect("its fault was injected");
+        assert!(test.times > 1);
+        assert_eq!(test.steps[0].calm(), Some(Duration::from_millis(200)));
+    }
+}
