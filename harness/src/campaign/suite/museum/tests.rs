@@ -1,3 +1,4 @@
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -63,4 +64,15 @@ fn the_page_has_the_counts_of_the_runs() {
     let report = report(&["control", "run-new2"]);
     let page = page::markdown(report.museum.as_ref().expect("it has a museum"), &report);
     assert!(page.contains("| `grudge test etcd-14370` | 4 of 5 | 7 s | `--release 3.4.23` | 3 of 3 |"), "{page}");
+}
+
+#[test]
+fn the_page_says_what_a_search_has_found_without_the_script() {
+    let report = report(&["control"]);
+    let found = BTreeMap::from([("etcd-14370".to_owned(), 42)]);
+    let explored = Some(ExploredRows { minutes: 15, found, missed: BTreeSet::new() });
+    let museum = Museum { explored, ..report.museum.clone().expect("it has a museum") };
+
+    let page = page::markdown(&museum, &report);
+    assert!(page.contains("| clean | without script |") && page.contains("| 3 of 3 | 42 s |"), "{page}");
 }
