@@ -135,7 +135,7 @@ mod tests {
     fn a_step_at_a_fixed_time_becomes_one_that_can_be_repeated() {
         let text = "system = 'raft'\nnodes = 3\nrate = 5.0\ntime = '1s'\nseed = 1\n\
                     [[script]]\nwhen = { at = '200ms' }\nfault = { kill = 'leader' }\nhold = '200ms'";
-        let spec: TestSpec = toml::from_str(text).expect("a test");
+        let spec = TestSpec::parse(Path::new("test.toml"), text).expect("a test");
         let schedule = sim::run(&spec).expect("it runs").schedule;
 
         let test = injected(&spec, &spec.script, &[&schedule.faults[0]]).expect("its fault was injected");
