@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::clusters::{self, Campaign, Clusters, Job};
 use super::trials::Budget;
 use crate::console::exit::Failure;
-use crate::report::{Triage, terminal};
+use crate::report::Triage;
 use crate::run::FinishedRun;
 use crate::spec::TestSpec;
 use crate::store;
@@ -30,6 +30,7 @@ pub(crate) struct Series<'a> {
     /// The folder below which the runs that are not valid are kept.
     pub(crate) store: &'a Path,
     pub(crate) on_result: &'a dyn Fn(&SeriesRun),
+    pub(crate) on_error: &'a dyn Fn(&SeriesError),
     pub(crate) results: SeriesResults,
 }
 
@@ -44,8 +45,8 @@ pub(crate) struct SeriesResults {
 /// A seed that has no verdict, since the harness has failed.
 #[derive(Serialize)]
 pub(crate) struct SeriesError {
-    seed: u64,
-    error: String,
+    pub(crate) seed: u64,
+    pub(crate) error: String,
 }
 
 /// The result of one seed.
@@ -62,15 +63,14 @@ pub(crate) struct SeriesRun {
 impl Series<'_> {
     /// Runs the seeds, so many at a time. Ctrl-C ends the series early.
     pub(crate) fn run(mut self, jobs: usize) -> Result<SeriesResults, Failure> {
-        let scratch = self.store.join(format!(".running-{}", std::process::id()));
-        Clusters::new(scratch, Some(jobs)).run(&mut self, Budget::UNLIMITED)?;
+        Clusters::new(self.store, Some(jobs))?.run(&mut self, Budget::UNLIMITED)?;
         Ok(self.results)
     }
 }
 
 impl Campaign for Series<'_> {
     fn next(&mut self) -> Option<Job> {
-        let seed = self.seeds.next().filter(|_| self.results.errors_in_a_row < MAX_ERRORS_IN_A_ROW)?;
+        let seed = self.seeds.next()?;
         let spec = TestSpec { seed, ..self.spec.clone() };
         Some(Job { arguments: self.arguments.clone(), ..Job::new(spec, 0) })
     }
@@ -80,9 +80,14 @@ impl Campaign for Series<'_> {
             Ok(run) => run,
             Err(failure @ Failure::BadArguments(_)) => return Err(failure),
             Err(failure) => {
-                terminal::print_error(&format!("seed {} could not be run: {failure}", job.spec.seed));
-                self.results.errors.push(SeriesError { seed: job.spec.seed, error: failure.to_string() });
+                let error = SeriesError { seed: job.spec.seed, error: failure.to_string() };
+                (self.on_error)(&error);
+                self.results.errors.push(error);
+
                 self.results.errors_in_a_row += 1;
+                if self.results.errors_in_a_row == MAX_ERRORS_IN_A_ROW {
+                    self.seeds.start = self.seeds.end;
+                }
                 return Ok(());
             }
         };

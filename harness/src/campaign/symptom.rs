@@ -11,6 +11,8 @@ use crate::report::{CheckRecord, FailureClass, Triage};
 
 /// Checks whose violations are causes of what clients see, and so say more.
 const CAUSES: [&str; 3] = ["replicas", "processes", "logs"];
+/// Checks whose reasons quote the log of a node.
+const QUOTING: [&str; 2] = ["processes", "logs"];
 /// Words by which the line that explains a crash is known.
 const ALARMS: [&str; 5] = ["panic", "fatal", "assert", "exception", "error"];
 /// The most characters of a reason.
@@ -42,7 +44,7 @@ impl Symptom {
     fn of(record: &CheckRecord) -> Option<Symptom> {
         let Verdict::Invalid { witness } = &record.verdict else { return None };
 
-        let quotes_log = ["processes", "logs"].contains(&record.checker.as_str());
+        let quotes_log = QUOTING.contains(&record.checker.as_str());
         let is_alarm = |line: &&str| ALARMS.iter().any(|word| line.to_lowercase().contains(word));
         let logged = witness.reason.lines().find(is_alarm).filter(|_| quotes_log).and_then(log_template::of);
 
@@ -58,14 +60,22 @@ impl Symptom {
         Some(Symptom { check: record.checker.clone(), anomaly, reason })
     }
 
-    /// Returns true if its check is among those that have failed. One defect may give a check several anomalies.
+    /// Returns true if a run with these symptoms shows the same defect, as far as symptoms tell.
     pub(crate) fn is_among(&self, symptoms: &[Symptom]) -> bool {
-        symptoms.iter().any(|other| other.check == self.check)
+        // One defect may give a check several anomalies, but a crash with another message has another cause.
+        match QUOTING.contains(&self.check.as_str()) {
+            true => symptoms.contains(self),
+            false => symptoms.iter().any(|other| other.check == self.check),
+        }
     }
 }
 
-/// Returns the reason why the operations of a run without symptoms were not checked, if they were not.
-pub(crate) fn doubt(judgements: &[CheckRecord]) -> Option<String> {
+/// Returns the reason why the operations of a run were not checked, if they were not and it has no symptoms.
+pub(crate) fn doubt(judgements: &[CheckRecord], symptoms: &[Symptom]) -> Option<String> {
+    if !symptoms.is_empty() {
+        return None;
+    }
+
     // Steps of a drawn script wait for cues that may not come, which is no flaw of the run.
     let mut counted = judgements.iter().filter(|record| !record.finding && record.checker != "faults");
     counted.find_map(|record| Some(format!("{}: {}", record.checker, record.verdict.reason()?)))
@@ -81,5 +91,26 @@ impl fmt::Display for Symptom {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.check)?;
         self.anomaly.iter().filter(|anomaly| **anomaly != self.check).try_for_each(|anomaly| write!(f, ": {anomaly}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn symptom(check: &str, anomaly: &str) -> Symptom {
+        Symptom { check: check.to_owned(), anomaly: Some(anomaly.to_owned()), reason: String::new() }
+    }
+
+    #[test]
+    fn a_crash_with_another_message_is_another_defect() {
+        let closed = symptom("processes", "exited: tx closed");
+        assert!(closed.is_among(&[symptom("processes", "exited: tx closed")]));
+        assert!(!closed.is_among(&[symptom("processes", "exited: out of range")]));
+    }
+
+    #[test]
+    fn another_anomaly_of_a_history_is_the_same_defect() {
+        assert!(symptom("set-full", "lost").is_among(&[symptom("set-full", "stale")]));
     }
 }

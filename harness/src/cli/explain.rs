@@ -71,7 +71,7 @@ pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
         explain::in_simulation(&spec, symptom, jobs.unwrap_or_else(trials::all_cores), budget)?
     } else {
         let store = folder.path().join("tries");
-        let clusters = &mut Clusters::new(store.join("running"), jobs);
+        let clusters = &mut Clusters::new(folder.path(), jobs)?;
         let attempts = needs::Attempts { symptom, tries: args.tries, clusters, budget, store: &store };
         needs::of_run(&spec, &Schedule::read(&folder.schedule())?, attempts)?
     };

@@ -12,7 +12,7 @@ use super::firewall_args::FirewallArgs;
 use super::heading;
 use super::hosts_args::HostsArgs;
 use super::spec_args::SpecArgs;
-use crate::campaign::series::{Series, SeriesResults, SeriesRun};
+use crate::campaign::series::{Series, SeriesError, SeriesResults, SeriesRun};
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::names::counted;
@@ -103,6 +103,9 @@ fn run_series(args: &TestArgs, spec: &TestSpec, deployment: &Deployment) -> Resu
             // With --json, standard output has nothing but the summary.
             let text = terminal::escaped(&result_line(run));
             status.above(|| if args.json { terminal::print_status(&text) } else { terminal::print(&text) });
+        },
+        on_error: &|SeriesError { seed, error }| {
+            status.above(|| terminal::print_error(&format!("seed {seed} could not be run: {error}")));
         },
         results: SeriesResults::default(),
     };

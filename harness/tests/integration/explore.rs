@@ -40,8 +40,8 @@ fn a_planted_bug_becomes_a_small_test_that_fails() {
 #[test]
 fn the_explanation_of_a_stale_read_names_a_step_during_the_partition() {
     let folder = folder();
-    let script = "system = 'raft'\nbugs = ['raft-stale-read']\nnodes = 3\nconcurrency = 30\nkeys = 1\n\
-                  rate = 60.0\ntime = '3s'\nseed = 1\n\
+    let script = "system = 'raft'\nbugs = ['raft-stale-read']\nnodes = 3\nconcurrency = 12\nkeys = 1\n\
+                  rate = 40.0\ntime = '1500ms'\nseed = 1\n\
                   [[script]]\nwhen = { at = '200ms' }\nfault = { partition = 'leader' }";
     fs::write(folder.path().join("stale.toml"), script).expect("it is written");
     json(folder.path(), "sim stale.toml", 1);
@@ -154,11 +154,28 @@ fn a_series_runs_each_of_its_seeds() {
 fn a_series_names_the_seeds_that_could_not_be_run_and_gives_up_after_three() {
     let Some(_turn) = binary::turn("a_series_names_the_seeds_that_could_not_be_run") else { return };
     let folder = folder();
-    let system = "name = 'stillborn'\ncommand = ['false']\nclient-port = 8000\n\
-                  [http]\nread = { request = 'GET /{key}' }\nwrite = { request = 'PUT /{key}', body = '{value}' }";
-    fs::write(folder.path().join("stillborn.toml"), system).expect("it is written");
+    write_stillborn_system(folder.path());
 
     let series = json(folder.path(), "test stillborn.toml --nodes 1 --faults none --seeds 4..100", 255);
     let seeds: Vec<&Value> = series["errors"].as_array().expect("a list").iter().map(|error| &error["seed"]).collect();
     assert_eq!(seeds, [4, 5, 6]);
+}
+
+#[test]
+fn a_search_tries_its_first_cluster_twice() {
+    let Some(_turn) = binary::turn("a_search_tries_its_first_cluster_twice") else { return };
+    let folder = folder();
+    write_stillborn_system(folder.path());
+
+    let line = "explore stillborn.toml --nodes 1 --faults pause --jobs 1";
+    let output = binary::command(folder.path(), line).output().expect("grudge starts");
+    let retries = printed(&output).matches("is tried again").count();
+    assert_eq!((output.status.code(), retries), (Some(255), 1), "{}", printed(&output));
+}
+
+/// Writes `stillborn.toml`, a system whose nodes end at once.
+fn write_stillborn_system(folder: &Path) {
+    let system = "name = 'stillborn'\ncommand = ['false']\nclient-port = 8000\n\
+                  [http]\nread = { request = 'GET /{key}' }\nwrite = { request = 'PUT /{key}', body = '{value}' }";
+    fs::write(folder.join("stillborn.toml"), system).expect("it is written");
 }

@@ -1,6 +1,7 @@
 //! Runs on real processes side by side, each as a `grudge test` process that ends when this one does.
 
 mod load;
+mod scratch;
 
 use std::fs::{self, File};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -21,6 +22,7 @@ use crate::run::{FinishedRun, subprocess};
 use crate::spec::{self, TestSpec};
 use crate::store::{self, RunFolder};
 use load::MachineLoad;
+use scratch::Scratch;
 
 /// Interval between two looks at the processes.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -65,8 +67,7 @@ impl Job {
 
 /// The clusters of this machine.
 pub(crate) struct Clusters {
-    /// The folder for runs that are under way.
-    scratch: PathBuf,
+    scratch: Scratch,
     /// The number of runs at a time; as many as the machine carries if absent.
     jobs: Option<usize>,
     load: MachineLoad,
@@ -75,6 +76,15 @@ pub(crate) struct Clusters {
     overhead: Duration,
     /// The most runs that were under way at a time.
     pub(crate) widest: usize,
+}
+
+/// What a campaign has to be run next.
+enum Offer {
+    Job(Box<Job>),
+    /// It has no test for now.
+    None,
+    /// Its tests are too long for the rest of the budget.
+    TooLong,
 }
 
 struct RunningJob {
@@ -87,8 +97,10 @@ struct RunningJob {
 }
 
 impl Clusters {
-    pub(crate) fn new(scratch: PathBuf, jobs: Option<usize>) -> Clusters {
-        Clusters { scratch, jobs, load: MachineLoad::new(), started: 0, overhead: Duration::ZERO, widest: 0 }
+    /// Prepares for runs, which have their folders below `store` while they are under way.
+    pub(crate) fn new(store: &Path, jobs: Option<usize>) -> anyhow::Result<Clusters> {
+        let scratch = Scratch::create(store)?;
+        Ok(Clusters { scratch, jobs, load: MachineLoad::new(), started: 0, overhead: Duration::ZERO, widest: 0 })
     }
 
     /// Runs the tests of a campaign, as long as they can be expected to end within the budget.
@@ -102,18 +114,13 @@ impl Clusters {
                 running.iter_mut().for_each(RunningJob::interrupt);
             }
 
-            if !is_over && self.has_room(running.len()) {
-                let mut skipped = 0;
-                while let Some(job) = has_time.then(|| campaign.next()).flatten() {
-                    if budget.fits(spec::to_std(job.spec.time) + self.overhead) {
-                        running.push(self.start(job)?);
-                        self.widest = self.widest.max(running.len());
-                        break;
-                    }
-
-                    skipped += 1;
-                    has_time = skipped < MAX_SKIPPED;
+            if !is_over && has_time && self.has_room(running.len()) {
+                match self.next_that_fits(campaign, budget) {
+                    Offer::Job(job) => running.push(self.start(*job)?),
+                    Offer::None => {}
+                    Offer::TooLong => has_time = false,
                 }
+                self.widest = self.widest.max(running.len());
             }
 
             if running.is_empty() {
@@ -130,6 +137,17 @@ impl Clusters {
         }
     }
 
+    /// Skips the tests of a campaign that would not end within the budget.
+    fn next_that_fits(&self, campaign: &mut dyn Campaign, budget: Budget) -> Offer {
+        for _ in 0..MAX_SKIPPED {
+            let Some(job) = campaign.next() else { return Offer::None };
+            if budget.fits(spec::to_std(job.spec.time) + self.overhead) {
+                return Offer::Job(Box::new(job));
+            }
+        }
+        Offer::TooLong
+    }
+
     fn has_room(&mut self, running: usize) -> bool {
         match self.jobs {
             Some(jobs) => running < jobs,
@@ -139,7 +157,7 @@ impl Clusters {
 
     fn start(&mut self, job: Job) -> Result<RunningJob, Failure> {
         self.started += 1;
-        let store = self.scratch.join(self.started.to_string());
+        let store = self.scratch.path().join(self.started.to_string());
         let mut command = subprocess::command(&job.spec, &store)?;
 
         let create = |name: &str| {
@@ -217,9 +235,6 @@ impl Drop for RunningJob {
         if let Err(error) = fs::remove_dir_all(&self.store) {
             tracing::warn!("cannot remove {}: {error}", self.store.display());
         }
-
-        // That succeeds with the last of the runs.
-        let _ = self.store.parent().map(fs::remove_dir);
     }
 }
 

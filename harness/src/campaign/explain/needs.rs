@@ -181,7 +181,7 @@ impl Campaign for Round<'_> {
         let has_failed = self.symptom.is_among(&symptoms);
 
         // Nor is a run that was not checked to its end: it would make the part that it lacks look needed.
-        let is_unchecked = symptoms.is_empty() && symptom::doubt(judgements).is_some();
+        let is_unchecked = symptom::doubt(judgements, &symptoms).is_some();
         if !has_failed && (is_unchecked || interrupt::requested()) {
             return Ok(());
         }

@@ -66,8 +66,11 @@ impl Corpus {
     /// The options that shape its tests are part of the name. Otherwise a search with `--timeout 1ms` would leave
     /// failing tests for all later ones.
     pub(super) fn path(folder: &Path, space: &SearchSpace, without: &[Mechanism]) -> Result<PathBuf> {
-        let given = DrawnTest::without_script(&TestSpec { seed: 0, ..space.base().clone() });
-        let options = serde_json::to_vec(&(given, space.is_fixed(), without)).context("cannot name the corpus")?;
+        let base = space.base();
+        let given = DrawnTest::without_script(&TestSpec { seed: 0, ..base.clone() });
+        let times = (base.ttl, base.recovery, base.fault_gap, base.fault_hold);
+        let options =
+            serde_json::to_vec(&(given, times, space.is_fixed(), without)).context("cannot name the corpus")?;
         Ok(folder.join(format!("corpus-{:08x}.json", crc32fast::hash(&options))))
     }
 

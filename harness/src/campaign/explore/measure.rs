@@ -71,12 +71,21 @@ impl Measurements {
 }
 
 /// The kinds of runs.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, PartialEq)]
 enum Probe {
     Healthy,
-    Restart,
-    /// With the index of its length.
-    Election(usize),
+    Restart {
+        crash: Fault,
+    },
+    /// A restart that shows the calls on files. Recording them slows it down, so it measures no time.
+    Recovery {
+        crash: Fault,
+    },
+    /// `attempt` is the index of its length.
+    Election {
+        deposition: Fault,
+        attempt: usize,
+    },
 }
 
 /// The measuring runs of a system, and their results.
@@ -101,16 +110,18 @@ impl<'a> Survey<'a> {
         let mut survey =
             Survey { space, store, probes, begun: 0, results: Vec::new(), lacking: Vec::new(), runs: Vec::new() };
 
+        let restart = crash(space).map(|crash| Probe::Restart { crash });
+        let election = deposition(space).map(|deposition| Probe::Election { deposition, attempt: 0 });
         for _ in 0..if space.backend == BackendKind::Simulation { SIMULATED_TRIES } else { REAL_TRIES } {
-            survey.probes.extend(crash(space).map(|_| Probe::Restart));
-            survey.probes.extend(deposition(space).map(|_| Probe::Election(0)));
+            survey.probes.extend(restart.iter().chain(&election).cloned());
         }
 
         match lab {
             Lab::Processes(clusters) => clusters.run(&mut survey, Budget::UNLIMITED)?,
             Lab::Simulation { .. } => {
-                while let Some(&probe) = survey.probes.get(survey.begun) {
-                    survey.read(probe, Recording::simulate(survey.test(probe))?, None);
+                while let Some(probe) = survey.probes.get(survey.begun).cloned() {
+                    let run = Recording::simulate(survey.test(&probe))?;
+                    survey.read(probe, run, None);
                     survey.begun += 1;
                 }
             }
@@ -118,18 +129,15 @@ impl<'a> Survey<'a> {
         Ok(survey)
     }
 
-    fn test(&self, probe: Probe) -> TestSpec {
+    fn test(&self, probe: &Probe) -> TestSpec {
+        let step = |fault: &Fault, hold| Step::new(Trigger::At(FAULT_BEGINS), fault.clone(), hold);
         let (time, script) = match probe {
             Probe::Healthy => (SHORT_RUN, Vec::new()),
-            Probe::Restart => {
-                let step = |fault| Step::new(Trigger::At(FAULT_BEGINS), fault, SHORT_RUN / 2);
-                (SHORT_RUN, Vec::from_iter(crash(self.space).map(step)))
-            }
-            Probe::Election(attempt) => {
+            Probe::Restart { crash } | Probe::Recovery { crash } => (SHORT_RUN, vec![step(crash, SHORT_RUN / 2)]),
+            Probe::Election { deposition, attempt } => {
                 let until = Some(Trigger::Leader { nth: 1, then: Duration::ZERO });
-                let time = ELECTION_RUNS[attempt];
-                let step = |fault| Step { until, ..Step::new(Trigger::At(FAULT_BEGINS), fault, time) };
-                (time, Vec::from_iter(deposition(self.space).map(step)))
+                let time = ELECTION_RUNS[*attempt];
+                (time, vec![Step { until, ..step(deposition, time) }])
             }
         };
 
@@ -137,7 +145,7 @@ impl<'a> Survey<'a> {
         let plain = self.space.plain_test();
 
         // A few hundred operations would be over before the first snapshot.
-        let is_cheap = probe == Probe::Healthy && self.space.backend == BackendKind::Simulation;
+        let is_cheap = *probe == Probe::Healthy && self.space.backend == BackendKind::Simulation;
         let seed = plain.seed.wrapping_add(self.begun as u64);
         TestSpec { time: if is_cheap { time * 6 } else { time }, script, seed, ..plain }
     }
@@ -161,16 +169,22 @@ impl<'a> Survey<'a> {
     fn read(&mut self, probe: Probe, run: Recording, folder: Option<RunFolder>) {
         let mut result = Measurements::default();
         match probe {
-            Probe::Healthy => result.snapshot_every = snapshot_interval(&run),
-            Probe::Restart => {
+            Probe::Healthy => {
+                result.snapshot_every = snapshot_interval(&run);
+
+                let shows_files = run.timeline.iter().any(|it| matches!(it.what, What::Cue(Cue::File(..))));
+                self.probes.extend(crash(self.space).filter(|_| shows_files).map(|crash| Probe::Recovery { crash }));
+            }
+            Probe::Recovery { .. } => {}
+            Probe::Restart { .. } => {
                 result.start = restart(&run).map(|(began, accepted)| (accepted - began).as_secs_f64());
                 result.catch_up = catch_up(&run).map(|time| time.as_secs_f64());
             }
-            Probe::Election(attempt) => {
+            Probe::Election { deposition, attempt } => {
                 // An interruption heals the fault, too.
                 result.election = election(&run).filter(|_| !interrupt::requested());
 
-                let longer = Probe::Election(attempt + 1);
+                let longer = Probe::Election { deposition, attempt: attempt + 1 };
                 if result.election.is_none() && attempt + 1 < ELECTION_RUNS.len() && !self.probes.contains(&longer) {
                     self.probes.push(longer);
                 }
@@ -184,8 +198,8 @@ impl<'a> Survey<'a> {
 
 impl Campaign for Survey<'_> {
     fn next(&mut self) -> Option<Job> {
-        let probe = *self.probes.get(self.begun)?;
-        let job = Job::new(self.test(probe), self.begun);
+        let probe = self.probes.get(self.begun)?.clone();
+        let job = Job::new(self.test(&probe), self.begun);
         self.begun += 1;
 
         // With `all`, the run names the faults that the machine lacks. None is due before it ends.
@@ -194,14 +208,21 @@ impl Campaign for Survey<'_> {
                 let spec = TestSpec { record_files: true, ..job.spec };
                 Job { spec, arguments: ["--faults", "all", "--fault-gap", "1h"].map(str::to_owned).into(), ..job }
             }
+            Probe::Recovery { .. } => Job { spec: TestSpec { record_files: true, ..job.spec }, ..job },
             _ => job,
         })
     }
 
     fn absorb(&mut self, job: Job, outcome: Result<FinishedRun, Failure>) -> Result<(), Failure> {
-        let probe = self.probes[job.label];
+        let probe = self.probes[job.label].clone();
         let run = match outcome {
             Ok(run) => run,
+            // One cluster in many fails to start, which must not cost a night's search.
+            Err(failure @ Failure::Harness(_)) if job.label == 0 && !interrupt::requested() => {
+                tracing::warn!("the first cluster could not be run, and is tried again: {failure}");
+                self.probes.push(probe);
+                return Ok(());
+            }
             Err(failure) if probe == Probe::Healthy => return Err(failure),
             // The machine may lack its fault.
             Err(failure) => {

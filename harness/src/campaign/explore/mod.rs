@@ -94,7 +94,7 @@ impl Exploration<'_> {
 
         let mut lab = match self.backend {
             BackendKind::Simulation => Lab::Simulation { jobs: self.jobs.unwrap_or_else(trials::all_cores) },
-            _ => Lab::Processes(Box::new(Clusters::new(folder.join("running"), self.jobs))),
+            _ => Lab::Processes(Box::new(Clusters::new(&family, self.jobs)?)),
         };
 
         let survey = Survey::take(&space, &mut lab, &folder)?;

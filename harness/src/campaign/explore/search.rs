@@ -115,6 +115,7 @@ impl<'a> Search<'a> {
         keep: impl FnOnce() -> anyhow::Result<Option<RunFolder>>,
     ) -> Result<(), Failure> {
         self.planner.learn(&trial.samples);
+        self.planner.cues.count_crashes(&trial.schedule, trial.spec.time.unsigned_abs());
 
         // Variations of a failing test would mostly fail again, and crowd out the search for other defects.
         let is_new = trial.symptoms.is_empty() && self.planner.corpus.absorb(&trial);

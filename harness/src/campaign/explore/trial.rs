@@ -90,7 +90,7 @@ impl Recording {
         let symptoms = Symptom::all(&self.judgements, self.stall);
 
         Trial {
-            doubt: symptom::doubt(&self.judgements).filter(|_| symptoms.is_empty()),
+            doubt: symptom::doubt(&self.judgements, &symptoms),
             symptoms,
             behaviour: Behaviour::of(&self.timeline, &self.spec, &self.history, cues),
             samples: occasions::samples(&self.timeline, scale),

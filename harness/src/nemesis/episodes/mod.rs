@@ -5,6 +5,7 @@
 //! clusters get into trouble; none is made for a particular defect.
 
 mod approach;
+mod crash_points;
 pub(crate) mod cues;
 mod forms;
 mod patterns;

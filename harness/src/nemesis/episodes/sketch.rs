@@ -40,6 +40,12 @@ impl Wait {
     pub(super) fn has_node(&self) -> bool {
         self.when.fires_at_node()
     }
+
+    /// Keeps the calm of a timed opening, and then waits so long for a trigger.
+    fn and_then(self, when: Trigger, patience: Duration) -> Wait {
+        let gap = if let Trigger::Calm(gap) = self.when { Some(gap) } else { None };
+        Wait { when, gap, within: Some(patience) }
+    }
 }
 
 impl From<Trigger> for Wait {
@@ -122,8 +128,15 @@ impl<'a> Sketch<'a> {
     /// Draws an opening that waits so long for a cue of an occasion, if there is one.
     pub(super) fn opening_at(&mut self, occasion: Occasion, patience: Duration) -> Wait {
         let timed = self.timed_opening();
-        let gap = if let Trigger::Calm(gap) = timed.when { Some(gap) } else { None };
-        self.cue(occasion, None).map_or(timed, |when| Wait { when, gap, within: Some(patience) })
+        match self.cue(occasion, None) {
+            Some(when) => timed.and_then(when, patience),
+            None => timed,
+        }
+    }
+
+    /// Draws an opening that waits so long for a trigger.
+    pub(super) fn opening_with(&mut self, when: Trigger, patience: Duration) -> Wait {
+        self.timed_opening().and_then(when, patience)
     }
 
     pub(super) fn timed_opening(&mut self) -> Wait {
@@ -141,6 +154,11 @@ impl<'a> Sketch<'a> {
             let unit = if occasion == Occasion::Restart { self.recovery() } else { self.palette.scale.election };
             return Trigger::Previous(delay + self.time(unit, 5, 200)).into();
         };
+        self.wait_for(when, delay)
+    }
+
+    /// Waits for a trigger that is due during an election or a recovery that begins after `delay`.
+    pub(super) fn wait_for(&self, when: Trigger, delay: Duration) -> Wait {
         Wait { when, gap: None, within: Some(delay + self.palette.scale.election + self.recovery()) }
     }
 
@@ -222,7 +240,8 @@ impl<'a> Sketch<'a> {
         })
     }
 
-    fn outage_among(&mut self, fits: impl Fn(FaultKind) -> bool) -> Option<FaultKind> {
+    /// Draws a kind of outage that fits, if the palette has one.
+    pub(super) fn outage_among(&mut self, fits: impl Fn(FaultKind) -> bool) -> Option<FaultKind> {
         let kinds: Vec<_> = OUTAGES.into_iter().filter(|(kind, _)| self.has(*kind) && fits(*kind)).collect();
         let tempo = self.palette.tempo;
         kinds.choose_weighted(self.rng, |(_, weight)| weight.at(tempo)).ok().map(|(kind, _)| *kind)

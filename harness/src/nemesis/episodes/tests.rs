@@ -6,6 +6,8 @@ use super::cues::{Cue, Occasion};
 use super::*;
 use crate::cluster::{Observation, ObservedRole};
 use crate::fault::FaultKind;
+use crate::linux::disk::FileCall;
+use crate::nemesis::Schedule;
 
 const SCALE: TimeScale = TimeScale {
     election: Duration::from_millis(300),
@@ -64,6 +66,54 @@ fn every_drawn_step_is_valid_for_its_backend_and_cluster() {
             }
         }
     }
+}
+
+/// Returns cues with a rename that only a restart shows, among many lines of a log.
+fn cues_with_rename() -> (Cues, Cue) {
+    let rename = Cue::File(FileCall::Rename, "snapshot".to_owned());
+    let lines: Vec<Cue> = (0..50).map(|line| Cue::Observed(Observation::Log(format!("line {line}")))).collect();
+
+    let mut cues = Cues::default();
+    cues.learn(Occasion::Calm, &lines);
+    cues.learn(Occasion::Restart, lines.iter().chain([&rename]));
+    (cues, rename)
+}
+
+#[test]
+fn a_crash_point_follows_the_restart_that_leads_to_its_call() {
+    let faults = FaultSelector::all(BackendKind::Processes, None);
+    let (cues, rename) = cues_with_rename();
+
+    for seed in 0..100 {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let mut sketch = Sketch::new(palette(&faults, 1, BackendKind::Processes, &cues), &mut rng);
+        crash_points::crash_point(&mut sketch);
+
+        let [restart, crash] = &sketch.steps[..] else { panic!("seed {seed}: {:?}", sketch.steps) };
+        assert!(restart.fault.kind().about().keeps_down, "seed {seed}: {restart}");
+        assert!(crash.fault.is_at_trigger() && Cue::of(&crash.when).as_ref() == Some(&rename), "seed {seed}: {crash}");
+        assert_eq!(crash.check(BackendKind::Processes, None, &["n1".to_owned()]), Ok(()), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_call_that_has_had_its_crashes_is_no_longer_sought_out() {
+    let (mut cues, _) = cues_with_rename();
+    let crash = |start| {
+        let text =
+            format!("start = {start}.0\nwhen = {{ after = 'rename', file = 'snapshot' }}\ndrawn = {{ kill = 'here' }}");
+        toml::from_str(&text).expect("a fault")
+    };
+
+    // The second is recorded at the end of the run, without having had its turn.
+    let schedule = Schedule { faults: vec![crash(1), crash(10)] };
+
+    let is_sought = (0..9).map(|_| {
+        let is_sought = cues.has_crash_points();
+        cues.count_crashes(&schedule, Duration::from_secs(10));
+        is_sought
+    });
+    assert_eq!(is_sought.collect::<Vec<_>>(), [true, true, true, true, true, true, true, true, false]);
 }
 
 #[test]

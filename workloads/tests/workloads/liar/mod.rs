@@ -1,11 +1,9 @@
 //! Every workload against a store that lies, and against an honest one. The manual shows the results.
 
+mod page;
 mod run;
 mod session;
 mod store;
-
-use std::fmt::Write as _;
-use std::fs;
 
 use grudge_checkers::verdict::Verdict;
 use grudge_workloads::check::overall;
@@ -16,8 +14,6 @@ use self::run::{RunResult, run};
 use self::store::Lie::{self, Invent, Lose, Refuse, Reorder, Repeat, Reuse, Silent, Stale};
 
 const SEED: u64 = 1;
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/lies.md");
-const LIES: [Lie; 8] = [Lose, Invent, Repeat, Reorder, Reuse, Stale, Silent, Refuse];
 
 /// The lies that the promise of a workload permits. It has to notice every other that it is told.
 const PERMITTED: &[(&[Lie], &[&str])] = &[
@@ -78,35 +74,49 @@ fn an_honest_store_is_valid() {
     }
 }
 
-#[test]
-fn every_forbidden_lie_is_noticed_as_the_manual_says() {
-    let mut table = format!("| workload | {} |\n", LIES.map(|lie| format!("{lie:?}").to_lowercase()).join(" | "));
-    let _ = writeln!(table, "|{}", "---|".repeat(LIES.len() + 1));
-    let mut holes = Vec::new();
+/// Returns the cell of the manual's table, and fails if a forbidden lie goes unnoticed.
+fn cell(info: &'static WorkloadInfo, lie: Lie) -> String {
+    let result = run(info, Some(lie), SEED);
+    let is_permitted = PERMITTED.iter().any(|(lies, names)| names.contains(&info.name) && lies.contains(&lie));
 
-    for info in workloads() {
-        let cells = LIES.map(|lie| {
-            let result = run(info, Some(lie), SEED);
-            let is_permitted = PERMITTED.iter().any(|(lies, names)| names.contains(&info.name) && lies.contains(&lie));
-
-            match anomalies(&result) {
-                Some(anomalies) => anomalies,
-                None if result.lies == 0 => "–".to_owned(),
-                None if is_permitted => "*permitted*".to_owned(),
-                None => {
-                    holes.push((info.name, lie));
-                    "**missed**".to_owned()
-                }
-            }
-        });
-        let _ = writeln!(table, "| `{}` | {} |", info.name, cells.join(" | "));
+    match anomalies(&result) {
+        Some(anomalies) => anomalies,
+        None if result.lies == 0 => "–".to_owned(),
+        None if is_permitted => "*permitted*".to_owned(),
+        None => panic!("`{}` has missed {lie:?}, seed {SEED}", info.name),
     }
-    assert!(holes.is_empty(), "seed {SEED}:\n{table}\n{holes:?}");
+}
 
-    let page = fs::read_to_string(PAGE).expect("the manual has the page");
-    let text = &page[..page.find("| workload |").expect("the page ends with the table")];
+/// Tells a lie to every workload, and compares the results with the manual.
+fn is_noticed_as_the_manual_says(lie: Lie) {
+    let column: Vec<page::Cell> =
+        workloads().map(|info| page::Cell { workload: info.name.to_owned(), text: cell(info, lie) }).collect();
+
     if std::env::var("INSTA_UPDATE").is_ok_and(|update| update == "always") {
-        return fs::write(PAGE, format!("{text}{table}")).expect("the page can be written");
+        page::write_column(lie, &column);
     }
-    assert_eq!(page[text.len()..], table, "INSTA_UPDATE=always writes the table");
+    assert_eq!(page::column(lie), column, "seed {SEED}; INSTA_UPDATE=always writes the table");
+}
+
+/// Lists the lies in the order of the table, and gives each a test, so that they run side by side.
+macro_rules! lies {
+    ($($test:ident: $lie:ident),*) => {
+        const LIES: &[Lie] = &[$($lie),*];
+
+        $(#[test]
+        fn $test() {
+            is_noticed_as_the_manual_says($lie);
+        })*
+    };
+}
+
+lies! {
+    lost_writes_are_noticed: Lose,
+    invented_values_are_noticed: Invent,
+    repeated_writes_are_noticed: Repeat,
+    reordered_writes_are_noticed: Reorder,
+    reused_revisions_are_noticed: Reuse,
+    stale_reads_are_noticed: Stale,
+    silent_watches_are_noticed: Silent,
+    false_refusals_are_noticed: Refuse
 }

@@ -22,6 +22,7 @@ use crate::console::exit::Failure;
 use crate::report::Results;
 use crate::report::explanation::{Explanation, Tries};
 use crate::spec::TestSpec;
+use crate::spec::require::Require;
 use crate::store::{self, RunFolder};
 
 /// A defect, as the report has it.
@@ -148,8 +149,10 @@ impl SmallTest {
     ) -> Result<SmallTest, Failure> {
         let command = if matches!(lab, Lab::Simulation { .. }) { "sim" } else { "test" };
 
-        // It has few operations, and should be valid once the defect is mended.
-        spec.require.ok = spec.require.ok.min(1);
+        // It has few operations, and should be valid once the defect is mended. A number that the user has set stays.
+        if spec.require.ok == Require::default().ok {
+            spec.require.ok = 1;
+        }
 
         // This also lays the programs of a bundled test beside the file.
         spec.write(file)?;

@@ -45,9 +45,9 @@ impl ExploredRows {
     /// Returns the paragraph that explains its column.
     pub(super) fn method(&self) -> String {
         format!(
-            "*Without script* is the time in which one search by `grudge explore ROW` showed the same finding. It keeps the\n\
-             row's workload and settings, and chooses the faults. It found {} of {} rows within {} minutes each; \
-             a dash marks\nthe rows that were not searched.",
+            "*Without script* is the time in which the latest search by `grudge explore ROW` showed the same finding. It\n\
+             keeps the row's workload and settings, and chooses the faults. It found {} of {} rows within {} minutes each; \
+             a dash\nmarks the rows that had no search of that length.",
             self.found.len(),
             self.found.len() + self.missed.len(),
             self.minutes,

@@ -1,0 +1,67 @@
+//! The table at the end of the manual's page, which has a row for each workload and a column for each lie.
+
+use std::fmt::Write as _;
+use std::fs::{self, File};
+
+use super::LIES;
+use super::store::Lie;
+
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/lies.md");
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct Cell {
+    pub workload: String,
+    pub text: String,
+}
+
+pub fn column(lie: Lie) -> Vec<Cell> {
+    let _turn = lock();
+    parse_column(&read(), lie)
+}
+
+/// Replaces a column. The table gets its rows; a new one stays empty in the other columns until their tests have run.
+pub fn write_column(lie: Lie, cells: &[Cell]) {
+    let _turn = lock();
+    let old = read();
+
+    let names: Vec<String> = LIES.iter().map(|lie| heading(*lie)).collect();
+    let mut page = old[..table_start(&old)].to_owned();
+    let _ = writeln!(page, "| workload | {} |\n|{}", names.join(" | "), "---|".repeat(LIES.len() + 1));
+
+    for Cell { workload, text } in cells {
+        let old_text =
+            |other| parse_column(&old, other).into_iter().find(|it| it.workload == *workload).map(|it| it.text);
+        let row =
+            LIES.iter().map(|other| if *other == lie { text.clone() } else { old_text(*other).unwrap_or_default() });
+        let _ = writeln!(page, "| `{workload}` | {} |", row.collect::<Vec<_>>().join(" | "));
+    }
+    fs::write(PAGE, page).expect("the page can be written");
+}
+
+/// Keeps the tests of the other lies from writing the page.
+fn lock() -> File {
+    let file = File::open(PAGE).expect("the manual has the page");
+    file.lock().expect("the page can be locked");
+    file
+}
+
+fn read() -> String {
+    fs::read_to_string(PAGE).expect("the manual has the page")
+}
+
+fn table_start(page: &str) -> usize {
+    page.find("| workload |").expect("the page ends with the table")
+}
+
+fn heading(lie: Lie) -> String {
+    format!("{lie:?}").to_lowercase()
+}
+
+fn parse_column(page: &str, lie: Lie) -> Vec<Cell> {
+    let lines = page[table_start(page)..].lines();
+    let rows: Vec<Vec<&str>> = lines.map(|line| line.split('|').skip(1).map(str::trim).collect()).collect();
+    let Some(index) = rows[0].iter().position(|name| *name == heading(lie)) else { return Vec::new() };
+
+    let cell = |row: &Vec<&str>| Cell { workload: row[0].trim_matches('`').to_owned(), text: row[index].to_owned() };
+    rows[2..].iter().map(cell).collect()
+}
