@@ -81,6 +81,11 @@ pub(crate) fn doubt(judgements: &[CheckRecord], symptoms: &[Symptom]) -> Option<
     counted.find_map(|record| Some(format!("{}: {}", record.checker, record.verdict.reason()?)))
 }
 
+/// Returns true if a run has failed, but only by not recovering in time.
+pub(crate) fn is_only_liveness(symptoms: &[Symptom]) -> bool {
+    !symptoms.is_empty() && symptoms.iter().all(|symptom| symptom.check == "liveness")
+}
+
 impl PartialEq for Symptom {
     fn eq(&self, other: &Symptom) -> bool {
         self.check == other.check && self.anomaly == other.anomaly

@@ -38,6 +38,12 @@ fn a_planted_bug_becomes_a_small_test_that_fails() {
 }
 
 #[test]
+fn a_search_until_a_failure_runs_nothing_after_it() {
+    let report = json(folder().path(), &format!("explore {STALE_READ} --until-failure --shrink 0s"), 1);
+    assert_eq!(report["coverage"]["runs"], report["defects"][0]["signs"][0]["first-run"]);
+}
+
+#[test]
 fn the_explanation_of_a_stale_read_names_a_step_during_the_partition() {
     let folder = folder();
     let script = "system = 'raft'\nbugs = ['raft-stale-read']\nnodes = 3\nconcurrency = 12\nkeys = 1\n\

@@ -25,6 +25,12 @@ pub(crate) trait LogStore: Send {
 
     /// Reads at most `limit` messages, from an offset on.
     async fn read(&mut self, log: i64, from: i64, limit: usize) -> Attempt<Vec<Record>>;
+
+    /// Returns true if a poll should return what it has. A store that needs many requests for one poll says so in time:
+    /// a poll that times out begins anew, so on a slow machine its consumer would never get anywhere.
+    fn is_short_of_time(&self) -> bool {
+        false
+    }
 }
 
 /// A producer and consumer.
@@ -64,6 +70,11 @@ impl LogClient {
 
         let mut polled = Map::new();
         for (log, position) in &mut positions {
+            // Only an empty poll says that all logs are at their ends.
+            if !polled.is_empty() && store.is_short_of_time() {
+                break;
+            }
+
             let mut records = store.read(*log, *position, MAX_POLLED).await?;
             let Some(last) = records.last() else { continue };
             *position = last.offset.saturating_add(1);
@@ -79,5 +90,38 @@ impl LogClient {
 
         self.positions = Some(positions);
         Ok(json!([["poll", polled]]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Log 0 is empty, and every other has one message.
+    struct HurriedStore;
+
+    #[async_trait]
+    impl LogStore for HurriedStore {
+        async fn append(&mut self, _: i64, _: &Value) -> Attempt<i64> {
+            Err(Outcome::fail("unsupported"))
+        }
+
+        async fn read(&mut self, log: i64, from: i64, _: usize) -> Attempt<Vec<Record>> {
+            Ok(Vec::from_iter((log > 0 && from == 0).then(|| Record { offset: 0, message: json!(log) })))
+        }
+
+        fn is_short_of_time(&self) -> bool {
+            true
+        }
+    }
+
+    #[tokio::test]
+    async fn polls_that_are_short_of_time_get_all_messages_before_one_is_empty() {
+        let mut client = LogClient { positions: Some(BTreeMap::from([(0, 0), (1, 0), (2, 0)])) };
+        let mut polls = Vec::new();
+        for _ in 0..3 {
+            polls.push(client.poll(&mut HurriedStore, false).await.ok().map(|steps| steps[0][1].clone()));
+        }
+        assert_eq!(polls, [json!({ "1": [[0, 1]] }), json!({ "2": [[0, 2]] }), json!({})].map(Some));
     }
 }

@@ -9,6 +9,8 @@ use crate::campaign::trials;
 const MAX_PER_CORE: usize = 12;
 /// No cluster is added while the processors are busier. The rest is for those that start or recover meanwhile.
 const MAX_BUSY_SHARE: f64 = 0.8;
+/// Processors that were busier than this for a whole run have made its nodes wait.
+const SATURATED_SHARE: f64 = 0.95;
 /// No cluster is added while less memory is available.
 const MIN_AVAILABLE_KIB: u64 = 1 << 20;
 /// The time over which the load is measured, and in which at most one cluster is added.
@@ -26,9 +28,20 @@ pub(super) struct MachineLoad {
 
 /// The time that all processors have spent since the machine started.
 #[derive(Clone, Copy)]
-struct Ticks {
+pub(super) struct Ticks {
     idle: u64,
     all: u64,
+}
+
+impl Ticks {
+    /// Returns true if the processors have had next to no rest since then.
+    pub(super) fn is_saturated_since(self) -> bool {
+        ticks().is_some_and(|now| self.busy_share_until(now) > SATURATED_SHARE)
+    }
+
+    fn busy_share_until(self, later: Ticks) -> f64 {
+        1.0 - later.idle.saturating_sub(self.idle) as f64 / later.all.saturating_sub(self.all).max(1) as f64
+    }
 }
 
 impl MachineLoad {
@@ -49,10 +62,9 @@ impl MachineLoad {
         let before = std::mem::replace(&mut self.ticks, ticks());
         self.measured = Instant::now();
 
-        let has_processor = before.zip(self.ticks).map_or(running < trials::all_cores(), |(before, now)| {
-            let idle = now.idle.saturating_sub(before.idle) as f64 / now.all.saturating_sub(before.all).max(1) as f64;
-            1.0 - idle < MAX_BUSY_SHARE
-        });
+        let has_processor = before
+            .zip(self.ticks)
+            .map_or(running < trials::all_cores(), |(before, now)| before.busy_share_until(now) < MAX_BUSY_SHARE);
         let has_memory = available_kib().is_none_or(|available| available > MIN_AVAILABLE_KIB);
         running == 0 || (running < self.limit && has_processor && has_memory)
     }
@@ -64,7 +76,7 @@ impl MachineLoad {
 }
 
 /// Reads the first line of `/proc/stat`, whose fourth and fifth numbers are idle time; see proc_stat(5).
-fn ticks() -> Option<Ticks> {
+pub(super) fn ticks() -> Option<Ticks> {
     let text = fs::read_to_string("/proc/stat").ok()?;
     let numbers = text.lines().next()?.split_whitespace().skip(1).take(8);
     let numbers: Vec<u64> = numbers.map(str::parse).collect::<Result<_, _>>().ok()?;

@@ -21,7 +21,7 @@ use crate::report::Results;
 use crate::run::{FinishedRun, subprocess};
 use crate::spec::{self, TestSpec};
 use crate::store::{self, RunFolder};
-use load::MachineLoad;
+use load::{MachineLoad, Ticks};
 use scratch::Scratch;
 
 /// Interval between two looks at the processes.
@@ -57,11 +57,13 @@ pub(crate) struct Job {
     pub(crate) arguments: Vec<String>,
     /// A number by which its campaign knows it.
     pub(crate) label: usize,
+    /// Set once it has ended, if it shared saturated processors with other runs.
+    pub(crate) was_crowded: bool,
 }
 
 impl Job {
     pub(crate) fn new(spec: TestSpec, label: usize) -> Job {
-        Job { spec, arguments: Vec::new(), label }
+        Job { spec, arguments: Vec::new(), label, was_crowded: false }
     }
 }
 
@@ -92,6 +94,7 @@ struct RunningJob {
     child: Child,
     store: PathBuf,
     began: Instant,
+    ticks: Option<Ticks>,
     /// The time at which it was asked to end early.
     interrupted: Option<Instant>,
 }
@@ -173,7 +176,7 @@ impl Clusters {
         unsafe { command.pre_exec(|| prctl::set_pdeathsig(Signal::SIGKILL).map_err(std::io::Error::from)) };
 
         let child = command.spawn().context("cannot start `grudge test`")?;
-        Ok(RunningJob { job, child, store, began: Instant::now(), interrupted: None })
+        Ok(RunningJob { job, child, store, began: Instant::now(), ticks: load::ticks(), interrupted: None })
     }
 
     fn finish(
@@ -199,7 +202,9 @@ impl Clusters {
         if ended.interrupted.is_some() && outcome.is_err() && !has_hung {
             return Ok(());
         }
-        campaign.absorb(job.clone(), outcome)
+
+        let was_crowded = others > 0 && ended.ticks.is_some_and(Ticks::is_saturated_since);
+        campaign.absorb(Job { was_crowded, ..job.clone() }, outcome)
     }
 }
 

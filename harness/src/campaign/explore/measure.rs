@@ -232,7 +232,7 @@ impl Campaign for Survey<'_> {
         };
 
         self.lacking.extend(&run.results.environment.left_out);
-        let recording = Recording::read(TestSpec { record_files: false, ..job.spec }, &run)?;
+        let recording = Recording::read(Job { spec: TestSpec { record_files: false, ..job.spec }, ..job }, &run)?;
         let has_failed = !Symptom::all(&run.results.judgements, run.results.environment.longest_stall).is_empty();
         let folder = has_failed.then(|| clusters::keep(&run, self.store)).transpose()?;
         self.read(probe, recording, folder);

@@ -88,9 +88,13 @@ impl<'a> Search<'a> {
             }
 
             let cues = &self.planner.cues;
+            let until_failure = self.settings.until_failure;
             let outcomes = trials::run(0..batch.len() as u64, jobs, budget, |index| {
                 let recording = Recording::simulate(batch[index as usize].clone());
-                Ok(ControlFlow::Continue(recording.map(|recording| recording.into_trial(scale, cues))))
+                let outcome = recording.map(|recording| recording.into_trial(scale, cues));
+
+                let is_last = until_failure && outcome.as_ref().is_ok_and(|trial| !trial.symptoms.is_empty());
+                Ok(if is_last { ControlFlow::Break(outcome) } else { ControlFlow::Continue(outcome) })
             })?;
 
             for (spec, outcome) in batch.iter().zip(outcomes) {
@@ -194,7 +198,7 @@ impl Campaign for Search<'_> {
             Err(failure) => return self.fail(&job.spec, failure),
         };
 
-        let trial = Recording::read(job.spec, &run)?.into_trial(self.planner.scale, &self.planner.cues);
+        let trial = Recording::read(job, &run)?.into_trial(self.planner.scale, &self.planner.cues);
         let store = self.store;
         self.learn(trial, || clusters::keep(&run, store).map(Some))
     }

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout_at};
 
 use super::Session;
 use super::jetstream::{self, STREAM};
@@ -62,13 +62,17 @@ impl LogStore for Subjects<'_> {
         let subject = format!("$JS.API.STREAM.MSG.GET.{STREAM}");
         let mut records: Vec<Record> = Vec::new();
 
-        while records.len() < limit {
+        while records.is_empty() || (records.len() < limit && !self.is_short_of_time()) {
             let next = records.last().map_or(from.max(1), |last| last.offset.saturating_add(1));
             let request = json!({ "seq": next, "next_by_subj": format!("{STREAM}.{log}") });
             let Some(answer) = self.call(Effect::None, &subject, &request.to_string()).await? else { break };
             records.push(record(&answer["message"]).ok_or_else(|| Outcome::fail("bad-reply"))?);
         }
         Ok(records)
+    }
+
+    fn is_short_of_time(&self) -> bool {
+        Instant::now() + self.session.target().timeout / 2 > self.session.deadline()
     }
 }
 
