@@ -26,6 +26,9 @@ pub(crate) struct Symptom {
     pub(crate) anomaly: Option<String>,
     /// The first line of the reason.
     pub(crate) reason: String,
+    /// Set for a failure to recover whose only errors are timeouts, as a slow machine causes them, too.
+    #[serde(skip)]
+    may_be_slowness: bool,
 }
 
 impl Symptom {
@@ -57,7 +60,11 @@ impl Symptom {
         let line = witness.reason.lines().next().unwrap_or_default();
         let line = line.rsplit_once("; ").filter(|_| line.ends_with(':')).map_or(line, |(rest, _)| rest);
         let reason = shortened(line, MAX_REASON);
-        Some(Symptom { check: record.checker.clone(), anomaly, reason })
+
+        let mut errors = witness.events.iter().filter_map(|event| event.error.as_deref());
+        let may_be_slowness =
+            record.checker == "liveness" && errors.all(|error| error.to_lowercase().contains("timeout"));
+        Some(Symptom { check: record.checker.clone(), anomaly, reason, may_be_slowness })
     }
 
     /// Returns true if a run with these symptoms shows the same defect, as far as symptoms tell.
@@ -81,9 +88,9 @@ pub(crate) fn doubt(judgements: &[CheckRecord], symptoms: &[Symptom]) -> Option<
     counted.find_map(|record| Some(format!("{}: {}", record.checker, record.verdict.reason()?)))
 }
 
-/// Returns true if a run has failed, but only by not recovering in time.
-pub(crate) fn is_only_liveness(symptoms: &[Symptom]) -> bool {
-    !symptoms.is_empty() && symptoms.iter().all(|symptom| symptom.check == "liveness")
+/// Returns true if a run has failed, but only in ways that a slow machine can explain.
+pub(crate) fn may_be_slowness(symptoms: &[Symptom]) -> bool {
+    !symptoms.is_empty() && symptoms.iter().all(|symptom| symptom.may_be_slowness)
 }
 
 impl PartialEq for Symptom {
@@ -104,7 +111,12 @@ mod tests {
     use super::*;
 
     fn symptom(check: &str, anomaly: &str) -> Symptom {
-        Symptom { check: check.to_owned(), anomaly: Some(anomaly.to_owned()), reason: String::new() }
+        Symptom {
+            check: check.to_owned(),
+            anomaly: Some(anomaly.to_owned()),
+            reason: String::new(),
+            may_be_slowness: false,
+        }
     }
 
     #[test]
@@ -112,6 +124,21 @@ mod tests {
         let closed = symptom("processes", "exited: tx closed");
         assert!(closed.is_among(&[symptom("processes", "exited: tx closed")]));
         assert!(!closed.is_among(&[symptom("processes", "exited: out of range")]));
+    }
+
+    #[test]
+    fn a_failure_to_recover_is_no_slowness_if_the_server_answers_with_an_error() {
+        let is_slowness = |error: &str| {
+            let event = serde_json::json!({
+                "index": 0, "time": 0, "process": 0, "type": "fail", "f": "add", "value": 1, "error": error,
+            });
+            let record = serde_json::json!({
+                "checker": "liveness", "verdict": "invalid", "finding": false, "class": "liveness",
+                "witness": { "key": null, "reason": "no recovery", "events": [event] },
+            });
+            may_be_slowness(&Symptom::all(&[serde_json::from_value(record).expect("a judgement")], 0.0))
+        };
+        assert_eq!(["timeout", "BucketNotFoundError"].map(is_slowness), [true, false]);
     }
 
     #[test]

@@ -101,7 +101,7 @@ impl Recording {
         let mut doubt = symptom::doubt(&self.judgements, &symptoms);
 
         // The search itself may have slowed the system down until its operations timed out.
-        if self.was_crowded && symptom::is_only_liveness(&symptoms) {
+        if self.was_crowded && symptom::may_be_slowness(&symptoms) {
             symptoms.clear();
             doubt = Some(CROWDED.to_owned());
         }
@@ -129,7 +129,7 @@ mod tests {
         TimeScale { election: Duration::ZERO, restart: Duration::ZERO, ttl: Duration::ZERO, snapshot_every: None };
 
     #[test]
-    fn a_crowded_run_that_only_fails_to_recover_is_inconclusive() {
+    fn a_crowded_run_whose_operations_only_time_out_is_inconclusive() {
         let trial = |was_crowded| {
             let text =
                 "system = 'raft'\nnodes = 3\nrate = 5.0\ntime = '1s'\nrecovery = '1s'\ntimeout = '1ms'\nseed = 1";
