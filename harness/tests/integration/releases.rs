@@ -96,6 +96,8 @@ fn a_test_installs_an_archive_and_runs_its_program() {
     project.pack(None);
     fs::remove_dir_all(project.0.path().join("systems/kv-1.2")).expect("it was written");
 
+    // So short a run has few reads, and a fault could fail all of them.
+    project.write("test.toml", "system = 'redis'\nworkload = 'set'\ntime = '700ms'\nrate = 200.0\nfaults = []");
     assert_eq!(project.json("test test.toml --system packed.toml@1.2", 0)["environment"]["system"], "kv 1.2");
 }
 
