@@ -18,6 +18,8 @@ const ALARMS: [&str; 5] = ["panic", "fatal", "assert", "exception", "error"];
 /// The most characters of a reason.
 const MAX_REASON: usize = 300;
 
+const CROWDED: &str = "no recovery in time, while other runs kept all processors busy; try fewer --jobs";
+
 /// A failed check with its anomaly. Two are equal whatever their reasons.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Symptom {
@@ -26,9 +28,6 @@ pub(crate) struct Symptom {
     pub(crate) anomaly: Option<String>,
     /// The first line of the reason.
     pub(crate) reason: String,
-    /// Set for a failure to recover whose only errors are timeouts, as a slow machine causes them, too.
-    #[serde(skip)]
-    may_be_slowness: bool,
 }
 
 impl Symptom {
@@ -60,11 +59,7 @@ impl Symptom {
         let line = witness.reason.lines().next().unwrap_or_default();
         let line = line.rsplit_once("; ").filter(|_| line.ends_with(':')).map_or(line, |(rest, _)| rest);
         let reason = shortened(line, MAX_REASON);
-
-        let mut errors = witness.events.iter().filter_map(|event| event.error.as_deref());
-        let may_be_slowness =
-            record.checker == "liveness" && errors.all(|error| error.to_lowercase().contains("timeout"));
-        Some(Symptom { check: record.checker.clone(), anomaly, reason, may_be_slowness })
+        Some(Symptom { check: record.checker.clone(), anomaly, reason })
     }
 
     /// Returns true if a run with these symptoms shows the same defect, as far as symptoms tell.
@@ -88,9 +83,18 @@ pub(crate) fn doubt(judgements: &[CheckRecord], symptoms: &[Symptom]) -> Option<
     counted.find_map(|record| Some(format!("{}: {}", record.checker, record.verdict.reason()?)))
 }
 
-/// Returns true if a run has failed, but only in ways that a slow machine can explain.
-pub(crate) fn may_be_slowness(symptoms: &[Symptom]) -> bool {
-    !symptoms.is_empty() && symptoms.iter().all(|symptom| symptom.may_be_slowness)
+/// Makes a failure to recover inconclusive if its only errors are timeouts, for a run that shared saturated processors.
+pub(crate) fn blame_crowding(judgements: &mut [CheckRecord]) {
+    for record in judgements.iter_mut().filter(|record| record.checker == "liveness") {
+        let Verdict::Invalid { witness } = &record.verdict else { continue };
+
+        let mut errors = witness.events.iter().filter_map(|event| event.error.as_deref());
+        if errors.all(|error| error.to_lowercase().contains("timeout")) {
+            record.verdict = Verdict::Unknown { reason: CROWDED.to_owned() };
+            record.class = Some(FailureClass::Overload);
+            record.anomaly = None;
+        }
+    }
 }
 
 impl PartialEq for Symptom {
@@ -111,12 +115,7 @@ mod tests {
     use super::*;
 
     fn symptom(check: &str, anomaly: &str) -> Symptom {
-        Symptom {
-            check: check.to_owned(),
-            anomaly: Some(anomaly.to_owned()),
-            reason: String::new(),
-            may_be_slowness: false,
-        }
+        Symptom { check: check.to_owned(), anomaly: Some(anomaly.to_owned()), reason: String::new() }
     }
 
     #[test]
@@ -127,8 +126,8 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_to_recover_is_no_slowness_if_the_server_answers_with_an_error() {
-        let is_slowness = |error: &str| {
+    fn a_crowded_run_is_inconclusive_unless_the_server_answers_with_an_error() {
+        let doubt_after = |error: &str| {
             let event = serde_json::json!({
                 "index": 0, "time": 0, "process": 0, "type": "fail", "f": "add", "value": 1, "error": error,
             });
@@ -136,9 +135,12 @@ mod tests {
                 "checker": "liveness", "verdict": "invalid", "finding": false, "class": "liveness",
                 "witness": { "key": null, "reason": "no recovery", "events": [event] },
             });
-            may_be_slowness(&Symptom::all(&[serde_json::from_value(record).expect("a judgement")], 0.0))
+
+            let mut judgements = [serde_json::from_value(record).expect("a judgement")];
+            blame_crowding(&mut judgements);
+            doubt(&judgements, &Symptom::all(&judgements, 0.0))
         };
-        assert_eq!(["timeout", "BucketNotFoundError"].map(is_slowness), [true, false]);
+        assert_eq!(["timeout", "BucketNotFoundError"].map(doubt_after), [Some(format!("liveness: {CROWDED}")), None]);
     }
 
     #[test]

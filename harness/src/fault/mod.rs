@@ -127,6 +127,13 @@ impl Fault {
 }
 
 impl FaultKind {
+    /// The kinds that end a node's process without warning, and leave it its data.
+    pub(crate) const CRASHES: [FaultKind; 2] = [FaultKind::Kill, FaultKind::Power];
+
+    pub(crate) fn is_crash(self) -> bool {
+        FaultKind::CRASHES.contains(&self)
+    }
+
     /// Returns its name in commands, test files and histories.
     #[must_use]
     pub fn name(self) -> &'static str {

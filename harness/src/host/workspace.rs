@@ -7,7 +7,6 @@
 //! Two locks end with the last process that holds them: a socket with an abstract name, and a lock on a file in the
 //! folder. The name belongs to the network namespace, as the rules do.
 
-use std::fs::{self, File, TryLockError};
 use std::io;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
@@ -16,6 +15,7 @@ use std::path::{Path, PathBuf};
 use nix::unistd::geteuid;
 use thiserror::Error;
 
+use crate::linux::locked_folder::LockedFolder;
 use crate::linux::net::HostFirewall;
 use crate::linux::sandbox::{self, Network, SandboxError};
 
@@ -23,8 +23,6 @@ use crate::linux::sandbox::{self, Network, SandboxError};
 const FOLDERS: &str = "/var/tmp";
 /// Prefix of their names.
 const PREFIX: &str = "grudge-agent-";
-/// The file in such a folder that is locked while its agent lives.
-const LOCK: &str = "lock";
 /// The name of the socket that is taken while an agent is at work.
 const SOCKET: &[u8] = b"grudge-agent";
 
@@ -55,7 +53,7 @@ pub struct Workspace {
     pub(super) folder: PathBuf,
     /// Drops packets; or the reason why it cannot.
     pub(super) firewall: Result<HostFirewall, String>,
-    _lock: File,
+    _lock: LockedFolder,
     _taken: UnixListener,
 }
 
@@ -77,19 +75,19 @@ impl Workspace {
             remove_rules(firewall);
         }
 
-        let (folder, lock) = own_folder().map_err(WorkspaceError::Folder)?;
+        let folder = LockedFolder::create(Path::new(FOLDERS), PREFIX).map_err(WorkspaceError::Folder)?;
         let clean_up = || {
             if let Ok(firewall) = &firewall {
                 remove_rules(firewall);
             }
-            remove(&folder);
+            folder.remove();
         };
 
         // The calling process stays behind here, and cleans up when all others have ended.
         sandbox::outlive("the sandbox", || false, clean_up)?;
         sandbox::enter(Network::Callers)?;
         let firewall = firewall.map_err(|error| error.to_string());
-        Ok(Workspace { folder, firewall, _lock: lock, _taken: taken })
+        Ok(Workspace { folder: folder.path().to_owned(), firewall, _lock: folder, _taken: taken })
     }
 }
 
@@ -104,39 +102,5 @@ fn take_lock() -> Result<UnixListener, WorkspaceError> {
 fn remove_rules(firewall: &HostFirewall) {
     if let Err(error) = firewall.remove() {
         tracing::warn!("cannot remove the firewall rules of grudge: {error}");
-    }
-}
-
-fn remove(folder: &Path) {
-    if let Err(error) = fs::remove_dir_all(folder) {
-        tracing::warn!("cannot remove {}: {error}", folder.display());
-    }
-}
-
-/// Creates a folder and locks it; removes those of dead agents. One agent at a time does so, since a folder that is not
-/// locked yet looks like that of a dead agent.
-fn own_folder() -> io::Result<(PathBuf, File)> {
-    let parent_lock = File::open(FOLDERS)?;
-    parent_lock.lock()?;
-    remove_orphans();
-
-    let folder = tempfile::Builder::new().prefix(PREFIX).tempdir_in(FOLDERS)?.keep();
-    let lock = File::create(folder.join(LOCK))?;
-    lock.lock()?;
-    Ok((folder, lock))
-}
-
-fn remove_orphans() {
-    let folders = fs::read_dir(FOLDERS).into_iter().flatten().flatten();
-    let ours = folders.filter(|entry| entry.file_name().to_string_lossy().starts_with(PREFIX));
-    for folder in ours.map(|entry| entry.path()) {
-        // The kernel releases a lock when its holders have died, so a folder that can be locked is an orphan.
-        match File::open(folder.join(LOCK)).map(|lock| lock.try_lock()) {
-            Ok(Ok(())) => remove(&folder),
-            Ok(Err(TryLockError::WouldBlock)) => {}
-            Ok(Err(TryLockError::Error(error))) | Err(error) => {
-                tracing::debug!("cannot remove {}: {error}", folder.display());
-            }
-        }
     }
 }

@@ -3,6 +3,7 @@
 pub mod clock;
 pub mod container;
 pub mod disk;
+pub(crate) mod locked_folder;
 pub mod net;
 pub(crate) mod programs;
 pub(crate) mod resting_thread;

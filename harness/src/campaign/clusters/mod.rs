@@ -1,7 +1,6 @@
 //! Runs on real processes side by side, each as a `grudge test` process that ends when this one does.
 
 mod load;
-mod scratch;
 
 use std::fs::{self, File};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -14,15 +13,16 @@ use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use super::symptom;
 use super::trials::Budget;
 use crate::console::exit::Failure;
 use crate::console::interrupt;
+use crate::linux::locked_folder::LockedFolder;
 use crate::report::Results;
 use crate::run::{FinishedRun, subprocess};
 use crate::spec::{self, TestSpec};
 use crate::store::{self, RunFolder};
 use load::{MachineLoad, Ticks};
-use scratch::Scratch;
 
 /// Interval between two looks at the processes.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -32,6 +32,8 @@ const TIME_MARGIN: Duration = Duration::from_secs(300);
 const TIME_TO_END: Duration = Duration::from_secs(60);
 /// A campaign ends when so many tests in a row are too long for the rest of its budget.
 const MAX_SKIPPED: u32 = 32;
+/// The beginning of the name of the folder for runs that are under way.
+const SCRATCH_PREFIX: &str = ".running-";
 /// The files with the standard output and error of a process.
 const OUTPUTS: [&str; 2] = ["stdout", "stderr"];
 
@@ -57,19 +59,17 @@ pub(crate) struct Job {
     pub(crate) arguments: Vec<String>,
     /// A number by which its campaign knows it.
     pub(crate) label: usize,
-    /// Set once it has ended, if it shared saturated processors with other runs.
-    pub(crate) was_crowded: bool,
 }
 
 impl Job {
     pub(crate) fn new(spec: TestSpec, label: usize) -> Job {
-        Job { spec, arguments: Vec::new(), label, was_crowded: false }
+        Job { spec, arguments: Vec::new(), label }
     }
 }
 
 /// The clusters of this machine.
 pub(crate) struct Clusters {
-    scratch: Scratch,
+    scratch: LockedFolder,
     /// The number of runs at a time; as many as the machine carries if absent.
     jobs: Option<usize>,
     load: MachineLoad,
@@ -102,7 +102,10 @@ struct RunningJob {
 impl Clusters {
     /// Prepares for runs, which have their folders below `store` while they are under way.
     pub(crate) fn new(store: &Path, jobs: Option<usize>) -> anyhow::Result<Clusters> {
-        let scratch = Scratch::create(store)?;
+        let scratch = fs::create_dir_all(store)
+            .and_then(|()| LockedFolder::create(store, SCRATCH_PREFIX))
+            .with_context(|| format!("cannot write in {}: {}", store.display(), store::ADVICE))?;
+
         Ok(Clusters { scratch, jobs, load: MachineLoad::new(), started: 0, overhead: Duration::ZERO, widest: 0 })
     }
 
@@ -187,10 +190,15 @@ impl Clusters {
         campaign: &mut dyn Campaign,
     ) -> Result<(), Failure> {
         let job = &ended.job;
-        let outcome = read_run(&job.spec, &ended.store, status);
+        let mut outcome = read_run(&job.spec, &ended.store, status);
 
-        if let Ok(FinishedRun { results, .. }) = &outcome {
+        if let Ok(FinishedRun { results, .. }) = &mut outcome {
             self.load.learn(results.environment.longest_stall, others);
+
+            // The campaign itself may have slowed the system down until its operations timed out.
+            if others > 0 && ended.ticks.is_some_and(Ticks::is_saturated_since) {
+                symptom::blame_crowding(&mut results.judgements);
+            }
 
             // A cluster that does not recover takes much longer than the next one will.
             let beyond = ended.began.elapsed().saturating_sub(spec::to_std(job.spec.time));
@@ -203,8 +211,13 @@ impl Clusters {
             return Ok(());
         }
 
-        let was_crowded = others > 0 && ended.ticks.is_some_and(Ticks::is_saturated_since);
-        campaign.absorb(Job { was_crowded, ..job.clone() }, outcome)
+        campaign.absorb(job.clone(), outcome)
+    }
+}
+
+impl Drop for Clusters {
+    fn drop(&mut self) {
+        self.scratch.remove();
     }
 }
 

@@ -232,7 +232,7 @@ impl Campaign for Survey<'_> {
         };
 
         self.lacking.extend(&run.results.environment.left_out);
-        let recording = Recording::read(Job { spec: TestSpec { record_files: false, ..job.spec }, ..job }, &run)?;
+        let recording = Recording::read(TestSpec { record_files: false, ..job.spec }, &run)?;
         let has_failed = !Symptom::all(&run.results.judgements, run.results.environment.longest_stall).is_empty();
         let folder = has_failed.then(|| clusters::keep(&run, self.store)).transpose()?;
         self.read(probe, recording, folder);
@@ -243,12 +243,11 @@ impl Campaign for Survey<'_> {
 /// Returns a fault of the search that ends the process of a node, if it has one.
 fn crash(space: &SearchSpace) -> Option<Fault> {
     let targets = if space.has_leader() { Targets::Leader } else { Targets::One };
-    let kinds = [FaultKind::Kill, FaultKind::Power];
 
     let mut rng = ChaCha8Rng::seed_from_u64(space.base().seed);
-    let usual = kinds.into_iter().filter_map(|kind| kind.on(&targets.to_string(), &mut rng).ok());
+    let usual = FaultKind::CRASHES.into_iter().filter_map(|kind| kind.on(&targets.to_string(), &mut rng).ok());
     let named = space.faults.iter().filter_map(|selector| match selector {
-        FaultSelector::On(fault) if kinds.contains(&fault.kind()) => Some(fault.clone()),
+        FaultSelector::On(fault) if fault.kind().is_crash() => Some(fault.clone()),
         _ => None,
     });
     usual.chain(named).find(|fault| space.allows(fault))

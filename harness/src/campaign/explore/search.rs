@@ -119,7 +119,6 @@ impl<'a> Search<'a> {
         keep: impl FnOnce() -> anyhow::Result<Option<RunFolder>>,
     ) -> Result<(), Failure> {
         self.planner.learn(&trial.samples);
-        self.planner.cues.count_crashes(&trial.schedule, trial.spec.time.unsigned_abs());
 
         // Variations of a failing test would mostly fail again, and crowd out the search for other defects.
         let is_new = trial.symptoms.is_empty() && self.planner.corpus.absorb(&trial);
@@ -198,7 +197,9 @@ impl Campaign for Search<'_> {
             Err(failure) => return self.fail(&job.spec, failure),
         };
 
-        let trial = Recording::read(job, &run)?.into_trial(self.planner.scale, &self.planner.cues);
+        let trial = Recording::read(job.spec, &run)?.into_trial(self.planner.scale, &self.planner.cues);
+        self.planner.cues.count_crashes(&trial.schedule, trial.spec.time.unsigned_abs());
+
         let store = self.store;
         self.learn(trial, || clusters::keep(&run, store).map(Some))
     }

@@ -7,7 +7,6 @@ use grudge_checkers::history::{History, Kind, Process};
 use super::behaviour::Behaviour;
 use super::occasions::{self, Sample};
 use super::timeline::{self, Happening};
-use crate::campaign::clusters::Job;
 use crate::campaign::symptom::{self, Symptom};
 use crate::console::exit::Failure;
 use crate::nemesis::Schedule;
@@ -20,8 +19,6 @@ use crate::run::sim::{self, Study};
 use crate::spec::TestSpec;
 use crate::store::{file_calls, lanes};
 
-const CROWDED: &str = "no recovery in time, while other runs kept all processors busy; try fewer --jobs";
-
 /// All that a run has recorded.
 pub(super) struct Recording {
     pub(super) spec: TestSpec,
@@ -31,8 +28,6 @@ pub(super) struct Recording {
     pub(super) judgements: Vec<CheckRecord>,
     /// The longest stall of the machine, in seconds.
     stall: f64,
-    /// Set if it shared saturated processors with other runs.
-    was_crowded: bool,
 }
 
 /// The essence of a run.
@@ -68,15 +63,11 @@ impl Recording {
             timeline,
             judgements: run.judgements,
             stall: 0.0,
-            was_crowded: false,
         })
     }
 
     /// Reads the folder of a run on real processes.
-    pub(super) fn read(
-        Job { spec, was_crowded, .. }: Job,
-        FinishedRun { results, folder }: &FinishedRun,
-    ) -> Result<Recording, Failure> {
+    pub(super) fn read(spec: TestSpec, FinishedRun { results, folder }: &FinishedRun) -> Result<Recording, Failure> {
         let schedule = Schedule::read(&folder.schedule())?;
         Ok(Recording {
             spec,
@@ -85,7 +76,6 @@ impl Recording {
             schedule,
             judgements: results.judgements.clone(),
             stall: results.environment.longest_stall,
-            was_crowded,
         })
     }
 
@@ -97,17 +87,9 @@ impl Recording {
     }
 
     pub(super) fn into_trial(self, scale: TimeScale, cues: &Cues) -> Trial {
-        let mut symptoms = Symptom::all(&self.judgements, self.stall);
-        let mut doubt = symptom::doubt(&self.judgements, &symptoms);
-
-        // The search itself may have slowed the system down until its operations timed out.
-        if self.was_crowded && symptom::may_be_slowness(&symptoms) {
-            symptoms.clear();
-            doubt = Some(CROWDED.to_owned());
-        }
-
+        let symptoms = Symptom::all(&self.judgements, self.stall);
         Trial {
-            doubt,
+            doubt: symptom::doubt(&self.judgements, &symptoms),
             symptoms,
             behaviour: Behaviour::of(&self.timeline, &self.spec, &self.history, cues),
             samples: occasions::samples(&self.timeline, scale),
@@ -116,30 +98,5 @@ impl Recording {
             spec: self.spec,
             schedule: self.schedule,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use super::*;
-
-    const SCALE: TimeScale =
-        TimeScale { election: Duration::ZERO, restart: Duration::ZERO, ttl: Duration::ZERO, snapshot_every: None };
-
-    #[test]
-    fn a_crowded_run_whose_operations_only_time_out_is_inconclusive() {
-        let trial = |was_crowded| {
-            let text =
-                "system = 'raft'\nnodes = 3\nrate = 5.0\ntime = '1s'\nrecovery = '1s'\ntimeout = '1ms'\nseed = 1";
-            let spec = TestSpec::parse(Path::new("test.toml"), text).expect("a test");
-            let recording = Recording::simulate(spec).expect("it runs");
-            Recording { was_crowded, ..recording }.into_trial(SCALE, &Cues::default())
-        };
-
-        assert_eq!(trial(false).symptoms[0].check, "liveness");
-        let crowded = trial(true);
-        assert_eq!((crowded.symptoms.len(), crowded.doubt.as_deref()), (0, Some(CROWDED)));
     }
 }

@@ -17,7 +17,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Returns true if nodes can be crashed, and a call has had few crashes so far.
 pub(super) fn fits(sketch: &Sketch<'_>) -> bool {
-    (sketch.has(FaultKind::Kill) || sketch.has(FaultKind::Power)) && sketch.palette.cues.has_crash_points()
+    FaultKind::CRASHES.into_iter().any(|kind| sketch.has(kind)) && sketch.palette.cues.has_crash_points()
 }
 
 /// Brings about the occasion on which nodes make a call, and crashes the one that makes it.

@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use super::Tempo;
 use crate::cluster::{FailpointStop, FileStop, NodeCondition, Observation};
 use crate::console::names::value_name;
-use crate::fault::{Fault, FaultKind};
 use crate::linux::disk::{FileCall, FileEvent, FilePattern, Moment};
 use crate::nemesis::{Schedule, Trigger};
 
@@ -62,7 +61,7 @@ impl Cues {
     pub(crate) fn learn<'a>(&mut self, occasion: Occasion, cues: impl IntoIterator<Item = &'a Cue>) {
         *self.occasions.entry(occasion).or_default() += 1;
         for cue in cues {
-            if !self.seen.contains_key(cue) && self.seen.len() < MAX_CUES {
+            if !self.seen.contains_key(cue) && self.seen.len() < MAX_CUES && cue.can_be_trigger() {
                 self.seen.insert(cue.clone(), BTreeMap::new());
             }
             if let Some(counts) = self.seen.get_mut(cue) {
@@ -73,8 +72,7 @@ impl Cues {
 
     /// Counts the crashes that were meant for the node that shows a cue, in a run of this length.
     pub(crate) fn count_crashes(&mut self, schedule: &Schedule, length: Duration) {
-        let is_crash = |fault: &Fault| matches!(fault.kind(), FaultKind::Kill | FaultKind::Power);
-        let crashes = schedule.faults.iter().filter(|it| is_crash(&it.drawn) && it.drawn.is_at_trigger());
+        let crashes = schedule.faults.iter().filter(|it| it.drawn.kind().is_crash() && it.drawn.is_at_trigger());
 
         // A drawn script outlasts its run, and its last steps never have their turn.
         let had_turn = crashes.filter(|crash| crash.start < length.as_secs_f64());
@@ -128,8 +126,7 @@ impl Cues {
     /// Returns the calls on files that have had few crashes, each with its weight.
     fn crash_points(&self) -> impl Iterator<Item = (&Cue, u32)> {
         self.all().filter_map(|cue| {
-            let Cue::File(call, pattern) = cue else { return None };
-            FilePattern::try_from(pattern.clone()).ok()?;
+            let Cue::File(call, _) = cue else { return None };
 
             // A change of a folder is a step in replacing a file. Crashes at random times mostly come between writes.
             let weight = if matches!(call, FileCall::Write | FileCall::Fsync) { 1 } else { 3 };
@@ -205,6 +202,14 @@ impl Cue {
             Trigger::Observed(condition) => Some(Cue::Observed(condition.what.clone())),
             Trigger::File(stop) => Some(Cue::File(stop.event.call, stop.event.file.to_string())),
             _ => None,
+        }
+    }
+
+    /// Returns false for a call on a file whose name makes no pattern.
+    fn can_be_trigger(&self) -> bool {
+        match self {
+            Cue::File(_, pattern) => FilePattern::try_from(pattern.clone()).is_ok(),
+            Cue::Point(_) | Cue::Observed(_) => true,
         }
     }
 

@@ -257,7 +257,7 @@ impl<'a> Sketch<'a> {
 
     /// Draws a fault that ends the processes of these nodes; another outage if the palette has no such fault.
     pub(super) fn crash(&mut self, targets: &Targets) -> Fault {
-        match self.outage_among(|kind| matches!(kind, FaultKind::Kill | FaultKind::Power)) {
+        match self.outage_among(FaultKind::is_crash) {
             Some(kind) => self.fault_on(kind, targets),
             None => self.outage(targets),
         }
