@@ -103,6 +103,11 @@ impl<C: Connection> Session<C> {
         self.deadline
     }
 
+    /// Returns true if the current operation has used up half of its time.
+    pub(super) fn is_past_half_time(&self) -> bool {
+        Instant::now() + self.target.timeout / 2 > self.deadline
+    }
+
     /// Returns the time at which a wait of at most `max_wait` ends in the current operation.
     pub(super) fn end_of_wait(&self, max_wait: Duration) -> Instant {
         let operation_start = self.deadline - self.target.timeout;

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::timeout_at;
 
 use super::Session;
 use super::jetstream::{self, STREAM};
@@ -72,7 +72,7 @@ impl LogStore for Subjects<'_> {
     }
 
     fn is_short_of_time(&self) -> bool {
-        Instant::now() + self.session.target().timeout / 2 > self.session.deadline()
+        self.session.is_past_half_time()
     }
 }
 

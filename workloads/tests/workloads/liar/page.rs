@@ -8,7 +8,7 @@ use super::store::Lie;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/lies.md");
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cell {
     pub workload: String,
     pub text: String,
@@ -24,16 +24,16 @@ pub fn write_column(lie: Lie, cells: &[Cell]) {
     let _turn = lock();
     let old = read();
 
-    let names: Vec<String> = LIES.iter().map(|lie| heading(*lie)).collect();
-    let mut page = old[..table_start(&old)].to_owned();
-    let _ = writeln!(page, "| workload | {} |\n|{}", names.join(" | "), "---|".repeat(LIES.len() + 1));
+    let column_of = |other: &Lie| if *other == lie { cells.to_vec() } else { parse_column(&old, *other) };
+    let columns: Vec<Vec<Cell>> = LIES.iter().map(column_of).collect();
 
-    for Cell { workload, text } in cells {
-        let old_text =
-            |other| parse_column(&old, other).into_iter().find(|it| it.workload == *workload).map(|it| it.text);
-        let row =
-            LIES.iter().map(|other| if *other == lie { text.clone() } else { old_text(*other).unwrap_or_default() });
-        let _ = writeln!(page, "| `{workload}` | {} |", row.collect::<Vec<_>>().join(" | "));
+    let mut page = old[..table_start(&old)].to_owned();
+    let _ = writeln!(page, "{}\n|{}", header(), "---|".repeat(LIES.len() + 1));
+
+    for Cell { workload, .. } in cells {
+        let row = columns.iter().map(|column| column.iter().find(|cell| cell.workload == *workload));
+        let texts: Vec<&str> = row.map(|cell| cell.map_or("", |cell| &cell.text)).collect();
+        let _ = writeln!(page, "| `{workload}` | {} |", texts.join(" | "));
     }
     fs::write(PAGE, page).expect("the page can be written");
 }
@@ -53,6 +53,11 @@ fn table_start(page: &str) -> usize {
     page.find("| workload |").expect("the page ends with the table")
 }
 
+fn header() -> String {
+    let names: Vec<String> = LIES.iter().map(|lie| heading(*lie)).collect();
+    format!("| workload | {} |", names.join(" | "))
+}
+
 fn heading(lie: Lie) -> String {
     format!("{lie:?}").to_lowercase()
 }
@@ -64,4 +69,11 @@ fn parse_column(page: &str, lie: Lie) -> Vec<Cell> {
 
     let cell = |row: &Vec<&str>| Cell { workload: row[0].trim_matches('`').to_owned(), text: row[index].to_owned() };
     rows[2..].iter().map(cell).collect()
+}
+
+#[test]
+fn the_table_has_a_column_for_each_lie_and_no_other() {
+    let _turn = lock();
+    let page = read();
+    assert_eq!(page[table_start(&page)..].lines().next(), Some(header().as_str()));
 }

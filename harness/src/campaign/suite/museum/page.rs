@@ -28,7 +28,7 @@ pub(super) fn markdown(museum: &Museum, report: &SuiteReport) -> String {
     let systems: BTreeSet<&String> = rows.iter().map(|exhibit| &exhibit.system).collect();
 
     let mut page = format!(
-        "# The museum\n\nPublished defects and trade-offs of released systems, found again: {} over {}.\n\n{METHOD}\n\n\
+        "# The museum\n\nDefects and trade-offs of released systems, each found by a test: {} over {}.\n\n{METHOD}\n\n\
          Written by `grudge suite {} --seed {}` on {},\nwith {}.\n",
         counted(rows.len(), "row"),
         counted(systems.len(), "system"),
