@@ -4,6 +4,8 @@
 //! The columns are the events in their order and not their times, so that operations of a second do not hide operations of
 //! a microsecond. An operation without a known end extends to the right edge.
 
+mod gap;
+mod periods;
 mod repairs;
 
 use std::fmt::Write as _;
@@ -13,6 +15,7 @@ use serde_json::Value;
 use crate::checker::Checker;
 use crate::history::{Event, Kind, Process};
 use crate::verdict::Witness;
+pub use periods::Band;
 use repairs::Repairs;
 
 // All in the SVG's own units.
@@ -22,10 +25,12 @@ const BAR: usize = 26;
 const PITCH: usize = 56;
 const LINE: usize = 18;
 /// The least distance between two events.
-const GAP: usize = 44;
+const GAP: usize = 52;
 /// The number of letters of an operation that are shown in its bar, and in its details.
 const MAX_BAR_LETTERS: usize = 44;
 const MAX_DETAIL_LETTERS: usize = 100;
+/// A later time, in nanoseconds, is a date. Such times are shown as seconds since the first event.
+const MAX_TIME_OF_RUN: u64 = 100_000_000_000_000;
 /// More operations get no arrows, which could not be told apart.
 const MAX_BARS_WITH_ARROWS: usize = 30;
 
@@ -41,9 +46,13 @@ struct Bar<'w> {
     invoke: &'w Event,
     /// The column and the event of its completion, unless its outcome is unknown.
     end: Option<(usize, &'w Event)>,
+    /// Its result around an element that is missing from it.
+    gap: Option<String>,
 }
 
 struct Drawing<'w> {
+    events: &'w [Event],
+    bands: &'w [Band],
     bars: Vec<Bar<'w>>,
     /// The position of each event, and the right edge.
     columns: Vec<usize>,
@@ -62,30 +71,47 @@ pub fn svg(witness: &Witness) -> String {
 /// points of the others, and says which results would have been legal among these operations.
 #[must_use]
 pub fn explained(witness: &Witness, checker: Option<Checker>) -> String {
+    with_bands(witness, checker, &[])
+}
+
+/// Draws what [`explained`] does, and these bands behind it.
+#[must_use]
+pub fn with_bands(witness: &Witness, checker: Option<Checker>, bands: &[Band]) -> String {
     let checker = checker.filter(|checker| matches!(checker, Checker::Linearizable(_)));
     let repairs =
         checker.map(|checker| Repairs::of(&witness.events.iter().cloned().collect(), checker)).unwrap_or_default();
     let (processes, bars) = bars(&witness.events);
     let names: Vec<String> = processes.iter().map(|process| format!("process {process}")).collect();
     let left = MARGIN + LETTER * (names.iter().map(String::len).max().unwrap_or(0) + 2);
-    let mut drawing = Drawing { bars, columns: vec![left], rows: names.len(), repairs, svg: String::new() };
+    let mut drawing = Drawing {
+        events: &witness.events,
+        bands,
+        bars,
+        columns: vec![left],
+        rows: names.len(),
+        repairs,
+        svg: String::new(),
+    };
 
     drawing.place_columns(witness.events.len());
+    let labels_end = drawing.draw_bands();
     let details = drawing.bars.iter().flat_map(Bar::details).map(|line| MARGIN + LETTER * line.chars().count());
-    let width = details.chain(drawing.columns.last().copied()).max().unwrap_or(0) + MARGIN;
+    let width = details.chain(drawing.columns.last().copied()).fold(labels_end, usize::max) + MARGIN;
     for (row, name) in names.iter().enumerate() {
-        let y = top(row) + LINE;
-        let middle = top(row) + BAR / 2;
+        let y = drawing.top(row) + LINE;
+        let middle = drawing.top(row) + BAR / 2;
         let _ = writeln!(drawing.svg, r#"<text x="{MARGIN}" y="{y}">{name}</text>"#);
         let _ =
             writeln!(drawing.svg, r##"<path d="M{left} {middle}H{width}" stroke="#80868f" stroke-opacity=".15"/>"##);
     }
 
+    drawing.draw_times();
+    drawing.draw_holders();
     drawing.draw_arrows();
     drawing.draw_bars();
     drawing.draw_points();
 
-    let height = top(names.len()) + 2 * LINE;
+    let height = drawing.top(names.len()) + 3 * LINE;
     format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\" \
          font-family=\"monospace\" font-size=\"13\" fill=\"currentColor\">\n<desc>{}</desc>{STYLE}\n{}</svg>\n",
@@ -94,11 +120,11 @@ pub fn explained(witness: &Witness, checker: Option<Checker>) -> String {
     )
 }
 
-fn top(row: usize) -> usize {
-    2 * MARGIN + row * PITCH
-}
-
 impl Drawing<'_> {
+    fn top(&self, row: usize) -> usize {
+        2 * MARGIN + self.bands.len() * LINE + row * PITCH
+    }
+
     /// Makes each bar wide enough for its texts.
     fn place_columns(&mut self, events: usize) {
         for column in 1..=events {
@@ -106,7 +132,8 @@ impl Drawing<'_> {
             let letters =
                 |bar: &Bar<'_>| bar.text(MAX_BAR_LETTERS).chars().count().max(self.remark(bar).chars().count());
             let needed = ending.map(|bar| self.columns[bar.call] + LETTER * (letters(bar) + 2));
-            self.columns.push(needed.fold(self.columns[column - 1] + GAP, usize::max));
+            let gap = GAP + GAP / 2 * self.edges_before(column).len();
+            self.columns.push(needed.fold(self.columns[column - 1] + gap, usize::max));
         }
     }
 
@@ -118,24 +145,42 @@ impl Drawing<'_> {
     fn remark(&self, bar: &Bar<'_>) -> String {
         let legal = self.repairs.legal_results.get(&bar.call).map(|values| values.iter().map(Value::to_string));
         let legal = legal.map(|values| format!("could have seen {}", values.collect::<Vec<_>>().join(" or ")));
-        let node = bar.invoke.node.as_ref().map(|node| format!("at {node}"));
-        cut(&node.into_iter().chain(legal).collect::<Vec<_>>().join(", "), MAX_BAR_LETTERS)
+        let key = bar.invoke.key.as_ref().map(|key| format!("key {}", cut(key, 12)));
+        let remarks: Vec<String> = [key, bar.place(), legal].into_iter().flatten().collect();
+        cut(&remarks.join(", "), 2 * MAX_BAR_LETTERS)
+    }
+
+    /// Writes the time of each event below its column, if the history has times.
+    fn draw_times(&mut self) {
+        let y = self.top(self.rows) + MARGIN / 2;
+        let origin = self.events.first().map(|first| first.time).filter(|time| *time > MAX_TIME_OF_RUN).unwrap_or(0);
+        let has_times = self.events.iter().any(|event| event.time > 0);
+
+        for (event, x) in self.events.iter().zip(&self.columns).filter(|_| has_times) {
+            let seconds = event.time.saturating_sub(origin) as f64 / 1e9;
+            let _ = writeln!(
+                self.svg,
+                "<path d=\"M{x} {}v5\" stroke=\"currentColor\"/><text class=\"time\" x=\"{x}\" y=\"{y}\" font-size=\"10\" \
+                 text-anchor=\"middle\">{seconds:.3}s</text>",
+                y - 15
+            );
+        }
     }
 
     fn draw_bars(&mut self) {
         for bar in &self.bars {
             let (colour, dashes) = match bar.end.map(|end| end.1.kind) {
-                _ if self.repairs.misfit == Some(bar.call) => ("#d6485c", "none"),
+                _ if self.repairs.misfit == Some(bar.call) || bar.gap.is_some() => ("#d6485c", "none"),
                 Some(Kind::Ok) => ("#2ea067", "none"),
                 Some(_) => ("#dc911e", "none"),
                 None => ("#80868f", "4 3"),
             };
 
             let x = self.columns[bar.call];
-            let y = top(bar.row);
+            let y = self.top(bar.row);
             let width = self.right(bar) - self.columns[bar.call];
             let text = |x: usize, y: usize, text: &str| format!(r#"<text x="{x}" y="{y}">{}</text>"#, escape(text));
-            let below = top(self.rows) + MARGIN;
+            let below = self.top(self.rows) + MARGIN + LINE;
             let [what, when] = bar.details();
             let texts = text(x + LETTER, y + LINE, &bar.text(MAX_BAR_LETTERS))
                 + &text(x + LETTER, y + BAR + 14, &self.remark(bar));
@@ -158,9 +203,9 @@ impl Drawing<'_> {
             let before: Vec<_> = self.bars.iter().filter(|from| precedes(from, to)).collect();
             for from in before.iter().filter(|from| !before.iter().any(|between| precedes(from, between))) {
                 let x = self.right(from);
-                let y = top(from.row) + BAR / 2;
+                let y = self.top(from.row) + BAR / 2;
                 let end_x = self.columns[to.call];
-                let end_y = top(to.row) + BAR / 2;
+                let end_y = self.top(to.row) + BAR / 2;
 
                 // The arrow runs along its own row, and bends to the other row just before the call.
                 let turn = end_x - GAP;
@@ -179,7 +224,7 @@ impl Drawing<'_> {
         let mut x = 0;
         for (bar, number) in ordered.iter().zip(1..) {
             x = x.max(self.columns[bar.call]) + GAP / (ordered.len() + 1);
-            let y = top(bar.row) - 3;
+            let y = self.top(bar.row) - 3;
             let _ = writeln!(
                 self.svg,
                 "<g class=\"point\"><circle cx=\"{x}\" cy=\"{y}\" r=\"8\" fill=\"#187a48\"/><text x=\"{x}\" y=\"{y}\" dy=\"4\" \
@@ -200,7 +245,7 @@ fn bars(events: &[Event]) -> (Vec<Process>, Vec<Bar<'_>>) {
             (Kind::Invoke, last) => {
                 let row = last.map_or(processes.len(), |bar| bar.row);
                 processes.extend((row == processes.len()).then_some(event.process));
-                bars.push(Bar { row, call: column, invoke: event, end: None });
+                bars.push(Bar { row, call: column, invoke: event, end: None, gap: None });
             }
             // The time of its effect is unknown, if it has one.
             (Kind::Info, _) | (_, None) => {}
@@ -208,10 +253,21 @@ fn bars(events: &[Event]) -> (Vec<Process>, Vec<Bar<'_>>) {
         }
     }
 
+    for index in 0..bars.len() {
+        bars[index].gap = gap::in_read(&bars[index], &bars);
+    }
     (processes, bars)
 }
 
 impl Bar<'_> {
+    /// Names the node that has answered, and the one that was asked if that has sent the call on.
+    fn place(&self) -> Option<String> {
+        let asked = self.invoke.node.as_ref();
+        let answered = self.end.and_then(|(_, end)| end.node.as_ref()).or(asked)?;
+        let via = asked.filter(|asked| *asked != answered).map(|asked| format!(" via {asked}"));
+        Some(format!("at {answered}{}", via.unwrap_or_default()))
+    }
+
     /// Formats the call and its result in at most so many letters.
     fn text(&self, letters: usize) -> String {
         let Event { f, value, .. } = self.invoke;
@@ -220,6 +276,8 @@ impl Bar<'_> {
         // For these `null` is a result, and not the lack of one.
         let reads = f.starts_with("read") || matches!(f.as_str(), "get" | "dequeue" | "pop" | "poll");
         let text = match self.end.map(|end| end.1) {
+            _ if self.gap.is_some() => format!("{call} → {}", self.gap.as_deref().unwrap_or_default()),
+            Some(Event { kind: Kind::Fail, error: Some(error), .. }) => format!("failed: {call} ({error})"),
             Some(end) if end.kind == Kind::Fail => format!("failed: {call}"),
             // The result of a transaction repeats its call.
             Some(end) if f == "txn" => format!("{f} {}", end.value),
@@ -244,7 +302,8 @@ fn cut(text: &str, letters: usize) -> String {
 /// Escapes the text of an XML element. Replaces characters that XML cannot hold.
 pub(crate) fn escape(text: &str) -> String {
     let escaped = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-    escaped.replace(|letter: char| letter.is_control() && !matches!(letter, '\t' | '\n'), "\u{fffd}")
+    let is_forbidden = |c: char| c.is_control() && !matches!(c, '\t' | '\n') || matches!(c, '\u{fffe}' | '\u{ffff}');
+    escaped.replace(is_forbidden, "\u{fffd}")
 }
 
 #[cfg(test)]
@@ -268,6 +327,39 @@ mod tests {
             [2, 2, 1],
             "{svg}"
         );
+    }
+
+    #[test]
+    fn a_read_that_lacks_an_element_is_red_and_shows_the_gap() {
+        let mut history = History::default();
+        let add = history.call(0, "add", 50);
+        history.ok(add, 50);
+        let read = history.call(1, "read", ());
+        history.ok(read, Vec::from_iter((0..100).filter(|element| *element != 50)));
+
+        let svg = svg(&Witness { key: None, reason: String::new(), events: history.events });
+        assert!(svg.contains("read → […48 49 (no 50) 51 52…]") && svg.contains(r##"fill="#d6485c""##), "{svg}");
+    }
+
+    #[test]
+    fn a_band_lies_between_the_events_that_surround_it() {
+        let mut history = History::default();
+        for _ in 0..2 {
+            let call = history.call(0, "read", ());
+            history.ok(call, ());
+        }
+        history.events.iter_mut().zip([1, 2, 8, 9]).for_each(|(event, time)| event.time = time);
+
+        let band = Band { start: 4, end: Some(6), label: "n1 <down>".to_owned(), colour: (0, 0, 0) };
+        let svg = with_bands(&Witness { key: None, reason: String::new(), events: history.events }, None, &[band]);
+
+        // The band is drawn first, and then the two bars.
+        let number = |rect: &str, name: &str| rect.split(name).nth(1)?.split('"').nth(1)?.parse::<usize>().ok();
+        let extent = |rect: &str| Some(number(rect, "x=")?..number(rect, "x=")? + number(rect, "width=")?);
+        let [band, first, second] = &Vec::from_iter(svg.split("<rect").skip(1).filter_map(extent))[..] else {
+            panic!("{svg}")
+        };
+        assert!(first.end < band.start && band.end < second.start && svg.contains("n1 &lt;down&gt;"), "{svg}");
     }
 
     #[test]

@@ -3,6 +3,8 @@
 //! A check takes events one by one through [`Checking`], as in `grudge check`. One that needs the whole history gets
 //! the run's own, without a copy and already paired. It returns a [`Diagnosis`], which names the anomaly.
 
+mod linearizability_anomaly;
+
 use std::fmt;
 use std::time::Duration;
 
@@ -58,6 +60,13 @@ pub struct CheckRecord {
     /// The name of the anomaly. It is absent unless the verdict is invalid, and in records of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anomaly: Option<String>,
+    /// What tells it from other failures with that anomaly: the kind of a wrong read, the words of a fatal log line, or
+    /// the error that persists. Like the anomaly, it is a part of the fingerprint.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detail: Option<String>,
+    /// The second of the run at which a violation without a counterexample was seen, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moment: Option<f64>,
     /// An example of each other anomaly that it has found. It is absent if the check ends at its first violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub further: Option<Vec<Violation>>,
@@ -78,7 +87,17 @@ impl CheckRecord {
             Verdict::Unknown { .. } => Some(FailureClass::Inconclusive),
             Verdict::Invalid { .. } => Some(FailureClass::Violation),
         };
-        CheckRecord { checker: checker.to_owned(), verdict, class, anomaly, further, finding: false, notes }
+        CheckRecord {
+            checker: checker.to_owned(),
+            verdict,
+            class,
+            anomaly,
+            detail: None,
+            moment: None,
+            further,
+            finding: false,
+            notes,
+        }
     }
 
     /// Returns the names of all anomalies that it has found.
@@ -221,7 +240,11 @@ impl Check {
         }
 
         let finding = self.informational || (self.is_excused_by_faults && follows_fault(&diagnosis.verdict, history));
-        Some(CheckRecord { finding, ..CheckRecord::new(&self.name, diagnosis) })
+        let detail = match &diagnosis.verdict {
+            Verdict::Invalid { witness } => linearizability_anomaly::name(&self.name, witness, history),
+            _ => None,
+        };
+        Some(CheckRecord { finding, detail: detail.map(str::to_owned), ..CheckRecord::new(&self.name, diagnosis) })
     }
 }
 

@@ -38,6 +38,31 @@ pub enum Class {
 }
 
 impl Class {
+    const ALL: [Class; 15] = [
+        Class::GarbageRead,
+        Class::DuplicateElements,
+        Class::CyclicVersions,
+        Class::G1a,
+        Class::G1b,
+        Class::IncompatibleOrder,
+        Class::DirtyUpdate,
+        Class::FutureRead,
+        Class::Internal,
+        Class::LostUpdate,
+        Class::G0,
+        Class::G1c,
+        Class::GSingle,
+        Class::GNonadjacent,
+        Class::G2Item,
+    ];
+
+    /// Returns the class of the anomaly with this name, such as `G-single-realtime`.
+    #[must_use]
+    pub fn of_anomaly(name: &str) -> Option<Class> {
+        let name = name.trim_end_matches("-process").trim_end_matches("-realtime");
+        Class::ALL.into_iter().find(|class| class.name() == name)
+    }
+
     /// Returns its name in the literature.
     #[must_use]
     pub fn name(self) -> &'static str {

@@ -5,7 +5,6 @@ use std::fmt;
 use grudge_checkers::verdict::Verdict;
 use serde::Serialize;
 
-use super::explore::log_template;
 use crate::console::names::shortened;
 use crate::report::{CheckRecord, FailureClass, Triage};
 
@@ -13,8 +12,6 @@ use crate::report::{CheckRecord, FailureClass, Triage};
 const CAUSES: [&str; 3] = ["replicas", "processes", "logs"];
 /// Checks whose reasons quote the log of a node.
 const QUOTING: [&str; 2] = ["processes", "logs"];
-/// Words by which the line that explains a crash is known.
-const ALARMS: [&str; 5] = ["panic", "fatal", "assert", "exception", "error"];
 /// The most characters of a reason.
 const MAX_REASON: usize = 300;
 
@@ -47,8 +44,7 @@ impl Symptom {
         let Verdict::Invalid { witness } = &record.verdict else { return None };
 
         let quotes_log = QUOTING.contains(&record.checker.as_str());
-        let is_alarm = |line: &&str| ALARMS.iter().any(|word| line.to_lowercase().contains(word));
-        let logged = witness.reason.lines().find(is_alarm).filter(|_| quotes_log).and_then(log_template::of);
+        let logged = record.detail.as_ref().filter(|_| quotes_log);
 
         let anomaly = match (&record.anomaly, logged) {
             (Some(anomaly), Some(logged)) => Some(format!("{anomaly}: {logged}")),

@@ -24,6 +24,10 @@ pub(crate) struct RunEntry {
     pub path: PathBuf,
     /// Its name in its suite, or else that of the folder of its test.
     pub test: String,
+    /// Its system and workload, which all runs of a defect share.
+    pub family: String,
+    /// Its result in a sentence.
+    pub headline: Option<String>,
     pub started: Timestamp,
     pub verdict: &'static str,
     pub triage: Option<Triage>,
@@ -123,6 +127,8 @@ fn read_run(store: &Path, path: &Path) -> RunEntry {
         path: path.to_owned(),
         test: folder.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy().into_owned(),
         started: results.as_ref().map(|results| results.started).or_else(modified).unwrap_or_else(Timestamp::now),
+        family: results.as_ref().map(|results| results.test.clone()).unwrap_or_default(),
+        headline: results.as_ref().map(Results::headline),
         verdict: results.as_ref().map_or(UNFINISHED, |results| results.verdict.name()),
         seconds: results.as_ref().map_or(0.0, |results| results.seconds),
         moment: results.as_ref().and_then(Results::moment),

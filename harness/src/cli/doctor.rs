@@ -99,13 +99,18 @@ fn render(checks: &[CapabilityCheck]) -> String {
         let _ = match state {
             CapabilityState::Ok(how) => writeln!(text, "{:<9} {capability}: {how}", "ok".green()),
             CapabilityState::Degraded { why, remedy } => {
-                writeln!(text, "{:<9} {capability}: {why}\n          {remedy}", "degraded".yellow())
+                writeln!(text, "{:<9} {capability}: {why}\n{}", "degraded".yellow(), indented(remedy))
             }
             CapabilityState::Missing { why, remedy } => {
-                writeln!(text, "{:<9} {capability}: {why}\n          {remedy}", "missing".red())
+                writeln!(text, "{:<9} {capability}: {why}\n{}", "missing".red(), indented(remedy))
             }
         };
     }
 
     text
+}
+
+/// Puts each line of a remedy below the name of its capability.
+fn indented(remedy: &str) -> String {
+    remedy.lines().map(|line| format!("          {line}")).collect::<Vec<_>>().join("\n")
 }

@@ -35,6 +35,8 @@ pub(super) struct ExplainArgs {
     /// The folder of an invalid run
     #[arg(value_name = "RUN", value_parser = super::stored_path())]
     run: PathBuf,
+    #[command(flatten)]
+    system: super::recorded_system::RecordedSystemArgs,
     /// On real processes, the number of runs without each fault
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=1000))]
     tries: u32,
@@ -52,7 +54,8 @@ pub(super) struct ExplainArgs {
 pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
     let folder = RunFolder::open(&args.run).map_err(|error| Failure::BadArguments(format!("{error:#}")))?;
     let results = Results::read(&folder)?;
-    let spec = TestSpec::read(&folder.test())?;
+    let mut spec = TestSpec::read(&folder.test())?;
+    args.system.apply(&mut spec, &folder)?;
 
     let symptoms = Symptom::all(&results.judgements, 0.0);
     let symptom = symptoms.first().ok_or_else(|| {

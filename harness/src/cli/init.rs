@@ -1,24 +1,165 @@
-//! `grudge init`: the first process of a node's container. The harness starts it.
+//! `grudge init`: writes the file of a system, tries it, and says what is missing.
 
 use std::fs::File;
-use std::os::fd::{FromRawFd, RawFd};
+use std::io::{ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::Args;
+use grudge_checkers::verdict::Verdict;
+use jiff::SignedDuration;
 
 use crate::console::exit::{Exit, Failure};
-use crate::linux::container::{self, Launch};
+use crate::console::names::quoted;
+use crate::console::status::StatusLine;
+use crate::fault::BackendKind;
+use crate::report::{Results, terminal};
+use crate::run::subprocess;
+use crate::spec::{TestSpec, fresh_seed};
+use crate::system::{System, SystemRef, SystemTemplate};
 
-/// The arguments of `grudge init`.
-#[derive(Debug, clap::Args)]
+/// The length of the load of the trial, and of its recovery.
+const TRIAL_TIME: SignedDuration = SignedDuration::from_secs(2);
+/// The time in which the nodes must begin to serve. A file with a mistake should not keep its author waiting.
+const TRIAL_PATIENCE: Duration = Duration::from_secs(15);
+
+const AFTER_HELP: &str = "\
+Examples:
+  grudge init
+  grudge init kv.toml --port 8000 -- python3 kv.py {ip} 8000 {data}
+  grudge init cache.toml --protocol redis --port 6379 -- redis-server --bind {ip} --dir {data} --protected-mode no
+
+In the command, {ip} is the address of a node, {id} its number, {data} its folder, and {peers} the addresses of all \
+nodes, separated by commas. A file that exists is not changed, only tried.
+
+Exit codes: 0 the system runs, 1 it runs and has shown a violation, 2 something is missing, 254 bad arguments.";
+
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
 pub(super) struct InitArgs {
-    /// What to run, as JSON
-    #[arg(value_parser = |text: &str| serde_json::from_slice::<Launch>(text.as_bytes()))]
-    launch: Launch,
-    /// The file descriptor on which to report
-    reports: RawFd,
+    /// The file to write; the system is named after it
+    #[arg(value_name = "FILE.toml", default_value = "my-system.toml")]
+    file: PathBuf,
+    /// The port on which a node serves clients [default: 8000]
+    #[arg(long, value_name = "N", requires = "command")]
+    port: Option<u16>,
+    /// The protocol of its clients, such as etcd, zookeeper, redis or postgres [default: GET and PUT over HTTP]
+    #[arg(long, value_name = "NAME", requires = "command")]
+    protocol: Option<String>,
+    /// The number of nodes [default: 3 if the command has {peers}, otherwise 1]
+    #[arg(long, value_name = "N")]
+    nodes: Option<usize>,
+    /// Write the folder of the trial below this directory
+    #[arg(long, value_name = "DIR", default_value = "store")]
+    store: PathBuf,
+    /// The command that starts one node [default: a built-in server, for you to replace]
+    #[arg(last = true, value_name = "COMMAND")]
+    command: Vec<String>,
 }
 
 pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
-    // SAFETY: the harness has opened this descriptor for us, and nothing else in this process uses it.
-    let reports = unsafe { File::from_raw_fd(args.reports) };
-    container::run(&args.launch, reports).map_err(|error| Failure::Harness(error.into()))?;
-    Ok(Exit::Valid)
+    let file = if args.file.extension().is_some() { args.file.clone() } else { args.file.with_extension("toml") };
+    let name = quoted(&file.display().to_string());
+
+    let is_plain_trial = file.exists() && args.command.is_empty();
+    if !is_plain_trial {
+        write(args, &file)?;
+        terminal::print(&format!("written: {name}\n"));
+    }
+
+    let system = System::read(&file)?;
+    let (exit, findings) = match try_out(&system, &args.store.join("init")) {
+        Ok(results) => judge(&results),
+        Err(Failure::Harness(error)) => (Exit::Unknown, advice_on_start(&system, &format!("{error:#}"))),
+        Err(refusal) => return Err(refusal),
+    };
+
+    let next = match exit {
+        Exit::Valid => format!("Next, test it under faults: grudge test {name}"),
+        _ => format!("Change the file or the server, and try it again: grudge init {name}"),
+    };
+    terminal::print(&terminal::escaped(&format!("{findings}\n{next}\n")));
+    Ok(exit)
+}
+
+/// Writes a new file, if the arguments describe a system.
+fn write(args: &InitArgs, file: &Path) -> Result<(), Failure> {
+    let name = file.file_stem().unwrap_or_default().to_string_lossy();
+    let mut template = match args.command.as_slice() {
+        [] => SystemTemplate::stand_in(&name),
+        command => SystemTemplate::of_command(&name, command, &file.with_file_name(".")),
+    };
+    template.protocol = args.protocol.clone().or(template.protocol).filter(|protocol| protocol != "http");
+    template.port = args.port.unwrap_or(template.port);
+    template.nodes = args.nodes.unwrap_or(template.nodes);
+
+    let text = template.text();
+    System::parse(file, &text)?;
+
+    match File::create_new(file).and_then(|mut new| new.write_all(text.as_bytes())) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(Failure::BadArguments(format!(
+            "{} exists: name another file, or leave out the command to try this one",
+            file.display()
+        ))),
+        written => Ok(written.with_context(|| format!("cannot write {}", file.display()))?),
+    }
+}
+
+/// Runs a short test without faults.
+fn try_out(system: &System, store: &Path) -> Result<Results, Failure> {
+    let _status = StatusLine::new("trying the system without faults");
+
+    // A time limit that the file has raised stays.
+    let patience = if system.has_default_patience() { TRIAL_PATIENCE } else { system.patience };
+    let system = SystemRef::Described(Box::new(System { patience, ..system.clone() }));
+
+    let usual = TestSpec::usual(system, None, fresh_seed(), BackendKind::Processes);
+    subprocess::run(&TestSpec { faults: Vec::new(), time: TRIAL_TIME, recovery: TRIAL_TIME, ..usual }, store)
+}
+
+/// Explains why a system has not started.
+fn advice_on_start(system: &System, error: &str) -> String {
+    let error = error.trim_start_matches("`grudge test` failed: ");
+    let mut advice = format!("The system does not start: {error}");
+
+    if error.contains("was not ready") {
+        let port = system.client_port;
+        advice += &format!(
+            "\nEach node must accept connections on port {port} (`client-port`) of its address {{ip}}, or of 0.0.0.0. \
+             Clients cannot reach one that listens on localhost. If it only starts slowly, set `patience = \"2m\"`."
+        );
+    }
+    advice
+}
+
+/// Says whether the system works, and otherwise what is most likely wrong.
+fn judge(results: &Results) -> (Exit, String) {
+    let never_succeeded = results.operations.iter().filter(|(_, calls)| calls.ok == 0);
+    let mut refused: Vec<String> =
+        never_succeeded.map(|(f, calls)| format!("No `{f}` has succeeded: {}.", calls.frequent_errors(3))).collect();
+
+    if !refused.is_empty() {
+        refused.push(results.headline());
+        refused.push(match results.spec.system.system().is_ok_and(|system| system.http.is_some()) {
+            true => "The table [http] must have the requests of your server, and its answer for a missing key.".into(),
+            false => "The `protocol` or `client` of the file must be one that the server understands.".into(),
+        });
+        return (Exit::Unknown, refused.join("\n"));
+    }
+
+    let served = format!(
+        "The system runs: {} operations have succeeded on {}.",
+        results.total().ok,
+        results.spec.nodes_and_workers()
+    );
+    let hint = match results.verdict {
+        Verdict::Valid => return (Exit::Valid, served),
+        Verdict::Invalid { .. } if results.spec.nodes > 1 => " Do the nodes know each other, by {peers}?",
+        _ => "",
+    };
+    (
+        Exit::from(&results.verdict),
+        format!("{served}\nBut the trial is {}. {}{hint}", results.verdict.name(), results.headline()),
+    )
 }

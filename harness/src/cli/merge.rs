@@ -10,16 +10,19 @@ use jiff::Timestamp;
 
 use super::heading;
 use crate::campaign::suite::changes::Changes;
+use crate::campaign::suite::outcome::TestStatus;
 use crate::campaign::suite::report::{self, SuiteReport};
 use crate::campaign::suite::{markdown, merge, table};
 use crate::console::exit::{Exit, Failure};
+use crate::console::names::listed;
 use crate::report::terminal;
+use crate::store;
 
 const AFTER_HELP: &str = "\
 Example:
   grudge suite merge store --seed 7 --against store
 
-The exit code is that of the whole suite, and 2 if only a shard is missing.";
+Each suite gets a report. The exit code is that of all their tests, and 2 if only a shard is missing.";
 
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
@@ -30,6 +33,9 @@ pub(super) struct MergeArgs {
     /// The seed of the night [default: that of the newest shard]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
+    /// Merge only the suite of this name [default: all]
+    #[arg(long, value_name = "NAME")]
+    suite: Option<String>,
     #[command(flatten)]
     output: SuiteOutput,
 }
@@ -53,29 +59,43 @@ pub(super) struct SuiteOutput {
 pub(super) fn run(args: &MergeArgs) -> Result<Exit, Failure> {
     let mut shards = merge::find(&args.shards)?;
     shards.retain(|(_, report)| report.shard.is_some() && args.seed.is_none_or(|seed| seed == report.seed));
-    let none = || {
-        Failure::BadArguments(
-            "no finished shard of that night was found: name the --store of `grudge suite --shard`".to_owned(),
-        )
-    };
+    shards.retain(|(_, report)| args.suite.as_ref().is_none_or(|suite| *suite == report.suite));
 
-    let mut report = merge::newest_night(shards).ok_or_else(none)?;
-    let earlier = args.output.earlier(&report.suite, Some(report.seed))?;
-    let folder = report::folder(&args.output.store, &report.suite, Timestamp::now())?;
-
-    // The runs stay in the folders of their shards, and the merged report points there.
-    for run in report.tests.iter_mut().flat_map(|row| &mut row.run) {
-        *run = merge::relative(run, &folder);
+    let reports = merge::each_suite(shards);
+    if reports.is_empty() {
+        let sentence = "no finished shard of that night was found: name the --store of `grudge suite --shard`";
+        return Err(Failure::BadArguments(sentence.to_owned()));
     }
 
-    args.output.write(&mut report, earlier, &folder)
+    if args.output.json && reports.len() > 1 {
+        let names: Vec<&str> = reports.iter().map(|report| report.suite.as_str()).collect();
+        let sentence = format!("--json prints one report, and there are {}: choose with --suite", listed(&names));
+        return Err(Failure::BadArguments(sentence));
+    }
+
+    let mut statuses = Vec::new();
+    for mut report in reports {
+        let earlier = args.output.earlier(&report.suite, Some(report.seed))?;
+        let folder = report::folder(&args.output.store, &report.suite, Timestamp::now())?;
+
+        // The runs stay in the folders of their shards, and the merged report points there.
+        for run in report.tests.iter_mut().flat_map(|row| &mut row.run) {
+            *run = store::path_from(&folder, run);
+        }
+
+        args.output.write(&mut report, earlier, &folder)?;
+        statuses.extend(report.statuses());
+    }
+    Ok(TestStatus::exit(&statuses))
 }
 
 impl SuiteOutput {
     /// Reads the last night of `--against`. In a store, the other shards of this night are passed over by their seed.
     pub(super) fn earlier(&self, suite: &str, seed_of_shards: Option<u64>) -> Result<Option<SuiteReport>, Failure> {
         let Some(path) = &self.against else { return Ok(None) };
-        let mut reports = merge::find(std::slice::from_ref(path))?;
+
+        // On the first night there is no store yet.
+        let mut reports = if path.exists() { merge::find(std::slice::from_ref(path))? } else { Vec::new() };
         reports.retain(|(_, report)| path.is_file() || (report.suite == suite && Some(report.seed) != seed_of_shards));
 
         if reports.is_empty() {
@@ -92,7 +112,7 @@ impl SuiteOutput {
         folder: &Path,
     ) -> Result<Exit, Failure> {
         report.allow_misses();
-        report.changes = earlier.map(|earlier| Changes::between(earlier.started, &earlier.tests, &report.tests));
+        report.changes = earlier.map(|earlier| Changes::between(earlier.started, &earlier.tests, &mut report.tests));
         report.write(folder)?;
 
         if let Some(summary) = &self.summary {

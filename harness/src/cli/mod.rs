@@ -19,6 +19,7 @@ mod check;
 mod client;
 mod clock;
 mod completions;
+mod container;
 mod disk;
 mod doctor;
 mod explain;
@@ -36,6 +37,7 @@ mod list;
 mod merge;
 mod node;
 mod prune;
+mod recorded_system;
 mod replay;
 mod report;
 mod serve;
@@ -51,6 +53,7 @@ mod up;
 const AFTER_HELP: &str = "\
 Examples:
   grudge doctor                        Check that this machine can run clusters
+  grudge init                          Describe a system of your own, and try it
   grudge test zab --workload lock      Test locks for 30 s under partitions, pauses and kills
   grudge sim raft --seeds 0..1000      Run 1,000 seeds in simulation
   grudge explore my-system.toml        Search a system for unknown defects for 10 minutes
@@ -71,7 +74,7 @@ fn stored_path() -> impl TypedValueParser<Value = PathBuf> {
 /// A Jepsen-style test harness: runs a cluster, injects faults under load, and checks the recorded history for
 /// consistency violations
 #[derive(Debug, Parser)]
-#[command(name = "grudge", version, after_help = AFTER_HELP, propagate_version = true)]
+#[command(name = "grudge", version = env!("CARGO_PKG_VERSION"), long_version = crate::report::version(), after_help = AFTER_HELP, propagate_version = true)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -87,6 +90,8 @@ struct Cli {
 enum Command {
     /// Check what this machine can run, and print how to install or enable the rest
     Doctor(doctor::DoctorArgs),
+    /// Write the file that describes a system of your own, and try it
+    Init(init::InitArgs),
     /// List the systems, releases, parameters, ready-made tests, workloads and faults
     List(list::ListArgs),
     /// Print the file of a system, script or suite, as a start for your own
@@ -151,7 +156,7 @@ enum Command {
     Hold(hold::HoldArgs),
     /// Be the first process of a node's container, and start the node's commands in it
     #[command(hide = true)]
-    Init(init::InitArgs),
+    Container(container::ContainerArgs),
     /// Serve the filesystem under a node's data folder that injects disk faults; reads requests from standard input
     #[command(hide = true)]
     Disk(disk::DiskArgs),
@@ -171,7 +176,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> Exit {
     };
 
     // These processes write logs of their own.
-    if !matches!(cli.command, Command::Node(_) | Command::Disk(_) | Command::Init(_)) {
+    if !matches!(cli.command, Command::Node(_) | Command::Disk(_) | Command::Container(_)) {
         logging::init(cli.verbose, cli.quiet);
     }
 
@@ -228,6 +233,7 @@ fn dispatch(command: Command) -> Result<Exit, Failure> {
         Command::Node(args) => node::run(&args),
         Command::Hold(args) => hold::run(&args),
         Command::Disk(args) => disk::run(&args),
+        Command::Container(args) => container::run(&args),
         Command::Init(args) => init::run(&args),
     }
 }

@@ -7,19 +7,20 @@ use anyhow::Context;
 use clap::Args;
 use grudge_checkers::verdict::Verdict;
 
-use crate::campaign::replay::{ReplayMode, ReplaySummary, StoredRun};
+use super::recorded_system::RecordedSystemArgs;
+use crate::campaign::replay::{ReplayMode, ReplaySummary, ReplayTry, StoredRun};
 use crate::console::exit::{Exit, Failure};
 use crate::fault::BackendKind;
 use crate::report::terminal;
-use crate::store::RunFolder;
+use crate::store::{self, RunFolder};
 
 const EXAMPLES: &str = "\
 Examples:
   grudge replay store/raft-register/latest --tries 5
-  git bisect run sh -c 'make && grudge replay store/raft-register/latest'
+  git bisect run sh -c 'make || exit 125; grudge replay store/raft-register/latest --tries 3 --bisect'
 
 Exit codes: 0 every try was valid, 1 a try was invalid, 2 a try was unknown, 254 bad arguments, 255 grudge itself \
-failed.";
+failed. With --bisect: 1 the recorded violation came back, 0 every try was valid, 125 neither.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -33,9 +34,14 @@ pub(super) struct ReplayArgs {
     /// Replay in simulation; the first try uses the run's seed, each further one the next seed
     #[arg(long)]
     sim: bool,
-    /// What triggers each replayed fault [default: time with --sim, otherwise landmarks]
+    /// What triggers each replayed fault [default: time with --sim, else script if the test has one, else landmarks]
     #[arg(long, value_name = "WHAT")]
     by: Option<ReplayMode>,
+    #[command(flatten)]
+    system: RecordedSystemArgs,
+    /// End with the exit codes of `git bisect run`, and leave the link `latest` as it is
+    #[arg(long)]
+    bisect: bool,
     /// Write the new runs' folders below this directory
     #[arg(long, value_name = "DIR", default_value = "store")]
     store: PathBuf,
@@ -46,20 +52,50 @@ pub(super) struct ReplayArgs {
 
 pub(super) fn run(args: &ReplayArgs) -> Result<Exit, Failure> {
     let folder = RunFolder::open(&args.run).map_err(|error| Failure::BadArguments(format!("{error:#}")))?;
-    let recorded = StoredRun::read(&folder)?;
+    let mut recorded = StoredRun::read(&folder)?;
 
-    let (backend, default_mode) = if args.sim {
-        (BackendKind::Simulation, ReplayMode::Time)
-    } else {
-        (BackendKind::Processes, ReplayMode::Landmarks)
+    let replayed = args.system.apply(&mut recorded.spec, &folder).and_then(|()| replay(args, &recorded));
+    let replayed = match replayed {
+        // A commit in which the system does not even start cannot be judged.
+        Err(failure @ Failure::Harness(_)) if args.bisect => {
+            terminal::print_error(&failure.to_string());
+            return Ok(Exit::Untestable);
+        }
+        replayed => replayed?,
     };
-    let replayed = recorded.replay(args.by.unwrap_or(default_mode), backend, args.tries, &args.store)?;
 
     let json = || serde_json::to_string_pretty(&replayed).context("cannot write the result as JSON");
-    terminal::print(&if args.json { json()? + "\n" } else { summary(&replayed) });
+    terminal::print(&if args.json { json()? + "\n" } else { terminal::escaped(&summary(&replayed)) });
+    Ok(exit(&replayed, args.bisect))
+}
 
-    let worst = replayed.tries.into_iter().map(|one| one.verdict).fold(Verdict::Valid, Verdict::worst);
-    Ok(Exit::from(&worst))
+/// Runs the tries. A replay that has failed does not become `latest`, and neither does one of a bisection, whose next
+/// step would then replay another run.
+fn replay(args: &ReplayArgs, recorded: &StoredRun) -> Result<ReplaySummary, Failure> {
+    let backend = if args.sim { BackendKind::Simulation } else { BackendKind::Processes };
+    let family = format!("{}{}", if args.sim { "sim-" } else { "" }, recorded.spec.name());
+    let latest = args.store.join(family).join("latest").canonicalize();
+
+    let mode = args.by.unwrap_or_else(|| recorded.best_mode(backend));
+    let replayed = recorded.replay(mode, backend, args.tries, &args.store);
+
+    if let Some(latest) = latest.ok().filter(|run| run.is_dir() && !run.ends_with("latest"))
+        && (args.bisect || replayed.is_err())
+    {
+        store::point_latest(&latest).with_context(|| format!("cannot link {}: {}", latest.display(), store::ADVICE))?;
+    }
+    replayed
+}
+
+fn exit(replayed: &ReplaySummary, is_bisecting: bool) -> Exit {
+    let worst = replayed.tries.iter().map(|one| one.verdict.clone()).fold(Verdict::Valid, Verdict::worst);
+    let has_failed_again = |one: &ReplayTry| one.came_back && Exit::from(&one.verdict) == Exit::Invalid;
+
+    match Exit::from(&worst) {
+        exit if !is_bisecting || exit == Exit::Valid => exit,
+        _ if replayed.tries.iter().any(has_failed_again) => Exit::Invalid,
+        _ => Exit::Untestable,
+    }
 }
 
 /// Formats the result of a replay for the terminal.
@@ -85,7 +121,22 @@ fn summary(replayed: &ReplaySummary) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::replay::ReplayTry;
+
+    #[test]
+    fn a_bisection_skips_a_commit_that_is_neither_good_nor_bad() {
+        let exit_after = |verdict: &Verdict, came_back| {
+            let tries =
+                vec![ReplayTry { ended: String::new(), came_back, run: "run".into(), verdict: verdict.clone() }];
+            exit(&ReplaySummary { recorded: String::new(), came_back: 0, left_out: Vec::new(), tries }, true)
+        };
+
+        let witness = grudge_checkers::verdict::Witness { key: None, reason: String::new(), events: Vec::new() };
+        let invalid = Verdict::Invalid { witness };
+        assert_eq!(exit_after(&Verdict::Valid, false), Exit::Valid);
+        assert_eq!(exit_after(&invalid, true), Exit::Invalid);
+        assert_eq!(exit_after(&invalid, false), Exit::Untestable, "another check has failed");
+        assert_eq!(exit_after(&Verdict::Unknown { reason: String::new() }, false), Exit::Untestable);
+    }
 
     #[test]
     fn a_replay_says_how_often_the_verdict_came_back() {

@@ -7,6 +7,7 @@ use anyhow::Context;
 use clap::Args;
 use jiff::SignedDuration;
 
+use super::recorded_system::RecordedSystemArgs;
 use crate::campaign::shrink::{
     self, CandidateRunner, FailedRun, FailureKind, ProcessRunner, ShrinkSearch, SimulationRunner,
 };
@@ -17,7 +18,7 @@ use crate::console::status::StatusLine;
 use crate::nemesis::Schedule;
 use crate::report::terminal;
 use crate::spec::{self, TestSpec};
-use crate::store;
+use crate::store::{self, RunFolder};
 
 /// Default number of other seeds per candidate in simulation.
 pub(super) const DEFAULT_SEEDS: u64 = 16;
@@ -46,7 +47,9 @@ pub(super) struct ShrinkArgs {
     /// The folder of an invalid run
     #[arg(value_name = "RUN", value_parser = super::stored_path())]
     run: PathBuf,
-    /// Run candidates on real processes instead of in simulation
+    #[command(flatten)]
+    system: RecordedSystemArgs,
+    /// Run candidates on real processes, without trying the simulation first
     #[arg(long)]
     real: bool,
     /// Seeds or runs to try per candidate [default: 16 seeds, on real processes 3 runs]
@@ -64,25 +67,21 @@ pub(super) struct ShrinkArgs {
 }
 
 pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
-    let FailedRun { spec, schedule, kind } = FailedRun::read(&args.run)?;
+    let mut run = FailedRun::read(&args.run)?;
+    args.system.apply(&mut run.spec, &RunFolder::open(&args.run)?)?;
     interrupt::install_handlers().context("cannot install signal handlers")?;
-    let budget = |default| args.budget.map_or(default, SignedDuration::unsigned_abs);
-    let text = if args.real {
-        let store = args.run.join("tries");
-        on_processes(&spec, &schedule, kind, args.tries.unwrap_or(DEFAULT_TRIES), budget(DEFAULT_REAL_BUDGET), &store)?
-    } else {
-        in_simulation(&spec, &schedule, kind, args.tries.unwrap_or(DEFAULT_SEEDS), budget(DEFAULT_BUDGET))?
-    };
+
+    let file = args.output.clone().unwrap_or_else(|| args.run.join("small.toml"));
+    let text = search(args, &run, &file)?;
 
     let Some(text) = text else {
         terminal::print_error(match interrupt::requested() {
             true => "interrupted before the failure was reproduced",
-            false => "the failure could not be reproduced from the run's recorded faults; try more --tries, or --real",
+            false => "the failure could not be reproduced from the run's recorded faults; try more --tries",
         });
         return Ok(Exit::Unknown);
     };
 
-    let file = args.output.clone().unwrap_or_else(|| args.run.join("small.toml"));
     store::write(&file, text.as_bytes())?;
 
     if args.json {
@@ -96,6 +95,27 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
     Ok(Exit::Valid)
 }
 
+/// Returns the text of `file`: from the simulation if the failure shows there, and otherwise from real processes.
+fn search(args: &ShrinkArgs, run: &FailedRun, file: &Path) -> Result<Option<String>, Failure> {
+    let FailedRun { spec, schedule, kind, simulated } = run;
+    let budget = |default| args.budget.map_or(default, SignedDuration::unsigned_abs);
+
+    if !args.real && spec.system.replica().is_some() {
+        let seeds = args.tries.unwrap_or(DEFAULT_SEEDS);
+        let mut runner = SimulationRunner::new(kind.clone(), seeds, budget(DEFAULT_BUDGET));
+        match smallest(&shrink::scripted(spec, schedule), &mut runner) {
+            Ok(Some(small)) => return shrink::text_for(file, &small, &shrink::simulate(&small)?, "sim").map(Some),
+            missed if *simulated || interrupt::requested() => return missed.map(|_| None),
+            _ => terminal::print_status("the simulation does not show this failure, so real processes are used\n"),
+        }
+    }
+
+    let tries = args.tries.unwrap_or(DEFAULT_TRIES);
+    let mut runner = ProcessRunner::new(kind.clone(), tries, budget(DEFAULT_REAL_BUDGET), &args.run.join("tries"));
+    let Some(small) = smallest(&shrink::scripted_for_processes(spec, schedule), &mut runner)? else { return Ok(None) };
+    shrink::text_for(file, &small, runner.last_failure(), "test").map(Some)
+}
+
 /// Returns the file of a small test that fails like this in simulation; `None` if the failure is not reproduced.
 pub(super) fn in_simulation(
     spec: &TestSpec,
@@ -105,31 +125,12 @@ pub(super) fn in_simulation(
     budget: Duration,
 ) -> Result<Option<String>, Failure> {
     let mut runner = SimulationRunner::new(kind, seeds, budget);
-    let Some(small) = smallest(spec, schedule, &mut runner)? else { return Ok(None) };
+    let Some(small) = smallest(&shrink::scripted(spec, schedule), &mut runner)? else { return Ok(None) };
     shrink::text(&small, &shrink::simulate(&small)?, "sim").map(Some)
 }
 
-/// Works like [`in_simulation`], but on real processes.
-fn on_processes(
-    spec: &TestSpec,
-    schedule: &Schedule,
-    kind: FailureKind,
-    tries: u64,
-    budget: Duration,
-    store: &Path,
-) -> Result<Option<String>, Failure> {
-    let mut runner = ProcessRunner::new(kind, tries, budget, store);
-    let Some(small) = smallest(spec, schedule, &mut runner)? else { return Ok(None) };
-    let judgements = runner.last_failure().to_vec();
-    shrink::text(&small, &judgements, "test").map(Some)
-}
-
-/// Returns the smallest test found, and prints statistics of the search.
-fn smallest(
-    spec: &TestSpec,
-    schedule: &Schedule,
-    runner: &mut dyn CandidateRunner,
-) -> Result<Option<TestSpec>, Failure> {
+/// Shrinks the first of these tests that fails, and prints statistics of the search.
+fn smallest(tests: &[TestSpec], runner: &mut dyn CandidateRunner) -> Result<Option<TestSpec>, Failure> {
     let status = StatusLine::new("shrinking: reproducing the failure");
     let size = |spec: &TestSpec| {
         let faults = counted(spec.script.len(), "fault");
@@ -137,7 +138,7 @@ fn smallest(
     };
 
     let mut search = ShrinkSearch::new(runner, &size);
-    let small = search.reproduce(spec, schedule)?.map(|failing| search.shrink(failing));
+    let small = search.reproduce_by(tests)?.map(|failing| search.shrink(failing));
     let tried = search.tried.to_string();
     drop(status);
 

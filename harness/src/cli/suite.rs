@@ -96,7 +96,7 @@ pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
     let started = Timestamp::now();
     let begun = Instant::now();
     let folder = report::folder(&args.output.store, &suite.name, started)?;
-    terminal::print_status(&format!("{}: {} tests, seed {}\n", suite.name, tests.len(), suite.seed));
+    terminal::print_status(&format!("{}: {}, seed {}\n", suite.name, counted(tests.len(), "test"), suite.seed));
 
     let rows = perform(args, &suite, &tests, &folder)?;
     let rows = rows.into_iter().zip(&tests).map(|(row, test)| row.with_run(&folder, test)).collect();

@@ -253,7 +253,7 @@ fn systems() -> CapabilityState {
     let all: Vec<System> = System::all().into_iter().filter(|system| system.release.is_none()).collect();
     let missing = all.iter().filter_map(|system| match system.installed() {
         Err(SystemError::Missing { system, file, install }) => {
-            Some((format!("{system} needs {}", file.display()), install))
+            Some((format!("{system} needs {}", file.display()), format!("{system}: {install}")))
         }
         _ => None,
     });
@@ -264,7 +264,7 @@ fn systems() -> CapabilityState {
         return CapabilityState::ok(names.join(", "));
     }
 
-    CapabilityState::degraded(why.join(", "), &install.join(" && "))
+    CapabilityState::degraded(why.join(", "), &install.join("\n"))
 }
 
 /// Checks that the clock of a running process can be changed.

@@ -13,6 +13,8 @@ pub enum Exit {
     Invalid = 1,
     /// The result is inconclusive.
     Unknown = 2,
+    /// The result is inconclusive, in the code by which `git bisect run` skips a commit.
+    Untestable = 125,
     /// The command line, or a file named on it, is invalid.
     BadArguments = 254,
     /// The harness itself failed, which says nothing about the system under test.

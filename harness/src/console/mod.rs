@@ -8,3 +8,4 @@ pub mod names;
 pub(crate) mod simulated;
 pub(crate) mod status;
 pub mod stop;
+pub(crate) mod text;

@@ -125,8 +125,9 @@ impl Schedule {
     #[must_use]
     pub fn script(&self, trigger: ReplayTrigger, targets: TargetMode, time: Duration) -> Vec<Step> {
         let injected = self.faults.iter().enumerate().filter(|(_, entry)| entry.error.is_none());
+        let mut previous = None;
         let steps = injected.map(|(index, entry)| {
-            let step = entry.step(trigger, targets, time);
+            let step = entry.counted_from(previous.replace(entry)).step(trigger, targets, time);
 
             // A duration cannot say that a fault ends only after another has begun at the same instant.
             match self.handover(index).filter(|_| matches!(trigger, ReplayTrigger::Time)) {
@@ -189,6 +190,16 @@ impl RecordedFault {
         Step { when, gap, within, anyway: until.is_some(), fault, hold, until, repeat: None }
     }
 
+    /// Returns it with a context that counts from the fault before it. One that was decided while that fault was still
+    /// being injected has recorded the events since an earlier one, and would wait for them a second time.
+    fn counted_from(&self, previous: Option<&RecordedFault>) -> RecordedFault {
+        let baseline = self.since.previous.map(|waited| self.start - waited.as_secs_f64());
+        let is_simultaneous = previous.is_some_and(|previous| baseline.is_none_or(|at| at < previous.start - 1e-6));
+
+        let at_once = TriggerContext { previous: Some(Duration::ZERO), ..TriggerContext::default() };
+        RecordedFault { since: if is_simultaneous { at_once } else { self.since.clone() }, ..self.clone() }
+    }
+
     /// Returns the step as it was drawn. If the next step has ended it, it lasts as long as it did, since a replay
     /// may leave that step out.
     fn self_contained(&self) -> Step {
@@ -244,6 +255,11 @@ impl RecordedFault {
     /// Returns the time of the run at which it was decided.
     pub(crate) fn start_time(&self) -> Duration {
         Duration::from_secs_f64(self.start.max(0.0))
+    }
+
+    /// Returns the time of the run at which it was over; none if it lasted to the end.
+    pub(crate) fn stop_time(&self) -> Option<Duration> {
+        self.stop.map(|stop| Duration::from_secs_f64(stop.max(0.0)))
     }
 
     /// Returns the delay after which it begins without its trigger. A slow machine may not reach the trigger before the

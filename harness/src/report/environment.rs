@@ -1,5 +1,7 @@
 //! The software and the machine of a run.
 
+use std::sync::LazyLock;
+
 use serde::{Deserialize, Serialize};
 
 use crate::fault::FaultKind;
@@ -33,20 +35,23 @@ pub struct Environment {
     pub left_out: Vec<FaultKind>,
 }
 
+/// Returns the version of Grudge, with its commit if `make` has built it.
+pub(crate) fn version() -> &'static str {
+    static VERSION: LazyLock<String> = LazyLock::new(|| {
+        let commit = option_env!("GRUDGE_COMMIT").filter(|commit| !commit.is_empty());
+        format!("{}{}", env!("CARGO_PKG_VERSION"), commit.map(|commit| format!(" ({commit})")).unwrap_or_default())
+    });
+    &VERSION
+}
+
 impl Environment {
     /// Describes this program on this machine.
     #[must_use]
     pub fn here() -> Environment {
-        let commit =
-            option_env!("GRUDGE_COMMIT").filter(|commit| !commit.is_empty()).map(|commit| format!(" ({commit})"));
         let kernel =
             std::fs::read_to_string("/proc/sys/kernel/osrelease").map(|release| format!("Linux {}", release.trim()));
 
-        Environment {
-            grudge: Some(format!("{}{}", env!("CARGO_PKG_VERSION"), commit.unwrap_or_default())),
-            kernel: kernel.ok(),
-            ..Environment::default()
-        }
+        Environment { grudge: Some(version().to_owned()), kernel: kernel.ok(), ..Environment::default() }
     }
 
     /// Returns the versions that are known, with their titles.

@@ -32,6 +32,9 @@ pub(crate) fn document(title: &str, cases: impl Iterator<Item = TestCase>) -> Re
     suite.add_test_cases(cases);
     let xml = Report::new("grudge").add_test_suite(suite).to_string().context("cannot write junit.xml")?;
 
+    // XML 1.0 has no way to write these two, and the library removes only control characters.
+    let xml = xml.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}");
+
     // Jenkins' schema forbids `skipped` on the root, where it comes first. Other programs may read it there.
     if std::env::var_os("GRUDGE_JUNIT").is_none_or(|form| form != "strict") {
         return Ok(xml);

@@ -20,6 +20,7 @@ use crate::system::LeaderDiscovery;
 mod environment;
 pub(crate) mod explanation;
 pub(crate) mod export;
+mod fault_words;
 mod headline;
 pub(crate) mod html;
 pub(crate) mod junit;
@@ -31,6 +32,7 @@ pub mod terminal;
 mod triage;
 
 pub use environment::Environment;
+pub(crate) use environment::version;
 pub use receipt::RecordedReceipt;
 pub use summary::{Counts, FaultSpan, Latency, Operations};
 pub use triage::Triage;
@@ -135,14 +137,19 @@ impl Results {
         total
     }
 
-    /// Returns a sentence if the run has reached less than half of its rate.
+    /// Returns a sentence if a run without faults has reached less than half of its rate.
     #[must_use]
     pub fn shortfall(&self) -> Option<String> {
+        // Workers also wait for nodes that are down or cut off, which more of them would not change.
+        if self.faults.iter().any(FaultSpan::was_in_force) {
+            return None;
+        }
+
         let reached = self.total().sum() as f64 / self.seconds.min(self.spec.time.as_secs_f64());
         let asked = self.spec.rate.filter(|asked| reached < asked / 2.0)?;
         Some(format!(
-            "rate: {reached:.0} of {asked} operations a second; workers were waiting: unless for a lock, more \
-             --concurrency may help"
+            "rate: {reached:.0} of {asked} operations a second; all workers were waiting for answers, so more \
+             --concurrency may help, unless they wait for a lock"
         ))
     }
 

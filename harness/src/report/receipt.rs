@@ -1,5 +1,7 @@
 //! Receipts as a run has recorded them.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
@@ -40,6 +42,24 @@ impl RecordedReceipt {
     /// Returns the links that the fault has hit.
     pub(super) fn links(&self) -> &[NamedLink] {
         self.decoded().map(|receipt| receipt.evidence.links()).unwrap_or_default()
+    }
+
+    /// Returns for each node the others to or from which its packets were dropped.
+    pub(super) fn lost_peers(&self) -> BTreeMap<&str, BTreeSet<&str>> {
+        let mut peers: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+        for link in self.links() {
+            peers.entry(&link.from).or_default().insert(&link.to);
+            peers.entry(&link.to).or_default().insert(&link.from);
+        }
+
+        peers
+    }
+
+    /// Returns the nodes that the fault has hit. Those of a partition are the ones that have lost the most peers.
+    pub(crate) fn targets(&self) -> Vec<String> {
+        let peers = self.lost_peers();
+        let Some(most) = peers.values().map(BTreeSet::len).max() else { return self.nodes() };
+        peers.into_iter().filter(|(_, lost)| lost.len() == most).map(|(node, _)| node.to_owned()).collect()
     }
 
     /// Describes it in one line; one that cannot be decoded stays JSON.

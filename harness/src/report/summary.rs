@@ -34,7 +34,7 @@ impl Operations {
     }
 
     /// Returns the most frequent errors with their numbers.
-    pub(super) fn frequent_errors(&self, limit: usize) -> String {
+    pub(crate) fn frequent_errors(&self, limit: usize) -> String {
         let mut errors: Vec<_> = self.errors.iter().collect();
         errors.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
         errors.iter().take(limit).map(|(token, count)| format!("{token} {count}")).collect::<Vec<_>>().join(", ")

@@ -16,6 +16,7 @@ use serde_json::Value;
 use super::{CheckRecord, FaultSpan, Operations, Results};
 use crate::console::logging;
 use crate::console::names::{shortened, value_name};
+pub(crate) use crate::console::text::escaped;
 use crate::report::plot::seconds;
 use crate::store;
 
@@ -59,24 +60,6 @@ pub fn take_print_error() -> Option<io::Error> {
 pub fn print_error(text: &str) {
     let mut err = anstream::stderr();
     let _ = writeln!(err, "{} {}", "grudge:".red().bold(), escaped(text));
-}
-
-/// Escapes text that may come from a system under test or a file: control characters, which could command the terminal,
-/// and those that change the direction of writing, which could hide text.
-pub(crate) fn escaped(text: &str) -> String {
-    let changes_direction =
-        |c| matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-
-    let mut safe = String::with_capacity(text.len());
-    for c in text.chars() {
-        if (c.is_control() && c != '\n') || changes_direction(c) {
-            safe.extend(c.escape_default())
-        } else {
-            safe.push(c)
-        }
-    }
-
-    safe
 }
 
 /// Prints the progress of a long command, or the location of its output, on standard error.
@@ -264,15 +247,4 @@ pub(super) fn short(value: &Value) -> String {
         other => other.to_string(),
     };
     shortened(&text, RECEIPT_WIDTH)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn control_characters_do_not_reach_the_terminal() {
-        assert_eq!(escaped("key \u{1b}[31m\nred"), "key \\u{1b}[31m\nred");
-        assert_eq!(escaped("a\u{202e}b"), "a\\u{202e}b", "it would show what follows from right to left");
-    }
 }

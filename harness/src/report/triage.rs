@@ -30,10 +30,12 @@ impl Triage {
     pub fn of(test: &str, judgements: &[CheckRecord], longest_stall: f64) -> Option<Triage> {
         let record = decisive(judgements)?;
         let class = class(record)?;
-        let shape = match anomaly(record) {
-            Some(anomaly) if class == FailureClass::Violation => format!("{}: {anomaly}", record.checker),
-            _ => record.checker.clone(),
-        };
+        let anomaly = anomaly(record).filter(|_| class == FailureClass::Violation);
+
+        // A detail replaces a name that only tells the operation.
+        let anomaly = anomaly.filter(|anomaly| record.detail.is_none() || !is_unnamed(anomaly));
+        let parts = [Some(record.checker.clone()), anomaly, record.detail.clone()];
+        let shape = parts.into_iter().flatten().collect::<Vec<_>>().join(": ");
 
         // A stalled machine can explain any failure but a violation of safety.
         let overloaded = class != FailureClass::Violation && longest_stall >= OVERLOAD_STALL_SECONDS;
@@ -78,6 +80,11 @@ fn class(record: &CheckRecord) -> Option<FailureClass> {
 pub(super) fn anomaly(record: &CheckRecord) -> Option<String> {
     let Verdict::Invalid { witness } = &record.verdict else { return None };
     Some(record.anomaly.clone().unwrap_or_else(|| legacy::anomaly(witness)))
+}
+
+/// Returns true for what stands in the place of a name: ``at `read` ``.
+pub(super) fn is_unnamed(anomaly: &str) -> bool {
+    anomaly.starts_with("at `") || anomaly == "contradiction"
 }
 
 /// Makes a name of a text that is not ours to change: its first words, without numbers, names of nodes and paths.
@@ -135,6 +142,15 @@ mod tests {
 
         let too_little = |reason| triage(unknown("completeness", FailureClass::TooLittle, reason));
         assert_eq!(too_little("no operation succeeded"), too_little("the run has no successful operation"));
+    }
+
+    #[test]
+    fn a_detail_tells_failures_with_one_anomaly_apart() {
+        let shape = |check, anomaly, detail: &str| {
+            triage(CheckRecord { detail: Some(detail.to_owned()), ..violation(check, anomaly, "") }).shape
+        };
+        assert_eq!(shape("processes", "crashed", "bad checksum"), "processes: crashed: bad checksum");
+        assert_eq!(shape("linearizable register", "at `read`", "stale read"), "linearizable register: stale read");
     }
 
     #[test]

@@ -36,7 +36,7 @@ pub(super) fn set_aside(records: Vec<CheckRecord>, known: &[FindingName]) -> Vec
         judged.extend(with_violations(informational, old));
 
         if record.checker == "processes" {
-            let reason = "a known crash ended the run early; the checks above cover the operations until then";
+            let reason = "a known crash ended the run early; the other checks cover the operations until then";
             judged.push(CheckOutcome::Inconclusive(reason.to_owned()).record("completeness"));
         }
         judged.extend(with_violations(record, new));

@@ -55,8 +55,8 @@ pub struct FinishedRun {
 /// Call it once, before the program has started any thread. It returns in a child process, inside the sandbox; the
 /// original process waits for that and exits with its exit code.
 ///
-/// Containers, built-in replicas and other helpers are started as the running program with a subcommand, such as `init`
-/// or `node`. A program other than `grudge` must pass such command lines to [`cli::main`](crate::cli::main).
+/// Containers, built-in replicas and other helpers are started as the running program with a subcommand, such as
+/// `container` or `node`. A program other than `grudge` must pass such command lines to [`cli::main`](crate::cli::main).
 ///
 /// # Errors
 /// [`Failure::BadArguments`] if the test is invalid or the deployment does not support it, and [`Failure::Harness`] if

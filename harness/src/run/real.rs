@@ -175,7 +175,8 @@ fn hide_secrets(judgement: &mut CheckRecord, mask: &SecretMask) {
         Verdict::Unknown { reason } => Some(reason),
     };
     let further = judgement.further.iter_mut().flatten().map(|violation| &mut violation.witness.reason);
-    reason.into_iter().chain(further).chain(&mut judgement.notes).for_each(|text| *text = mask.apply(text));
+    let others = further.chain(&mut judgement.notes).chain(&mut judgement.detail);
+    reason.into_iter().chain(others).for_each(|text| *text = mask.apply(text));
 }
 
 /// Starts the processes of the clients, and makes them known to the faults that hit clients.

@@ -168,6 +168,14 @@ impl TestSpec {
                 spec.system = spec.system.described(folder).map_err(|error| invalid(&error))?;
             }
         }
+
+        if let SystemRef::Described(system) = &mut spec.system
+            && folder.is_some()
+            && text.contains("{here}")
+        {
+            system.note_source(path);
+        }
+
         if written.nodes.is_none() {
             spec.nodes = spec.system.system()?.nodes.usual;
         }

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use grudge_checkers::history::csv::unguard;
 use serde::{Deserialize, Serialize};
 
 use crate::linux::disk::FileCall;
@@ -27,5 +28,6 @@ pub struct FileCallRow {
 /// Reads the rows up to the first that is damaged. Most runs have no such file.
 pub(crate) fn read(folder: &Path) -> Vec<FileCallRow> {
     let rows = csv::Reader::from_path(folder.join(FILE_NAME));
-    rows.map(|rows| rows.into_deserialize().map_while(Result::ok).collect()).unwrap_or_default()
+    let rows = rows.into_iter().flat_map(|rows| rows.into_deserialize().map_while(Result::ok));
+    rows.map(|row: FileCallRow| FileCallRow { file: unguard(&row.file).to_owned(), ..row }).collect()
 }

@@ -5,10 +5,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use grudge_checkers::history::csv::{guard, unguard};
 use grudge_nodes::replica::ReplicaEvent;
 use serde::{Deserialize, Serialize};
 
 use crate::console::names::value_name;
+use crate::console::text::plain;
 use crate::store;
 
 /// The words of a row that stands for lines of a log.
@@ -90,7 +92,7 @@ impl LaneEvent {
 
     /// Formats its kind and text.
     pub(crate) fn words(&self) -> String {
-        format!("{} {}", self.kind.name(), self.text).trim_end().to_owned()
+        format!("{} {}", self.kind.name(), plain(&self.text)).trim_end().to_owned()
     }
 }
 
@@ -99,16 +101,15 @@ pub(crate) struct LaneWriter(csv::Writer<File>);
 
 impl LaneWriter {
     pub(crate) fn create(path: &Path) -> Result<LaneWriter> {
-        csv::Writer::from_path(path).map(LaneWriter).with_context(advice)
+        // The library would write the names of the columns only with the first row.
+        let mut rows = csv::WriterBuilder::new().has_headers(false).from_path(path).with_context(advice)?;
+        rows.write_record(["time", "node", "kind", "text"]).with_context(advice)?;
+        Ok(LaneWriter(rows))
     }
 
     pub(crate) fn append(&mut self, events: impl IntoIterator<Item = LaneEvent>) -> Result<()> {
-        for mut event in events {
-            // A spreadsheet would run such a line as a formula.
-            if event.text.trim_start().starts_with(['=', '+', '-', '@']) {
-                event.text.insert(0, '\'');
-            }
-            self.0.serialize(event).with_context(advice)?;
+        for event in events {
+            self.0.serialize(LaneEvent { text: guard(&event.text).into_owned(), ..event }).with_context(advice)?;
         }
 
         self.0.flush().with_context(advice)
@@ -121,7 +122,8 @@ fn advice() -> String {
 
 /// Reads the rows up to the first that is damaged. Runs of older versions have no such file.
 pub(crate) fn read(path: &Path) -> Vec<LaneEvent> {
-    csv::Reader::from_path(path).map(|rows| rows.into_deserialize().map_while(Result::ok).collect()).unwrap_or_default()
+    let rows = csv::Reader::from_path(path).into_iter().flat_map(|rows| rows.into_deserialize().map_while(Result::ok));
+    rows.map(|event: LaneEvent| LaneEvent { text: unguard(&event.text).to_owned(), ..event }).collect()
 }
 
 /// Returns each role with the time at which its node took the next one, if it did.

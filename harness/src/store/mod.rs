@@ -115,6 +115,12 @@ pub(crate) fn relative(path: &Path) -> String {
     path.strip_prefix(here).unwrap_or(path).display().to_string()
 }
 
+/// Returns the way from a folder to a path, both absolute, so that both can be moved together.
+pub(crate) fn path_from(folder: &Path, path: &Path) -> PathBuf {
+    let common = path.iter().zip(folder).take_while(|(one, other)| one == other).count();
+    folder.iter().skip(common).map(|_| "..".as_ref()).chain(path.iter().skip(common)).collect()
+}
+
 /// The folders of runs and suites, relative to their store.
 #[derive(Default)]
 pub(crate) struct StoreContents {

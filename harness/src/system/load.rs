@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io;
-use std::path::{self, Path};
+use std::path::Path;
 
 use grudge_nodes::systems;
 use serde::de::{DeserializeOwned, Error as _};
@@ -11,6 +11,7 @@ use toml::de::{DeTable, Deserializer, Error};
 
 use super::like::{self, Origin};
 use super::node_context::{Substitute, substitute_plain};
+use super::source::{SourceFile, absolute_folder};
 use super::texts::NodeTexts;
 use super::{Parameter, System, SystemError, Version, programs, shell};
 use crate::store::bundled::{self, BundledFile, BundledKind};
@@ -80,6 +81,7 @@ impl System {
             system.hide_secrets();
         }
         system.resolve_paths(file.parent().unwrap_or(Path::new(""))).map_err(|error| invalid(file, &error))?;
+        system.source = SourceFile::of(file).ok();
         Ok(system)
     }
 
@@ -99,8 +101,8 @@ impl System {
         self.resolve_paths(folder)
     }
 
-    fn resolve_paths(&mut self, folder: &Path) -> io::Result<()> {
-        let here = path::absolute(folder.join("."))?.display().to_string();
+    pub(super) fn resolve_paths(&mut self, folder: &Path) -> io::Result<()> {
+        let here = absolute_folder(folder)?.display().to_string();
         self.resolve_here_in_certificates(&here);
         self.replace_in_texts("{here}", &here, |substitute| substitute);
 

@@ -41,8 +41,10 @@ mod role;
 mod secret_mask;
 mod secrets;
 mod shell;
+mod source;
 mod start;
 mod system_ref;
+mod template;
 mod texts;
 mod values;
 mod version;
@@ -82,6 +84,8 @@ pub(crate) use role::NamedRole;
 pub use role::{NodeRange, NodeRole};
 pub(crate) use secret_mask::SecretMask;
 use secrets::Secrets;
+pub use source::SourceFile;
+pub(crate) use template::SystemTemplate;
 pub use version::Version;
 
 pub use system_ref::{SystemRef, is_path};
@@ -240,9 +244,19 @@ pub struct System {
     /// Settings of that replica's protocol, each as `NAME=VALUE`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<String>,
+    /// The file from which it was read, by which a recorded test finds its programs in another checkout.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<SourceFile>,
     /// Secrets from its file, which are never written.
     #[serde(skip)]
     pub secrets: Secrets,
+}
+
+impl System {
+    /// Returns true unless its file sets another time limit for its start.
+    pub(crate) fn has_default_patience(&self) -> bool {
+        self.patience == DEFAULT_START_TIMEOUT
+    }
 }
 
 /// Numbers of nodes that a system supports.

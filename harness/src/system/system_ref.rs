@@ -41,6 +41,10 @@ impl SystemRef {
                 // `latest` points to another folder as soon as this test runs again.
                 let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
                 system.resolve_here(&folder).map_err(invalid)?;
+
+                if system.source.as_ref().is_some_and(|source| !source.path().exists()) {
+                    system.move_to_checkout(&folder);
+                }
                 Ok(SystemRef::Described(system))
             }
             name @ SystemRef::Named(_) => Ok(name),

@@ -117,7 +117,7 @@ pub fn replica_if_asked() {
     }
 
     if let [_, command, launch, reports] = arguments.as_slice()
-        && command == "init"
+        && command == "container"
     {
         let launch = serde_json::from_str(launch).expect("what a container runs");
         let reports: RawFd = reports.parse().expect("a file descriptor");

@@ -124,6 +124,11 @@ pub trait Client: Send {
         None
     }
 
+    /// Returns the words with which a node has refused the last call, if its error does not have them.
+    fn refused_with(&self) -> Option<String> {
+        None
+    }
+
     /// Closes the session or revokes the lease, within the target's timeout.
     async fn close(&mut self);
 }

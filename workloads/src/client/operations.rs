@@ -27,6 +27,11 @@ pub trait ClientSession: Send + Sync + 'static {
     fn answered_by(&self) -> Option<String> {
         None
     }
+
+    /// Returns the words with which a node has refused the last call, if its error does not have them.
+    fn refused_with(&self) -> Option<String> {
+        None
+    }
 }
 
 /// The operations of a workload, with what one client remembers between them.
@@ -137,6 +142,10 @@ impl<S: RealSession> Client for SessionClient<S> {
 
     fn answered_by(&self) -> Option<String> {
         self.session.answered_by()
+    }
+
+    fn refused_with(&self) -> Option<String> {
+        self.session.refused_with()
     }
 
     async fn close(&mut self) {

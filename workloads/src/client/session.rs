@@ -12,6 +12,9 @@ use super::operations::{ClientSession, RealSession, wait_limit};
 use super::{Effect, Role, Target};
 use crate::operation::Outcome;
 
+/// The most bytes of a refusal that are kept.
+const MAX_REFUSAL_BYTES: usize = 1_000;
+
 /// The connection of a protocol with one node.
 #[async_trait]
 pub(crate) trait Connection: Send + Sync + Sized + 'static {
@@ -43,6 +46,8 @@ pub(crate) struct Session<C> {
     deadline: Instant,
     /// The server of the current operation, which is still known when the connection has ended.
     server: Option<SocketAddr>,
+    /// The words with which the server has refused the current operation.
+    refusal: Option<String>,
 }
 
 impl<C: Connection> ClientSession for Session<C> {
@@ -55,6 +60,10 @@ impl<C: Connection> ClientSession for Session<C> {
     fn answered_by(&self) -> Option<String> {
         self.target.node_at(self.server?).map(str::to_owned)
     }
+
+    fn refused_with(&self) -> Option<String> {
+        self.refusal.clone()
+    }
 }
 
 #[async_trait]
@@ -64,12 +73,13 @@ impl<C: Connection> RealSession for Session<C> {
         let connection = opened.map_err(|_| "connect-timeout")??;
 
         let deadline = Instant::now() + target.timeout;
-        Ok(Session { connection: Some(connection), target: target.clone(), deadline, server: None })
+        Ok(Session { connection: Some(connection), target: target.clone(), deadline, server: None, refusal: None })
     }
 
     fn begin(&mut self) {
         self.deadline = Instant::now() + self.target.timeout;
         self.server = self.connection.as_ref().and_then(C::server);
+        self.refusal = None;
     }
 
     fn alive(&self) -> bool {
@@ -96,6 +106,13 @@ impl<C: Connection> Session<C> {
     /// Notes that the current operation goes to this server.
     pub(super) fn turn_to(&mut self, server: SocketAddr) {
         self.server = Some(server);
+    }
+
+    /// Notes the body of an answer that refuses the current operation, in one line.
+    pub(super) fn note_refusal(&mut self, body: &[u8]) {
+        let text = String::from_utf8_lossy(&body[..body.len().min(MAX_REFUSAL_BYTES)]);
+        let words: Vec<&str> = text.split_whitespace().collect();
+        self.refusal = (!words.is_empty()).then(|| words.join(" "));
     }
 
     /// Returns the deadline of the current operation.

@@ -6,6 +6,7 @@
 //!
 //! * `value` is JSON. An empty field is `null`; a bare word that is no JSON is read as a string.
 //! * `key`, `node`, `error` and `version` are absent when their field is empty; an empty text is no text.
+//! * A text that a spreadsheet would run as a formula is written after an apostrophe, which is not read back.
 //! * A file with columns `start` and `end` has one row for each operation; see [`Reader`].
 //!
 //! Files that were changed by people and spreadsheets are read as well: commas, semicolons, tabs or bars between
@@ -16,6 +17,7 @@
 //! then the error.
 
 mod fields;
+mod formula;
 mod layout;
 mod reader;
 mod row_parser;
@@ -26,6 +28,7 @@ mod writer;
 use std::io;
 
 pub use super::schema::COLUMNS;
+pub use formula::{guard, unguard};
 pub use reader::CsvReader as Reader;
 pub(super) use spans::{Span, keep_calls, to_events};
 pub use writer::Writer;

@@ -3,6 +3,7 @@
 use super::fields::{Fields, SpanColumns};
 use super::rows::Row;
 use super::spans::Span;
+use super::unguard;
 use crate::history::clients::{self, Clients};
 use crate::history::{Event, Kind, ReadError, spelling, text};
 
@@ -62,12 +63,12 @@ impl RowParser {
     fn read_common(&mut self, row: &Row<'_>, event: &mut Event) -> Result<(), ReadError> {
         let RowParser { fields, clients, separator } = self;
         let error = |at: usize, problem| row.error(Some(at), problem);
-        let text_of = |at: Option<usize>| at.map_or("", |at| row.get(at));
+        let text_of = |at: Option<usize>| at.map_or("", |at| unguard(row.get(at)));
 
         event.extra.resize_with(fields.extra.len(), Default::default);
         for ((at, name), (column, value)) in fields.extra.iter().zip(&mut event.extra) {
             text::refill(column, name);
-            text::refill(value, row.get(*at));
+            text::refill(value, unguard(row.get(*at)));
         }
 
         let written = row.get(fields.process);
@@ -80,7 +81,7 @@ impl RowParser {
         }
 
         event.kind = text::kind(row.get(fields.kind)).map_err(|problem| error(fields.kind, problem))?;
-        text::refill(&mut event.f, row.get(fields.f));
+        text::refill(&mut event.f, unguard(row.get(fields.f)));
         text::refill_optional(&mut event.key, text_of(fields.key));
         text::refill_value(&mut event.value, row.value(fields.value))
             .map_err(|problem| error(fields.value, problem))?;

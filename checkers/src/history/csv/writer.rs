@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::io::{self, Write};
 
-use super::COLUMNS;
+use super::{COLUMNS, guard};
 use crate::history::Event;
 
 /// Number of bytes after which rows are flushed without a call.
@@ -71,7 +71,7 @@ impl<W: Write> Writer<W> {
 
         for column in &self.extra {
             let text = event.extra.iter().find(|(name, _)| name == column).map_or("", |(_, text)| text);
-            self.rows.write_field(text)?;
+            self.rows.write_field(guard(text).as_bytes())?;
         }
 
         // An empty record ends the row whose fields were written one by one.
@@ -97,7 +97,7 @@ impl<W: Write> Writer<W> {
     }
 
     fn text(&mut self, text: &str) -> io::Result<()> {
-        Ok(self.rows.write_field(text)?)
+        Ok(self.rows.write_field(guard(text).as_bytes())?)
     }
 
     fn number(&mut self, number: impl Display) -> io::Result<()> {

@@ -15,7 +15,7 @@ mod defects;
 mod drawn_test;
 mod finding;
 mod lab;
-pub(super) mod log_template;
+mod log_template;
 mod measure;
 mod occasions;
 mod planner;

@@ -1,11 +1,12 @@
 //! The failed run that is to be shrunk.
 
 use std::path::Path;
+use std::time::Duration;
 
 use crate::campaign::shrink::FailureKind;
 use crate::console::exit::Failure;
-use crate::nemesis::Schedule;
 use crate::nemesis::schedule::{ReplayTrigger, TargetMode};
+use crate::nemesis::{Schedule, Trigger};
 use crate::report::Results;
 use crate::spec::{self, TestSpec};
 use crate::store::RunFolder;
@@ -19,6 +20,8 @@ pub struct FailedRun {
     pub schedule: Schedule,
     /// The checks that failed.
     pub kind: FailureKind,
+    /// Set if it was simulated.
+    pub simulated: bool,
 }
 
 impl FailedRun {
@@ -28,14 +31,17 @@ impl FailedRun {
     /// The folder holds no run, the run did not finish, or no check failed.
     pub fn read(folder: &Path) -> Result<FailedRun, Failure> {
         let folder = RunFolder::open(folder).map_err(|error| Failure::BadArguments(format!("{error:#}")))?;
-        let kind = FailureKind::of(&Results::read(&folder)?.judgements);
+        let results = Results::read(&folder)?;
+        let kind = FailureKind::of(&results.judgements);
         if kind.is_valid() {
             let path = folder.path().display();
             let sentence = format!("{path}: this run was not invalid, so there is nothing to shrink");
             return Err(Failure::BadArguments(sentence));
         }
 
-        Ok(FailedRun { spec: TestSpec::read(&folder.test())?, schedule: Schedule::read(&folder.schedule())?, kind })
+        let spec = TestSpec::read(&folder.test())?;
+        let schedule = Schedule::read(&folder.schedule())?;
+        Ok(FailedRun { spec, schedule, kind, simulated: results.environment.simulated })
     }
 }
 
@@ -59,4 +65,36 @@ pub fn scripted(spec: &TestSpec, schedule: &Schedule) -> Vec<TestSpec> {
         with_refused.script(ReplayTrigger::Time, TargetMode::Done, time),
     ];
     scripts.into_iter().map(|script| TestSpec { faults: Vec::new(), script, ..spec.clone() }).collect()
+}
+
+/// Returns such tests for real processes: first the run's own script, if it has one, and all with round times.
+pub(crate) fn scripted_for_processes(spec: &TestSpec, schedule: &Schedule) -> Vec<TestSpec> {
+    let own = (!spec.script.is_empty()).then(|| spec.clone());
+    let mut tests = Vec::new();
+    for test in own.into_iter().chain(scripted(spec, schedule).into_iter().map(with_round_times)) {
+        if !tests.contains(&test) {
+            tests.push(test);
+        }
+    }
+    tests
+}
+
+/// Rounds all times of a script to 10 ms. Real processes are not timed more exactly.
+fn with_round_times(mut spec: TestSpec) -> TestSpec {
+    let round = |time: &mut Duration| *time = Duration::from_millis((time.as_secs_f64() * 100.0).round() as u64 * 10);
+
+    for step in &mut spec.script {
+        [&mut step.hold, &mut step.gap, &mut step.within].into_iter().flatten().for_each(round);
+
+        for trigger in [&mut step.when].into_iter().chain(&mut step.until) {
+            match trigger {
+                Trigger::At(time) | Trigger::Previous(time) | Trigger::Calm(time) => round(time),
+                Trigger::Next { then, .. } | Trigger::Leader { then, .. } | Trigger::Acknowledged { then, .. } => {
+                    round(then);
+                }
+                Trigger::Point(_) | Trigger::Observed(_) | Trigger::File(_) => {}
+            }
+        }
+    }
+    spec
 }

@@ -1,6 +1,7 @@
 //! The file of a small test: comments that explain it, and the test for `grudge sim FILE` or `grudge test FILE`.
 
 use std::fmt::Write as _;
+use std::path::Path;
 
 use anyhow::Context;
 use grudge_checkers::verdict::Verdict;
@@ -8,7 +9,7 @@ use grudge_checkers::verdict::Verdict;
 use crate::campaign::shrink::FailureKind;
 use crate::console::exit::Failure;
 use crate::console::names::{counted, value_name};
-use crate::report::CheckRecord;
+use crate::report::{CheckRecord, terminal};
 use crate::spec::TestSpec;
 
 /// Maximum length of a comment line.
@@ -41,12 +42,25 @@ pub fn text(spec: &TestSpec, judgements: &[CheckRecord], command: &str) -> Resul
     Ok(text)
 }
 
+/// Returns the same text for a file at that path. It names the file of its system, so it works in every checkout.
+pub(crate) fn text_for(
+    file: &Path,
+    spec: &TestSpec,
+    judgements: &[CheckRecord],
+    command: &str,
+) -> Result<String, Failure> {
+    let system = spec.system.as_file_from(file.parent().unwrap_or(Path::new("")));
+    text(&TestSpec { system: system.unwrap_or_else(|| spec.system.clone()), ..spec.clone() }, judgements, command)
+}
+
 /// Returns the comments at the top of the file: the bugs, the failed checks, the size of the test and its steps.
 fn header(spec: &TestSpec, judgements: &[CheckRecord], command: &str) -> String {
     let mut text = String::new();
     let bugs: Vec<String> = spec.bugs.iter().map(value_name).collect();
     let faults = spec.script.len();
-    let _ = writeln!(text, "# bug: {}", if bugs.is_empty() { "none".to_owned() } else { bugs.join(", ") });
+    if !bugs.is_empty() {
+        let _ = writeln!(text, "# bug: {}", bugs.join(", "));
+    }
 
     for judged in judgements {
         if let (false, Verdict::Invalid { witness }) = (judged.finding, &judged.verdict) {
@@ -75,7 +89,7 @@ pub fn recorded_failure(text: &str) -> FailureKind {
 /// Appends a paragraph of comment lines.
 fn comment(text: &mut String, words: &str) {
     let mut line = "#".to_owned();
-    for word in words.split_whitespace() {
+    for word in terminal::escaped(words).split_whitespace() {
         if line.len() + word.len() >= WIDTH {
             let _ = writeln!(text, "{line}");
             "#  ".clone_into(&mut line);

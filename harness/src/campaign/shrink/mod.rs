@@ -39,7 +39,9 @@ use crate::nemesis::Schedule;
 use crate::report::CheckRecord;
 use crate::spec::TestSpec;
 
+pub(crate) use failed_run::scripted_for_processes;
 pub use failed_run::{FailedRun, scripted};
+pub(crate) use file::text_for;
 pub use file::{recorded_failure, text};
 pub use processes::ProcessRunner;
 pub use simulation::{SimulationRunner, simulate};
@@ -90,7 +92,12 @@ impl<'a> ShrinkSearch<'a> {
     /// # Errors
     /// No such test could be run, so nothing is known about the failure.
     pub fn reproduce(&mut self, spec: &TestSpec, schedule: &Schedule) -> Result<Option<TestSpec>, Failure> {
-        match self.first_failing(&scripted(spec, schedule)) {
+        self.reproduce_by(&scripted(spec, schedule))
+    }
+
+    /// Returns the first of these tests that fails as the run did.
+    pub(crate) fn reproduce_by(&mut self, tests: &[TestSpec]) -> Result<Option<TestSpec>, Failure> {
+        match self.first_failing(tests) {
             // If no script was run to its end, the failure has not been shown to be gone.
             None if self.tried.passed == 0 => self.tried.refusal.take().map_or(Ok(None), Err),
             found => Ok(found),

@@ -1,11 +1,12 @@
 //! The differences between two nights of a suite.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::outcome::{TestOutcome, TestStatus};
+use super::failure_record::FailureRecord;
+use super::outcome::TestStatus;
 use super::row::TestRow;
 
 /// A test is slower if it takes so many times as long, and also [`SLOWER_SECONDS`] more.
@@ -19,10 +20,13 @@ const SLOWER_SECONDS: f64 = 5.0;
 pub struct Changes {
     /// The start of the earlier night.
     pub since: Timestamp,
-    /// They fail, and did not, or did with another fingerprint.
+    /// They fail with a fingerprint that no recent failure had.
     pub new: Vec<String>,
-    /// They failed, and now end as expected.
+    /// They failed, and have passed often enough since to rule out chance.
     pub mended: Vec<String>,
+    /// They failed, and pass tonight, which may be chance.
+    #[serde(default)]
+    pub not_hit: Vec<String>,
     /// They fail as they did.
     pub still_failing: Vec<String>,
     /// They end as expected, but take much longer.
@@ -30,28 +34,41 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// Compares the tests that were run.
-    #[must_use]
-    pub fn between(since: Timestamp, before: &[TestRow], now: &[TestRow]) -> Changes {
-        let ran = |row: &&TestRow| !matches!(row.outcome, TestOutcome::Skipped { .. } | TestOutcome::NotRun { .. });
-        let fails = |row: &TestRow| row.status() != TestStatus::AsExpected;
-        let before: HashMap<_, _> = before.iter().filter(ran).map(|row| (&row.name, row)).collect();
+    /// Compares the tests that were run, and notes in each row how often its test has failed, for the next night.
+    pub fn between(since: Timestamp, before: &[TestRow], now: &mut [TestRow]) -> Changes {
+        // With new seeds, a defect shows in another test each night.
+        let recorded = before.iter().filter_map(|row| row.failures.as_ref()?.fingerprint.clone());
+        let known: HashSet<String> = fingerprints(before).chain(recorded).collect();
+        let tonight: HashSet<String> = fingerprints(now).collect();
+
+        let before: HashMap<_, _> = before.iter().map(|row| (&row.name, row)).collect();
         let mut changes = Changes { since, ..Changes::default() };
 
-        for row in now.iter().filter(ran) {
-            // Reports of older versions have no fingerprints.
-            let alike = |old: &TestRow| {
-                old.outcome.name() == row.outcome.name() && (old.triage.is_none() || old.triage == row.triage)
-            };
-            let is_slower =
-                |old: &TestRow| row.seconds >= old.seconds.map(|old| (old * SLOWER_FACTOR).max(old + SLOWER_SECONDS));
+        for row in now {
+            let old = before.get(&row.name).copied();
+            row.failures = FailureRecord::after(old, row);
+            if !row.outcome.was_run() {
+                continue;
+            }
 
-            let list = match (before.get(&row.name), fails(row)) {
-                (Some(old), true) if fails(old) && alike(old) => &mut changes.still_failing,
-                (_, true) => &mut changes.new,
-                (Some(old), false) if fails(old) => &mut changes.mended,
-                (Some(old), false) if is_slower(old) => &mut changes.slower,
-                (_, false) => continue,
+            let is_known = row.triage.as_ref().is_some_and(|triage| known.contains(&triage.fingerprint));
+            let is_mended = |record: &FailureRecord| {
+                record.shows_repair(old.is_some_and(|old| old.seed == row.seed))
+                    && record.fingerprint.as_ref().is_none_or(|fingerprint| !tonight.contains(fingerprint))
+            };
+
+            let list = match (old, &row.failures) {
+                _ if fails(row) && is_known => &mut changes.still_failing,
+                (Some(old), _) if fails(row) && fails_alike(old, row) => &mut changes.still_failing,
+                _ if fails(row) => &mut changes.new,
+                (_, Some(record)) if is_mended(record) => {
+                    row.failures = None;
+                    &mut changes.mended
+                }
+                (_, Some(_)) => &mut changes.not_hit,
+                (Some(old), None) if fails(old) => &mut changes.mended,
+                (Some(old), None) if is_slower(old, row) => &mut changes.slower,
+                _ => continue,
             };
             list.push(row.name.clone());
         }
@@ -69,18 +86,70 @@ impl Changes {
             ("slower", &self.slower),
         ];
 
-        let lines = lists.map(|(title, names)| {
+        let not_hit = (!self.not_hit.is_empty()).then_some(("not hit tonight, and perhaps not mended", &self.not_hit));
+        let lines = lists.into_iter().chain(not_hit).map(|(title, names)| {
             format!("- {title}: {}\n", if names.is_empty() { "none".to_owned() } else { names.join(", ") })
         });
-        format!("Since {}:\n{}", self.since.strftime("%Y-%m-%d %H:%M UTC"), lines.concat())
+        format!("Since {}:\n{}", self.since.strftime("%Y-%m-%d %H:%M UTC"), lines.collect::<String>())
     }
+}
+
+fn fails(row: &TestRow) -> bool {
+    row.outcome.was_run() && row.status() != TestStatus::AsExpected
+}
+
+/// Returns the fingerprints of the tests that fail.
+fn fingerprints(rows: &[TestRow]) -> impl Iterator<Item = String> {
+    rows.iter().filter(|row| fails(row)).filter_map(|row| Some(row.triage.as_ref()?.fingerprint.clone()))
+}
+
+/// Compares failures without a fingerprint: a missed bug has none, and neither has a report of an older release.
+fn fails_alike(old: &TestRow, row: &TestRow) -> bool {
+    fails(old) && old.triage.is_none() && old.outcome.name() == row.outcome.name()
+}
+
+fn is_slower(old: &TestRow, row: &TestRow) -> bool {
+    old.seconds.is_some_and(|old| row.seconds >= Some((old * SLOWER_FACTOR).max(old + SLOWER_SECONDS)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::campaign::suite::outcome::TestOutcome;
     use crate::campaign::suite::report::tests::example;
     use crate::report::Triage;
+
+    /// Compares nights with new seeds, on which one test fails (`x`) or passes (`.`). Returns the last changes.
+    fn after_nights(nights: &str) -> Changes {
+        let mut before = Vec::new();
+        let mut changes = Changes::default();
+        for (night, seed) in nights.chars().zip(1..) {
+            let failed = TestRow { seed, triage: Some(Triage::of_harness("t", "lost")), ..example().tests.remove(2) };
+            let passed = TestRow { outcome: TestOutcome::Valid, triage: None, ..failed.clone() };
+            let mut now = vec![if night == 'x' { failed } else { passed }];
+            changes = Changes::between(Timestamp::UNIX_EPOCH, &before, &mut now);
+            before = now;
+        }
+        changes
+    }
+
+    #[test]
+    fn a_rare_defect_that_is_not_hit_is_not_mended() {
+        for nights in ["x.", "..x......", "x...x...x..."] {
+            let changes = after_nights(nights);
+            assert_eq!((changes.mended.len(), changes.not_hit.len()), (0, 1), "{nights}");
+        }
+    }
+
+    #[test]
+    fn a_rare_defect_is_not_new_when_it_is_hit_again() {
+        assert_eq!(after_nights("x...x").still_failing, ["etcd-lock-7"]);
+    }
+
+    #[test]
+    fn a_regular_failure_is_mended_after_enough_passes() {
+        assert_eq!(after_nights("xxxxx..").mended, ["etcd-lock-7"]);
+    }
 
     #[test]
     fn each_change_is_in_its_list() {
@@ -93,7 +162,7 @@ mod tests {
         now[4].outcome = TestOutcome::NotRun { reason: String::new() };
         now[5].triage = Some(Triage::of_harness("t", "a host is lost"));
 
-        let text = Changes::between(Timestamp::UNIX_EPOCH, &before, &now).text();
+        let text = Changes::between(Timestamp::UNIX_EPOCH, &before, &mut now).text();
         assert!(
             text.ends_with(
                 "- new: bug-7, broken-7\n- mended: etcd-lock-7\n- still failing: missed-7\n- slower: zab-lock-7\n"

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use super::outcome::TestStatus;
 use super::report::{SuiteReport, TestRow};
+use crate::console::text::plain;
 
 /// Maximum length of a reason in characters; the run's folder has all of it.
 const MAX_REASON_LENGTH: usize = 1_000;
@@ -77,15 +78,23 @@ fn write_omissions(page: &mut String, report: &SuiteReport) {
     let notes = skipped.map(|row| (row.name.as_str(), row.outcome.reason()));
     let left_out = report.left_out.iter().map(|left_out| (left_out.what.as_str(), left_out.because.as_str()));
     for (index, (what, why)) in notes.chain(left_out).enumerate() {
-        let _ = writeln!(page, "{}- {what}: {why}", if index == 0 { "\nSkipped or excluded:\n\n" } else { "" });
+        let _ =
+            writeln!(page, "{}- {what}: {}", if index == 0 { "\nSkipped or excluded:\n\n" } else { "" }, inline(why));
     }
+}
+
+/// Formats text for a line of its own, in which it can begin no link, image or tag.
+fn inline(text: &str) -> String {
+    plain(&text.replace('\n', " ")).replace('\\', "\\\\").replace('[', "\\[").replace('<', "\\<")
 }
 
 /// Formats text as an indented code block, which no character in the text can end.
 fn block(text: &str) -> String {
     let cut: String = text.chars().take(MAX_REASON_LENGTH).collect();
     let more = if cut.len() < text.len() { "…" } else { "" };
-    let lines: Vec<String> = cut.lines().map(|line| format!("    {line}")).collect();
+
+    // Markdown takes a carriage return for the end of a line.
+    let lines: Vec<String> = plain(&cut).lines().map(|line| format!("    {line}")).collect();
     lines.join("\n") + more
 }
 
@@ -97,6 +106,11 @@ mod tests {
     #[test]
     fn the_page_shows_what_is_wrong_first_and_how_to_see_it_again() {
         insta::assert_snapshot!(page(&example()));
+    }
+
+    #[test]
+    fn a_carriage_return_does_not_end_a_code_block() {
+        assert_eq!(block("a\r# heading\nb"), "    a\\r# heading\n    b");
     }
 
     #[test]

@@ -1,10 +1,12 @@
 //! The shards of one night as one report.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
+use super::outcome::{TestOutcome, TestStatus};
 use super::report::SuiteReport;
 use super::row::TestRow;
+use super::shard::Shard;
 use crate::console::exit::Failure;
 use crate::store;
 
@@ -38,45 +40,73 @@ pub(crate) fn find(paths: &[PathBuf]) -> Result<Reports, Failure> {
     Ok(reports)
 }
 
+/// Merges the newest night of each suite. A suite that was divided in two ways has a report for each.
+pub(crate) fn each_suite(reports: Reports) -> Vec<SuiteReport> {
+    let seeds: BTreeMap<_, _> = reports.iter().map(|(_, report)| (report.suite.clone(), report.seed)).collect();
+
+    let mut nights = BTreeMap::<_, Reports>::new();
+    for (folder, report) in reports.into_iter().filter(|(_, report)| seeds[&report.suite] == report.seed) {
+        nights.entry(Night::of(&report)).or_default().push((folder, report));
+    }
+    nights.into_values().filter_map(newest_night).collect()
+}
+
+/// What the shards of one night have in common.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Night {
+    suite: String,
+    seed: u64,
+    shards: Option<usize>,
+}
+
+impl Night {
+    fn of(report: &SuiteReport) -> Night {
+        Night { suite: report.suite.clone(), seed: report.seed, shards: report.shard.map(|shard| shard.all().count()) }
+    }
+}
+
 /// Merges the reports of the night to which the newest of these belongs. The folders of its runs are absolute.
-pub(crate) fn newest_night(reports: Reports) -> Option<SuiteReport> {
+pub(crate) fn newest_night(mut reports: Reports) -> Option<SuiteReport> {
     let newest = reports.last().map(|(_, report)| report.clone())?;
 
-    // The shards of a night have the same suite, seed and number of shards.
-    let night =
-        |report: &SuiteReport| (report.suite.clone(), report.seed, report.shard.map(|shard| shard.all().count()));
-    let shards = reports.into_iter().filter(|(_, report)| night(report) == night(&newest));
+    // A report that is no shard is a whole night.
+    reports.drain(..if newest.shard.is_none() { reports.len() - 1 } else { 0 });
+    reports.retain(|(_, report)| Night::of(report) == Night::of(&newest));
 
-    // The reports come oldest first, so of a shard that was run twice the newer one stays.
-    let shards: BTreeMap<_, _> = shards.map(|(folder, report)| (report.shard, (folder, report))).collect();
+    let is_missing = |shard: &Shard| reports.iter().all(|(_, report)| report.shard != Some(*shard));
+    let missing = newest.shard.iter().flat_map(|shard| shard.all()).filter(is_missing).collect();
+    let mut merged = SuiteReport { missing, shard: None, tests: Vec::new(), atlas: None, changes: None, ..newest };
 
-    let missing = newest.shard.iter().flat_map(|shard| shard.all()).filter(|shard| !shards.contains_key(&Some(*shard)));
-    let mut merged = SuiteReport {
-        missing: missing.collect(),
-        shard: None,
-        tests: Vec::new(),
-        atlas: None,
-        changes: None,
-        ..newest
-    };
-
-    for (folder, report) in shards.into_values() {
+    let mut attempts = BTreeMap::<String, Vec<TestRow>>::new();
+    for (folder, report) in reports {
         // Shards run in parallel, so the night takes as long as the longest of them.
         merged.started = merged.started.min(report.started);
         merged.seconds = merged.seconds.max(report.seconds);
 
-        let with_absolute_run = |row: TestRow| TestRow { run: row.run.map(|run| folder.join(run)), ..row };
-        merged.tests.extend(report.tests.into_iter().map(with_absolute_run));
+        for row in report.tests {
+            // A shard may have been downloaded twice.
+            let earlier = attempts.entry(row.name.clone()).or_default();
+            if !earlier.iter().any(|other| other.seconds == row.seconds && other.outcome == row.outcome) {
+                earlier.push(TestRow { run: row.run.map(|run| folder.join(run)), ..row });
+            }
+        }
     }
 
-    merged.tests.sort_by(|one, other| one.name.cmp(&other.name));
+    merged.tests = attempts.into_values().flat_map(rows_that_count).collect();
     Some(merged)
 }
 
-/// Returns the way from a folder to a path, both absolute, so that a store can be moved.
-pub(crate) fn relative(path: &Path, folder: &Path) -> PathBuf {
-    let common = path.iter().zip(folder).take_while(|(one, other)| one == other).count();
-    folder.iter().skip(common).map(|_| "..".as_ref()).chain(path.iter().skip(common)).collect()
+/// Returns the last attempt of a test that was run, and each earlier one that has found an unexpected violation: a test
+/// that passes when it is run again has not disproved that.
+fn rows_that_count(mut attempts: Vec<TestRow>) -> Vec<TestRow> {
+    let last = attempts.iter().rposition(|row| row.outcome.was_run()).unwrap_or(attempts.len() - 1);
+    let last = attempts.remove(last);
+
+    let is_violation =
+        |row: &TestRow| row.status() == TestStatus::Unexpected && matches!(row.outcome, TestOutcome::Invalid { .. });
+    let violations = attempts.into_iter().zip(1..).filter(|(row, _)| is_violation(row));
+    let renamed = violations.map(|(row, number)| TestRow { name: format!("{} (attempt {number})", row.name), ..row });
+    renamed.chain([last]).collect()
 }
 
 #[cfg(test)]
@@ -100,10 +130,36 @@ mod tests {
         assert_eq!((merged.tests.len(), merged.exit()), (2, Exit::Unknown));
     }
 
+    /// Merges a night whose first shard had the outcome of this test of the example, and passed when it was run again.
+    fn rerun_after(test: usize) -> SuiteReport {
+        let mut first = shard("1/2", 7, test);
+        first.1.tests[0].name = example().tests[0].name.clone();
+        newest_night(vec![first, shard("2/2", 7, 1), shard("1/2", 7, 0)]).expect("there are some")
+    }
+
     #[test]
-    fn a_shard_that_was_run_again_replaces_the_first() {
-        let merged =
-            newest_night(vec![shard("1/2", 7, 5), shard("2/2", 7, 1), shard("1/2", 7, 0)]).expect("there are some");
+    fn a_shard_that_was_run_again_replaces_a_failure_of_the_harness() {
+        let merged = rerun_after(5);
         assert_eq!((merged.tests.len(), merged.exit()), (2, Exit::Valid));
+    }
+
+    #[test]
+    fn a_violation_stays_when_its_shard_is_run_again() {
+        let merged = rerun_after(2);
+        assert_eq!((merged.tests[1].name.as_str(), merged.exit()), ("zab-lock-7 (attempt 1)", Exit::Invalid));
+    }
+
+    #[test]
+    fn a_copy_of_a_shard_is_no_further_attempt() {
+        let merged = newest_night(vec![shard("1/1", 7, 2), shard("1/1", 7, 2)]).expect("there are some");
+        assert_eq!(merged.tests.len(), 1);
+    }
+
+    #[test]
+    fn every_suite_is_merged() {
+        let mut other = shard("1/1", 8, 0);
+        other.1.suite = "other".to_owned();
+        let exits: Vec<_> = each_suite(vec![shard("1/1", 7, 2), other]).iter().map(SuiteReport::exit).collect();
+        assert_eq!(exits, [Exit::Invalid, Exit::Valid]);
     }
 }

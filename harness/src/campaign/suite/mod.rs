@@ -11,6 +11,7 @@ pub mod atlas;
 pub mod changes;
 pub mod child;
 pub mod coverage;
+pub mod failure_record;
 pub mod file;
 pub mod junit;
 pub mod markdown;

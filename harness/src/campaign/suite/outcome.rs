@@ -59,6 +59,11 @@ impl TestOutcome {
         }
     }
 
+    /// Returns true unless the test was skipped or not run.
+    pub(crate) fn was_run(&self) -> bool {
+        !matches!(self, TestOutcome::Skipped { .. } | TestOutcome::NotRun { .. })
+    }
+
     /// Returns the reason; empty if it is valid.
     #[must_use]
     pub fn reason(&self) -> &str {

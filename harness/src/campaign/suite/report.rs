@@ -91,9 +91,13 @@ impl SuiteReport {
     /// Returns the suite's exit code.
     #[must_use]
     pub fn exit(&self) -> Exit {
-        // Nothing is known about the tests of a missing shard.
+        TestStatus::exit(&self.statuses())
+    }
+
+    /// Returns the status of each test and each missing shard, about whose tests nothing is known.
+    pub(crate) fn statuses(&self) -> Vec<TestStatus> {
         let missing = self.missing.iter().map(|_| TestStatus::Inconclusive);
-        TestStatus::exit(&self.tests.iter().map(TestRow::status).chain(missing).collect::<Vec<_>>())
+        self.tests.iter().map(TestRow::status).chain(missing).collect()
     }
 
     /// Returns the commands that run the missing shards.
@@ -168,7 +172,8 @@ impl SuiteReport {
         store::write(&folder.join("suite.json"), self.to_json()?.as_bytes())?;
         store::write(&folder.join("suite.md"), markdown::page(self).as_bytes())?;
         museum::write_page(self, &folder.join("museum.md"))?;
-        store::write(&folder.join("junit.xml"), junit::render(self)?.as_bytes())
+        store::write(&folder.join("junit.xml"), junit::render(self)?.as_bytes())?;
+        store::point_latest(folder).with_context(|| format!("cannot link {}: {}", folder.display(), store::ADVICE))
     }
 }
 
@@ -194,6 +199,7 @@ pub(super) mod tests {
             workload: "lock".to_owned(),
             seed: 7,
             triage: None,
+            failures: None,
             museum: None,
             expect,
             outcome,

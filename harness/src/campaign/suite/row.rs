@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::SuiteTest;
 use super::coverage::Coverage;
+use super::failure_record::FailureRecord;
 use super::museum::MuseumRun;
 use super::outcome::{Expect, TestOutcome, TestStatus};
 use crate::report::{Results, Triage};
@@ -43,6 +44,9 @@ pub struct TestRow {
     /// The kind of failure, unless it is valid or was not run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub triage: Option<Triage>,
+    /// Its recent failures, if it has any and the night was compared with an earlier one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failures: Option<FailureRecord>,
     /// Its place in the museum, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub museum: Option<MuseumRun>,
@@ -66,6 +70,7 @@ impl TestRow {
             seconds: took.map(|took| took.as_secs_f64()),
             again: test.again.clone(),
             run: None,
+            failures: None,
             museum: test.museum.clone(),
             faults: Coverage::default(),
         }

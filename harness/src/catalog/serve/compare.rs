@@ -1,19 +1,22 @@
 //! Two runs side by side.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 
 use axum::extract::{RawQuery, State};
 use axum::http::StatusCode;
 use axum::response::Html;
-use maud::{Markup, html};
+use grudge_checkers::history::csv;
+use maud::{Markup, PreEscaped, html};
 
 use super::page::{Filters, Refusal, link, page};
 use super::site::Site;
 use crate::console::names::shortened;
 use crate::report::Results;
 use crate::report::html::layout::table;
+use crate::report::plot::picture::HistoryPlots;
 use crate::store::RunFolder;
 
 /// Maximum length of a cell in characters.
@@ -37,17 +40,31 @@ pub(super) async fn side_by_side(State(site): State<Arc<Site>>, query: RawQuery)
     };
     let runs = [read(left)?, read(right)?];
 
+    let histories = [left, right].map(|run| site.resolve(&format!("{run}/history.csv")).ok());
+    let plots = tokio::task::spawn_blocking(|| histories.map(|history| plots(&history?)));
+    let plots = plots.await.unwrap_or_default();
+
     let main = html! {
         @for (side, run) in [("A", left), ("B", right)] {
             p { (side) ": " a href=(link("files", &Path::new(run).join("report.html"))) { (run) } }
         }
         p.quiet { "Rows that differ are bold." }
         (section("Outcome", &runs, outcome))
+        @for (side, svg) in ["A", "B"].into_iter().zip(plots) {
+            @if let Some(svg) = svg { section { h2 { "Run " (side) } div.wide tabindex="0" { (PreEscaped(svg)) } } }
+        }
         (section("Operations", &runs, operations))
         (section("Faults", &runs, faults))
         (section("Test", &runs, test))
     };
     Ok(page("Two runs", main))
+}
+
+/// Draws the latency of each operation of a history, with its faults.
+fn plots(history: &Path) -> Option<String> {
+    let (history, _) = csv::read(File::open(history).ok()?);
+    let plots = HistoryPlots::of(history).ok()?;
+    Some(plots.svg(&plots.plots[..1]))
 }
 
 /// Renders a table with a row for each fact that either run has.

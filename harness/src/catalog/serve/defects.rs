@@ -6,6 +6,7 @@ use axum::extract::{RawQuery, State};
 use axum::response::Html;
 use maud::html;
 
+use super::news::{News, sentence};
 use super::page::{Filters, page, run_link};
 use super::site::Site;
 use crate::report::html::layout::table;
@@ -17,19 +18,20 @@ const PAGE_SIZE: usize = 250;
 pub(super) async fn list(State(site): State<Arc<Site>>, query: RawQuery) -> Html<String> {
     let catalog = site.catalog().await;
     let filters = Filters::of(query);
+    let news = News::of(&catalog);
     let defects = catalog.defects();
     let (shown, older) = filters.paged(&defects, PAGE_SIZE);
 
-    let titles = ["defect", "test", "class", "shape", "runs", "first seen", "last seen"];
+    let titles = ["defect", "test", "state", "what happened last", "shown in", "first seen", "last seen"];
     let rows = html! {
         @for defect in shown {
             @let triage = defect.triage;
             tr {
                 td { a href={ "/" (filters.with(&[("defect", &triage.fingerprint)])) } { (triage.fingerprint) } }
                 td { (defect.last_seen().test) }
-                td { (triage.class) }
-                td { (triage.shape) }
-                td.number { (defect.runs.len()) }
+                td { (news.state(defect).name()) }
+                td { (sentence(defect)) br; span.quiet { (triage.shape) } }
+                td.number { (news.rate(defect)) }
                 td { (run_link(defect.first_seen())) }
                 td { (run_link(defect.last_seen())) }
             }

@@ -3,6 +3,7 @@
 mod compare;
 mod defects;
 mod files;
+mod news;
 mod page;
 mod runs;
 mod site;

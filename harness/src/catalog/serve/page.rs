@@ -84,6 +84,10 @@ impl Filters {
         Filters { parameters: parameters.filter(|(_, value)| !value.is_empty()).collect() }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.parameters.is_empty()
+    }
+
     /// Returns all values of a parameter.
     pub(super) fn all(&self, name: &'static str) -> impl Iterator<Item = &str> {
         self.parameters.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())

@@ -6,6 +6,7 @@ use axum::extract::{RawQuery, State};
 use axum::response::Html;
 use maud::{Markup, html};
 
+use super::news::News;
 use super::page::{Filters, VERDICTS, link, page, run_link};
 use super::site::Site;
 use crate::catalog::{RunEntry, UNFINISHED};
@@ -22,6 +23,7 @@ pub(super) async fn list(State(site): State<Arc<Site>>, query: RawQuery) -> Html
     let (shown, older) = filters.paged(&all, PAGE_SIZE);
 
     let main = html! {
+        @if filters.is_empty() && !all.is_empty() { (News::of(&catalog).section(&catalog)) }
         (filters.form())
         @if all.is_empty() { p { "No run was found." } }
         form action="/compare" {
@@ -73,7 +75,7 @@ fn row(run: &RunEntry) -> Markup {
             td { (badge(run.verdict)) }
             td {
                 @if let Some(triage) = &run.triage {
-                    a href=(only("defect", &triage.fingerprint)) { (triage.class) ": " (triage.shape) }
+                    a href=(only("defect", &triage.fingerprint)) title=(triage.class) { (triage.shape) }
                 }
             }
             td.number { (run.seconds.round()) }

@@ -1,4 +1,4 @@
-//! `grudge init`: the first process of a container. It sets the container up, starts the node's commands and reaps
+//! `grudge container`: the first process of a container. It sets the container up, starts the node's commands and reaps
 //! orphans, as init does on a machine.
 
 use std::fs::{self, File};

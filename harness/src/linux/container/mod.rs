@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! harness
-//!  └─ grudge init       the first process of a PID namespace
+//!  └─ grudge container  the first process of a PID namespace
 //!      ├─ command       and all that it starts
 //!      └─ beside        the node's second command, if it has one
 //! ```
@@ -51,7 +51,7 @@ pub(crate) use status::{describe_exit, is_crash_signal};
 /// Interval between two looks at processes that shut down.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The argument of `grudge init`: commands to run in a container.
+/// The argument of `grudge container`: commands to run in a container.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Launch {
     /// Command lines. The container ends with the first of them that ends.
@@ -89,7 +89,7 @@ pub struct Machine {
     pub has_disk_layer: bool,
 }
 
-/// A report of `grudge init`: one line of JSON.
+/// A report of `grudge container`: one line of JSON.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum InitReport {
@@ -148,7 +148,7 @@ pub(crate) struct Container {
 /// container's commands.
 pub(crate) fn command(launch: &Launch) -> io::Result<Command> {
     let mut command = Command::new(std::env::current_exe()?);
-    command.arg("init").arg(serde_json::to_string(launch)?).process_group(0);
+    command.arg("container").arg(serde_json::to_string(launch)?).process_group(0);
     Ok(command)
 }
 
@@ -182,7 +182,7 @@ pub(crate) fn start(mut command: Command, inside: Option<i32>) -> Result<Started
         }
         Some(InitReport::Failed(cause)) => return Err(StartError::Container(io::Error::other(cause))),
         Some(InitReport::Ended(_)) | None => {
-            return Err(StartError::Container(io::Error::other("`grudge init` ended before it started anything")));
+            return Err(StartError::Container(io::Error::other("`grudge container` ended before it started anything")));
         }
     }
 

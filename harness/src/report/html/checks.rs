@@ -2,8 +2,8 @@
 
 use grudge_checkers::checker::Checker;
 use grudge_checkers::history::{Event, History, Kind};
-use grudge_checkers::timeline;
-use grudge_checkers::transactions::{self, Promise};
+use grudge_checkers::timeline::{self, Band};
+use grudge_checkers::transactions::{self, Cycle, Promise};
 use grudge_checkers::verdict::{Verdict, Witness};
 use maud::{Markup, PreEscaped, html};
 use serde_json::Value;
@@ -11,83 +11,132 @@ use serde_json::Value;
 use super::layout::{badge, left_out, table};
 use super::view::RunView;
 use crate::console::names::shortened;
-use crate::report::plot::seconds;
-use crate::report::{CheckRecord, triage};
+use crate::console::text::plain;
+use crate::report::plot::{fault_colour, seconds};
+use crate::report::{CheckRecord, FaultSpan, triage};
 
 /// Only this many events of a counterexample are shown, counted from its end.
 const MAX_EVENTS: usize = 80;
 
-/// Renders the checks that make the verdict.
+/// The most faults that are drawn behind a counterexample, counted from its end.
+const MAX_BANDS: usize = 6;
+
+const RELATIONS: &str = "An arrow leads from a transaction to one that must come after it. wr: the second has read what \
+                         the first wrote. ww: the second has overwritten the first, or appended after it. rw: the first \
+                         has read the state before the write of the second. No serial order follows all arrows.";
+
+/// Renders the check that decides the verdict.
+pub(super) fn decisive(run: &RunView<'_>) -> Markup {
+    section("What went wrong", run, triage::decisive(&run.results.judgements).into_iter().collect())
+}
+
+/// Renders the other checks that count and have failed.
 pub(super) fn failed(run: &RunView<'_>) -> Markup {
-    section("Findings", run.results.judgements.iter().filter(|record| has_failed(record)).collect())
+    let all = &run.results.judgements;
+    let others = all.iter().filter(|record| has_failed(record) && triage::decisive(all) != Some(record));
+    section("Further findings", run, others.collect())
 }
 
 /// Renders the checks that passed or are only informational.
 pub(super) fn others(run: &RunView<'_>) -> Markup {
-    section("Checks", run.results.judgements.iter().filter(|record| !has_failed(record)).collect())
+    section("Checks", run, run.results.judgements.iter().filter(|record| !has_failed(record)).collect())
 }
 
 fn has_failed(record: &CheckRecord) -> bool {
     !record.finding && record.verdict != Verdict::Valid
 }
 
-fn section(title: &str, checks: Vec<&CheckRecord>) -> Markup {
-    html! { @if !checks.is_empty() { section { h2 { (title) } @for record in checks { (judgement(record)) } } } }
+fn section(title: &str, run: &RunView<'_>, checks: Vec<&CheckRecord>) -> Markup {
+    html! {
+        @if !checks.is_empty() {
+            section { h2 { (title) } @for record in checks { (judgement(record, &run.results.faults)) } }
+        }
+    }
 }
 
-fn judgement(record: &CheckRecord) -> Markup {
+fn judgement(record: &CheckRecord, faults: &[FaultSpan]) -> Markup {
     // Informational checks do not affect the verdict and have no colour.
     let colour = if record.finding { "informational" } else { record.verdict.name() };
+    let reason = record.verdict.reason().map(|reason| html! { p.reason { (plain(&shortened(reason, 10_000))) } });
+
     html! {
         article class=(colour) {
             h3 {
                 (badge(record.verdict.name())) " " (record.checker)
                 @if record.finding { span.quiet { " (informational)" } }
             }
-            @if let Some(reason) = record.verdict.reason() { p.reason { (shortened(reason, 10_000)) } }
-            @if let Verdict::Invalid { witness } = &record.verdict { (counterexample(record, witness)) }
-            @for note in &record.notes { p.quiet { (note) } }
+            @match cycle(record) {
+                Some(cycle) => { (dependencies(&cycle)) details { summary { "The same as text" } (reason.unwrap_or_default()) } }
+                None => (reason.unwrap_or_default()),
+            }
+            @if let Verdict::Invalid { witness } = &record.verdict { (counterexample(record, witness, faults)) }
+            @for note in &record.notes { p.quiet { (plain(note)) } }
         }
     }
 }
 
-fn counterexample(record: &CheckRecord, whole: &Witness) -> Markup {
+fn counterexample(record: &CheckRecord, whole: &Witness, faults: &[FaultSpan]) -> Markup {
     let events = whole.events[whole.events.len().saturating_sub(MAX_EVENTS)..].to_vec();
     let witness = Witness { key: None, reason: whole.reason.clone(), events };
 
     // Only a linearizability checker can number the operations in a legal order.
     let checker =
         Checker::all().find(|checker| matches!(checker, Checker::Linearizable(_)) && checker.title() == record.checker);
-    let titles = ["index", "time", "process", "type", "f", "key", "value", "node", "error", "version"];
 
     html! {
         @if !witness.events.is_empty() {
-            div.wide { (PreEscaped(timeline::explained(&witness, checker))) }
+            div.wide { (PreEscaped(timeline::with_bands(&witness, checker, &bands(&witness.events, faults)))) }
             p.quiet {
                 "Events are in their order, not to scale. An arrow means: returned before the other began. "
                 @if checker.is_some() { "Numbers mark a legal order of these operations without the red one. " }
+                @if witness.events.iter().any(|event| event.f == "acquire") { "A blue line is a lock that is held. " }
                 "Point at a bar, or reach it with Tab, for its details."
             }
-            @if let Some(svg) = cycle(record, &witness) { div.wide.cycle tabindex="0" { (PreEscaped(svg)) } }
-            details {
-                summary { "The events" }
-                (table(&titles, html! { @for event in &witness.events { (row(event)) } }))
-            }
+            details { summary { "The events" } (event_table(witness.events.iter())) }
             (left_out(MAX_EVENTS, whole.events.len(), "results.json"))
         }
     }
 }
 
-/// Draws the dependencies between the transactions of a counterexample, if they alone show its anomaly.
-fn cycle(record: &CheckRecord, witness: &Witness) -> Option<String> {
+/// Returns the faults that were in force between the first and the last of these events.
+fn bands(events: &[Event], faults: &[FaultSpan]) -> Vec<Band> {
+    let [first, last] = [events.first(), events.last()].map(|event| event.map_or(0.0, |event| seconds(event.time)));
+    let during: Vec<_> = faults.iter().filter(|span| span.overlaps(first, last)).collect();
+
+    let nanoseconds = |second: f64| (second * 1e9) as u64;
+    let band = |span: &&FaultSpan| Band {
+        start: nanoseconds(span.start),
+        end: span.end.map(nanoseconds),
+        label: span.in_words(),
+        colour: fault_colour(&span.kind),
+    };
+    during[during.len().saturating_sub(MAX_BANDS)..].iter().map(band).collect()
+}
+
+/// Returns the dependencies between the transactions of a counterexample, if they alone show its anomaly.
+fn cycle(record: &CheckRecord) -> Option<Cycle> {
+    let Verdict::Invalid { witness } = &record.verdict else { return None };
     let anomaly = triage::anomaly(record)?;
     let history: History = witness.events.iter().cloned().collect();
 
     // The transactions may be on lists or on registers, so both analyses are tried.
     let all =
         [Promise::LIST_APPEND, Promise::RW_REGISTER].map(|promise| transactions::analyse(&history, promise).findings);
-    let finding = all.into_iter().flatten().find(|finding| finding.anomaly.to_string() == anomaly);
-    Some(finding?.cycle?.svg())
+    all.into_iter().flatten().find(|finding| finding.anomaly.to_string() == anomaly)?.cycle
+}
+
+fn dependencies(cycle: &Cycle) -> Markup {
+    html! {
+        div.wide.cycle tabindex="0" { (PreEscaped(cycle.svg())) }
+        ol { @for step in &cycle.steps { li { b { (step.relation) } ": " (plain(&step.words)) "." } } }
+        p.quiet { (RELATIONS) }
+    }
+}
+
+/// Renders events with the columns of the history.
+pub(super) fn event_table<'e>(events: impl Iterator<Item = &'e Event>) -> Markup {
+    let titles = ["index", "time", "process", "type", "f", "key", "value", "node", "error", "version"];
+    table(&titles, html! { @for event in events { (row(event)) } })
 }
 
 fn row(event: &Event) -> Markup {
@@ -99,9 +148,9 @@ fn row(event: &Event) -> Markup {
             td { (event.kind) }
             td { (event.f) }
             td { (event.key.as_deref().unwrap_or("")) }
-            td { code { (shortened(&value(event), 1000)) } }
+            td { code { (plain(&shortened(&value(event), 1000))) } }
             td { (event.node.as_deref().unwrap_or("")) }
-            td { (shortened(event.error.as_deref().unwrap_or(""), 200)) }
+            td { (plain(&shortened(event.error.as_deref().unwrap_or(""), 200))) }
             td.number { @if let Some(version) = event.version { (version) } }
         }
     }
@@ -144,7 +193,7 @@ mod tests {
     fn an_informational_check_has_no_colour_of_a_verdict() {
         let verdict = Verdict::Unknown { reason: "too few".to_owned() };
         let record = |finding| CheckRecord { finding, ..CheckRecord::required("holders", verdict.clone()) };
-        assert!(judgement(&record(false)).into_string().contains("<article class=\"unknown\">"));
-        assert!(judgement(&record(true)).into_string().contains("<article class=\"informational\">"));
+        assert!(judgement(&record(false), &[]).into_string().contains("<article class=\"unknown\">"));
+        assert!(judgement(&record(true), &[]).into_string().contains("<article class=\"informational\">"));
     }
 }

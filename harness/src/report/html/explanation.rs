@@ -5,6 +5,7 @@ use maud::{Markup, html};
 use super::layout::table;
 use super::plots::figure;
 use super::view::RunView;
+use crate::console::names::capitalized;
 use crate::report::explanation::{Curve, Explanation, Need, Tries};
 use crate::report::plot::{self, TimeAxis};
 
@@ -27,7 +28,7 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
 fn odds(run: &RunView<'_>, curve: &Curve) -> Markup {
     let axis = TimeAxis { moment: curve.jump.as_ref().map(|jump| jump.seconds), ..run.axis() };
     html! {
-        @for line in curve.lines() { p { (sentence(&line)) } }
+        @for line in curve.lines() { p { (capitalized(&line)) "." } }
         (figure(&plot::odds::plot(&axis, curve)))
     }
 }
@@ -43,9 +44,4 @@ fn needs(whole: Tries, parts: &[Need]) -> Markup {
         p { "With all its faults and settings, the test has failed in " (whole) " runs." }
         (table(&["left out", "failed runs", "conclusion"], rows))
     }
-}
-
-fn sentence(line: &str) -> String {
-    let mut letters = line.chars();
-    letters.next().map(|first| format!("{}{}.", first.to_uppercase(), letters.as_str())).unwrap_or_default()
 }

@@ -8,6 +8,7 @@ mod faults;
 pub(crate) mod layout;
 mod operations;
 mod plots;
+mod prelude;
 mod repeat;
 mod view;
 
@@ -19,8 +20,10 @@ pub(super) use view::RunView;
 
 /// The sections in their order, a file each. One that does not apply to a run renders nothing.
 const SECTIONS: &[fn(&RunView<'_>) -> Markup] = &[
-    checks::failed,
+    checks::decisive,
+    prelude::section,
     explanation::section,
+    checks::failed,
     plots::section,
     checks::others,
     operations::section,
@@ -48,6 +51,7 @@ fn header(RunView { results, .. }: &RunView<'_>) -> Markup {
             @for bug in &spec.bugs { " · planted bug " strong { (value_name(bug)) } }
             @if spec.misuse { " · " strong { "planted misuse" } }
             @if let Some(triage) = &results.triage { " · " (triage.class) " " code { (triage.fingerprint) } }
+            " · " a href="./" { "all files of this run" }
         }
     }
 }

@@ -5,6 +5,7 @@ use maud::{Markup, html};
 use super::layout::table;
 use super::view::RunView;
 use crate::console::names::shortened;
+use crate::console::text::plain;
 
 const MAX_ERRORS: usize = 10;
 
@@ -16,7 +17,7 @@ pub(super) fn section(RunView { results, .. }: &RunView<'_>) -> Markup {
                 @for count in [operations.ok, operations.fail, operations.info] { td.number { (count) } }
                 @for cell in operations.latency_cells(" ms") { td.number { (cell) } }
                 td.quiet {
-                    (shortened(&operations.frequent_errors(MAX_ERRORS), 1000))
+                    (plain(&shortened(&operations.frequent_errors(MAX_ERRORS), 1000)))
                     @if operations.errors.len() > MAX_ERRORS { ", and " (operations.errors.len() - MAX_ERRORS) " more" }
                 }
             }

@@ -1,5 +1,7 @@
 //! The sections with latency, rate and the nodes on one time axis: of the whole run, and around its violation.
 
+use std::ops::RangeInclusive;
+
 use maud::{Markup, html};
 
 use super::layout::{left_out, swatch, table};
@@ -7,19 +9,18 @@ use super::view::RunView;
 use crate::report::plot::{self, Plot, TimeAxis, band_colour, seconds};
 use crate::store::lanes::LaneKind;
 
-/// The seconds before a violation that are shown closely, and those after it.
-const SECONDS_BEFORE: f64 = 15.0;
-const SECONDS_AFTER: f64 = 5.0;
+/// The least and the most seconds before a violation that are shown closely, and those after it.
+const SECONDS_BEFORE: RangeInclusive<f64> = 3.0..=15.0;
+const SECONDS_AFTER: f64 = 1.0;
 const MAX_EVENTS: usize = 200;
+/// The most operations that get a plot of their own.
+const MAX_OPERATIONS: usize = 6;
 
 pub(super) fn section(run: &RunView<'_>) -> Markup {
     let whole = run.axis();
-    let near =
-        |moment: f64| TimeAxis { span: (moment - SECONDS_BEFORE).max(0.0)..moment + SECONDS_AFTER, ..run.axis() };
 
-    // The plots of a short run are detailed enough without a close-up.
-    let is_long = whole.span.end > 4.0 * (SECONDS_BEFORE + SECONDS_AFTER);
-    let close_up = whole.moment.filter(|_| is_long).map(near);
+    // A view that is hardly closer would only repeat the plots.
+    let close_up = close_up(run).filter(|near| near.length() < 0.7 * whole.length());
 
     html! {
         @if let Some(near) = close_up {
@@ -29,7 +30,29 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
             h2 { "The whole run" }
             (plots(run, &whole))
             p.quiet { "Operations and marks that fall on the same spot are drawn once." }
+            (by_operation(run, &whole))
             (events(run))
+        }
+    }
+}
+
+/// Returns the time from a little before the counterexample until just after it.
+fn close_up<'r>(run: &'r RunView<'_>) -> Option<TimeAxis<'r>> {
+    let moment = run.results.moment()?;
+    let first = run.results.witness()?.events.first().map_or(moment, |event| seconds(event.time));
+
+    let before = (moment - first + SECONDS_AFTER).clamp(*SECONDS_BEFORE.start(), *SECONDS_BEFORE.end());
+    Some(TimeAxis { span: (moment - before).max(0.0)..moment + SECONDS_AFTER, ..run.axis() })
+}
+
+/// Renders the latencies of each operation in a plot of its own.
+fn by_operation(run: &RunView<'_>, axis: &TimeAxis<'_>) -> Markup {
+    let names = &run.results.operations;
+    html! {
+        @if names.len() > 1 {
+            h3.spaced { "By operation" }
+            @for f in names.keys().take(MAX_OPERATIONS) { (figure(&plot::of_operation(axis, run.calls, f))) }
+            (left_out(MAX_OPERATIONS, names.len(), "history.csv"))
         }
     }
 }

@@ -4,19 +4,19 @@ use maud::{Markup, html};
 
 use super::view::RunView;
 use crate::console::names::{quoted, shortened};
+use crate::console::text::plain;
 use crate::store;
 
 pub(super) fn section(RunView { results, folder, .. }: &RunView<'_>) -> Markup {
     let run = quoted(&store::relative(folder));
     let sim = if results.environment.simulated { " --sim" } else { "" };
-    let real = if results.spec.system.replica().is_some() { "" } else { " --real" };
     html! {
         section {
             h2 { "Run it again" }
             dl {
                 dt { "the same faults" } dd { code { "grudge replay " (run) (sim) } }
-                @if results.verdict.name() == "invalid" { dt { "a smaller test" } dd { code { "grudge shrink " (run) (real) } } }
-                @for (title, version) in results.environment.versions() { dt { (title) } dd { (version) } }
+                @if results.verdict.name() == "invalid" { dt { "a smaller test" } dd { code { "grudge shrink " (run) } } }
+                @for (title, version) in results.environment.versions() { dt { (title) } dd { (plain(version)) } }
             }
             details {
                 summary { "The test, as in " code { "test.toml" } }

@@ -21,17 +21,23 @@ pub(super) const GREEN: &str = "#2ea067";
 pub(super) const AMBER: &str = "#dc911e";
 pub(super) const RED: &str = "#d6485c";
 pub(super) const BLUE: &str = "#4c84e0";
+pub(super) const VIOLET: &str = "#a958d6";
 pub(super) const GREY: &str = "#8a919c";
 
 /// Returns the colour of a fault; grey for a kind that this version does not know.
+pub(crate) fn fault_colour(kind: &str) -> (u8, u8, u8) {
+    FaultKind::named(kind).map_or((150, 150, 150), |kind| kind.about().colour)
+}
+
+/// Returns that colour as CSS writes it.
 pub(crate) fn band_colour(kind: &str) -> String {
-    let (red, green, blue) = FaultKind::named(kind).map_or((150, 150, 150), |kind| kind.about().colour);
+    let (red, green, blue) = fault_colour(kind);
     format!("#{red:02x}{green:02x}{blue:02x}")
 }
 
 /// A drawing with its caption.
 pub(crate) struct Plot {
-    pub title: &'static str,
+    pub title: String,
     /// Names with their colours.
     pub legend: Vec<(&'static str, &'static str)>,
     pub height: u32,
@@ -60,7 +66,7 @@ impl Plot {
                 }
                 @for GridLine { position: y, label } in levels {
                     line x2="100%" y1=(y.round()) y2=(y.round()) stroke=(GREY) stroke-opacity=".3" {}
-                    text x="3" y=(y.round() - 3.0) { (label) }
+                    text.level x="3" y=(y.round() - 3.0) { (label) }
                 }
                 @for GridLine { position, label } in ticks {
                     @let x = percent(*position);
@@ -84,7 +90,7 @@ pub(crate) struct TimeAxis<'a> {
 }
 
 impl TimeAxis<'_> {
-    pub(super) fn length(&self) -> f64 {
+    pub(crate) fn length(&self) -> f64 {
         self.span.end - self.span.start
     }
 
@@ -127,7 +133,7 @@ impl TimeAxis<'_> {
         let moment = self.moment.map(|second| self.x(second));
         let shapes = Shapes { bands: bands.collect(), strokes, levels, ticks: self.ticks(), moment };
 
-        Plot { title, legend: Vec::new(), height: height + FOOT, shapes, svg_only: Markup::default() }
+        Plot { title: title.to_owned(), legend: Vec::new(), height: height + FOOT, shapes, svg_only: Markup::default() }
     }
 }
 

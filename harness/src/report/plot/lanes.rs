@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use maud::html;
 
-use super::frame::{AMBER, BLUE, GREEN, GREY, Plot, RED, TimeAxis, WIDTH, band_colour};
+use super::frame::{AMBER, BLUE, GREEN, GREY, Plot, TimeAxis, WIDTH, band_colour};
 use super::seconds;
 use super::shapes::GridLine;
 use crate::console::names::shortened;
@@ -18,10 +18,15 @@ const KINDS: [(LaneKind, &str, &str); 6] = [
     (LaneKind::Leader, "leader", GREEN),
     (LaneKind::Follower, "follower", "#a9c4ee"),
     (LaneKind::Leaderless, "no leader", AMBER),
-    (LaneKind::Unreachable, "no answer", RED),
+    (LaneKind::Unreachable, "no answer", "#8d6e63"),
     (LaneKind::Failpoint, "failpoint", BLUE),
     (LaneKind::Log, "log line", GREY),
 ];
+
+/// The colour of a node without a process.
+const DOWN: &str = "#4a505a";
+/// A role is noticed up to so many seconds after the node has taken it.
+const ROLE_DELAY: f64 = 0.15;
 
 /// The position of a row within a lane.
 #[derive(Clone, Copy)]
@@ -66,12 +71,33 @@ pub(crate) fn plot(axis: &TimeAxis<'_>, nodes: usize, events: &[LaneEvent]) -> P
         boxes.insert(place, kept);
     };
 
+    let crashes: Vec<_> =
+        axis.faults.iter().filter(|span| span.is_crash()).map(|span| (span, span.targets())).collect();
+    for (span, nodes) in &crashes {
+        nodes.iter().for_each(|node| add(node, ROLES, span.start, span.end, DOWN, &span.in_words()));
+    }
+
     let marks = events.iter().filter(|event| !event.kind.is_role()).map(|mark| (mark, Some(mark.time)));
     for (event, end) in lanes::roles(events).into_iter().chain(marks) {
-        let start = seconds(event.time);
+        let mut start = seconds(event.time);
+        let mut end = end.map(seconds);
+
+        // A role ends with its process, and one that was noticed while the node was down begins with the next process.
+        let own = crashes.iter().filter(|(_, nodes)| event.kind.is_role() && nodes.contains(&event.node));
+        for (span, _) in own {
+            if start <= span.start + ROLE_DELAY && event.kind != LaneKind::Unreachable {
+                end = Some(end.map_or(span.start, |end| end.min(span.start)));
+            } else if start >= span.start {
+                start = start.max(span.end.unwrap_or(f64::INFINITY));
+            }
+        }
+        if end.is_some_and(|end| end < start) {
+            continue;
+        }
+
         let row = if event.kind.is_role() { ROLES } else { MARKS };
         let colour = KINDS.iter().find(|kind| kind.0 == event.kind).map_or(GREY, |kind| kind.2);
-        add(&event.node, row, start, end.map(seconds), colour, &format!("{start:.1} s: {}", event.words()));
+        add(&event.node, row, start, end, colour, &format!("{start:.1} s: {}", event.words()));
     }
 
     for span in axis.faults.iter().filter(|span| span.was_in_force()) {
@@ -96,5 +122,6 @@ pub(crate) fn plot(axis: &TimeAxis<'_>, nodes: usize, events: &[LaneEvent]) -> P
     let lanes = TimeAxis { span: axis.span.clone(), faults: &[], moment: axis.moment };
     let title = "Nodes: last known role, faults, and what they logged";
     let frame = lanes.chart(title, tops.len() as u32 * PITCH, levels, Vec::new());
-    Plot { legend: shown.map(|kind| (kind.1, kind.2)).collect(), svg_only: data, ..frame }
+    let down = (!crashes.is_empty()).then_some(("down", DOWN));
+    Plot { legend: shown.map(|kind| (kind.1, kind.2)).chain(down).collect(), svg_only: data, ..frame }
 }

@@ -8,10 +8,10 @@ pub(crate) mod picture;
 mod png;
 mod shapes;
 
-pub(super) use frame::band_colour;
 pub(crate) use frame::{Plot, TimeAxis};
+pub(super) use frame::{band_colour, fault_colour};
 pub(crate) use operations::of_operations;
-pub(super) use operations::{Wait, waits};
+pub(super) use operations::{Wait, of_operation, waits};
 
 /// Converts a time of a history to seconds.
 pub(crate) fn seconds(nanoseconds: u64) -> f64 {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use grudge_checkers::history::{Operation, Outcome};
 
-use super::frame::{AMBER, BLUE, GREEN, Plot, RED, Tick, TimeAxis, WIDTH, round_step, ticks};
+use super::frame::{AMBER, BLUE, GREEN, Plot, RED, Tick, TimeAxis, VIOLET, WIDTH, round_step, ticks};
 use super::seconds;
 use super::shapes::{GridLine, Segment, Stroke};
 use crate::report::summary::nanoseconds;
@@ -15,7 +15,7 @@ const CELL: usize = 2;
 /// The maximum number of intervals that rates and quantiles are computed for.
 const MAX_INTERVALS: f64 = 150.0;
 const OUTCOMES: [(Outcome, &str, &str); 3] =
-    [(Outcome::Ok, "ok", GREEN), (Outcome::Fail, "fail", AMBER), (Outcome::Info, "info", RED)];
+    [(Outcome::Ok, "ok", GREEN), (Outcome::Fail, "fail", AMBER), (Outcome::Info, "info", VIOLET)];
 
 /// An operation that has ended.
 struct Sample {
@@ -27,15 +27,24 @@ struct Sample {
 
 /// Plots the latency of each operation, quantiles of the successful ones, and the rate.
 pub(crate) fn of_operations(axis: &TimeAxis<'_>, calls: &[Operation<'_>]) -> [Plot; 3] {
+    let samples = samples(axis, calls.iter());
+    let scale = LatencyScale::of(&samples);
+    [dots(axis, &samples, &scale), quantiles(axis, &samples, &scale), rate(axis, &samples)]
+}
+
+/// Plots the latency of each call of the operation `f`.
+pub(crate) fn of_operation(axis: &TimeAxis<'_>, calls: &[Operation<'_>], f: &str) -> Plot {
+    let samples = samples(axis, calls.iter().filter(|call| call.f() == f));
+    Plot { title: format!("Latency of each {f}"), ..dots(axis, &samples, &LatencyScale::of(&samples)) }
+}
+
+fn samples<'c>(axis: &TimeAxis<'_>, calls: impl Iterator<Item = &'c Operation<'c>>) -> Vec<Sample> {
     let sample = |call: &Operation<'_>| {
         // The lower bound keeps the logarithm finite for an operation that took no time.
         let magnitude = (nanoseconds(call)? as f64 / 1e6).max(0.01).log10();
         Some(Sample { second: seconds(call.invoke.time), magnitude, outcome: call.outcome() })
     };
-
-    let samples: Vec<_> = calls.iter().filter_map(sample).filter(|sample| axis.contains(sample.second)).collect();
-    let scale = LatencyScale::of(&samples);
-    [dots(axis, &samples, &scale), quantiles(axis, &samples, &scale), rate(axis, &samples)]
+    calls.filter_map(sample).filter(|sample| axis.contains(sample.second)).collect()
 }
 
 /// A logarithmic scale between two powers of ten.

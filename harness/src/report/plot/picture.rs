@@ -64,7 +64,7 @@ impl HistoryPlots {
         let at_margin = |y: u32| Point { x: f64::from(MARGIN), y: f64::from(y) };
 
         for Row { plot, caption_baseline, top } in layout.rows {
-            let mut pen = canvas.text(at_margin(caption_baseline), plot.title, FontWeight::Bold);
+            let mut pen = canvas.text(at_margin(caption_baseline), &plot.title, FontWeight::Bold);
             for (name, colour) in &plot.legend {
                 pen = canvas.legend_entry(pen, colour, name);
             }

@@ -28,6 +28,12 @@ pub(crate) enum CheckOutcome {
 }
 
 impl CheckOutcome {
+    /// Records it like [`CheckOutcome::record`]. If the check has failed, `detail` tells that from its other failures.
+    pub(crate) fn record_with(self, check: &str, detail: Option<String>) -> CheckRecord {
+        let is_invalid = matches!(self, CheckOutcome::Violation { .. } | CheckOutcome::Liveness { .. });
+        CheckRecord { detail: detail.filter(|_| is_invalid), ..self.record(check) }
+    }
+
     /// Records it as the result of the required check with this name.
     pub(crate) fn record(self, check: &str) -> CheckRecord {
         let invalid =

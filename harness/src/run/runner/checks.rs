@@ -16,10 +16,12 @@ use super::check_outcome::CheckOutcome;
 use super::core::UnrecoveredWorker;
 use super::monitor::DetectedViolation;
 use super::outcome::RunOutcome;
-use super::{held_locks, silenced};
+use super::refusal::{self, Refusal};
+use super::{held_locks, log_signature, silenced};
 use crate::cluster::Crash;
 use crate::cluster::client::defect;
 use crate::nemesis::NemesisReport;
+use crate::report::plot::seconds;
 use crate::spec::require::{self, Require};
 
 /// Number of a worker's last events in a counterexample.
@@ -40,7 +42,13 @@ pub(crate) struct CheckOptions {
 
 /// Returns the results of all checks, in the order in which they are reported.
 pub(crate) fn harness(history: &PairedHistory<'_>, outcome: &RunOutcome, options: CheckOptions) -> Vec<CheckRecord> {
-    let mut judgements = vec![processes(&outcome.crashes).record("processes")];
+    let mut crashes = processes(&outcome.crashes).record_with("processes", crash_detail(&outcome.crashes));
+
+    // A crash stops the workers, so their last call dates it.
+    let last_call = history.operations().last().filter(|_| crashes.anomaly.is_some());
+    crashes.moment = last_call.map(|call| seconds(call.invoke.time));
+
+    let mut judgements = vec![crashes];
     if let Some(unrecovered) = &outcome.unrecovered {
         let recovery = match &outcome.nemesis.failure {
             Some(failure) if !unrecovered.is_empty() => CheckOutcome::Inconclusive(format!(
@@ -48,7 +56,8 @@ pub(crate) fn harness(history: &PairedHistory<'_>, outcome: &RunOutcome, options
             )),
             _ => liveness(history.history(), unrecovered, options.faults, options.recovery),
         };
-        judgements.push(recovery.record("liveness"));
+        let error = refusal::persisting_error(unrecovered).map(refusal::signature);
+        judgements.push(recovery.record_with("liveness", error));
     }
 
     if options.faults {
@@ -107,7 +116,7 @@ pub(super) fn replicas(files: &[(NodeId, PathBuf)]) -> Option<CheckRecord> {
 
 /// Checks that no node crashed. If another program has killed one, or damage explains its exit, the verdict is unknown.
 fn processes(crashes: &[Crash]) -> CheckOutcome {
-    let unexplained: Vec<&Crash> = crashes.iter().filter(|crash| !crash.killed && crash.after.is_none()).collect();
+    let unexplained: Vec<&Crash> = crashes.iter().filter(|crash| is_unexplained(crash)).collect();
     if let Some(first) = unexplained.first() {
         let sentence =
             |crash: &&Crash| format!("{} crashed: {}; no fault had killed it{}", crash.node, crash.status, log(crash));
@@ -144,8 +153,24 @@ fn processes(crashes: &[Crash]) -> CheckOutcome {
     }
 }
 
+fn is_unexplained(crash: &Crash) -> bool {
+    !crash.killed && crash.after.is_none()
+}
+
+/// Tells the first crash from others: by the line in which its node has said why, or else by its exit code.
+fn crash_detail(crashes: &[Crash]) -> Option<String> {
+    let Crash { log, signal, status, .. } = crashes.iter().find(|crash| is_unexplained(crash))?;
+    let message = log_signature::find_alarm(log).map(|at| log_signature::message(log[at..].iter().map(String::as_str)));
+    let code = status.split(|c: char| !c.is_ascii_digit()).find(|digits| !digits.is_empty() && signal.is_none());
+    message.and_then(|message| log_signature::of(&message)).or(code.map(str::to_owned))
+}
+
 /// Returns the end of a sentence that shows a node's last log lines.
 fn log(crash: &Crash) -> String {
+    if crash.log.is_empty() {
+        return "; its log is empty".to_owned();
+    }
+
     let lines = crash.log.iter().map(|line| format!("\n    {line}")).collect::<String>();
     format!("; its last log lines:{lines}")
 }
@@ -185,13 +210,23 @@ fn liveness(history: &History, unrecovered: &[UnrecoveredWorker], faults: bool, 
 
     // If workers were waiting for a lock, its holder is the likely cause.
     let waits = unrecovered.iter().flat_map(|worker| &worker.errors).any(|error| error == "acquire taken");
-    let holder = held_locks::first(history).filter(|_| waits).map(|holder| format!("; {holder}")).unwrap_or_default();
+    let holder = held_locks::first(history).filter(|_| waits);
+
+    let error = refusal::persisting_error(unrecovered);
+    let refusal = error.and_then(|error| Refusal::of(history, error));
+    let ends_so =
+        |worker: &&UnrecoveredWorker| worker.errors.last().zip(error).is_some_and(|(last, it)| last.ends_with(it));
+    let said = unrecovered.iter().filter(ends_so).find_map(|worker| worker.said.as_deref());
+
+    let cause = holder.or_else(|| Some(refusal.as_ref()?.sentence(history, said)));
     let reason = format!(
-        "{} s after {end}, these workers had not completed their operations: {workers}{holder}",
+        "{}{} s after {end}, these workers had not completed their operations: {workers}",
+        cause.map(|cause| format!("{cause}\n  ")).unwrap_or_default(),
         recovery.as_secs()
     );
 
     let mut events: Vec<Event> = unrecovered.iter().take(2).flat_map(|worker| last_events(history, worker)).collect();
+    events.extend(refusal.iter().flat_map(|refusal| refusal.events(history)));
     events.sort_by_key(|event| event.index);
 
     // Two workers of one node share their last events.
@@ -266,15 +301,15 @@ fn in_force(
 fn completeness(history: &History, outcome: &RunOutcome, require: Require) -> Option<CheckOutcome> {
     if let Some(DetectedViolation { checker, reason, index, time }) = &outcome.violation {
         return Some(CheckOutcome::Inconclusive(format!(
-            "the run ended early (--fail-fast) at {:.1} s, after event {index} violated `{checker}`: {reason}; the checks above \
-             cover the operations until then",
+            "the run ended early (--fail-fast) at {:.1} s, after event {index} violated `{checker}`: {reason}; the other \
+             checks cover the operations until then",
             time.as_secs_f64()
         )));
     }
 
     if outcome.interrupted {
         return Some(CheckOutcome::Inconclusive(
-            "the run was interrupted; the checks above cover the operations until then".to_owned(),
+            "the run was interrupted; the other checks cover the operations until then".to_owned(),
         ));
     }
     let missing = require::missing(history, &outcome.nemesis.periods, require);
@@ -371,6 +406,15 @@ mod tests {
     }
 
     #[test]
+    fn crashes_are_told_apart_by_their_fatal_line_or_their_exit_code() {
+        let detail = |line: &str| {
+            crash_detail(&[Crash { status: "exit code 3".to_owned(), log: vec![line.to_owned()], ..crash(None) }])
+        };
+        assert_eq!(detail("FATAL: bad checksum in segment 7").as_deref(), Some("FATAL: bad checksum in segment"));
+        assert_eq!(detail("listening").as_deref(), Some("3"));
+    }
+
+    #[test]
     fn an_idle_run_has_another_class_than_an_interrupted_one() {
         let class = |interrupted| {
             let nemesis = NemesisReport::default();
@@ -392,6 +436,7 @@ mod tests {
                 process: 0,
                 node: "n1".to_owned(),
                 errors: vec!["read connection-refused".to_owned()],
+                said: None,
             };
 
             let outcome = RunOutcome {

@@ -81,6 +81,8 @@ pub(crate) struct Completion {
     pub(crate) reached: bool,
     /// The node that got the call, if that may be another than the worker's own.
     pub(crate) node: Option<String>,
+    /// The words with which the node has refused the call, if the error does not have them.
+    pub(crate) said: Option<String>,
 }
 
 /// New operations for workers, and the latest time to ask again.
@@ -98,6 +100,8 @@ pub(crate) struct UnrecoveredWorker {
     pub(crate) node: String,
     /// Its last errors, oldest first.
     pub(crate) errors: Vec<String>,
+    /// The words of the node at the last of them.
+    pub(crate) said: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,6 +124,8 @@ struct WorkerSlot {
     backoff: Duration,
     /// Its last errors, oldest first.
     errors: VecDeque<String>,
+    /// The words of the node at the last of them.
+    said: Option<String>,
 }
 
 /// The state of all workers, with the history `H`.
@@ -148,6 +154,7 @@ impl<H: HistoryWriter> RunnerCore<H> {
                 current: None,
                 backoff: MIN_BACKOFF,
                 errors: VecDeque::new(),
+                said: None,
             })
             .collect();
 
@@ -286,7 +293,7 @@ impl<H: HistoryWriter> RunnerCore<H> {
         completion: Completion,
         generator: &mut dyn Generator<Invocation>,
     ) -> Result<Kind> {
-        let Completion { worker, outcome, reached, node } = completion;
+        let Completion { worker, outcome, reached, node, said } = completion;
         let concurrency = self.slots.len() as u64;
         self.idle_until = None;
 
@@ -311,6 +318,7 @@ impl<H: HistoryWriter> RunnerCore<H> {
                 slot.errors.pop_front();
             }
             slot.errors.push_back(format!("{} {error}", invocation.f));
+            slot.said = said;
         }
 
         // An unreachable node fails operations at once. Without a pause, those failures would flood the history.
@@ -377,6 +385,7 @@ impl<H: HistoryWriter> RunnerCore<H> {
                 process: slot.process,
                 node: slot.node.clone(),
                 errors: slot.errors.iter().cloned().collect(),
+                said: slot.said.clone(),
             })
             .collect()
     }

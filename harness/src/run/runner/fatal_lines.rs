@@ -8,10 +8,11 @@ use grudge_workloads::check::CheckRecord;
 use tokio::time::{Instant, sleep};
 
 use super::check_outcome::CheckOutcome;
+use super::log_signature;
 use super::outcome::RunOutcome;
-use crate::cluster::NodeObserver;
 use crate::cluster::exit::SHUTDOWN_TIME;
 use crate::cluster::tail::Tail;
+use crate::cluster::{Crash, NodeObserver};
 use crate::console::names::shortened;
 use crate::fault::Harm;
 use crate::nemesis::FaultPeriod;
@@ -82,12 +83,22 @@ impl LogWatch {
             let lines = read(log);
             has_read |= !lines.is_empty();
 
-            if let Some(line) = lines.lines().find(|line| self.system.is_fatal(line)) {
-                let text = shortened(&self.mask.apply(line), MAX_LINE_CHARS);
+            if let Some(first) = lines.lines().position(|line| self.system.is_fatal(line)) {
+                let message = log_signature::message(lines.lines().skip(first));
+                let text = shortened(&self.mask.apply(&message), MAX_LINE_CHARS);
                 self.found.push(FatalLine { node: node.clone(), time, text });
             }
         }
         has_read
+    }
+
+    /// Puts the last fatal line of a node before the last lines of its log, unless they have it. A stack trace may be
+    /// longer than they are.
+    pub(super) fn add_fatal_line(&self, crash: &mut Crash) {
+        let is_shown = crash.log.iter().any(|line| self.system.is_fatal(line));
+        if let Some(line) = self.found.iter().rfind(|line| line.node == crash.node).filter(|_| !is_shown) {
+            crash.log.splice(0..0, [line.text.clone(), "…".to_owned()]);
+        }
     }
 
     /// Judges the first line that no fault explains, or else reports the first one for information. The lines of a node
@@ -109,16 +120,15 @@ impl LogWatch {
             return Some(CheckRecord { finding: true, ..outcome.record("logs") });
         }
 
-        let outcome = match outcome.nemesis.has_unknown_effects && time.is_some() {
-            true => CheckOutcome::Inconclusive(format!("a fault without a receipt may be the reason that {logged}")),
-            false => CheckOutcome::Violation {
-                anomaly: "fatal log line".to_owned(),
-                reason: format!(
-                    "{logged}\n  nodes/{node}/log has the rest; `harmless-lines` of the system can excuse it"
-                ),
-            },
-        };
-        Some(outcome.record("logs"))
+        if outcome.nemesis.has_unknown_effects && time.is_some() {
+            let reason = format!("a fault without a receipt may be the reason that {logged}");
+            return Some(CheckOutcome::Inconclusive(reason).record("logs"));
+        }
+
+        let reason = format!("{logged}\n  nodes/{node}/log has the rest; `harmless-lines` of the system can excuse it");
+        let violation = CheckOutcome::Violation { anomaly: "fatal log line".to_owned(), reason };
+        let moment = time.map(|time| time.as_secs_f64());
+        Some(CheckRecord { moment, ..violation.record_with("logs", log_signature::of(text)) })
     }
 
     /// Returns true if a program may give up with this line because of that fault.

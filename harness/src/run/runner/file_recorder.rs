@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use grudge_checkers::history::csv::guard;
 use tokio::time::{Instant, sleep};
 
 use crate::nemesis::Backend;
@@ -26,7 +27,7 @@ pub(super) async fn record(cluster: &Arc<dyn Backend>, path: &Path, start: Insta
 
         let time = u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX);
         for row in rows {
-            file.serialize(FileCallRow { time, ..row }).with_context(advice)?;
+            file.serialize(FileCallRow { time, file: guard(&row.file).into_owned(), ..row }).with_context(advice)?;
         }
 
         file.flush().with_context(advice)?;

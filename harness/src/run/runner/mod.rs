@@ -35,9 +35,11 @@ mod file_recorder;
 mod held_locks;
 pub(crate) mod history_file;
 pub(crate) mod interpreter;
+pub(crate) mod log_signature;
 pub(crate) mod monitor;
 pub(crate) mod outcome;
 pub(crate) mod progress;
+mod refusal;
 mod silenced;
 #[cfg(test)]
 mod tests;
@@ -120,12 +122,16 @@ impl RecordedRun {
     ///
     /// # Errors
     /// The harness failed; this says nothing about the system.
-    pub async fn judge(self) -> Result<RunResult> {
+    pub async fn judge(mut self) -> Result<RunResult> {
         // Checkers are busy for long, while the tasks of clients and cluster must go on.
         tokio::task::spawn_blocking(move || {
             let status = StatusLine::new("reading the history");
             let history = history_file::read(&self.history)?;
             status.set_step(format!("checking {} events", history.events.len()));
+
+            if let Some(logs) = &self.logs {
+                self.outcome.crashes.iter_mut().for_each(|crash| logs.add_fatal_line(crash));
+            }
 
             let paired = PairedHistory::new(&history)?;
             let mut judgements = check_paired(self.checks, &paired);

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use crate::cluster::recorder::LiveState;
 use crate::console::status::{StatusLine, TICK};
 use crate::nemesis::NemesisEvent;
-use crate::report::Counts;
+use crate::report::{Counts, RecordedReceipt};
 
 /// The progress of a run: its rate, outcomes, leader, and the faults in force.
 pub(crate) struct ProgressLine {
@@ -73,8 +73,8 @@ impl ProgressLine {
         let number = row.value["fault"].as_u64();
         match (row.kind, row.f.split_once('-')) {
             (Kind::Ok, Some(("start", kind))) => {
-                let nodes = row.value["nodes"].as_array().into_iter().flatten().filter_map(|node| node.as_str());
-                self.faults.insert(number, [kind].into_iter().chain(nodes).collect::<Vec<_>>().join(" "));
+                let targets = RecordedReceipt::from(row.value.clone()).targets();
+                self.faults.insert(number, format!("{kind} {}", targets.join(" ")).trim_end().to_owned());
             }
             (Kind::Ok, Some(("stop", _))) => drop(self.faults.remove(&number)),
             _ => {}

@@ -32,6 +32,7 @@ pub(crate) async fn run_worker(
         let CallResult { outcome, reached } = call(&mut client, &target, &*connect, &invocation, timer).await;
 
         let node = client.as_ref().and_then(|client| client.answered_by());
+        let said = client.as_ref().and_then(|client| client.refused_with());
 
         // After an unknown outcome the process may not be used again: the next operation belongs to a new one, with a
         // new client.
@@ -39,7 +40,7 @@ pub(crate) async fn run_worker(
             client = None;
         }
 
-        if completions.send(Completion { worker, outcome, reached, node }).is_err() {
+        if completions.send(Completion { worker, outcome, reached, node, said }).is_err() {
             break;
         }
     }

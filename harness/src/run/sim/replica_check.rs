@@ -4,6 +4,7 @@ use grudge_nodes::runtime::sim::Violation;
 use grudge_workloads::check::CheckRecord;
 
 use crate::run::runner::check_outcome::CheckOutcome;
+use crate::run::runner::log_signature;
 
 /// The result for the invariants over all replicas, and each replica's own.
 pub(super) fn replicas(violations: &[Violation]) -> CheckRecord {
@@ -18,5 +19,9 @@ pub(super) fn replicas(violations: &[Violation]) -> CheckRecord {
             CheckOutcome::Violation { anomaly: first.kind.name().to_owned(), reason }
         }
     };
-    outcome.record("replicas")
+
+    // The other kinds name an invariant, which says enough.
+    let panic = violations.first().filter(|first| first.kind.name() == "panic");
+    let record = outcome.record_with("replicas", panic.and_then(|panic| log_signature::of(&panic.what)));
+    CheckRecord { moment: violations.first().map(|first| first.at.as_secs_f64()), ..record }
 }

@@ -163,6 +163,7 @@ impl<P: SimReplica> Workers<P> {
                 outcome: ended.outcome,
                 reached: ended.reached,
                 node: ended.node,
+                said: None,
             });
         }
 

@@ -64,7 +64,8 @@ impl HttpRegister {
 
         let redirects = if self.api.follow_redirects { Redirects::Follow } else { Redirects::Ignore };
         let answer = session.step(effect, request, redirects).await?;
-        Ok((meaning(call, effect, &answer)?, answer))
+        let result = meaning(call, effect, &answer).inspect_err(|_| session.note_refusal(&answer.body))?;
+        Ok((result, answer))
     }
 }
 

@@ -156,7 +156,7 @@ impl SmallTest {
 
         // This also lays the programs of a bundled test beside the file.
         spec.write(file)?;
-        store::write(file, shrink::text(&spec, &Results::read(&folder)?.judgements, command)?.as_bytes())?;
+        store::write(file, shrink::text_for(file, &spec, &Results::read(&folder)?.judgements, command)?.as_bytes())?;
 
         if let Some(explanation) = &explanation {
             explanation.attach_to(&folder)?;

@@ -52,6 +52,9 @@ pub(super) struct AtlasRow {
     pub levels: Option<[&'static str; 5]>,
     /// The availability during each fault; none if the fault was not proven.
     pub serving: Vec<Option<ServingNodes>>,
+    /// The number of nodes that were alive during each fault.
+    #[serde(skip)]
+    pub living: Vec<usize>,
     /// The median latency before the first fault.
     pub latency_ms: ReadsAndWrites<Option<f64>>,
 }
@@ -70,6 +73,9 @@ impl AtlasRow {
             Some(calls.map(|calls| serving_nodes(calls, window, &dead)))
         });
 
+        let dead = results.spec.script.iter().map(|step| step.fault.silenced().map_or(0, |(nodes, _)| nodes.len()));
+        let living = dead.map(|dead| results.spec.nodes.saturating_sub(dead)).collect();
+
         let healthy_until = results.faults.first().map_or(results.seconds, |first| first.start);
         // A replica with a planted bug is another system.
         let bugs: String = results.spec.bugs.iter().map(|bug| format!(" with {}", value_name(bug))).collect();
@@ -82,6 +88,7 @@ impl AtlasRow {
             levels: None,
             findings: None,
             serving: serving.collect(),
+            living,
             latency_ms: calls.map(|calls| median_ms(calls, healthy_until)),
         };
 

@@ -17,7 +17,10 @@ const PLAIN: &str = "#f3f5f7";
 
 /// The legend of the picture.
 const LEGEND: [(&str, &str); 4] = [
-    (GOOD, "yes / held: promised, and no run broke it. Under a fault: the clients of all nodes could read / write"),
+    (
+        GOOD,
+        "yes / held: promised, and no run broke it. Under a fault: the clients of all living nodes could read / write",
+    ),
     (PARTLY, "no / held: not promised, though no run broke it. Under a fault: those of so many nodes could"),
     (BAD, "no / refuted: not promised, and a run broke it. Under a fault: none could"),
     (BROKEN, "yes / refuted: promised, and a run broke it"),
@@ -38,7 +41,8 @@ const KEY: &str = "\
   *Monotonic* is monotonic reads. *Eventual* is agreement of all nodes in the end, apart from writes whose
   outcome is unknown.
 - **Runs** counts those whose levels were checked. Simulated ones have random partitions, pauses and kills.
-- **Under a fault**, `3 / 0` says that in its second half the clients of 3 nodes could read, and those of none write.
+- **Under a fault**, `3 / 0` says that the clients of 3 nodes could read, and no client could write. Only the second
+  half of a fault counts, which leaves time for an election.
 - **Latency** is the median of reads / writes before the first fault: in the first seconds, while a JVM is cold.
 - `–` marks what the workload does not have.";
 
@@ -133,7 +137,8 @@ impl AtlasRow {
 
         // A run that ended early has fewer faults than the table has columns.
         for fault in 0..faults {
-            cells.push(AtlasCell::availability(self.serving.get(fault).copied().flatten(), self.nodes));
+            let living = self.living.get(fault).copied().unwrap_or(self.nodes);
+            cells.push(AtlasCell::availability(self.serving.get(fault).copied().flatten(), living));
         }
 
         cells.push(AtlasCell::new(pair(self.latency_ms, |ms| format!("{ms:.1}")), PLAIN));

@@ -1,5 +1,8 @@
 //! Replay of a recorded run: turns its folder into a test that repeats its faults, and runs that.
 
+mod deviation;
+mod landmarks;
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::ControlFlow;
@@ -7,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
 use grudge_checkers::verdict::Verdict;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 
 use crate::campaign::trials::{self, Budget};
@@ -27,6 +30,8 @@ pub enum ReplayMode {
     Time,
     /// The recorded events (a leader change, a number of operations, an earlier fault), on nodes in the same role
     Landmarks,
+    /// The triggers and targets of the test's own script
+    Script,
 }
 
 /// A recorded run.
@@ -93,25 +98,45 @@ impl StoredRun {
         Ok(StoredRun { spec, schedule, signature })
     }
 
+    /// Returns the way of replaying that is most likely to repeat this run on that backend.
+    pub(crate) fn best_mode(&self, backend: BackendKind) -> ReplayMode {
+        // The author of a script has chosen the triggers that matter.
+        let has_played_script =
+            !self.spec.script.is_empty() && self.schedule.faults.iter().all(|fault| fault.error.is_none());
+
+        match backend {
+            BackendKind::Simulation => ReplayMode::Time,
+            _ if has_played_script => ReplayMode::Script,
+            _ => ReplayMode::Landmarks,
+        }
+    }
+
     /// Builds the test that replays this run on that backend.
     #[must_use]
     pub fn to_test(&self, by: ReplayMode, backend: BackendKind) -> ReplayTest {
-        let time = spec::to_std(self.spec.time);
-        let steps = match by {
-            ReplayMode::Time => self.schedule.script(ReplayTrigger::Time, TargetMode::Done, time),
-            ReplayMode::Landmarks => self.schedule.script(ReplayTrigger::Landmarks, TargetMode::Drawn, time),
-        };
-
-        let mut script: Vec<Step> = Vec::new();
+        let check = |step: &Step| step.fault.check_backend(backend).and_then(|()| step.check_observations(backend));
         let mut left_out = Vec::new();
-        for step in steps {
-            match step.fault.check_backend(backend).and_then(|()| step.check_observations(backend)) {
-                Ok(()) => script.push(step),
-                Err(reason) => left_out.push(format!("{step} ({reason})")),
+        let mut supported = self.schedule.clone();
+        for fault in supported.faults.iter_mut().filter(|fault| fault.error.is_none()) {
+            if let Err(reason) = check(&fault.as_drawn()) {
+                left_out.push(format!("at {:?}: {} ({reason})", fault.start_time(), fault.drawn));
+                fault.error = Some(reason);
             }
         }
 
-        ReplayTest { spec: TestSpec { faults: Vec::new(), script, ..self.spec.clone() }, left_out }
+        let mut spec = TestSpec { faults: Vec::new(), ..self.spec.clone() };
+        let time = spec::to_std(spec.time);
+        match by {
+            ReplayMode::Time => spec.script = supported.script(ReplayTrigger::Time, TargetMode::Done, time),
+            ReplayMode::Landmarks => {
+                supported.faults.retain(|fault| fault.error.is_none());
+                let script = landmarks::script(&supported, time);
+                spec.script = script.steps;
+                spec.time = SignedDuration::try_from(script.time).unwrap_or(spec.time);
+            }
+            ReplayMode::Script => spec.script.retain(|step| check(step).is_ok()),
+        }
+        ReplayTest { spec, left_out }
     }
 
     /// Replays this run `tries` times, with run folders below `store`. On real processes the conditions of
@@ -123,12 +148,23 @@ impl StoredRun {
         tries: u32,
         store: &Path,
     ) -> Result<ReplaySummary, Failure> {
+        if by == ReplayMode::Script && self.spec.script.is_empty() {
+            let sentence = "--by script: the faults of this run were drawn; use `--by landmarks` or `--by time`";
+            return Err(Failure::BadArguments(sentence.to_owned()));
+        }
+
         let ReplayTest { spec, left_out } = self.to_test(by, backend);
         for sentence in &left_out {
             tracing::warn!("fault left out: {sentence}");
         }
 
-        let judge = |run: &FinishedRun| ReplayTry::of(&run.results, run.folder.path(), &self.signature, &left_out);
+        let judge = |run: &FinishedRun| {
+            let replayed = Schedule::read(&run.folder.schedule()).unwrap_or_default();
+            let deviation = left_out.first().map(|missing| format!("a fault was left out: {missing}"));
+            let deviation = deviation.or_else(|| deviation::first(&self.schedule, &replayed));
+            ReplayTry::of(&run.results, run.folder.path(), &self.signature, deviation)
+        };
+
         let tries: Vec<ReplayTry> = if backend == BackendKind::Simulation {
             trials::run(0..u64::from(tries), 1, Budget::UNLIMITED, |number| {
                 // A simulation with the same seed would only be the same run again.
@@ -147,21 +183,21 @@ impl StoredRun {
 }
 
 impl ReplayTry {
-    /// Compares the results of a try with the recorded verdict.
-    fn of(results: &Results, run: &Path, signature: &VerdictSignature, left_out: &[String]) -> ReplayTry {
-        let came_back = signature.reproduced_by(&results.judgements);
-
-        // A valid run without some of the faults proves nothing. The run itself reports the faults of its script that
-        // did not occur, but it knows nothing of those that were left out.
-        let (ended, verdict) = match (&results.verdict, left_out.first()) {
-            (Verdict::Valid, Some(missing)) => {
-                let reason = format!("valid, but not all of the recorded faults were injected: {missing}");
-                ("unknown".to_owned(), Verdict::Unknown { reason })
+    /// Compares the results of a try with the recorded verdict. `deviation` says how its faults came otherwise.
+    fn of(results: &Results, run: &Path, signature: &VerdictSignature, deviation: Option<String>) -> ReplayTry {
+        let run = run.to_owned();
+        match deviation.filter(|_| results.verdict == Verdict::Valid) {
+            Some(deviation) => {
+                let reason = format!("no violation, but the faults were not the recorded ones: {deviation}");
+                ReplayTry { ended: "unknown".to_owned(), came_back: false, run, verdict: Verdict::Unknown { reason } }
             }
-            (verdict, _) => (VerdictSignature::of(&results.judgements).to_string(), verdict.clone()),
-        };
-
-        ReplayTry { ended, came_back, run: run.to_owned(), verdict }
+            None => ReplayTry {
+                ended: VerdictSignature::of(&results.judgements).to_string(),
+                came_back: signature.reproduced_by(&results.judgements),
+                run,
+                verdict: results.verdict.clone(),
+            },
+        }
     }
 }
 
@@ -197,7 +233,6 @@ impl fmt::Display for VerdictSignature {
 mod tests {
     use grudge_checkers::history::{Event, History, Process};
     use grudge_checkers::verdict::Witness;
-    use jiff::SignedDuration;
 
     use super::*;
     use crate::nemesis::FaultSelector;
@@ -217,12 +252,11 @@ mod tests {
         let history = History::default();
         let results = Results::new(crate::spec::tests::example(), Timestamp::UNIX_EPOCH, &history, Vec::new())
             .expect("no call is open");
-        let verdict = |left_out: &[String]| {
-            ReplayTry::of(&results, Path::new("run"), &VerdictSignature::of(&[]), left_out).verdict
-        };
-        assert_eq!(verdict(&[]), Verdict::Valid);
+        let verdict =
+            |deviation| ReplayTry::of(&results, Path::new("run"), &VerdictSignature::of(&[]), deviation).verdict;
+        assert_eq!(verdict(None), Verdict::Valid);
 
-        let without = verdict(&["at 1s: cpu leader 10 % (not supported in simulation)".to_owned()]);
+        let without = verdict(Some("at 1s: cpu leader 10 % (not supported in simulation)".to_owned()));
         assert!(matches!(&without, Verdict::Unknown { reason } if reason.contains("cpu leader")), "{without}");
     }
 

@@ -1,0 +1,115 @@
+//! What the last night has changed: which defects are new, which go on, and which were not seen.
+
+use std::collections::HashMap;
+
+use jiff::{SignedDuration, Timestamp};
+use maud::{Markup, html};
+
+use super::page::{Filters, run_link};
+use crate::catalog::{Catalog, Defect, RunEntry};
+use crate::console::names::counted;
+
+/// The runs of this time before the newest are the last night, which may begin before midnight.
+const NIGHT: SignedDuration = SignedDuration::from_hours(16);
+/// The most defects of each kind that the first page names.
+const MAX_SHOWN: usize = 8;
+
+/// The relation of a defect to the last night.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum DefectState {
+    New,
+    Ongoing,
+    NotSeen,
+}
+
+impl DefectState {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            DefectState::New => "new",
+            DefectState::Ongoing => "ongoing",
+            DefectState::NotSeen => "not seen last night",
+        }
+    }
+}
+
+/// The last night of a store, with the runs of each test over all nights.
+pub(super) struct News<'c> {
+    night_start: Timestamp,
+    /// The newest first.
+    by_test: HashMap<&'c str, Vec<&'c RunEntry>>,
+}
+
+impl<'c> News<'c> {
+    pub(super) fn of(catalog: &'c Catalog) -> News<'c> {
+        let mut by_test = HashMap::<_, Vec<_>>::new();
+        catalog.runs.iter().for_each(|run| by_test.entry(run.family.as_str()).or_default().push(run));
+
+        let night_start = catalog.runs.first().and_then(|newest| newest.started.checked_sub(NIGHT).ok());
+        News { night_start: night_start.unwrap_or(Timestamp::MIN), by_test }
+    }
+
+    pub(super) fn state(&self, defect: &Defect<'_>) -> DefectState {
+        match [defect.first_seen(), defect.last_seen()].map(|run| run.started >= self.night_start) {
+            [true, _] => DefectState::New,
+            [_, true] => DefectState::Ongoing,
+            _ => DefectState::NotSeen,
+        }
+    }
+
+    /// Says in how many runs of its test a defect has shown, since its first.
+    pub(super) fn rate(&self, defect: &Defect<'_>) -> String {
+        let first = defect.first_seen();
+        let runs = self.by_test[first.family.as_str()].partition_point(|run| run.started >= first.started);
+        format!("{} of {}", defect.runs.len(), counted(runs, "run"))
+    }
+
+    /// Renders the section of the first page.
+    pub(super) fn section(&self, catalog: &Catalog) -> Markup {
+        let night: Vec<_> = catalog.runs.iter().take_while(|run| run.started >= self.night_start).collect();
+        let failed = night.iter().filter(|run| run.triage.is_some()).count();
+
+        let defects = catalog.defects();
+        let with_state = |state| Vec::from_iter(defects.iter().filter(|defect| self.state(defect) == state));
+        let new = with_state(DefectState::New);
+
+        html! {
+            section {
+                h2 { "Last night" }
+                p {
+                    "Of " (counted(night.len(), "run")) ", " (failed) " did not pass. "
+                    @match new.len() {
+                        0 => "No defect is new.",
+                        1 => "One defect is new.",
+                        count => { (count) " defects are new." }
+                    }
+                }
+                (self.list("New", &new))
+                (self.list("Seen before, and again", &with_state(DefectState::Ongoing)))
+                (self.list("Not seen, which does not show that they are mended", &with_state(DefectState::NotSeen)))
+            }
+        }
+    }
+
+    fn list(&self, title: &str, defects: &[&Defect<'_>]) -> Markup {
+        html! {
+            @if !defects.is_empty() {
+                h3.spaced { (title) }
+                ul {
+                    @for defect in defects.iter().take(MAX_SHOWN) {
+                        @let query = Filters::default().with(&[("defect", &defect.triage.fingerprint)]);
+                        li {
+                            b { (defect.last_seen().test) } ": " (sentence(defect)) " It has shown in "
+                            a href={ "/" (query) } { (self.rate(defect)) } ", last on " (run_link(defect.last_seen())) "."
+                        }
+                    }
+                    @if defects.len() > MAX_SHOWN { li { a href="/defects" { (defects.len() - MAX_SHOWN) " more" } } }
+                }
+            }
+        }
+    }
+}
+
+/// Describes a defect by its last run. One in which the harness has failed has only the shape of its error.
+pub(super) fn sentence(defect: &Defect<'_>) -> String {
+    defect.last_seen().headline.clone().unwrap_or_else(|| format!("Grudge has failed: {}.", defect.triage.shape))
+}

@@ -1,0 +1,47 @@
+//! The system on which a recorded run is repeated: that of this checkout, wherever the run was made.
+
+use std::path::Path;
+
+use clap::Args;
+
+use crate::console::exit::Failure;
+use crate::report::terminal;
+use crate::spec::TestSpec;
+use crate::store::RunFolder;
+use crate::system::SystemRef;
+
+#[derive(Debug, Args)]
+pub(super) struct RecordedSystemArgs {
+    /// Use this system instead of the recorded one [default: the recorded one, with the programs of this checkout]
+    #[arg(long, value_name = "SYSTEM|FILE.toml")]
+    system: Option<String>,
+}
+
+impl RecordedSystemArgs {
+    /// Sets the system in the test of a run.
+    pub(super) fn apply(&self, spec: &mut TestSpec, run: &RunFolder) -> Result<(), Failure> {
+        if let Some(word) = &self.system {
+            *spec = spec.clone().with_system(SystemRef::from(word.as_str()).described(Path::new(""))?);
+            return Ok(());
+        }
+
+        let SystemRef::Described(system) = &mut spec.system else { return Ok(()) };
+
+        // The recorded checkout may still exist, with other code than the one in which the user works.
+        if system.move_to_checkout(run.path())
+            && let Some(source) = &system.source
+        {
+            let sentence = format!("using the programs beside {}\n", source.path().display());
+            terminal::print_status(&terminal::escaped(&sentence));
+        }
+
+        match system.lost_source() {
+            None => Ok(()),
+            Some(file) => Err(Failure::BadArguments(format!(
+                "this run was made with {}, which is not on this machine: run the command in a checkout that has that \
+                 file, or name it with --system FILE",
+                file.display()
+            ))),
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! The section with what happened just before a violation: faults, elections and log lines, with links to the files.
+
+use std::collections::BTreeSet;
+
+use grudge_checkers::history::Event;
+use maud::{Markup, html};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+
+use super::checks::event_table;
+use super::layout::table;
+use super::view::RunView;
+use crate::console::names::capitalized;
+use crate::console::text::plain;
+use crate::report::plot::seconds;
+use crate::store::lanes::{LaneEvent, LaneKind};
+
+/// Log lines and roles are noticed up to so many seconds after they came about.
+const RECORDING_DELAY: f64 = 0.15;
+
+// The most rows of each kind.
+const MAX_FAULTS: usize = 6;
+const MAX_ROLES: usize = 8;
+const MAX_OWN_LINES: usize = 6;
+const MAX_OTHER_LINES: usize = 4;
+/// The number of operations that are shown on each side of the violation.
+const NEARBY_CALLS: usize = 10;
+
+/// A row of the table.
+struct Happening {
+    second: f64,
+    node: String,
+    what: Markup,
+}
+
+pub(super) fn section(run: &RunView<'_>) -> Markup {
+    if run.results.witness().is_none() {
+        return Markup::default();
+    }
+
+    let moment = run.results.moment();
+    let until = moment.unwrap_or(run.results.seconds);
+    let node = run.results.last_event().and_then(|event| event.node.as_deref());
+
+    let mut happenings = faults(run, until);
+    happenings.extend(lane_events(run, until + RECORDING_DELAY, node).into_iter().map(|event| of_lane(run, event)));
+    happenings.extend(moment.map(|second| Happening {
+        second,
+        node: node.unwrap_or_default().to_owned(),
+        what: html! { strong { "The violation shows." } },
+    }));
+    happenings.sort_by(|one, other| one.second.total_cmp(&other.second));
+
+    let rows = html! {
+        @for Happening { second, node, what } in happenings {
+            tr { td.number { (format!("{second:.2} s")) } td.number { (node) } td width="100%" { (what) } }
+        }
+    };
+
+    html! {
+        section {
+            h2 { @if moment.is_some() { "What led up to it" } @else { "How the run ended" } }
+            (table(&["time", "node", "event"], rows))
+            p.quiet { "These are the last faults, roles and distinct log lines. Roles that are asked for come up to 0.5 s late." }
+            (links(run, until + RECORDING_DELAY))
+            @if let Some(event) = run.results.last_event() {
+                details { summary { "The history around the violation" } (event_table(nearby(run, event).into_iter())) }
+            }
+        }
+    }
+}
+
+/// Returns the beginnings and ends of the last faults.
+fn faults(run: &RunView<'_>, until: f64) -> Vec<Happening> {
+    let mut happenings = Vec::new();
+    for span in run.results.faults.iter().filter(|span| span.overlaps(0.0, until)).rev().take(MAX_FAULTS) {
+        let node = span.targets().join(" ");
+        let begins = html! { b { "Fault " code { (span.drawn) } ": " } (span.in_words()) "." };
+        happenings.push(Happening { second: span.start, node: node.clone(), what: begins });
+
+        let ends =
+            html! { b { @if span.is_crash() { "Restarted" } @else { "Healed" } } " after " code { (span.drawn) } "." };
+        happenings.extend(span.end.filter(|end| *end <= until).map(|second| Happening { second, node, what: ends }));
+    }
+    happenings
+}
+
+/// Returns the last roles and log lines, with more lines of the `node` that has shown the violation.
+fn lane_events<'r>(run: &RunView<'r>, until: f64, node: Option<&str>) -> Vec<&'r LaneEvent> {
+    let before = run.lanes.iter().rev().filter(|event| seconds(event.time) <= until);
+    let mut events: Vec<_> = before.clone().filter(|event| event.kind.is_role()).take(MAX_ROLES).collect();
+
+    // A line that is repeated with other numbers would push out those that explain something.
+    let mut seen = BTreeSet::new();
+    let lines = before.filter(|event| event.kind == LaneKind::Log && !event.is_omission());
+    let lines = lines.filter(|line| seen.insert((&line.node, line.text.replace(|c: char| c.is_ascii_digit(), ""))));
+    let (own, others): (Vec<_>, Vec<_>) = lines.partition(|line| node.is_none_or(|node| line.node == node));
+
+    events.extend(own.into_iter().take(MAX_OWN_LINES).chain(others.into_iter().take(MAX_OTHER_LINES)));
+    events.reverse();
+    events
+}
+
+fn of_lane(run: &RunView<'_>, event: &LaneEvent) -> Happening {
+    let what = match event.kind {
+        LaneKind::Log => html! { a href=[log_link(run, &event.node, Some(event))] { code { (plain(&event.text)) } } },
+        _ => html! { (capitalized(&event.words())) "." },
+    };
+    Happening { second: seconds(event.time), node: event.node.clone(), what }
+}
+
+/// Renders links to the log of each node and to the history. A browser opens them at the violation.
+fn links(run: &RunView<'_>, until: f64) -> Markup {
+    let lines = run.lanes.iter().filter(|event| event.kind == LaneKind::Log && !event.is_omission());
+    let last_line = |node: &str| lines.clone().rfind(|line| line.node == node && seconds(line.time) <= until);
+    let row = run.results.last_event().map(|event| text_fragment(&format!("{},{}", event.index, event.time)));
+
+    html! {
+        p.legend {
+            @for node in (1..=run.results.spec.nodes).map(|id| format!("n{id}")) {
+                @if let Some(link) = log_link(run, &node, last_line(&node)) { a href=(link) { "log of " (node) } }
+            }
+            a href={ "history.csv" (row.unwrap_or_default()) } { "history.csv" }
+            a href="schedule.toml" { "schedule.toml" }
+        }
+    }
+}
+
+/// Returns the address of a line in the log of a node, if the run has that log.
+fn log_link(run: &RunView<'_>, node: &str, line: Option<&LaneEvent>) -> Option<String> {
+    let path = format!("nodes/{}/log", utf8_percent_encode(node, NON_ALPHANUMERIC));
+
+    // A fragment matches whole words only, and the last one may have been cut.
+    let words = line.map(|line| line.text.split_whitespace().filter(|word| !word.ends_with('…')).take(12));
+    let fragment = words.map(|words| text_fragment(&words.collect::<Vec<_>>().join(" ")));
+    run.folder.join(&path).is_file().then(|| path + &fragment.unwrap_or_default())
+}
+
+/// Returns the end of an address at which a browser scrolls to this text (URL Fragment Text Directives).
+fn text_fragment(text: &str) -> String {
+    format!("#:~:text={}", utf8_percent_encode(text, NON_ALPHANUMERIC))
+}
+
+/// Returns the events of the operations on the same key that were invoked just before and after an event.
+fn nearby<'r>(run: &RunView<'r>, event: &Event) -> Vec<&'r Event> {
+    let calls: Vec<_> = run.calls.iter().filter(|call| call.invoke.key == event.key).collect();
+    let at = calls.partition_point(|call| call.invoke.index <= event.index);
+
+    let shown = calls.iter().skip(at.saturating_sub(NEARBY_CALLS)).take(2 * NEARBY_CALLS);
+    let mut events: Vec<_> = shown.flat_map(|call| [call.invoke].into_iter().chain(call.completion)).collect();
+    events.sort_by_key(|event| event.index);
+    events
+}

@@ -1,0 +1,131 @@
+//! What a system that has not recovered still refuses: which nodes, since when, and with which error.
+
+use std::collections::BTreeMap;
+
+use grudge_checkers::history::{Event, History, Kind, Process};
+
+use super::core::UnrecoveredWorker;
+use crate::console::names::listed;
+use crate::report::plot::seconds;
+use crate::report::{first_words, summary};
+
+/// An operation that some nodes have not completed any more.
+pub(super) struct Refusal<'h> {
+    /// The last refused call.
+    last: &'h Event,
+    /// For each node, its first such error after its last success.
+    first: BTreeMap<&'h str, &'h Event>,
+}
+
+/// Returns the most frequent of the workers' last errors. A timeout says least, so it counts only alone.
+pub(super) fn persisting_error(unrecovered: &[UnrecoveredWorker]) -> Option<&str> {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for (_, error) in unrecovered.iter().flat_map(|worker| &worker.errors).filter_map(|it| it.split_once(' ')) {
+        *counts.entry(error).or_default() += 1;
+    }
+    counts.into_iter().max_by_key(|(error, count)| (!error.contains("timeout"), *count)).map(|(error, _)| error)
+}
+
+/// Returns the part of an error that is the same in every run. Client programs may report whole sentences.
+pub(super) fn signature(error: &str) -> String {
+    if error.contains(' ') { first_words(error) } else { error.to_owned() }
+}
+
+impl<'h> Refusal<'h> {
+    /// Finds the operation that last ended with this error, and the nodes at which it has not succeeded since.
+    pub(super) fn of(history: &'h History, error: &str) -> Option<Refusal<'h>> {
+        let calls = history.events.iter().filter(|event| event.process != Process::Nemesis);
+        let has_error = |event: &Event| event.error.as_deref() == Some(error);
+        let last = calls.clone().rfind(|event| has_error(event))?;
+
+        let mut first = BTreeMap::new();
+        for event in calls.filter(|event| event.f == last.f) {
+            let Some(node) = event.node.as_deref() else { continue };
+            if event.kind == Kind::Ok {
+                first.remove(node);
+            } else if has_error(event) {
+                first.entry(node).or_insert(event);
+            }
+        }
+
+        (!first.is_empty()).then_some(Refusal { last, first })
+    }
+
+    /// Says it in one sentence. `said` are the words with which a node has answered, if its error does not have them.
+    pub(super) fn sentence(&self, history: &History, said: Option<&str>) -> String {
+        let nodes: Vec<_> = self.first.keys().copied().collect();
+        let Event { f, error, .. } = self.last;
+        let error = error.as_deref().unwrap_or_default();
+
+        let verb = match (error.contains("timeout"), nodes.len()) {
+            (true, 1) => "completes no",
+            (true, _) => "complete no",
+            (false, 1) => "refuses every",
+            (false, _) => "refuse every",
+        };
+        let said = said.map(|words| format!(" {words}")).unwrap_or_default();
+        format!("since {}, {} {verb} {f}: {error}{said}", self.beginning(history), listed(&nodes))
+    }
+
+    /// Returns the last success of the operation at the first of the nodes, and its first refusal, with their calls.
+    pub(super) fn events(&self, history: &History) -> Vec<Event> {
+        let refused = self.first.values().next().copied();
+        let ends = refused.and_then(|refused| last_success(history, refused)).into_iter().chain(refused);
+
+        let call = |end: &Event| history.events.iter().rfind(|it| it.index < end.index && it.process == end.process);
+        ends.flat_map(|end| call(end).into_iter().chain([end]).cloned().collect::<Vec<_>>()).collect()
+    }
+
+    /// Names the moment from which all of the nodes have refused: a restart, if the only one has not served since.
+    fn beginning(&self, history: &History) -> String {
+        let latest = self.first.values().copied().max_by_key(|event| event.time).unwrap_or(self.last);
+        let served = last_success(history, latest).map_or(0.0, |event| seconds(event.time));
+
+        let crashes = summary::faults(history).into_iter().filter(|span| span.is_crash() && self.first.len() == 1);
+        let own = crashes.filter(|span| latest.node.as_ref().is_some_and(|node| span.targets().contains(node)));
+        let mut before = own.filter(|span| span.start <= seconds(latest.time));
+
+        match before.next_back().and_then(|span| span.end).filter(|restart| served < *restart) {
+            Some(restart) => format!("its restart at {restart:.1} s"),
+            None => format!("{:.1} s", seconds(latest.time)),
+        }
+    }
+}
+
+fn last_success<'h>(history: &'h History, refused: &Event) -> Option<&'h Event> {
+    history.events.iter().rfind(|event| event.kind == Kind::Ok && event.f == refused.f && event.node == refused.node)
+}
+
+#[cfg(test)]
+mod tests {
+    use grudge_checkers::history::csv;
+
+    use super::*;
+
+    const HISTORY: &str = r#"time,process,type,f,value,node,error
+1000000000,0,fail,write,1,n1,http-423
+2000000000,0,ok,write,2,n1,
+3000000000,nemesis,invoke,start-kill,kill n1,,
+3000000000,nemesis,ok,start-kill,"{""nodes"":[""n1""]}",,
+6400000000,nemesis,ok,stop-kill,"{""nodes"":[""n1""]}",,
+7000000000,0,fail,write,3,n1,http-423
+7500000000,0,ok,read,2,n1,
+"#;
+
+    fn sentence(history: &str) -> String {
+        let (history, damage) = csv::read(history.as_bytes());
+        assert!(damage.is_none(), "{damage:?}");
+        Refusal::of(&history, "http-423").expect("writes are refused").sentence(&history, Some("stale lock file"))
+    }
+
+    #[test]
+    fn a_refusal_is_dated_from_the_restart_of_its_node() {
+        assert_eq!(sentence(HISTORY), "since its restart at 6.4 s, n1 refuses every write: http-423 stale lock file");
+    }
+
+    #[test]
+    fn a_success_after_the_restart_dates_it_later() {
+        let later = format!("{HISTORY}8000000000,0,ok,write,4,n1,\n9000000000,0,fail,write,5,n1,http-423\n");
+        assert!(sentence(&later).starts_with("since 9.0 s, n1 refuses"), "{}", sentence(&later));
+    }
+}
