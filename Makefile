@@ -17,6 +17,7 @@
 # make bench-network   how long a partition takes until it is proven, and what the packets' switch costs
 # make bench-replicas  the built-in replicas beside ZooKeeper and etcd: most of an hour, as root; ONLY=rates for one scenario
 # make bench-runner    how many operations a second the runner records, by itself, and that its memory does not grow
+# make bench-triage    whether each planted bug keeps its fingerprint; MODE=museum or MODE=replay on real processes: hours
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -32,7 +33,7 @@ GRUDGE := target/release/grudge
 DEMO_GRUDGE := target/demo/grudge
 DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
 
-.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-explore bench-network bench-replicas bench-runner fuzz alone build proto fmt clippy doc ruff mypy python deps cargo iptables
+.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-explore bench-network bench-replicas bench-runner bench-triage fuzz alone build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
 	cargo build --profile demo --locked -p grudge --bin grudge --no-default-features
@@ -56,6 +57,9 @@ bench-clock: cargo
 MODE ?= sim
 bench-explore: build
 	python3 harness/benches/explore.py $(GRUDGE) $(MODE)
+
+bench-triage: build
+	python3 harness/benches/triage.py $(GRUDGE) $(or $(filter-out sim,$(MODE)),planted)
 
 bench-network: cargo
 	cargo bench -p grudge --locked --bench network

@@ -85,7 +85,7 @@ jobs:
       - uses: actions/upload-artifact@v7
         if: always()
         with:
-          name: chaos-${{ matrix.shard }}
+          name: chaos-${{ matrix.shard }}-${{ github.run_attempt }}
           # `latest` is a symbolic link, which the upload would follow.
           path: |
             store
@@ -106,7 +106,23 @@ jobs:
         with:
           pattern: chaos-*
           path: store
-      - run: chmod +x grudge && ./grudge suite merge store --summary "$GITHUB_STEP_SUMMARY"
+      - uses: actions/cache/restore@v6
+        with:
+          path: nights
+          key: nights-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: nights-
+      - run: chmod +x grudge && ./grudge suite merge store --store nights --against nights --summary "$GITHUB_STEP_SUMMARY"
+      - uses: actions/cache/save@v6
+        if: always()
+        with:
+          path: nights
+          key: nights-${{ github.run_id }}-${{ github.run_attempt }}
+      - uses: actions/upload-artifact@v7
+        if: always()
+        with:
+          name: night-${{ github.run_attempt }}
+          path: nights/*/latest/
+          retention-days: 30
 
   # Published defects of released systems, which must still be found, and their controls.
   museum:

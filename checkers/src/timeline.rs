@@ -27,7 +27,7 @@ const LINE: usize = 18;
 /// The least distance between two events.
 const GAP: usize = 52;
 /// The number of letters of an operation that are shown in its bar, and in its details.
-const MAX_BAR_LETTERS: usize = 44;
+const MAX_BAR_LETTERS: usize = 60;
 const MAX_DETAIL_LETTERS: usize = 100;
 /// A later time, in nanoseconds, is a date. Such times are shown as seconds since the first event.
 const MAX_TIME_OF_RUN: u64 = 100_000_000_000_000;
@@ -147,7 +147,7 @@ impl Drawing<'_> {
         let legal = legal.map(|values| format!("could have seen {}", values.collect::<Vec<_>>().join(" or ")));
         let key = bar.invoke.key.as_ref().map(|key| format!("key {}", cut(key, 12)));
         let remarks: Vec<String> = [key, bar.place(), legal].into_iter().flatten().collect();
-        cut(&remarks.join(", "), 2 * MAX_BAR_LETTERS)
+        cut(&remarks.join(", "), MAX_DETAIL_LETTERS)
     }
 
     /// Writes the time of each event below its column, if the history has times.
@@ -280,7 +280,7 @@ impl Bar<'_> {
             Some(Event { kind: Kind::Fail, error: Some(error), .. }) => format!("failed: {call} ({error})"),
             Some(end) if end.kind == Kind::Fail => format!("failed: {call}"),
             // The result of a transaction repeats its call.
-            Some(end) if f == "txn" => format!("{f} {}", end.value),
+            Some(end) if f == "txn" => transaction(&end.value).unwrap_or_else(|| format!("{f} {}", end.value)),
             Some(end) if reads || end.value != *value => format!("{} → {}", cut(&call, letters * 2 / 3), end.value),
             _ => call,
         };
@@ -293,6 +293,13 @@ impl Bar<'_> {
         let end = self.end.map_or("an unknown end".to_owned(), |end| at(end.1));
         [self.text(MAX_DETAIL_LETTERS), format!("{key}from {} to {end}", at(self.invoke))]
     }
+}
+
+/// Formats the micro-operations of a transaction: `r 7 [1], append 7 2`.
+fn transaction(steps: &Value) -> Option<String> {
+    let word = |part: &Value| part.as_str().map_or_else(|| part.to_string(), str::to_owned);
+    let step = |step: &Value| Some(step.as_array()?.iter().map(word).collect::<Vec<_>>().join(" "));
+    Some(steps.as_array()?.iter().map(step).collect::<Option<Vec<_>>>()?.join(", "))
 }
 
 fn cut(text: &str, letters: usize) -> String {

@@ -6,7 +6,7 @@ use grudge_checkers::verdict::Verdict;
 use serde::Serialize;
 
 use crate::console::names::shortened;
-use crate::report::{CheckRecord, FailureClass, Triage};
+use crate::report::{CheckRecord, FailureClass, Triage, first_line};
 
 /// Checks whose violations are causes of what clients see, and so say more.
 const CAUSES: [&str; 3] = ["replicas", "processes", "logs"];
@@ -51,10 +51,7 @@ impl Symptom {
             (anomaly, _) => anomaly.clone(),
         };
 
-        // A line that ends with a colon announces the next ones in its last clause.
-        let line = witness.reason.lines().next().unwrap_or_default();
-        let line = line.rsplit_once("; ").filter(|_| line.ends_with(':')).map_or(line, |(rest, _)| rest);
-        let reason = shortened(line, MAX_REASON);
+        let reason = shortened(first_line(&witness.reason), MAX_REASON);
         Some(Symptom { check: record.checker.clone(), anomaly, reason })
     }
 

@@ -11,7 +11,7 @@ use super::recorded_system::RecordedSystemArgs;
 use crate::campaign::replay::{ReplayMode, ReplaySummary, ReplayTry, StoredRun};
 use crate::console::exit::{Exit, Failure};
 use crate::fault::BackendKind;
-use crate::report::terminal;
+use crate::report::{first_line, terminal};
 use crate::store::{self, RunFolder};
 
 const EXAMPLES: &str = "\
@@ -103,7 +103,7 @@ fn summary(replayed: &ReplaySummary) -> String {
     let mut text = String::new();
     for (number, one) in replayed.tries.iter().enumerate() {
         let _ = writeln!(text, "try {}: {}", number + 1, one.ended);
-        if let Some(line) = one.verdict.reason().and_then(|reason| reason.lines().next()) {
+        if let Some(line) = one.verdict.reason().map(first_line) {
             let _ = writeln!(text, "  {line}");
         }
         let _ = writeln!(text, "  run: {}", one.run.display());

@@ -17,6 +17,7 @@ use crate::console::names::counted;
 use crate::console::status::StatusLine;
 use crate::nemesis::Schedule;
 use crate::report::terminal;
+use crate::run::sim;
 use crate::spec::{self, TestSpec};
 use crate::store::{self, RunFolder};
 
@@ -100,7 +101,7 @@ fn search(args: &ShrinkArgs, run: &FailedRun, file: &Path) -> Result<Option<Stri
     let FailedRun { spec, schedule, kind, simulated } = run;
     let budget = |default| args.budget.map_or(default, SignedDuration::unsigned_abs);
 
-    if !args.real && spec.system.replica().is_some() {
+    if !args.real && sim::can_simulate(spec) {
         let seeds = args.tries.unwrap_or(DEFAULT_SEEDS);
         let mut runner = SimulationRunner::new(kind.clone(), seeds, budget(DEFAULT_BUDGET));
         match smallest(&shrink::scripted(spec, schedule), &mut runner) {

@@ -1,5 +1,7 @@
 //! Faults in the words of a sentence.
 
+use std::collections::BTreeSet;
+
 use super::{FaultSpan, RecordedReceipt};
 use crate::console::names::listed;
 use crate::fault::FaultKind;
@@ -23,33 +25,59 @@ impl FaultSpan {
     /// Describes it in a clause, such as `n4 was cut off from 26.6 s to 30.0 s`.
     pub(crate) fn in_words(&self) -> String {
         let until = self.end.map_or("on".to_owned(), |end| format!("to {end:.1} s"));
-        format!("{} from {:.1} s {until}", self.as_state(), self.start)
+        format!("{} from {:.1} s {until}", describe(&[self], Tense::During), self.start)
     }
 
-    /// Describes the time in which it was in force: `n1 and n2 were down`.
-    pub(super) fn as_state(&self) -> String {
-        self.clause(["was", "were"], "down")
-    }
-
-    /// Describes it from a later time: `n1 had been killed`.
-    pub(super) fn as_past(&self) -> String {
-        self.clause(["had been"; 2], "killed")
-    }
-
-    fn clause(&self, [one, several]: [&str; 2], killed: &str) -> String {
-        let targets = self.targets();
-        let nodes = listed(&targets);
-        let verb = if targets.len() == 1 { one } else { several };
+    /// Returns the state of its nodes, if that has a word.
+    fn state(&self, tense: Tense) -> Option<&'static str> {
+        let targets = self.targets().len();
         let linked = self.receipt.as_ref().map_or(0, |receipt| receipt.lost_peers().len());
 
-        match self.kind.as_str() {
-            _ if targets.is_empty() => format!("`{}` {one} in force", self.drawn),
-            "partition" if targets.len() < linked => format!("{nodes} {verb} cut off"),
-            "partition" => format!("{nodes} {verb} partitioned"),
-            "kill" => format!("{nodes} {verb} {killed}"),
-            "power" => format!("{nodes} {verb} without power"),
-            "pause" => format!("{nodes} {verb} paused"),
-            _ => format!("`{}` {one} in force at {nodes}", self.drawn),
+        Some(match self.kind.as_str() {
+            _ if targets == 0 => return None,
+            "partition" if targets < linked => "cut off",
+            "partition" => "partitioned",
+            "kill" if tense == Tense::During => "down",
+            "kill" => "killed",
+            "power" => "without power",
+            "pause" => "paused",
+            _ => return None,
+        })
+    }
+}
+
+/// The time from which a sentence looks at a fault.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Tense {
+    /// `n1 was down`
+    During,
+    /// `n1 had been killed`
+    Afterwards,
+}
+
+/// Describes faults in one clause. Those that left their nodes in the same state are joined: `n1 and n2 were down`.
+pub(super) fn describe(spans: &[&FaultSpan], tense: Tense) -> String {
+    let verb = |subjects: usize| match tense {
+        Tense::Afterwards => "had been",
+        Tense::During if subjects == 1 => "was",
+        Tense::During => "were",
+    };
+
+    let mut clauses = Vec::new();
+    for span in spans {
+        let clause = match span.state(tense) {
+            Some(state) => {
+                let alike = spans.iter().filter(|other| other.state(tense) == Some(state));
+                let nodes = Vec::from_iter(alike.flat_map(|other| other.targets()).collect::<BTreeSet<_>>());
+                format!("{} {} {state}", listed(&nodes), verb(nodes.len()))
+            }
+            None if span.targets().is_empty() => format!("`{}` {} in force", span.drawn, verb(1)),
+            None => format!("`{}` {} in force at {}", span.drawn, verb(1), listed(&span.targets())),
+        };
+
+        if !clauses.contains(&clause) {
+            clauses.push(clause);
         }
     }
+    listed(&clauses)
 }

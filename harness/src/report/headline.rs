@@ -4,9 +4,10 @@ use grudge_checkers::history::{Event, Kind};
 use grudge_checkers::transactions::Class;
 use grudge_checkers::verdict::{Verdict, Witness};
 
+use super::fault_words::{Tense, describe};
 use super::plot::seconds;
 use super::{CheckRecord, FailureClass, FaultSpan, Results, triage};
-use crate::console::names::{capitalized, counted, listed, shortened};
+use crate::console::names::{capitalized, counted, shortened};
 use crate::console::text::plain;
 
 /// A longer reason is shortened in the sentence.
@@ -52,7 +53,7 @@ impl Results {
             );
         };
 
-        let line = record.verdict.reason().and_then(|reason| reason.lines().next()).unwrap_or_default();
+        let line = first_line(record.verdict.reason().unwrap_or_default());
         let reason = shortened(line.trim_end_matches([':', '.']), MAX_REASON_CHARS);
         let clause = reason.split("; ").next().unwrap_or_default();
 
@@ -95,13 +96,12 @@ impl Results {
         faults.sort_by(|one, other| one.start.total_cmp(&other.start));
 
         let (in_force, ended): (Vec<_>, Vec<_>) = faults.into_iter().partition(is_in_force);
-        let clause = |word: &str, spans: Vec<&FaultSpan>, describe: fn(&FaultSpan) -> String| {
-            let mut words: Vec<String> = spans.into_iter().map(describe).collect();
-            words.dedup();
-            if words.is_empty() { String::new() } else { format!(", {word} {}", listed(&words)) }
+        let clause = |word: &str, spans: &[&FaultSpan], tense| match spans {
+            [] => String::new(),
+            spans => format!(", {word} {}", describe(spans, tense)),
         };
 
-        let clauses = clause("after", ended, FaultSpan::as_past) + &clause("while", in_force, FaultSpan::as_state);
+        let clauses = clause("after", &ended, Tense::Afterwards) + &clause("while", &in_force, Tense::During);
         if clauses.is_empty() { ", while no fault was in force".to_owned() } else { clauses }
     }
 }
@@ -128,4 +128,10 @@ fn anomaly_name(record: &CheckRecord) -> String {
         _ if triage::is_unnamed(&anomaly) => format!("violation of `{}`", record.checker),
         _ => format!("violation of `{}` ({anomaly})", record.checker),
     }
+}
+
+/// Returns the first line of a reason, without a last clause that only announces the next lines.
+pub(crate) fn first_line(reason: &str) -> &str {
+    let line = reason.lines().next().unwrap_or_default();
+    line.rsplit_once("; ").filter(|_| line.ends_with(':')).map_or(line, |(rest, _)| rest)
 }

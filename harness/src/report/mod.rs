@@ -33,6 +33,7 @@ mod triage;
 
 pub use environment::Environment;
 pub(crate) use environment::version;
+pub(crate) use headline::first_line;
 pub use receipt::RecordedReceipt;
 pub use summary::{Counts, FaultSpan, Latency, Operations};
 pub use triage::Triage;

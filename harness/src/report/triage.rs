@@ -28,7 +28,10 @@ impl Triage {
     /// Triages a test with these results. Returns `None` if it is valid.
     #[must_use]
     pub fn of(test: &str, judgements: &[CheckRecord], longest_stall: f64) -> Option<Triage> {
-        let record = decisive(judgements)?;
+        // A broken invariant of the replicas is the cause, while what clients see of it differs from run to run.
+        let is_cause =
+            |record: &&CheckRecord| record.checker == "replicas" && !record.finding && record.anomaly.is_some();
+        let record = judgements.iter().find(is_cause).or_else(|| decisive(judgements))?;
         let class = class(record)?;
         let anomaly = anomaly(record).filter(|_| class == FailureClass::Violation);
 

@@ -13,6 +13,7 @@ mod foreign;
 mod formation;
 mod installed;
 mod museum;
+mod own_system;
 mod protocols;
 mod released_paths;
 mod releases;

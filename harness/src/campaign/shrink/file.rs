@@ -9,7 +9,7 @@ use grudge_checkers::verdict::Verdict;
 use crate::campaign::shrink::FailureKind;
 use crate::console::exit::Failure;
 use crate::console::names::{counted, value_name};
-use crate::report::{CheckRecord, terminal};
+use crate::report::{CheckRecord, first_line, terminal};
 use crate::spec::TestSpec;
 
 /// Maximum length of a comment line.
@@ -64,7 +64,7 @@ fn header(spec: &TestSpec, judgements: &[CheckRecord], command: &str) -> String 
 
     for judged in judgements {
         if let (false, Verdict::Invalid { witness }) = (judged.finding, &judged.verdict) {
-            let first = witness.reason.lines().next().unwrap_or_default();
+            let first = first_line(&witness.reason);
             comment(&mut text, &format!("{INVALID}{}: {first}", judged.checker));
         }
     }

@@ -74,11 +74,10 @@ fn faults(run: &RunView<'_>, until: f64) -> Vec<Happening> {
     let mut happenings = Vec::new();
     for span in run.results.faults.iter().filter(|span| span.overlaps(0.0, until)).rev().take(MAX_FAULTS) {
         let node = span.targets().join(" ");
-        let begins = html! { b { "Fault " code { (span.drawn) } ": " } (span.in_words()) "." };
+        let begins = html! { b { "Fault: " } (span.in_words()) " (" (span.drawn) ")." };
         happenings.push(Happening { second: span.start, node: node.clone(), what: begins });
 
-        let ends =
-            html! { b { @if span.is_crash() { "Restarted" } @else { "Healed" } } " after " code { (span.drawn) } "." };
+        let ends = html! { b { @if span.is_crash() { "Restarted" } @else { "Healed" } } " (" (span.drawn) ")." };
         happenings.extend(span.end.filter(|end| *end <= until).map(|second| Happening { second, node, what: ends }));
     }
     happenings

@@ -225,11 +225,13 @@ fn liveness(history: &History, unrecovered: &[UnrecoveredWorker], faults: bool, 
         recovery.as_secs()
     );
 
-    let mut events: Vec<Event> = unrecovered.iter().take(2).flat_map(|worker| last_events(history, worker)).collect();
-    events.extend(refusal.iter().flat_map(|refusal| refusal.events(history)));
+    let mut events: Vec<Event> = match refusal {
+        Some(refusal) => refusal.events(history),
+        None => unrecovered.iter().take(2).flat_map(|worker| last_events(history, worker)).collect(),
+    };
     events.sort_by_key(|event| event.index);
 
-    // Two workers of one node share their last events.
+    // Two workers of one node share their last events, and the first refusal may be the last.
     events.dedup_by_key(|event| event.index);
     CheckOutcome::Liveness { reason, events }
 }
@@ -238,7 +240,9 @@ fn liveness(history: &History, unrecovered: &[UnrecoveredWorker], faults: bool, 
 pub(crate) fn describe_workers(unrecovered: &[UnrecoveredWorker]) -> String {
     let mut groups: Vec<(String, Vec<String>)> = Vec::new();
     for worker in unrecovered {
-        let errors = if worker.errors.is_empty() { "none".to_owned() } else { worker.errors.join(", ") };
+        let mut errors = worker.errors.clone();
+        errors.dedup();
+        let errors = if errors.is_empty() { "none".to_owned() } else { errors.join(", ") };
         let name = format!("worker {} at {}", worker.worker.0, worker.node);
 
         match groups.iter_mut().find(|(others, _)| *others == errors) {

@@ -67,10 +67,12 @@ impl<'h> Refusal<'h> {
         format!("since {}, {} {verb} {f}: {error}{said}", self.beginning(history), listed(&nodes))
     }
 
-    /// Returns the last success of the operation at the first of the nodes, and its first refusal, with their calls.
+    /// Returns the last success of the operation at the first of the nodes, its first refusal there, and the last of all, with
+    /// their calls.
     pub(super) fn events(&self, history: &History) -> Vec<Event> {
         let refused = self.first.values().next().copied();
-        let ends = refused.and_then(|refused| last_success(history, refused)).into_iter().chain(refused);
+        let ends =
+            refused.and_then(|refused| last_success(history, refused)).into_iter().chain(refused).chain([self.last]);
 
         let call = |end: &Event| history.events.iter().rfind(|it| it.index < end.index && it.process == end.process);
         ends.flat_map(|end| call(end).into_iter().chain([end]).cloned().collect::<Vec<_>>()).collect()

@@ -146,7 +146,8 @@ impl SimulatedRun {
 /// Returns true if the system of a test and its clients exist in simulation.
 pub(crate) fn can_simulate(spec: &TestSpec) -> bool {
     let calm = TestSpec { faults: Vec::new(), script: Vec::new(), first_leader: None, ..spec.clone() };
-    calm.configured_system().is_ok_and(|system| protocol::node(&calm, &system).is_ok())
+    let has_builtin_clients = |system: &System| system.http.is_none() && system.client.is_empty();
+    calm.configured_system().is_ok_and(|system| has_builtin_clients(&system) && protocol::node(&calm, &system).is_ok())
 }
 
 /// Runs a test in simulated time.

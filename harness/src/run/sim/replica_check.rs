@@ -21,7 +21,7 @@ pub(super) fn replicas(violations: &[Violation]) -> CheckRecord {
     };
 
     // The other kinds name an invariant, which says enough.
-    let panic = violations.first().filter(|first| first.kind.name() == "panic");
-    let record = outcome.record_with("replicas", panic.and_then(|panic| log_signature::of(&panic.what)));
+    let worded = violations.first().filter(|first| matches!(first.kind.name(), "panic" | "own invariant"));
+    let record = outcome.record_with("replicas", worded.and_then(|first| log_signature::of(&first.what)));
     CheckRecord { moment: violations.first().map(|first| first.at.as_secs_f64()), ..record }
 }

@@ -179,7 +179,10 @@ impl Atlas {
             format!("# CAP atlas\n\n{origin}\n\n![The table below, in colours]({picture})\n\n{KEY}\n\n{table}\n");
 
         if !notes.is_empty() {
-            page += &format!("\nAll tests of the suite were valid except these:\n\n- {}\n", notes.join("\n- "));
+            page += &format!(
+                "\nThe suite also has tests without a row in this table. All its tests were valid, except these:\n\n- {}\n",
+                notes.join("\n- ")
+            );
         }
 
         let sections: String = self.rows.iter().filter_map(AtlasRow::counterexamples).collect();

@@ -1,0 +1,34 @@
+#!/usr/bin/env bash
+# Runs the suite, the merge and the search that the inputs of the action ask for. A failure of one does not keep the
+# others from running, and the first is the exit code.
+set -uo pipefail
+status=0
+
+as_root=()
+((EUID == 0)) || as_root=(sudo --preserve-env env "PATH=$PATH")
+
+run() {
+  "${as_root[@]}" grudge "$@"
+  local code=$?
+  ((status != 0)) || status=$code
+}
+
+compare=(--against store --summary "$GITHUB_STEP_SUMMARY")
+
+if [[ -n $SUITE && -n $SHARD ]]; then
+  run suite "$SUITE" --seed "$GITHUB_RUN_NUMBER" --shard "$SHARD"
+elif [[ -n $SUITE ]]; then
+  run suite "$SUITE" --seed "$GITHUB_RUN_NUMBER" "${compare[@]}"
+fi
+
+if [[ $MERGE == true ]]; then
+  run suite merge shards "${compare[@]}"
+fi
+
+if [[ -n $EXPLORE ]]; then
+  run explore "$EXPLORE" --budget "$EXPLORE_BUDGET"
+fi
+
+# The steps that keep the reports do not run as root.
+[[ ! -d store ]] || "${as_root[@]}" chown -R "$(id -u)" store
+exit "$status"

@@ -1,0 +1,131 @@
+//! A user's own server, from its first file over a red night to the replay in another checkout.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::binary::{command, printed, turn};
+
+const SYSTEM: &str = r#"
+name = "mine"
+command = ["python3", "{here}/server.py", "{ip}"]
+client-port = 8000
+nodes = { usual = 1 }
+http.read = { request = "GET /{key}", absent = [{ status = 404 }] }
+http.write = { request = "PUT /{key}", body = "{value}" }
+"#;
+
+const SUITE: &str = "[[test]]\nsystem = 'mine.toml'\nfaults = 'none'\nset = { time = '2s', concurrency = 2 }";
+
+const TEST: &str = "test mine.toml --faults none --time 1s --concurrency 2";
+
+/// A folder with the server, its file and a suite.
+struct Checkout {
+    folder: tempfile::TempDir,
+}
+
+impl Checkout {
+    fn new(mood: &str) -> Checkout {
+        let checkout = Checkout { folder: tempfile::tempdir().expect("a temporary folder") };
+        let server = include_str!("server.py");
+        for (file, text) in [("server.py", server), ("mine.toml", SYSTEM), ("night.toml", SUITE), ("mood", mood)] {
+            checkout.write(file, text);
+        }
+        checkout
+    }
+
+    fn path(&self, file: &str) -> PathBuf {
+        self.folder.path().join(file)
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        fs::write(self.path(file), text).expect("a temporary file");
+    }
+
+    /// Runs a command, expects its exit code, and returns what it has printed.
+    fn run(&self, line: &str, code: i32) -> String {
+        let output = command(self.folder.path(), line).output().expect("the binary was built");
+        assert_eq!(output.status.code(), Some(code), "grudge {line}\n{}", printed(&output));
+        printed(&output)
+    }
+
+    /// Makes a run in which the server crashes, and moves its folder to `download` in another checkout.
+    fn send_crash_to(&self, other: &Checkout) {
+        self.run(TEST, 1);
+        let run = self.path("store/mine-register/latest").canonicalize().expect("the run is kept");
+        fs::rename(run, other.path("download")).expect("both are temporary folders");
+    }
+
+    /// Runs the script of the GitHub action as that night, and returns its exit code and its summary.
+    fn run_night(&self, number: u32) -> (Option<i32>, String) {
+        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.github/actions/grudge/run.sh");
+        let programs = Path::new(env!("CARGO_BIN_EXE_grudge")).with_file_name("");
+        let summary = format!("summary-{number}.md");
+
+        let output = Command::new(script)
+            .current_dir(&self.folder)
+            .env("PATH", format!("{}:{}", programs.display(), std::env::var("PATH").unwrap_or_default()))
+            .envs([("SUITE", "night.toml"), ("SHARD", ""), ("MERGE", ""), ("EXPLORE", "")])
+            .envs([("GITHUB_RUN_NUMBER", &number.to_string()), ("GITHUB_STEP_SUMMARY", &summary)])
+            .output()
+            .expect("the script can be run");
+        (output.status.code(), fs::read_to_string(self.path(&summary)).unwrap_or_else(|_| printed(&output)))
+    }
+}
+
+#[test]
+fn init_without_arguments_writes_a_file_that_runs() {
+    let Some(_turn) = turn("init") else { return };
+    assert!(Checkout::new("").run("init", 0).contains("grudge test my-system.toml"));
+}
+
+#[test]
+fn init_names_a_refused_request_in_the_words_of_the_server() {
+    let Some(_turn) = turn("init") else { return };
+    let output = Checkout::new("read-only").run("init new.toml -- python3 server.py {ip}", 2);
+    assert!(output.contains("n1 refuses every write: http-423 stale lock file"), "{output}");
+}
+
+#[test]
+fn init_does_not_replace_a_file() {
+    let checkout = Checkout::new("");
+    checkout.run("init mine.toml -- true", 254);
+    assert_eq!(fs::read_to_string(checkout.path("mine.toml")).ok().as_deref(), Some(SYSTEM));
+}
+
+#[test]
+fn a_replay_uses_the_programs_of_the_current_checkout() {
+    let Some(_turn) = turn("replay") else { return };
+    let broken = Checkout::new("FATAL: bad checksum");
+    let mended = Checkout::new("");
+    broken.send_crash_to(&mended);
+
+    mended.run("replay download --bisect", 0);
+    mended.write("mood", "FATAL: bad checksum");
+    mended.run("replay download --bisect", 1);
+
+    mended.write("server.py", "this does not start");
+    mended.run("replay download --bisect", 125);
+}
+
+#[test]
+fn a_downloaded_run_shrinks_to_a_test_that_names_the_file_of_its_system() {
+    let Some(_turn) = turn("shrink") else { return };
+    let laptop = Checkout::new("FATAL: bad checksum");
+    Checkout::new("FATAL: bad checksum").send_crash_to(&laptop);
+
+    let small = laptop.run("shrink download --budget 1s --output small.toml", 0);
+    assert!(small.contains("system = \"mine.toml\""), "{small}");
+}
+
+#[test]
+fn the_action_reports_another_crash_as_new() {
+    // The script would ask sudo for a password.
+    let Some(_turn) = turn("action").filter(|_| nix::unistd::geteuid().is_root()) else { return };
+    let checkout = Checkout::new("FATAL: assertion failed");
+    assert_eq!(checkout.run_night(1).0, Some(1));
+
+    checkout.write("mood", "FATAL: bad checksum");
+    let (code, summary) = checkout.run_night(2);
+    assert!(code == Some(1) && summary.contains("- new: mine-register-new1"), "{summary}");
+}
