@@ -428,7 +428,10 @@ fn a_cycle_is_drawn() {
     let svg = cycle.svg();
     assert!(svg.starts_with("<svg ") && svg.ends_with("</svg>\n"));
     let count = |part: &str| svg.matches(part).count();
-    assert_eq!((count("<rect"), count("marker-end"), count(">rw</text>"), count(">wr</text>")), (2, 2, 1, 1), "{svg}");
+    assert_eq!((count("<path"), count(">rw, key y</text>"), count(">wr, key x</text>")), (2, 1, 1), "{svg}");
+
+    // Each edge marks the two steps that conflict.
+    assert_eq!(count("fill-opacity"), 4, "{svg}");
 }
 
 #[test]

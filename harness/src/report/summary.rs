@@ -33,11 +33,14 @@ impl Operations {
         Counts { ok: self.ok, fail: self.fail, info: self.info }
     }
 
-    /// Returns the most frequent errors with their numbers.
+    /// Returns the most frequent errors with their numbers, and the number of all others.
     pub(crate) fn frequent_errors(&self, limit: usize) -> String {
         let mut errors: Vec<_> = self.errors.iter().collect();
         errors.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
-        errors.iter().take(limit).map(|(token, count)| format!("{token} {count}")).collect::<Vec<_>>().join(", ")
+
+        let frequent = errors.iter().take(limit).map(|(token, count)| format!("{token} {count}"));
+        let others: u64 = errors.iter().skip(limit).map(|(_, count)| **count).sum();
+        frequent.chain((others > 0).then(|| format!("others {others}"))).collect::<Vec<_>>().join(", ")
     }
 
     /// Returns the four latencies as cells of a table, with this unit.

@@ -202,11 +202,13 @@ fn misbehaving_clients_produce_error_outcomes() {
     // No acquisition ever succeeds, so the system never counts as recovered.
     assert_eq!(output.status.code(), Some(1), "{}", printed(&output));
 
+    let run = folder.path().join("store/kv-lock-unfenced/latest");
+    let history = fs::read_to_string(run.join("history.csv")).expect("a history");
     for token in ["client-garbage", "client-died", "client-stuck", "taken"] {
-        assert!(text(&output.stdout).contains(token), "{token}: {}", printed(&output));
+        assert!(history.contains(token), "{token}: {}", printed(&output));
     }
 
-    let log = folder.path().join("store/kv-lock-unfenced/latest/clients/1.log");
+    let log = run.join("clients/1.log");
     assert!(fs::read_to_string(log).is_ok_and(|stdout| stdout.contains("enough")), "the client's stderr is kept");
 }
 
