@@ -44,8 +44,8 @@ fn judge(operations: &[Operation<'_>]) -> Result<Diagnosis, String> {
     for (key, operations) in by_key(operations.to_vec()) {
         let counter = Counter::new(&operations)?;
         reads += counter.reads.len();
-        if let Some((reason, shown)) = counter.first_violation() {
-            return Ok(Diagnosis::invalid(None, Witness::of(key, reason, shown.into_iter().copied())));
+        if let Some(CounterViolation { detail, reason, shown, .. }) = counter.first_violation() {
+            return Ok(Diagnosis::detailed(detail, Witness::of(key, reason, shown.into_iter().copied())));
         }
     }
 
@@ -104,18 +104,14 @@ impl<'a, 'h> Counter<'a, 'h> {
         Ok(counter)
     }
 
-    /// Returns the reason and the operations of the first read that cannot have been the sum.
-    fn first_violation(&self) -> Option<(String, Vec<&'a Operation<'h>>)> {
+    /// Finds the first read that cannot have been the sum.
+    fn first_violation(&self) -> Option<CounterViolation<'a, 'h>> {
         let out_of_bounds = self.out_of_bounds();
 
         // Reads have to grow only if nothing is ever subtracted.
         let decrease = self.changes.iter().all(|change| change.amount >= 0).then(|| self.decrease()).flatten();
 
-        [out_of_bounds, decrease]
-            .into_iter()
-            .flatten()
-            .min_by_key(|violation| violation.at)
-            .map(|CounterViolation { reason, shown, .. }| (reason, shown))
+        [out_of_bounds, decrease].into_iter().flatten().min_by_key(|violation| violation.at)
     }
 
     /// Finds the first read outside the bounds that the changes allow.
@@ -137,7 +133,8 @@ impl<'a, 'h> Counter<'a, 'h> {
             let reason = format!("{}, {what}", describe(read.operation, found));
             let last = self.changes.iter().filter(|change| change.end < read.start).max_by_key(|change| change.end);
             let shown = last.filter(|_| found < low).map(|change| change.operation).into_iter().chain([read.operation]);
-            Some(CounterViolation { at: read.end, reason, shown: shown.collect() })
+            let detail = if found < low { "missing update" } else { "extra update" };
+            Some(CounterViolation { at: read.end, detail, reason, shown: shown.collect() })
         });
         violations.next()
     }
@@ -186,7 +183,12 @@ impl<'a, 'h> Counter<'a, 'h> {
                     let between =
                         self.changes.iter().filter(|change| change.start > earlier.end && change.end < read.start);
                     let shown = between.map(|change| change.operation).chain([earlier.operation, read.operation]);
-                    return Some(CounterViolation { at: read.end, reason, shown: shown.collect() });
+                    return Some(CounterViolation {
+                        at: read.end,
+                        detail: "counter that went back",
+                        reason,
+                        shown: shown.collect(),
+                    });
                 }
             }
         }
@@ -198,6 +200,7 @@ impl<'a, 'h> Counter<'a, 'h> {
 /// A read that cannot have been the sum.
 struct CounterViolation<'a, 'h> {
     at: usize,
+    detail: &'static str,
     reason: String,
     shown: Vec<&'a Operation<'h>>,
 }

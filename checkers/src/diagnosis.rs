@@ -2,7 +2,7 @@
 //!
 //! The reason of a verdict is for people, and its words may change. The name of an anomaly is an identifier: users
 //! recognise their known defects by fingerprints that are made of it. Neither change the name of an anomaly, nor give
-//! one to a violation that was released without.
+//! one to a violation that was released without: such a violation gets a detail instead.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +18,8 @@ pub struct Diagnosis {
     pub verdict: Verdict,
     /// The name of the anomaly, such as `lost` or `G-single`. Every invalid verdict has one, and no other.
     pub anomaly: Option<String>,
+    /// The rule that is broken, such as `wrong total`, if the anomaly is only called after an operation.
+    pub detail: Option<String>,
     /// Other results, one line each.
     pub notes: Vec<String>,
     /// An example of each other anomaly that the check has found. None if it ends at its first violation.
@@ -33,22 +35,34 @@ pub struct Violation {
     pub witness: Witness,
 }
 
+/// The name of a violation, and the field of a [`Diagnosis`] that holds it.
+#[derive(Clone, Copy)]
+pub(crate) enum ViolationName {
+    Anomaly(&'static str),
+    Detail(&'static str),
+}
+
+impl ViolationName {
+    /// Reports a violation with this name.
+    pub(crate) fn diagnosis(self, witness: Witness) -> Diagnosis {
+        match self {
+            ViolationName::Anomaly(anomaly) => Diagnosis::invalid(Some(anomaly), witness),
+            ViolationName::Detail(detail) => Diagnosis::detailed(detail, witness),
+        }
+    }
+}
+
 impl Diagnosis {
     /// Reports that the history has the property.
     #[must_use]
     pub fn valid() -> Diagnosis {
-        Diagnosis { verdict: Verdict::Valid, anomaly: None, notes: Vec::new(), further: None }
+        Diagnosis { verdict: Verdict::Valid, anomaly: None, detail: None, notes: Vec::new(), further: None }
     }
 
     /// Reports that the check could not decide.
     #[must_use]
     pub fn unknown(reason: impl Into<String>) -> Diagnosis {
-        Diagnosis {
-            verdict: Verdict::Unknown { reason: reason.into() },
-            anomaly: None,
-            notes: Vec::new(),
-            further: None,
-        }
+        Diagnosis { verdict: Verdict::Unknown { reason: reason.into() }, ..Diagnosis::valid() }
     }
 
     /// Reports a violation. An anomaly without a name is called after the last successful operation of its
@@ -56,7 +70,13 @@ impl Diagnosis {
     #[must_use]
     pub fn invalid(anomaly: Option<&str>, witness: Witness) -> Diagnosis {
         let anomaly = anomaly.map_or_else(|| name_by_operation(&witness), str::to_owned);
-        Diagnosis { verdict: Verdict::Invalid { witness }, anomaly: Some(anomaly), notes: Vec::new(), further: None }
+        Diagnosis { verdict: Verdict::Invalid { witness }, anomaly: Some(anomaly), ..Diagnosis::valid() }
+    }
+
+    /// Reports a violation whose anomaly has no name, with the rule that it breaks.
+    #[must_use]
+    pub fn detailed(detail: &str, witness: Witness) -> Diagnosis {
+        Diagnosis { detail: Some(detail.to_owned()), ..Diagnosis::invalid(None, witness) }
     }
 
     /// Reports the first of these violations, and keeps the first of each other anomaly. It is valid if there are none.
@@ -156,6 +176,13 @@ mod tests {
             let diagnosis = diagnose(checker, operations);
             assert_eq!(diagnosis.anomaly.as_deref(), Some(anomaly), "{checker}: {}", diagnosis.verdict);
         }
+    }
+
+    #[test]
+    fn a_detail_tells_anomalies_without_a_name_apart() {
+        let detail = |found| diagnose("counter", &[["add", "1", "1"], ["read", "null", found]]).detail;
+        assert_eq!(detail("0").as_deref(), Some("missing update"));
+        assert_eq!(detail("2").as_deref(), Some("extra update"));
     }
 
     #[test]

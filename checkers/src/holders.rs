@@ -64,7 +64,7 @@ pub fn diagnose(history: &PairedHistory<'_>, limit: Duration) -> Diagnosis {
     match overlaps.iter().min_by_key(|(_, overlap)| overlap.outcome) {
         None if acquired == 0 => Diagnosis::unknown("no lock was acquired"),
         None => Diagnosis::valid(),
-        Some((key, worst)) => Diagnosis::invalid(None, worst.witness(key.as_deref(), acquired, counts)),
+        Some((key, worst)) => Diagnosis::detailed("two holders", worst.witness(key.as_deref(), acquired, counts)),
     }
 }
 

@@ -38,7 +38,7 @@ fn judge(operations: &[Operation<'_>]) -> Result<Diagnosis, String> {
         let id = Id::new(&completion.value)
             .ok_or_else(|| format!("{}: expected an id as the value, found `null`", operation.events()))?;
         if let Some(first) = given.insert((operation.key(), id), number) {
-            return Ok(Diagnosis::invalid(None, twice(&operations[first], operation, &completion.value)));
+            return Ok(Diagnosis::detailed("duplicate id", twice(&operations[first], operation, &completion.value)));
         }
     }
 

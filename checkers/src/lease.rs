@@ -31,7 +31,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::diagnosis::Diagnosis;
+use crate::diagnosis::{Diagnosis, ViolationName};
 use crate::history::{Event, History, Kind, Operation, Outcome, Process, by_key};
 use crate::paired::PairedHistory;
 use crate::verdict::{Verdict, Witness};
@@ -97,7 +97,7 @@ fn check_each<'h>(
             judged += 1;
             if let Some(violation) = judge(&lease, check) {
                 let witness = Witness::of(key, violation.reason, violation.operations);
-                violations.push(Diagnosis::invalid(violation.anomaly, witness));
+                violations.push(violation.name.diagnosis(witness));
             }
         }
     }
@@ -183,8 +183,7 @@ struct LeaseCheck<'h> {
 
 /// Operations that contradict each other, and the reason.
 struct LeaseViolation<'h> {
-    /// The name for [`Diagnosis::invalid`].
-    anomaly: Option<&'static str>,
+    name: ViolationName,
     reason: String,
     operations: Vec<Operation<'h>>,
 }
@@ -291,7 +290,7 @@ impl<'h> Lease<'h> {
             in_seconds(left)
         );
         Some(LeaseViolation {
-            anomaly: Some("early expiry"),
+            name: ViolationName::Anomaly("early expiry"),
             reason,
             operations: vec![self.grant, extension.operation, check.operation],
         })
@@ -306,7 +305,11 @@ impl<'h> Lease<'h> {
             revoked.events(),
             check.operation.events()
         );
-        Some(LeaseViolation { anomaly: None, reason, operations: vec![self.grant, revoked, check.operation] })
+        Some(LeaseViolation {
+            name: ViolationName::Detail("key that outlived its revocation"),
+            reason,
+            operations: vec![self.grant, revoked, check.operation],
+        })
     }
 
     /// Returns the time by which the lease should be gone, in nanoseconds; none while a renewal is pending.
@@ -326,7 +329,7 @@ impl<'h> Lease<'h> {
 
         let last = self.extensions.last().map(|extension| extension.operation);
         Some(LeaseViolation {
-            anomaly: Some("late expiry"),
+            name: ViolationName::Anomaly("late expiry"),
             reason,
             operations: [Some(self.grant), last, Some(check.operation)].into_iter().flatten().collect(),
         })

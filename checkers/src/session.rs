@@ -23,7 +23,7 @@ use std::hash::Hash;
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
-use crate::diagnosis::Diagnosis;
+use crate::diagnosis::{Diagnosis, ViolationName};
 use crate::history::{History, Operation, Outcome, Process};
 use crate::paired::PairedHistory;
 use crate::verdict::{Verdict, Witness};
@@ -46,7 +46,7 @@ pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
         has_versions |= step.has_version();
         let session = sessions.entry(operation.process()).or_default();
         if let Some(violation) = session.take(operation.key(), step, *operation) {
-            return Diagnosis::invalid(violation.anomaly(), violation.witness(|operation| *operation));
+            return violation.name().diagnosis(violation.witness(|operation| *operation));
         }
     }
 
@@ -172,13 +172,12 @@ impl<K: Eq + Hash, O: Clone> Session<K, O> {
 }
 
 impl<O> SessionViolation<O> {
-    /// Returns the name of the anomaly, if it has one.
-    fn anomaly(&self) -> Option<&'static str> {
+    fn name(&self) -> ViolationName {
         match (self.before.is_write, self.seen.is_write) {
-            (false, false) => Some("monotonic reads"),
-            (true, true) => Some("monotonic writes"),
-            // The last operation tells the other two guarantees apart, and known fingerprints are made of it.
-            (true, false) | (false, true) => None,
+            (false, false) | (true, true) => ViolationName::Anomaly(self.guarantee),
+            // These two were released without a name.
+            (true, false) => ViolationName::Detail("violation of read-your-writes"),
+            (false, true) => ViolationName::Detail("violation of writes-follow-reads"),
         }
     }
 

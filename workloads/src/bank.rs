@@ -75,7 +75,7 @@ fn non_blocking(history: &PairedHistory<'_>) -> Diagnosis {
         "{node} waited at least {seconds:.1} s for the decision about transfer {}, with an account locked",
         longest.transfer
     );
-    Diagnosis::invalid(None, Witness::of(None, reason, [longest.first, longest.last]))
+    Diagnosis::detailed("blocked participant", Witness::of(None, reason, [longest.first, longest.last]))
 }
 
 /// The state that both phases share.

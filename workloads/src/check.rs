@@ -81,7 +81,7 @@ impl CheckRecord {
     /// Records a check of safety that counts for the run's verdict: it finds a violation or is inconclusive.
     #[must_use]
     pub fn new(checker: &str, diagnosis: Diagnosis) -> CheckRecord {
-        let Diagnosis { verdict, anomaly, further, notes, .. } = diagnosis;
+        let Diagnosis { verdict, anomaly, detail, further, notes, .. } = diagnosis;
         let class = match verdict {
             Verdict::Valid => None,
             Verdict::Unknown { .. } => Some(FailureClass::Inconclusive),
@@ -92,7 +92,7 @@ impl CheckRecord {
             verdict,
             class,
             anomaly,
-            detail: None,
+            detail,
             moment: None,
             further,
             finding: false,
@@ -240,11 +240,12 @@ impl Check {
         }
 
         let finding = self.informational || (self.is_excused_by_faults && follows_fault(&diagnosis.verdict, history));
-        let detail = match &diagnosis.verdict {
-            Verdict::Invalid { witness } => linearizability_anomaly::name(&self.name, witness, history),
-            _ => None,
-        };
-        Some(CheckRecord { finding, detail: detail.map(str::to_owned), ..CheckRecord::new(&self.name, diagnosis) })
+        if let Verdict::Invalid { witness } = &diagnosis.verdict
+            && let Some(name) = linearizability_anomaly::name(&self.name, witness, history)
+        {
+            diagnosis.detail = Some(name.to_owned());
+        }
+        Some(CheckRecord { finding, ..CheckRecord::new(&self.name, diagnosis) })
     }
 }
 

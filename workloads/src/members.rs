@@ -71,7 +71,7 @@ fn accuracy(history: &PairedHistory<'_>) -> Diagnosis {
             read.node().unwrap_or("a node"),
             end.value
         );
-        Diagnosis::invalid(None, Witness::of(None, reason, [read]))
+        Diagnosis::detailed("living member that is not seen alive", Witness::of(None, reason, [read]))
     })
 }
 
@@ -121,7 +121,7 @@ fn completeness(history: &PairedHistory<'_>, group: usize) -> Option<Diagnosis> 
     });
 
     Some(match missed {
-        Some(witness) => Diagnosis::invalid(None, witness),
+        Some(witness) => Diagnosis::detailed("undetected death", witness),
         None if has_checked => Diagnosis::valid(),
         None => Diagnosis::unknown(format!(
             "no view was read after a node had been dead for {:.1} s without other faults; a longer --time or \

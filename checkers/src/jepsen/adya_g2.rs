@@ -11,6 +11,7 @@
 use serde_json::Value;
 
 use super::{WorkloadResult, WorkloadViolation, malformed, unexpected};
+use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Outcome};
 
 pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'h>, String> {
@@ -34,7 +35,7 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
     let mut done = operations.iter().filter(|operation| operation.outcome() == Outcome::Ok);
     let checked = done.clone().count();
     let violation = done.next().zip(done.next()).map(|(first, second)| WorkloadViolation {
-        anomaly: Some("G2"),
+        name: ViolationName::Anomaly("G2"),
         reason: format!(
             "G2: the inserts of {} and {} both succeeded, although each was made only if it found nothing",
             first.events(),

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 use super::{WorkloadResult, WorkloadViolation, malformed};
+use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Outcome};
 
 #[derive(Deserialize)]
@@ -136,18 +137,19 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
             let (operation, audit) = last_complete.get(&account)?;
             let has_it = audit.in_doubt.contains(&id)
                 || known.committed_in.iter().any(|place| audits[*place].1.accounts.contains(&account));
-            (!has_it && since < Some(operation.call)).then_some((*operation, "unknown to"))
+            (!has_it && since < Some(operation.call)).then_some((*operation, "unknown to", "forgotten commit"))
         });
 
-        let aborted = known.aborted.or(answered(Outcome::Fail)).map(|aborted| (aborted, "aborted for"));
-        if let Some((other, how)) = aborted.or(forgotten) {
+        let aborted =
+            known.aborted.or(answered(Outcome::Fail)).map(|aborted| (aborted, "aborted for", "commit beside an abort"));
+        if let Some((other, how, detail)) = aborted.or(forgotten) {
             let reason = format!(
                 "transfer {id} from account {from} to account {to} is committed for {}, and {how} {}",
                 party(&committed),
                 party(&other)
             );
             result.violation.get_or_insert(WorkloadViolation {
-                anomaly: None,
+                name: ViolationName::Detail(detail),
                 reason,
                 shown: vec![*call, committed, other],
             });
@@ -157,7 +159,11 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
     // The evidence that is left belongs to no call.
     if let Some((id, audit)) = evidence.iter().find_map(|(id, known)| Some((id, known.committed?))) {
         let reason = format!("transfer {id} is committed for {}, but no client has asked for it", party(&audit));
-        result.violation.get_or_insert(WorkloadViolation { anomaly: None, reason, shown: vec![audit] });
+        result.violation.get_or_insert(WorkloadViolation {
+            name: ViolationName::Detail("commit that nobody asked for"),
+            reason,
+            shown: vec![audit],
+        });
     }
     Ok(result)
 }

@@ -18,6 +18,7 @@ use serde_json::Value;
 
 use super::{WorkloadResult, WorkloadViolation, key_text, malformed, unexpected};
 use crate::bounds::{SumBounds, SumChange};
+use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Outcome};
 
 /// Tells whether balances may be negative.
@@ -122,7 +123,7 @@ fn inconsistent_account<'h>(
 
             let reason = format!("the read of {} found {balance} in account `{account}`, {why}", operation.events());
             return Some(WorkloadViolation {
-                anomaly: None,
+                name: ViolationName::Detail("impossible balance"),
                 reason,
                 shown: other.into_iter().chain([*operation]).collect(),
             });
@@ -166,7 +167,11 @@ impl<'h> BalanceRead<'h> {
         let at = self.operation.events();
         if let Some((account, balance)) = &self.wrong {
             let reason = format!("the read of {at} found the balance {balance} in account `{account}`");
-            return Some(WorkloadViolation { anomaly: None, reason, shown: vec![self.operation] });
+            return Some(WorkloadViolation {
+                name: ViolationName::Detail("forbidden balance"),
+                reason,
+                shown: vec![self.operation],
+            });
         }
 
         if self.total == reference.total {
@@ -179,6 +184,10 @@ impl<'h> BalanceRead<'h> {
             reference.operation.events(),
             reference.total
         );
-        Some(WorkloadViolation { anomaly: None, reason, shown: vec![self.operation, reference.operation] })
+        Some(WorkloadViolation {
+            name: ViolationName::Detail("wrong total"),
+            reason,
+            shown: vec![self.operation, reference.operation],
+        })
     }
 }

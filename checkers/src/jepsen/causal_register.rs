@@ -11,6 +11,7 @@
 use serde_json::Value;
 
 use super::{WorkloadResult, WorkloadViolation, unexpected};
+use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Outcome};
 
 pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'h>, String> {
@@ -49,7 +50,7 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
                 let shown = last.into_iter().chain([*operation]).collect();
                 return Ok(WorkloadResult {
                     checked,
-                    violation: Some(WorkloadViolation { anomaly: None, reason, shown }),
+                    violation: Some(WorkloadViolation { name: ViolationName::Detail("stale read"), reason, shown }),
                     undecided: None,
                 });
             }

@@ -13,6 +13,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
 use super::{WorkloadResult, WorkloadViolation, malformed, unexpected};
+use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Outcome};
 
 pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'h>, String> {
@@ -62,7 +63,11 @@ fn out_of_order<'h>(
         let write = writes.get(&value.to_string()).filter(|write| write.outcome() != Outcome::Fail);
         let Some(write) = write else {
             let reason = format!("the read of {} found {value}, which was never written", read.events());
-            return Ok(Some(WorkloadViolation { anomaly: None, reason, shown: vec![*read] }));
+            return Ok(Some(WorkloadViolation {
+                name: ViolationName::Detail("phantom value"),
+                reason,
+                shown: vec![*read],
+            }));
         };
 
         seen.insert(write.call);
@@ -74,7 +79,7 @@ fn out_of_order<'h>(
     let before = acknowledged.partition_point(|write| write.ret < Some(latest.call));
     let missed = acknowledged[..before].iter().find(|write| !seen.contains(&write.call));
     Ok(missed.map(|missed| WorkloadViolation {
-        anomaly: None,
+        name: ViolationName::Detail("causal reverse"),
         reason: format!(
             "the read of {} found {} and not {}, although that was acknowledged ({}) before the write of {} began ({})",
             read.events(),

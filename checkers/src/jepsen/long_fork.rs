@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::{WorkloadResult, WorkloadViolation, malformed};
+use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Outcome};
 
 struct SnapshotRead<'h> {
@@ -87,7 +88,11 @@ fn fork<'h>(less: &SnapshotRead<'h>, more: &SnapshotRead<'h>) -> Result<Option<W
         "long fork: the transaction of {one} saw the write of {missed} and not that of {only}, and the one of {two} the \
          other way round"
     );
-    Ok(Some(WorkloadViolation { anomaly: Some("long fork"), reason, shown: vec![less.operation, more.operation] }))
+    Ok(Some(WorkloadViolation {
+        name: ViolationName::Anomaly("long fork"),
+        reason,
+        shown: vec![less.operation, more.operation],
+    }))
 }
 
 /// Parses the steps of a transaction: function, key and value.

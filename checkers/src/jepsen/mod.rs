@@ -18,7 +18,7 @@ mod unordered_queue;
 use serde_json::Value;
 
 use self::bank::Overdraft;
-use crate::diagnosis::Diagnosis;
+use crate::diagnosis::{Diagnosis, ViolationName};
 use crate::history::{History, Operation, by_key};
 use crate::paired::PairedHistory;
 use crate::verdict::{Verdict, Witness};
@@ -90,8 +90,7 @@ struct WorkloadResult<'h> {
 /// A violation, and the operations that show it.
 #[derive(Clone)]
 struct WorkloadViolation<'h> {
-    /// The name for [`Diagnosis::invalid`].
-    anomaly: Option<&'static str>,
+    name: ViolationName,
     reason: String,
     shown: Vec<Operation<'h>>,
 }
@@ -141,8 +140,8 @@ fn each_key(history: &PairedHistory<'_>, judge: KeyCheck) -> Diagnosis {
             Err(reason) => return Diagnosis::unknown(reason),
         };
 
-        if let Some(WorkloadViolation { anomaly, reason, shown }) = found.violation {
-            return Diagnosis::invalid(anomaly, Witness::of(key, reason, shown));
+        if let Some(WorkloadViolation { name, reason, shown }) = found.violation {
+            return name.diagnosis(Witness::of(key, reason, shown));
         }
 
         checked += found.checked;

@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 
 use super::{WorkloadResult, WorkloadViolation, malformed, unexpected};
+use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Outcome};
 
 struct CounterValues<'h> {
@@ -49,7 +50,7 @@ fn lost_update<'h>(all: &[CounterValues<'h>]) -> Option<WorkloadViolation<'h>> {
             first.events(),
             operation.events()
         );
-        Some(WorkloadViolation { anomaly: Some("lost update"), reason, shown: vec![first, *operation] })
+        Some(WorkloadViolation { name: ViolationName::Anomaly("lost update"), reason, shown: vec![first, *operation] })
     })
 }
 
@@ -79,7 +80,11 @@ fn backwards<'h>(by_call: &[CounterValues<'h>]) -> Option<WorkloadViolation<'h>>
                 earlier.events(),
                 later.operation.events()
             );
-            Some(WorkloadViolation { anomaly: None, reason, shown: vec![*earlier, later.operation] })
+            Some(WorkloadViolation {
+                name: ViolationName::Detail("counter that went back"),
+                reason,
+                shown: vec![*earlier, later.operation],
+            })
         })
     })
 }
@@ -100,6 +105,6 @@ fn fork<'h>(all: &[CounterValues<'h>]) -> Option<WorkloadViolation<'h>> {
             one.events(),
             other.events()
         );
-        Some(WorkloadViolation { anomaly: None, reason, shown: vec![one, other] })
+        Some(WorkloadViolation { name: ViolationName::Detail("incomparable reads"), reason, shown: vec![one, other] })
     })
 }

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{WorkloadResult, WorkloadViolation};
 use crate::counter::{Counter, CounterCall};
+use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Process};
 
 /// Maximum number of possible sums stored; beyond it, every number between the least and the greatest is accepted.
@@ -41,7 +42,7 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
         let process = read.operation.process();
         let found = read.amount;
         let reason = format!("the last read of process {process} ({events}) found {found}; {}", possible.describe());
-        WorkloadViolation { anomaly: None, reason, shown: vec![*read.operation] }
+        WorkloadViolation { name: ViolationName::Detail("impossible sum"), reason, shown: vec![*read.operation] }
     });
 
     let undecided = last.is_empty().then(|| "nobody read the counter after the last change".to_owned());

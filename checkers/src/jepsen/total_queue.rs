@@ -14,6 +14,7 @@ use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::{WorkloadResult, WorkloadViolation, unexpected};
+use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Outcome};
 
 #[derive(Default)]
@@ -60,7 +61,11 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
             Some(element) if element.added > 0 => element.taken += 1,
             _ => {
                 let reason = format!("{value} came out ({}), and was never put in", operation.events());
-                let violation = Some(WorkloadViolation { anomaly: None, reason, shown: vec![*operation] });
+                let violation = Some(WorkloadViolation {
+                    name: ViolationName::Detail("phantom element"),
+                    reason,
+                    shown: vec![*operation],
+                });
                 return Ok(WorkloadResult { checked, violation, undecided: None });
             }
         }
@@ -87,7 +92,7 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
             let shown = [Some(*first), found_empty.copied()].into_iter().flatten().collect();
             return Ok(WorkloadResult {
                 checked,
-                violation: Some(WorkloadViolation { anomaly: Some("lost"), reason, shown }),
+                violation: Some(WorkloadViolation { name: ViolationName::Anomaly("lost"), reason, shown }),
                 undecided: None,
             });
         }

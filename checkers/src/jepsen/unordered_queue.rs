@@ -12,6 +12,7 @@
 use rustc_hash::FxHashMap;
 
 use super::{WorkloadResult, WorkloadViolation, unexpected};
+use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Outcome};
 
 pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'h>, String> {
@@ -41,7 +42,7 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
 
         let times = if *count == 1 { String::new() } else { format!(" for the {count}. time") };
         (*count > begun).then(|| WorkloadViolation {
-            anomaly: None,
+            name: ViolationName::Detail("phantom or duplicate element"),
             reason: format!("{value} came out{times} ({}), and was put in {begun} times by then", operation.events()),
             shown: vec![**operation],
         })

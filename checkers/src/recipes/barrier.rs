@@ -6,6 +6,7 @@
 //! | `double-barrier` | `enter` with the number of members, `leave` | no `enter` returns before that many have begun, and no `leave` before all that succeed have begun |
 
 use super::outcome::{RecipeResult, argument, named, precedes, succeeded};
+use crate::diagnosis::Diagnosis;
 use crate::history::{History, Operation, Outcome, by_key};
 use crate::jepsen::unexpected;
 use crate::verdict::Witness;
@@ -31,7 +32,8 @@ pub(super) fn single(_: &History, operations: &[Operation<'_>]) -> Result<Recipe
                 );
 
                 let shown = [raise, wait].into_iter().chain(lower);
-                result.violation = Some(Witness::of(key, reason, shown));
+                result.violation =
+                    Some(Diagnosis::detailed("passage of a raised barrier", Witness::of(key, reason, shown)));
                 return Ok(result);
             }
         }
@@ -59,17 +61,21 @@ pub(super) fn double(_: &History, operations: &[Operation<'_>]) -> Result<Recipe
         let first_returned = leaves.iter().min_by_key(|leave| leave.ret);
         let last_called = leaves.last();
 
-        let (reason, shown) = match (first_returned, last_called) {
-            _ if arrived < size => {
-                (format!("{} entered when only {arrived} of {size} members had arrived", named(&first)), enters)
-            }
-            (Some(early), Some(late)) if precedes(early, late) => {
-                (format!("{} had left before {} began to leave", named(early), named(late)), vec![*early, *late])
-            }
+        let (detail, reason, shown) = match (first_returned, last_called) {
+            _ if arrived < size => (
+                "early entry",
+                format!("{} entered when only {arrived} of {size} members had arrived", named(&first)),
+                enters,
+            ),
+            (Some(early), Some(late)) if precedes(early, late) => (
+                "early exit",
+                format!("{} had left before {} began to leave", named(early), named(late)),
+                vec![*early, *late],
+            ),
             _ => continue,
         };
 
-        result.violation = Some(Witness::of(key, reason, shown));
+        result.violation = Some(Diagnosis::detailed(detail, Witness::of(key, reason, shown)));
         return Ok(result);
     }
 

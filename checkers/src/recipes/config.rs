@@ -16,6 +16,7 @@ use serde::Deserialize;
 
 use super::calm::Calm;
 use super::outcome::{RecipeResult, answer, argument, named};
+use crate::diagnosis::Diagnosis;
 use crate::history::{History, Operation, Outcome, Process};
 use crate::jepsen::unexpected;
 use crate::verdict::Witness;
@@ -78,10 +79,10 @@ struct Subscribers<'h> {
 
 impl<'h> Subscribers<'h> {
     /// Adds the next copy, and returns the first rule that it breaks, if any.
-    fn add(&mut self, copy: &CachedConfig, read: Operation<'h>) -> Option<Witness> {
+    fn add(&mut self, copy: &CachedConfig, read: Operation<'h>) -> Option<Diagnosis> {
         let CachedConfig { value, version, registrations, events, stored } = *copy;
-        let violation = |words: String, other: Operation<'h>| {
-            Some(Witness::of(None, format!("{} {words}", named(&read)), [read, other]))
+        let violation = |detail: &str, words: String, other: Operation<'h>| {
+            Some(Diagnosis::detailed(detail, Witness::of(None, format!("{} {words}", named(&read)), [read, other])))
         };
 
         // A `compare` also sees the version in the system, which may be ahead of every copy.
@@ -91,25 +92,37 @@ impl<'h> Subscribers<'h> {
         }
 
         if let Some(value) = value.filter(|value| !self.published.contains(value)) {
-            return violation(format!("has the value {value}, which was not published"), read);
+            return violation("phantom value", format!("has the value {value}, which was not published"), read);
         }
 
         // A watch fires at most once for each registration.
         if events > registrations {
-            return violation(format!("got {events} events for {registrations} registrations of a watch"), read);
+            return violation(
+                "extra event",
+                format!("got {events} events for {registrations} registrations of a watch"),
+                read,
+            );
         }
 
         // A version stands for one write, so all its copies are equal.
         if let Some((other_value, other)) = self.values.insert(version, (value, read))
             && other_value != value
         {
-            return violation(format!("has another value of version {version} than {}", named(&other)), other);
+            return violation(
+                "two values of one version",
+                format!("has another value of version {version} than {}", named(&other)),
+                other,
+            );
         }
 
         if let Some(last) = self.last_versions.insert(read.process(), Sighting { version, read })
             && last.version > version
         {
-            return violation(format!("went back from version {} to {version}", last.version), last.read);
+            return violation(
+                "version that went back",
+                format!("went back from version {} to {version}", last.version),
+                last.read,
+            );
         }
 
         // The copy has been out of date at least since a newer version was first seen.
@@ -124,6 +137,6 @@ impl<'h> Subscribers<'h> {
             named(&newer.read),
             newer.version
         );
-        violation(words, newer.read)
+        violation("stale copy", words, newer.read)
     }
 }

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::outcome::{RecipeResult, answer, argument, named, succeeded};
+use crate::diagnosis::Diagnosis;
 use crate::history::{History, Operation};
 use crate::jepsen::unexpected;
 use crate::verdict::Witness;
@@ -96,7 +97,7 @@ pub(super) fn check<'h>(_: &History, operations: &[Operation<'h>]) -> Result<Rec
         .iter()
         .find_map(|hold| hold.request.locks.iter().find_map(|lock| locks.entry(*lock).or_default().add(*lock, hold)));
 
-    Ok(RecipeResult { checked: holds.len(), violation, notes: vec![note], ..RecipeResult::default() })
+    Ok(RecipeResult { checked: holds.len(), violation, notes: vec![note] })
 }
 
 /// Describes how often waiting clients were woken, which shows a herd effect.
@@ -115,7 +116,7 @@ impl HoldRequest {
 
 impl<'a, 'h> LockHolds<'a, 'h> {
     /// Adds the hold that begins next, and returns the violation that it causes, if any.
-    fn add(&mut self, lock: u64, hold: &'a ProvenHold<'h>) -> Option<Witness> {
+    fn add(&mut self, lock: u64, hold: &'a ProvenHold<'h>) -> Option<Diagnosis> {
         // A hold whose last proof was called before this one began may have ended since.
         let begin = hold.acquire.ret?;
         self.present = self.present.split_off(&begin);
@@ -129,7 +130,7 @@ impl<'a, 'h> LockHolds<'a, 'h> {
     }
 
     /// Checks that the present holds leave room for a new one.
-    fn check_exclusion(&self, lock: u64, hold: &'a ProvenHold<'h>) -> Option<Witness> {
+    fn check_exclusion(&self, lock: u64, hold: &'a ProvenHold<'h>) -> Option<Diagnosis> {
         let shared = hold.request.shared;
         let permits = hold.request.permits();
 
@@ -146,14 +147,14 @@ impl<'a, 'h> LockHolds<'a, 'h> {
             );
 
             let shown = others.into_iter().chain([hold]).flat_map(|it| [it.acquire, it.proof]);
-            return Some(Witness::of(None, reason, shown));
+            return Some(Diagnosis::detailed("too many holders", Witness::of(None, reason, shown)));
         }
 
         None
     }
 
     /// Checks that no earlier hold has overtaken this one, and records its ticket.
-    fn check_fairness(&mut self, lock: u64, hold: &'a ProvenHold<'h>) -> Option<Witness> {
+    fn check_fairness(&mut self, lock: u64, hold: &'a ProvenHold<'h>) -> Option<Diagnosis> {
         // The holds of a semaphore with several permits do not exclude each other, so they may begin in any order.
         let ticket = hold.grant.ticket.filter(|_| hold.request.permits() == 1)?;
         let shared = hold.request.shared;
@@ -168,7 +169,7 @@ impl<'a, 'h> LockHolds<'a, 'h> {
                 named(&other.acquire),
                 named(&hold.acquire)
             );
-            return Some(Witness::of(None, reason, [other.acquire, hold.acquire]));
+            return Some(Diagnosis::detailed("unfair order", Witness::of(None, reason, [other.acquire, hold.acquire])));
         }
 
         let latest = if shared { &mut self.latest_shared } else { &mut self.latest_exclusive };

@@ -71,9 +71,7 @@ impl Recipe {
     pub fn diagnose(self, history: &PairedHistory<'_>) -> Diagnosis {
         let check = ALL[self.0].check;
         match check(history.history(), history.operations()) {
-            Ok(RecipeResult { violation: Some(witness), anomaly, further, notes, .. }) => {
-                Diagnosis { further, notes, ..Diagnosis::invalid(anomaly, witness) }
-            }
+            Ok(RecipeResult { violation: Some(violation), notes, .. }) => violation.with_notes(notes),
             Ok(RecipeResult { checked: 0, .. }) => {
                 Diagnosis::unknown("no answer could have shown a violation, so there was nothing to check")
             }

@@ -2,19 +2,14 @@
 
 use serde::Deserialize;
 
-use crate::diagnosis::Violation;
+use crate::diagnosis::Diagnosis;
 use crate::history::{Event, Operation, Outcome};
-use crate::verdict::Witness;
 
 #[derive(Default)]
 pub(super) struct RecipeResult {
     /// Number of operations that could have shown a violation.
     pub checked: usize,
-    pub violation: Option<Witness>,
-    /// The name of the violation, for [`Diagnosis::invalid`](crate::diagnosis::Diagnosis::invalid).
-    pub anomaly: Option<&'static str>,
-    /// The violations of other anomalies, if the check looks for them.
-    pub further: Option<Vec<Violation>>,
+    pub violation: Option<Diagnosis>,
     pub notes: Vec<String>,
 }
 

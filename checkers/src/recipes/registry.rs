@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use super::calm::Calm;
 use super::outcome::{RecipeResult, answer, argument, named, precedes, succeeded};
+use crate::diagnosis::Diagnosis;
 use crate::history::{History, Operation, Outcome, Process};
 use crate::jepsen::unexpected;
 use crate::verdict::Witness;
@@ -139,15 +140,18 @@ fn read_providers<'h>(operations: &[Operation<'h>]) -> Result<BTreeMap<u64, Prov
 
 impl<'h> Providers<'h> {
     /// Returns a violation if the read must not list this provider.
-    fn listed(&mut self, number: u64, read: &Operation<'h>) -> Option<Witness> {
+    fn listed(&mut self, number: u64, read: &Operation<'h>) -> Option<Diagnosis> {
         let Some(provider) = self.by_number.get(&number).filter(|it| !precedes(read, &it.register)) else {
             let reason = format!("{} got provider {number}, which had not registered", named(read));
-            return Some(Witness::of(None, reason, [*read]));
+            return Some(Diagnosis::detailed("phantom provider", Witness::of(None, reason, [*read])));
         };
 
         if provider.register.outcome() == Outcome::Fail {
             let reason = format!("{} got provider {number}, whose registration had failed", named(read));
-            return Some(Witness::of(None, reason, [provider.register, *read]));
+            return Some(Diagnosis::detailed(
+                "phantom provider",
+                Witness::of(None, reason, [provider.register, *read]),
+            ));
         }
 
         let end = provider.end.filter(|end| precedes(end, read))?;
@@ -166,11 +170,11 @@ impl<'h> Providers<'h> {
 
         let cause = if succeeded(&end) { format!("its `{}`", end.f()) } else { "its session was dropped".to_owned() };
         let reason = format!("{} still got provider {number} after {cause} ({}){when}", named(read), end.events());
-        Some(Witness::of(None, reason, [provider.register, end, *read]))
+        Some(Diagnosis::detailed("stale provider", Witness::of(None, reason, [provider.register, end, *read])))
     }
 
     /// Returns a violation if the read should have listed this provider.
-    fn missing(&self, number: u64, read: &Operation<'h>) -> Option<Witness> {
+    fn missing(&self, number: u64, read: &Operation<'h>) -> Option<Diagnosis> {
         let Provider { register, limit, proof, .. } = &self.by_number[&number];
 
         // A linearizable read shows a registration at once, a cache within the limit.
@@ -185,6 +189,6 @@ impl<'h> Providers<'h> {
             register.events(),
             proof.events()
         );
-        Some(Witness::of(None, reason, [*register, *read, proof]))
+        Some(Diagnosis::detailed("missing provider", Witness::of(None, reason, [*register, *read, proof])))
     }
 }

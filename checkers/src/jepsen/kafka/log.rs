@@ -6,6 +6,7 @@ use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::super::{WorkloadViolation, key_text, malformed, unexpected};
+use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Outcome};
 
 /// A message in a step: partition, offset if known, and content.
@@ -128,8 +129,11 @@ impl<'h> Logs<'h> {
                 message.value,
                 by.events()
             );
-            self.misplaced =
-                Some(WorkloadViolation { anomaly: Some("inconsistent-offsets"), reason, shown: vec![*first, by] });
+            self.misplaced = Some(WorkloadViolation {
+                name: ViolationName::Anomaly("inconsistent-offsets"),
+                reason,
+                shown: vec![*first, by],
+            });
         }
     }
 
@@ -161,7 +165,7 @@ impl<'h> Logs<'h> {
             let events = batch.operation.events();
             let reason = format!("G1a: the poll of {events} returned {value} of {key}, {what}");
             Some(WorkloadViolation {
-                anomaly: Some("G1a"),
+                name: ViolationName::Anomaly("G1a"),
                 reason,
                 shown: sent.into_iter().chain([batch.operation]).collect(),
             })
@@ -175,7 +179,7 @@ impl<'h> Logs<'h> {
             log.iter().find_map(|(&offset, &(value, by))| {
                 let (other, first) = places.insert(value.to_string(), (offset, by))?;
                 let reason = format!("duplicate: {value} is in {key} at the offsets {other} and {offset}");
-                Some(WorkloadViolation { anomaly: Some("duplicate"), reason, shown: vec![first, by] })
+                Some(WorkloadViolation { name: ViolationName::Anomaly("duplicate"), reason, shown: vec![first, by] })
             })
         })
     }

@@ -5,6 +5,7 @@ use rustc_hash::FxHashMap;
 
 use super::super::WorkloadViolation;
 use super::log::{Logs, Message};
+use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Outcome, Process};
 
 /// Finds a message that was never polled, though a later one was.
@@ -21,7 +22,7 @@ pub(super) fn lost<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>> {
             sent.events(),
             behind.events()
         );
-        Some(WorkloadViolation { anomaly: Some("lost-write"), reason, shown: vec![*sent, behind] })
+        Some(WorkloadViolation { name: ViolationName::Anomaly("lost-write"), reason, shown: vec![*sent, behind] })
     })
 }
 
@@ -38,7 +39,11 @@ pub(super) fn precommitted<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>>
         let key = &message.key;
         let reason =
             format!("precommitted-read: the transaction of {events} sent {value} to {key} and polled it itself");
-        Some(WorkloadViolation { anomaly: Some("precommitted-read"), reason, shown: vec![batch.operation] })
+        Some(WorkloadViolation {
+            name: ViolationName::Anomaly("precommitted-read"),
+            reason,
+            shown: vec![batch.operation],
+        })
     })
 }
 
@@ -91,7 +96,11 @@ pub(super) fn polls<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>> {
                     message.value,
                     operation.events()
                 );
-                return Some(WorkloadViolation { anomaly: Some(anomaly), reason, shown: vec![first, operation] });
+                return Some(WorkloadViolation {
+                    name: ViolationName::Anomaly(anomaly),
+                    reason,
+                    shown: vec![first, operation],
+                });
             }
         }
     }
@@ -127,7 +136,7 @@ pub(super) fn sends<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>> {
             earlier.operation.events()
         );
         WorkloadViolation {
-            anomaly: Some("nonmonotonic-send"),
+            name: ViolationName::Anomaly("nonmonotonic-send"),
             reason,
             shown: vec![earlier.operation, later.operation],
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::diagnosis::Violation;
+use crate::diagnosis::Diagnosis;
 use crate::history::Operation;
 use crate::recipes::outcome::{RecipeResult, named};
 use crate::verdict::Witness;
@@ -86,9 +86,10 @@ impl BrokenGuarantees {
         let broken = self.0.values().map(|Violations { first, count }| format!("{count} × {}", first.reason));
         let notes = [format!("{events} events")].into_iter().chain(broken).collect();
 
-        let mut all = self.0.into_iter().map(|(guarantee, violations)| (guarantee.anomaly(), violations.first));
-        let (anomaly, violation) = all.next().unzip();
-        let further = all.map(|(anomaly, witness)| Violation { anomaly: anomaly.to_owned(), witness });
-        RecipeResult { checked: events, violation, anomaly, further: Some(further.collect()), notes }
+        let diagnose = |(guarantee, violations): (WatchGuarantee, Violations)| {
+            Diagnosis::invalid(Some(guarantee.anomaly()), violations.first)
+        };
+        let violation = (!self.0.is_empty()).then(|| Diagnosis::of_all(self.0.into_iter().map(diagnose)));
+        RecipeResult { checked: events, violation, notes }
     }
 }
