@@ -29,7 +29,7 @@ impl FaultSpan {
     }
 
     /// Returns the state of its nodes, if that has a word.
-    fn state(&self, tense: Tense) -> Option<&'static str> {
+    fn state(&self, tense: Tense) -> Option<&str> {
         let targets = self.targets().len();
         let linked = self.receipt.as_ref().map_or(0, |receipt| receipt.lost_peers().len());
 
@@ -41,6 +41,11 @@ impl FaultSpan {
             "kill" => "killed",
             "power" => "without power",
             "pause" => "paused",
+            "stop" => "shut down",
+            "restart" => "restarted",
+            "wipe" => "wiped",
+            // Its description ends with the state, as in `client holder paused`.
+            "client" => self.drawn.rsplit(' ').next()?,
             _ => return None,
         })
     }

@@ -5,7 +5,7 @@ use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::verdict::Witness;
 use serde_json::Value;
 
-/// Returns the name of the anomaly that a check has found, if it is one of registers or locks that has a name.
+/// Returns the name of the anomaly that a check has found, if it is one of registers, locks or queues that has a name.
 pub(super) fn name(check: &str, witness: &Witness, history: &PairedHistory<'_>) -> Option<&'static str> {
     let model = check.strip_prefix("linearizable ")?;
     let is_shown = |call: &&Operation<'_>| witness.events.iter().any(|event| event.index == call.invoke.index);
@@ -14,10 +14,41 @@ pub(super) fn name(check: &str, witness: &Witness, history: &PairedHistory<'_>) 
     let calls: Vec<_> = history.operations().iter().filter(|call| call.invoke.key == *key).collect();
     let shown: Vec<_> = calls.iter().copied().filter(is_shown).filter_map(Success::of).collect();
 
-    if model == "mutex" {
-        return (shown.iter().filter(|call| call.end.f == "acquire").count() > 1).then_some("two holders");
+    match model {
+        "mutex" => (shown.iter().filter(|call| call.end.f == "acquire").count() > 1).then_some("two holders"),
+        "fenced-mutex" => of_fenced_mutex(&shown),
+        "queue" => of_queue(&shown, &calls),
+        _ if model.ends_with("register") => of_register(&shown, &calls),
+        _ => None,
     }
-    model.ends_with("register").then(|| of_register(&shown, &calls))?
+}
+
+fn of_fenced_mutex(shown: &[Success<'_>]) -> Option<&'static str> {
+    let last = shown.iter().max_by_key(|call| call.start)?;
+    let token = last.end.value.as_i64()?;
+    let mut granted = shown.iter().filter(|call| call.end.f == "acquire" && call.start != last.start);
+
+    match last.end.f.as_str() {
+        "acquire" => granted.any(|call| call.end.value.as_i64() >= Some(token)).then_some("token that did not grow"),
+        _ => granted.any(|call| call.end.value.as_i64() > Some(token)).then_some("use of an outdated token"),
+    }
+}
+
+/// Names the anomaly of the last dequeue that is `shown`. `calls` are all operations on its queue.
+fn of_queue(shown: &[Success<'_>], calls: &[&Operation<'_>]) -> Option<&'static str> {
+    let dequeues = shown.iter().filter(|call| call.end.f == "dequeue");
+    let element = &dequeues.clone().max_by_key(|call| call.start)?.end.value;
+
+    let adds_it = |call: &&&Operation<'_>| call.f() == "enqueue" && call.invoke.value == *element;
+    let added = calls.iter().filter(adds_it).filter(|call| call.outcome() != Outcome::Fail).count();
+    let taken = dequeues.filter(|call| call.end.value == *element).count();
+
+    Some(match added {
+        _ if element.is_null() => "missed element",
+        0 => "phantom element",
+        _ if taken > added => "duplicate element",
+        _ => "element out of turn",
+    })
 }
 
 /// An operation that has succeeded.
@@ -97,13 +128,17 @@ mod tests {
 
     /// Checks operations that follow each other, each given as `f`, value and node.
     fn anomaly(operations: &[[&str; 3]]) -> Option<String> {
+        anomaly_in(Named::CasRegister, operations)
+    }
+
+    fn anomaly_in(model: Named, operations: &[[&str; 3]]) -> Option<String> {
         let mut file = "process,type,f,value,node\n".to_owned();
         for [f, value, node] in operations {
-            let argument = if *f == "read" { "" } else { value };
+            let argument = if ["read", "dequeue", "acquire"].contains(f) { "" } else { value };
             file += &format!("0,invoke,{f},\"{argument}\",{node}\n0,ok,{f},\"{value}\",{node}\n");
         }
 
-        let check = Check::linearizable_as(Named::CasRegister, Limits::default());
+        let check = Check::linearizable_as(model, Limits::default());
         check_all(vec![check], &csv::read(file.as_bytes()).0).remove(0).detail
     }
 
@@ -129,6 +164,24 @@ mod tests {
     fn an_update_of_an_old_value_shows_a_lost_write() {
         let found = anomaly(&[["write", "1", "n1"], ["write", "2", "n1"], ["cas", "[1,3]", "n2"]]);
         assert_eq!(found.as_deref(), Some("lost write"));
+    }
+
+    #[test]
+    fn anomalies_of_a_queue_are_told_apart() {
+        for (second, expected) in
+            [("1", "duplicate element"), ("7", "phantom element"), ("3", "element out of turn"), ("", "missed element")]
+        {
+            let added = ["1", "2", "3"].map(|element| ["enqueue", element, "n1"]);
+            let taken = ["1", second].map(|element| ["dequeue", element, "n1"]);
+            assert_eq!(anomaly_in(Named::Queue, &[&added[..], &taken].concat()).as_deref(), Some(expected));
+        }
+    }
+
+    #[test]
+    fn anomalies_of_a_fenced_lock_are_told_apart() {
+        let after = |f| anomaly_in(Named::FencedMutex, &[["acquire", "1", "n1"], ["acquire", "2", "n1"], [f, "1", "n1"]]);
+        assert_eq!(after("acquire").as_deref(), Some("token that did not grow"));
+        assert_eq!(after("prove").as_deref(), Some("use of an outdated token"));
     }
 
     #[test]
