@@ -4,6 +4,11 @@
 set -uo pipefail
 status=0
 
+if [[ -z $SUITE && -z $EXPLORE && $MERGE != true ]]; then
+  echo "there is nothing to run: set the input suite, explore or merge" >&2
+  exit 254
+fi
+
 as_root=()
 ((EUID == 0)) || as_root=(sudo --preserve-env env "PATH=$PATH")
 

@@ -85,7 +85,12 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
 
 /// Writes a new file, if the arguments describe a system.
 fn write(args: &InitArgs, file: &Path) -> Result<(), Failure> {
-    let name = file.file_stem().unwrap_or_default().to_string_lossy();
+    let stem = file.file_stem().unwrap_or_default().to_string_lossy();
+    let name = stem.replace(|c: char| !c.is_ascii_alphanumeric() && !"_.".contains(c), "-");
+    if !file.with_file_name(".").is_dir() {
+        return Err(Failure::BadArguments(format!("the folder of {} does not exist", file.display())));
+    }
+
     let mut template = match args.command.as_slice() {
         [] => SystemTemplate::stand_in(&name),
         command => SystemTemplate::of_command(&name, command, &file.with_file_name(".")),
@@ -122,6 +127,11 @@ fn try_out(system: &System, store: &Path) -> Result<Results, Failure> {
 fn advice_on_start(system: &System, error: &str) -> String {
     let error = error.trim_start_matches("`grudge test` failed: ");
     let mut advice = format!("The system does not start: {error}");
+
+    if ["No such file", "not found", "No module named", "Cannot find"].iter().any(|words| error.contains(words)) {
+        advice += "\nA node starts in a folder of its own. Begin the paths of your files with {here}, which is the \
+                   folder of the system's file, or let a script change to it first.";
+    }
 
     if error.contains("was not ready") {
         let port = system.client_port;

@@ -58,15 +58,15 @@ pub(super) struct SuiteOutput {
 
 pub(super) fn run(args: &MergeArgs) -> Result<Exit, Failure> {
     let mut shards = merge::find(&args.shards)?;
-    shards.retain(|(_, report)| report.shard.is_some() && args.seed.is_none_or(|seed| seed == report.seed));
+    shards.retain(|(_, report)| args.seed.is_none_or(|seed| seed == report.seed));
     shards.retain(|(_, report)| args.suite.as_ref().is_none_or(|suite| *suite == report.suite));
 
-    let reports = merge::each_suite(shards);
-    if reports.is_empty() {
+    if shards.iter().all(|(_, report)| report.shard.is_none()) {
         let sentence = "no finished shard of that night was found: name the --store of `grudge suite --shard`";
         return Err(Failure::BadArguments(sentence.to_owned()));
     }
 
+    let reports = merge::each_suite(shards);
     if args.output.json && reports.len() > 1 {
         let names: Vec<&str> = reports.iter().map(|report| report.suite.as_str()).collect();
         let sentence = format!("--json prints one report, and there are {}: choose with --suite", listed(&names));
@@ -101,7 +101,7 @@ impl SuiteOutput {
         if reports.is_empty() {
             tracing::warn!("{} has no earlier night of `{suite}`, so nothing is compared", path.display());
         }
-        Ok(merge::newest_night(reports))
+        Ok(merge::night_to_compare(reports))
     }
 
     /// Writes and prints a report.

@@ -28,11 +28,15 @@ impl RecordedSystemArgs {
         let SystemRef::Described(system) = &mut spec.system else { return Ok(()) };
 
         // The recorded checkout may still exist, with other code than the one in which the user works.
-        if system.move_to_checkout(run.path())
-            && let Some(source) = &system.source
-        {
-            let sentence = format!("using the programs beside {}\n", source.path().display());
-            terminal::print_status(&terminal::escaped(&sentence));
+        let has_moved = system.move_to_checkout(run.path());
+        if let Some(file) = system.source.as_ref().map(|source| source.path()).filter(|file| file.exists()) {
+            let is_elsewhere = std::env::current_dir().is_ok_and(|current| !file.starts_with(current));
+            let remark = if is_elsewhere { ", which is outside this folder; --system names another file" } else { "" };
+
+            if has_moved || is_elsewhere {
+                let sentence = format!("using the programs beside {}{remark}\n", file.display());
+                terminal::print_status(&terminal::escaped(&sentence));
+            }
         }
 
         match system.lost_source() {

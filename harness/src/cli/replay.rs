@@ -54,6 +54,11 @@ pub(super) fn run(args: &ReplayArgs) -> Result<Exit, Failure> {
     let folder = RunFolder::open(&args.run).map_err(|error| Failure::BadArguments(format!("{error:#}")))?;
     let mut recorded = StoredRun::read(&folder)?;
 
+    if args.bisect && !recorded.signature.is_invalid() {
+        let (run, verdict) = (folder.path().display(), &recorded.signature);
+        return Err(Failure::BadArguments(format!("--bisect needs a run that is invalid, and {run} is {verdict}")));
+    }
+
     let replayed = args.system.apply(&mut recorded.spec, &folder).and_then(|()| replay(args, &recorded));
     let replayed = match replayed {
         // A commit in which the system does not even start cannot be judged.
@@ -102,7 +107,9 @@ fn exit(replayed: &ReplaySummary, is_bisecting: bool) -> Exit {
 fn summary(replayed: &ReplaySummary) -> String {
     let mut text = String::new();
     for (number, one) in replayed.tries.iter().enumerate() {
-        let _ = writeln!(text, "try {}: {}", number + 1, one.ended);
+        let is_other = !one.came_back && one.ended == replayed.recorded;
+        let remark = if is_other { ", but with another anomaly or crash" } else { "" };
+        let _ = writeln!(text, "try {}: {}{remark}", number + 1, one.ended);
         if let Some(line) = one.verdict.reason().map(first_line) {
             let _ = writeln!(text, "  {line}");
         }

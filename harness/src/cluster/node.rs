@@ -36,4 +36,7 @@ pub struct Crash {
     pub after: Option<String>,
     /// The last lines of its log.
     pub log: Vec<String>,
+    /// What it has logged about the reason.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_words: Option<super::LastWords>,
 }

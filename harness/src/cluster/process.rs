@@ -22,7 +22,7 @@ use super::exit::{Excuses, ExitCause, Killers};
 use super::launch::{DiskContent, Launcher};
 use super::node::{Crash, Node};
 use super::start::{NodeStart, Program, ReleaseAge};
-use super::tail::last_lines;
+use super::tail::{last_lines, last_words};
 use crate::linux::container::{self, Container, Ended, Machine, OwnKills, Started, describe_exit};
 use crate::linux::disk::Disk;
 use crate::system::SecretMask;
@@ -369,6 +369,7 @@ impl Incarnation {
         let commands = [[line.as_slice(), &next.arguments].concat(), beside.clone()];
         let commands = commands.into_iter().filter(|line| !line.is_empty()).collect();
 
+        let log_start = log.metadata().map_or(0, |file| file.len());
         let started = launcher.launch(&launcher.on_machine(commands, next.content), next.release, None)?;
         let container = started.container;
         let killed = Arc::new(AtomicBool::new(false));
@@ -378,6 +379,7 @@ impl Incarnation {
         let supervisor = Supervisor {
             node: node.name.clone(),
             log: log.clone(),
+            log_start,
             mask: mask.clone(),
             crashes: Arc::clone(crashes),
             killed: Arc::clone(&killed),
@@ -403,6 +405,8 @@ impl Incarnation {
 struct Supervisor {
     node: String,
     log: PathBuf,
+    /// The length of the log before this incarnation.
+    log_start: u64,
     mask: SecretMask,
     crashes: Crashes,
     killed: Arc<AtomicBool>,
@@ -444,6 +448,7 @@ impl Supervisor {
             killed: false,
             after: None,
             log: last_lines(&self.log, &self.mask),
+            last_words: last_words(&self.log, self.log_start, &self.mask),
         }
     }
 

@@ -45,11 +45,12 @@ pub(crate) async fn record(
     start: Instant,
     live: watch::Sender<LiveState>,
 ) -> Result<Infallible> {
-    let mut file = LaneWriter::create(path)?;
     let names = observer.names();
 
+    let logs = observer.logs.iter().cloned().map(Tail::at_its_end).collect();
+    let mut lanes = Lanes { file: LaneWriter::create(path)?, logs, observer, start };
+
     // Events are read from their beginning, since they have the roles that the nodes took before the run.
-    let mut logs: Vec<_> = observer.logs.iter().cloned().map(Tail::at_its_end).collect();
     let mut event_files: Vec<_> = observer.events.iter().cloned().map(Tail::from_its_start).collect();
 
     let mut ticks = interval(READ_INTERVAL);
@@ -65,9 +66,7 @@ pub(crate) async fn record(
 
                 let now = start.elapsed();
                 new.extend(event_files.iter_mut().zip(&names).flat_map(|(tail, node)| replica_events(tail, now, node)));
-                for (tail, node) in logs.iter_mut().zip(&names) {
-                    new.extend(log_lines(&observer.mask.apply(&tail.new_lines()), now, node));
-                }
+                new.extend(lanes.new_log_lines());
             }
 
             Some(roles) = answers.next() => {
@@ -84,7 +83,33 @@ pub(crate) async fn record(
             });
         }
 
-        file.append(new)?;
+        lanes.file.append(new)?;
+    }
+}
+
+/// The file of the lanes, and the logs that are copied to it.
+struct Lanes<'o> {
+    file: LaneWriter,
+    logs: Vec<Tail>,
+    observer: &'o NodeObserver,
+    start: Instant,
+}
+
+impl Lanes<'_> {
+    fn new_log_lines(&mut self) -> Vec<LaneEvent> {
+        let (now, mask) = (self.start.elapsed(), &self.observer.mask);
+        let logs = self.logs.iter_mut().zip(self.observer.names());
+        logs.flat_map(|(tail, node)| log_lines(&mask.apply(&tail.new_lines()), now, &node)).collect()
+    }
+}
+
+/// A crash ends the run at once, and its lines are the most telling of all.
+impl Drop for Lanes<'_> {
+    fn drop(&mut self) {
+        let lines = self.new_log_lines();
+        if let Err(error) = self.file.append(lines) {
+            tracing::warn!("{error:#}");
+        }
     }
 }
 

@@ -5,6 +5,8 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use super::LastWords;
+use crate::console::names::shortened;
 use crate::system::SecretMask;
 
 /// The most bytes that are read at once.
@@ -91,6 +93,8 @@ pub(super) fn complete_last_line(log: &Path) -> io::Result<()> {
 const LOG_TAIL_BYTES: u64 = 16 * 1024;
 /// Number of lines that are shown.
 const LOG_LINES: usize = 12;
+/// The number of characters to which the last words of a process are shortened.
+const MAX_LINE_CHARS: usize = 500;
 
 /// Returns at most so many bytes from the end of a file, as text.
 pub(super) fn end_of(mut file: File, limit: u64) -> io::Result<String> {
@@ -107,6 +111,14 @@ pub(crate) fn last_lines(log: &Path, mask: &SecretMask) -> Vec<String> {
     let text = File::open(log).and_then(|file| end_of(file, LOG_TAIL_BYTES)).unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();
     lines[lines.len().saturating_sub(LOG_LINES)..].iter().map(|line| mask.apply(line)).collect()
+}
+
+/// Returns what a process has said about its crash, without secrets. Its part of the log begins at byte `start`.
+pub(super) fn last_words(log: &Path, start: u64, mask: &SecretMask) -> Option<LastWords> {
+    let file = File::open(log).ok()?;
+    let written = file.metadata().ok()?.len().saturating_sub(start);
+    let words = LastWords::find(&end_of(file, written.min(MAX_READ_BYTES)).ok()?)?;
+    Some(LastWords { line: shortened(&mask.apply(&words.line), MAX_LINE_CHARS), ..words })
 }
 
 #[cfg(test)]

@@ -80,7 +80,7 @@ impl Watcher {
         // The node stays down by the harness's failure, which must not be held against the system.
         if let Err(error) = state.restart(&[self.node]).await {
             let after = Some(format!("a fault had ended, and grudge could not start it again ({error})"));
-            let crash = Crash { node, status, signal: None, killed: false, after, log: Vec::new() };
+            let crash = Crash { node, status, signal: None, killed: false, after, log: Vec::new(), last_words: None };
             state.crashes.lock().expect("the mutex is not poisoned").push(crash);
         }
     }

@@ -10,10 +10,22 @@ use super::{CheckRecord, FailureClass, FaultSpan, Results, triage};
 use crate::console::names::{capitalized, counted, shortened};
 use crate::console::text::plain;
 
+/// What precedes the last words of a node in the reason of its crash.
+pub(crate) const LOGGED: &str = "; it logged: ";
+/// Operations that only change an object, so that their answer cannot be wrong.
+const UPDATES: [&str; 3] = ["write", "add", "enqueue"];
 /// A longer reason is shortened in the sentence.
 const MAX_REASON_CHARS: usize = 200;
 /// The most faults that the sentence names.
 const MAX_FAULTS: usize = 3;
+
+/// The parts of the reason of a crash.
+pub(super) struct CrashReason<'r> {
+    pub(super) node: &'r str,
+    pub(super) status: &'r str,
+    /// The line in which the node has said why.
+    pub(super) logged: Option<&'r str>,
+}
 
 impl Results {
     /// Returns the counterexample that decides the verdict.
@@ -24,7 +36,7 @@ impl Results {
         }
     }
 
-    /// Returns the event that completes its counterexample: the last answer, or else the last event.
+    /// Returns the event that shows its violation: the wrong answer, or else the last event of the counterexample.
     pub(super) fn last_event(&self) -> Option<&Event> {
         let events = &self.witness()?.events;
         let is_liveness = self.triage.as_ref().is_some_and(|triage| triage.class == FailureClass::Liveness);
@@ -32,8 +44,23 @@ impl Results {
         // What went wrong with a system that does not recover is its first refusal, not its last.
         match is_liveness {
             true => events.iter().find(|event| event.error.is_some()),
-            false => events.iter().rfind(|event| event.kind == Kind::Ok).or(events.last()),
+            false => wrong_answer(events).or(events.last()),
         }
+    }
+
+    /// Returns the crash that decides the verdict, if one does.
+    pub(super) fn crash(&self) -> Option<CrashReason<'_>> {
+        triage::decisive(&self.judgements).filter(|record| record.checker == "processes")?;
+        let line = first_line(&self.witness()?.reason);
+        let (node, rest) = line.split_once(' ')?;
+        let status = rest.split("; ").next()?.split_once(": ")?.1;
+        Some(CrashReason { node, status, logged: line.split_once(LOGGED).map(|(_, logged)| logged) })
+    }
+
+    /// Returns true if a node has crashed while this fault seemed to keep it down, which means at its restart.
+    pub(super) fn has_crashed_at_restart(&self, span: &FaultSpan) -> bool {
+        let has_hit_it = self.crash().is_some_and(|crash| span.targets().iter().any(|target| target == crash.node));
+        has_hit_it && (span.is_crash() || span.kind == "stop")
     }
 
     /// Returns the second of the run at which its violation showed.
@@ -53,6 +80,12 @@ impl Results {
             );
         };
 
+        if let Some(CrashReason { node, status, logged }) = self.crash() {
+            let words = logged.map(|line| from_first_word(line).trim_end_matches('.'));
+            let words = words.map(|words| format!(": {}", shortened(words, MAX_REASON_CHARS))).unwrap_or_default();
+            return plain(&format!("Crash of {node} ({status}){}{words}.", self.circumstances()));
+        }
+
         let line = first_line(record.verdict.reason().unwrap_or_default());
         let reason = shortened(line.trim_end_matches([':', '.']), MAX_REASON_CHARS);
         let clause = reason.split("; ").next().unwrap_or_default();
@@ -61,13 +94,6 @@ impl Results {
             (Verdict::Unknown { .. }, _) => format!("The check `{}` has no verdict: {clause}", record.checker),
             _ if record.checker == "liveness" => format!("No recovery: {reason}"),
             (_, Some(event)) => format!("{}{}", anomaly_at(record, event), self.circumstances()),
-            _ if record.checker == "processes" => {
-                let node = clause.split(' ').next().unwrap_or_default();
-                let status = clause.split_once(": ").map_or("", |(_, status)| status);
-                let logged = record.detail.as_ref().filter(|detail| !status.contains(*detail));
-                let logged = logged.map(|line| format!(": {line}")).unwrap_or_default();
-                format!("Crash of {node} ({status}){}{logged}", self.circumstances())
-            }
             _ if record.checker == "logs" => format!("Fatal log line: {reason}"),
             _ => format!("Violation of `{}`{}: {reason}", record.checker, self.circumstances()),
         };
@@ -89,7 +115,7 @@ impl Results {
 
         // Faults that are in force come first, then those of the node that has answered, then the latest.
         let node = self.last_event().and_then(|event| event.node.as_ref());
-        let is_in_force = |span: &&FaultSpan| span.overlaps(moment, moment);
+        let is_in_force = |span: &&FaultSpan| span.overlaps(moment, moment) && !self.has_crashed_at_restart(span);
         let mut faults: Vec<_> = begun.filter(|span| span.overlaps(since, moment)).rev().collect();
         faults.sort_by_key(|span| (!is_in_force(span), !node.is_some_and(|node| span.targets().contains(node))));
         faults.truncate(MAX_FAULTS);
@@ -104,6 +130,14 @@ impl Results {
         let clauses = clause("after", &ended, Tense::Afterwards) + &clause("while", &in_force, Tense::During);
         if clauses.is_empty() { ", while no fault was in force".to_owned() } else { clauses }
     }
+}
+
+/// Returns the answer to the observation that began last. It contradicts what had completed by then, while an
+/// operation that began earlier may well end later.
+fn wrong_answer(events: &[Event]) -> Option<&Event> {
+    let beginning = |at: usize| events[..at].iter().rposition(|earlier| earlier.process == events[at].process);
+    let answers = (0..events.len()).filter(|at| events[*at].kind == Kind::Ok);
+    answers.max_by_key(|at| (!UPDATES.contains(&events[*at].f.as_str()), beginning(*at))).map(|at| &events[at])
 }
 
 /// Names an anomaly, with the key, the node and the time of the event that shows it.
@@ -130,8 +164,38 @@ fn anomaly_name(record: &CheckRecord) -> String {
     }
 }
 
+/// Removes the date and the process number with which a log line begins.
+fn from_first_word(line: &str) -> &str {
+    match line.split_once(' ') {
+        Some((first, rest)) if first.trim_start_matches('[').starts_with(|c: char| c.is_ascii_digit()) => {
+            from_first_word(rest.trim_start())
+        }
+        _ => line,
+    }
+}
+
 /// Returns the first line of a reason, without a last clause that only announces the next lines.
 pub(crate) fn first_line(reason: &str) -> &str {
     let line = reason.lines().next().unwrap_or_default();
     line.rsplit_once("; ").filter(|_| line.ends_with(':')).map_or(line, |(rest, _)| rest)
+}
+
+#[cfg(test)]
+mod tests {
+    use grudge_checkers::history::csv;
+
+    use super::*;
+
+    #[test]
+    fn the_wrong_answer_need_not_be_the_last() {
+        let file = "process,type,f,value,node\n1,invoke,cas,\"[1,2]\",n2\n5,invoke,read,,n3\n5,ok,read,2,n3\n\
+                    0,invoke,read,,n1\n0,ok,read,1,n1\n1,ok,cas,\"[1,2]\",n2\n";
+        let events = csv::read(file.as_bytes()).0.events;
+        assert_eq!(wrong_answer(&events).and_then(|event| event.node.as_deref()), Some("n1"));
+    }
+
+    #[test]
+    fn a_quoted_line_begins_after_its_date() {
+        assert_eq!(from_first_word("[7] 2026/12/28 01:02:03.4 [FTL] gap at 17"), "[FTL] gap at 17");
+    }
 }

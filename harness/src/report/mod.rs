@@ -33,11 +33,11 @@ mod triage;
 
 pub use environment::Environment;
 pub(crate) use environment::version;
-pub(crate) use headline::first_line;
+pub(crate) use headline::{LOGGED, first_line};
 pub use receipt::RecordedReceipt;
 pub use summary::{Counts, FaultSpan, Latency, Operations};
 pub use triage::Triage;
-pub(crate) use triage::first_words;
+pub(crate) use triage::{defect_name, first_words};
 
 /// The results of one run, as `results.json` holds them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

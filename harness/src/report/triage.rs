@@ -85,6 +85,19 @@ pub(super) fn anomaly(record: &CheckRecord) -> Option<String> {
     Some(record.anomaly.clone().unwrap_or_else(|| legacy::anomaly(witness)))
 }
 
+/// Returns the name by which a failure of one check is told from other failures of it, if it has one.
+pub(crate) fn defect_name(record: &CheckRecord) -> Option<String> {
+    // Which invariant of the replicas breaks first, and which error persists, differs between runs with one defect.
+    if ["replicas", "liveness"].contains(&record.checker.as_str()) {
+        return None;
+    }
+
+    // A read that misses a write is stale or shows a loss, depending only on what the later reads see.
+    let name = record.detail.as_ref().or(record.anomaly.as_ref()).filter(|name| !is_unnamed(name))?;
+    let misses_write = ["stale", "lost", "stale read", "lost write"].contains(&name.as_str());
+    Some(if misses_write { "missed write" } else { name }.to_owned())
+}
+
 /// Returns true for what stands in the place of a name: ``at `read` ``.
 pub(super) fn is_unnamed(anomaly: &str) -> bool {
     anomaly.starts_with("at `") || anomaly == "contradiction"

@@ -46,13 +46,18 @@ impl System {
     /// Returns true if a line of a node's log shows a defect.
     pub(crate) fn is_fatal(&self, line: &str) -> bool {
         let matches = |patterns: &[LinePattern]| patterns.iter().any(|pattern| pattern.is_match(line));
-        (is_panic(line) || is_sanitizer_report(line) || matches(&self.fatal_lines)) && !matches(&self.harmless_lines)
+        (is_runtime_report(line) || matches(&self.fatal_lines)) && !matches(&self.harmless_lines)
     }
 }
 
 /// Returns true for the report of a sanitizer, unless that has only run out of memory. No fault excuses such a defect.
 pub(crate) fn shows_undefined_behaviour(line: &str) -> bool {
     is_sanitizer_report(line) && !line.contains("out of memory")
+}
+
+/// Returns true for the first line of a panic, or of the report of a sanitizer.
+pub(crate) fn is_runtime_report(line: &str) -> bool {
+    is_panic(line) || is_sanitizer_report(line)
 }
 
 fn is_panic(line: &str) -> bool {

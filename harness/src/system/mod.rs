@@ -71,7 +71,7 @@ pub use action::{NodeCall, NodeRequest, SystemAction};
 pub use client_binding::LeaderDiscovery;
 pub use error::SystemError;
 pub use fatal_lines::LinePattern;
-pub(crate) use fatal_lines::shows_undefined_behaviour;
+pub(crate) use fatal_lines::{is_runtime_report, shows_undefined_behaviour};
 pub(crate) use like::Origin;
 pub(crate) use load::read;
 pub use need::Need;

@@ -53,11 +53,20 @@ impl System {
     pub(crate) fn move_to_checkout(&mut self, near: &Path) -> bool {
         let Some(SourceFile { root, file }) = self.source.clone() else { return false };
         let starts = [std::env::current_dir(), near.canonicalize()];
-        let mut folders = starts.iter().flatten().flat_map(|start| start.ancestors());
+        let folders = starts.iter().flatten().flat_map(|start| start.ancestors());
+
+        // The run may have been made in a subfolder of its checkout, which any end of the recorded path may name.
+        let parts: Vec<_> = Path::new(&root).iter().skip(1).collect();
+        let ends: Vec<PathBuf> = (0..parts.len()).rev().map(|from| parts[from..].iter().collect()).collect();
+        let below = |folder: &Path| ends.iter().map(|end| folder.join(end)).collect::<Vec<_>>();
+        let mut candidates = folders.flat_map(|folder| {
+            let others = below(folder).into_iter().filter(|other| other != Path::new(&root));
+            [folder.to_owned()].into_iter().chain(others)
+        });
 
         let describes_it = |text: String| text.contains(&self.name);
-        let found = folders.find(|folder| std::fs::read_to_string(folder.join(&file)).is_ok_and(describes_it));
-        let moved = found.filter(|found| *found != Path::new(&root)).and_then(|found| self.below(&root, found));
+        let found = candidates.find(|folder| std::fs::read_to_string(folder.join(&file)).is_ok_and(describes_it));
+        let moved = found.filter(|found| found != Path::new(&root)).and_then(|found| self.below(&root, &found));
         moved.map(|moved| *self = moved).is_some()
     }
 
@@ -158,6 +167,18 @@ mod tests {
         fs::create_dir(laptop.join("store")).expect("a temporary folder");
 
         assert!(recorded.move_to_checkout(&laptop.join("store")));
+        assert_eq!(recorded, expected);
+    }
+
+    #[test]
+    fn a_system_of_a_subfolder_moves_to_that_subfolder_of_another_checkout() {
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        let [mut recorded, expected] = ["ci", "laptop"].map(|name| {
+            fs::create_dir(folder.path().join(name)).expect("a temporary folder");
+            checkout(&folder.path().join(name).join("chaos"))
+        });
+
+        assert!(recorded.move_to_checkout(&folder.path().join("laptop")));
         assert_eq!(recorded, expected);
     }
 

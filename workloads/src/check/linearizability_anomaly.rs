@@ -179,7 +179,8 @@ mod tests {
 
     #[test]
     fn anomalies_of_a_fenced_lock_are_told_apart() {
-        let after = |f| anomaly_in(Named::FencedMutex, &[["acquire", "1", "n1"], ["acquire", "2", "n1"], [f, "1", "n1"]]);
+        let after =
+            |f| anomaly_in(Named::FencedMutex, &[["acquire", "1", "n1"], ["acquire", "2", "n1"], [f, "1", "n1"]]);
         assert_eq!(after("acquire").as_deref(), Some("token that did not grow"));
         assert_eq!(after("prove").as_deref(), Some("use of an outdated token"));
     }

@@ -13,6 +13,7 @@ use grudge_checkers::verdict::Verdict;
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 
+use crate::campaign::shrink::FailureKind;
 use crate::campaign::trials::{self, Budget};
 use crate::console::exit::Failure;
 use crate::fault::BackendKind;
@@ -50,6 +51,7 @@ pub struct StoredRun {
 pub struct VerdictSignature {
     verdict: &'static str,
     checkers: BTreeSet<String>,
+    violations: FailureKind,
 }
 
 /// A test that repeats the faults of a recorded run.
@@ -207,14 +209,23 @@ impl VerdictSignature {
     pub fn of(judgements: &[CheckRecord]) -> VerdictSignature {
         let verdict = overall(judgements).name();
         let same = judgements.iter().filter(|judged| !judged.finding && judged.verdict.name() == verdict);
-        VerdictSignature { verdict, checkers: same.map(|judged| judged.checker.clone()).collect() }
+        let checkers = same.map(|judged| judged.checker.clone()).collect();
+        VerdictSignature { verdict, checkers, violations: FailureKind::of(judgements) }
+    }
+
+    /// Returns true if a check has found a violation.
+    pub(crate) fn is_invalid(&self) -> bool {
+        !self.violations.is_valid()
     }
 
     /// Returns whether these check results have the same verdict and, unless it is `valid`, share a check that led to
-    /// it.
+    /// it. That check must have found the same anomaly or crash.
     #[must_use]
     pub fn reproduced_by(&self, judgements: &[CheckRecord]) -> bool {
         let other = VerdictSignature::of(judgements);
+        if self.is_invalid() {
+            return self.violations.overlaps(&other.violations);
+        }
         self.verdict == other.verdict && (self.verdict == "valid" || !self.checkers.is_disjoint(&other.checkers))
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! # Guarantee
 //!
-//! The result fails as the original did: the checks that failed before fail again (their names count, not their
-//! explanations). It is not the smallest possible test, but no single simplification known here makes it smaller,
+//! The result fails as the original did: the checks that failed before fail again, with the same anomaly or crash.
+//! It is not the smallest possible test, but no single simplification known here makes it smaller,
 //! unless the time limit was reached first.
 //!
 //! # Method
@@ -20,6 +20,7 @@
 //! A test is never made larger temporarily in order to become smaller later.
 
 mod failed_run;
+mod failure_kind;
 mod file;
 pub(crate) mod passes;
 mod processes;
@@ -27,20 +28,18 @@ mod simulation;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
 use std::fmt;
 
-use grudge_checkers::verdict::Verdict;
 use jiff::SignedDuration;
 
 use crate::console::exit::Failure;
 use crate::console::interrupt;
 use crate::nemesis::Schedule;
-use crate::report::CheckRecord;
 use crate::spec::TestSpec;
 
 pub(crate) use failed_run::scripted_for_processes;
 pub use failed_run::{FailedRun, scripted};
+pub use failure_kind::FailureKind;
 pub(crate) use file::text_for;
 pub use file::{recorded_failure, text};
 pub use processes::ProcessRunner;
@@ -172,46 +171,5 @@ impl fmt::Display for SearchStats {
             Some(refusal) => write!(f, " (the first: {refusal})"),
             None => Ok(()),
         }
-    }
-}
-
-/// The kind of a failure: the names of the failed checks. Informational checks do not count.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct FailureKind(BTreeSet<String>);
-
-impl FailureKind {
-    /// Returns the kind of failure that these check results show.
-    pub fn of<'a>(judgements: impl IntoIterator<Item = &'a CheckRecord>) -> FailureKind {
-        let broken = |judged: &&CheckRecord| !judged.finding && matches!(judged.verdict, Verdict::Invalid { .. });
-        FailureKind(judgements.into_iter().filter(broken).map(|judged| judged.checker.clone()).collect())
-    }
-
-    /// Returns whether no check failed.
-    #[must_use]
-    pub fn is_valid(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Returns whether all checks that failed here failed in `other`, too.
-    #[must_use]
-    pub fn within(&self, other: &FailureKind) -> bool {
-        self.0.is_subset(&other.0)
-    }
-
-    /// Returns the names of the failed checks, sorted.
-    pub fn names(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(String::as_str)
-    }
-}
-
-impl<S: Into<String>> FromIterator<S> for FailureKind {
-    fn from_iter<I: IntoIterator<Item = S>>(names: I) -> FailureKind {
-        FailureKind(names.into_iter().map(Into::into).collect())
-    }
-}
-
-impl fmt::Display for FailureKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.names().collect::<Vec<_>>().join(", "))
     }
 }

@@ -53,7 +53,7 @@ impl Changes {
 
             let is_known = row.triage.as_ref().is_some_and(|triage| known.contains(&triage.fingerprint));
             let is_mended = |record: &FailureRecord| {
-                record.shows_repair(old.is_some_and(|old| old.seed == row.seed))
+                record.shows_repair(old.is_some_and(|old| follows_change(old, row)))
                     && record.fingerprint.as_ref().is_none_or(|fingerprint| !tonight.contains(fingerprint))
             };
 
@@ -108,6 +108,11 @@ fn fails_alike(old: &TestRow, row: &TestRow) -> bool {
     fails(old) && old.triage.is_none() && old.outcome.name() == row.outcome.name()
 }
 
+/// Returns true if only a change can explain another outcome. Real processes may pass by chance with the same seed.
+fn follows_change(old: &TestRow, row: &TestRow) -> bool {
+    old.seed == row.seed && old.checksum.is_none_or(|old| Some(old) != row.checksum)
+}
+
 fn is_slower(old: &TestRow, row: &TestRow) -> bool {
     old.seconds.is_some_and(|old| row.seconds >= Some((old * SLOWER_FACTOR).max(old + SLOWER_SECONDS)))
 }
@@ -149,6 +154,16 @@ mod tests {
     #[test]
     fn a_regular_failure_is_mended_after_enough_passes() {
         assert_eq!(after_nights("xxxxx..").mended, ["etcd-lock-7"]);
+    }
+
+    #[test]
+    fn a_pass_with_the_same_seed_mends_only_after_a_change() {
+        let failed = [TestRow { checksum: Some(1), ..example().tests.remove(2) }];
+        let mended = |checksum| {
+            let mut now = [TestRow { outcome: TestOutcome::Valid, checksum: Some(checksum), ..failed[0].clone() }];
+            Changes::between(Timestamp::UNIX_EPOCH, &failed, &mut now).mended.len()
+        };
+        assert_eq!((mended(1), mended(2)), (0, 1));
     }
 
     #[test]

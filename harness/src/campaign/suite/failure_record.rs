@@ -8,7 +8,7 @@ use super::row::TestRow;
 /// A defect counts as mended if so many passes in a row are less likely than this while it exists.
 const SIGNIFICANCE: f64 = 0.05;
 /// A failure is forgotten after so many passes in a row.
-const MAX_PASSES: u32 = 30;
+pub(super) const MAX_PASSES: u32 = 30;
 
 /// The nights of a test since it began to fail.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,10 +55,10 @@ impl FailureRecord {
         })
     }
 
-    /// Returns true if the passes since the last failure show that the defect is gone. `is_same_test` tells whether the
-    /// last pass had the seed of the night before.
-    pub(super) fn shows_repair(&self, is_same_test: bool) -> bool {
-        if is_same_test && self.passed == 0 && self.passed_since == 1 {
+    /// Returns true if the passes since the last failure show that the defect is gone. `follows_change` tells whether
+    /// the last pass had the seed of the night before, and other programs or options.
+    pub(super) fn shows_repair(&self, follows_change: bool) -> bool {
+        if follows_change && self.passed == 0 && self.passed_since == 1 {
             return true;
         }
 

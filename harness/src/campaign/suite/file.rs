@@ -213,6 +213,7 @@ impl Suite {
             museum,
             museum_page: file.museum.and_then(|table| table.into_inner().page).and_then(beside),
             name: path.file_stem().unwrap_or_default().to_string_lossy().into_owned(),
+            checksum: crc32fast::hash(text.as_bytes()),
             seed,
             budget: file.budget.map(spec::to_std),
             when_missing: file.when_missing,

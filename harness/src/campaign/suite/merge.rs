@@ -1,14 +1,20 @@
 //! The shards of one night as one report.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use jiff::SignedDuration;
+
+use super::failure_record::{FailureRecord, MAX_PASSES};
 use super::outcome::{TestOutcome, TestStatus};
 use super::report::SuiteReport;
 use super::row::TestRow;
 use super::shard::Shard;
-use crate::console::exit::Failure;
+use crate::console::exit::{Exit, Failure};
 use crate::store;
+
+/// Reports that were started within this time may have been meant as one night.
+const NIGHT: SignedDuration = SignedDuration::from_hours(12);
 
 /// Reports with their folders.
 pub(crate) type Reports = Vec<(PathBuf, SuiteReport)>;
@@ -40,12 +46,27 @@ pub(crate) fn find(paths: &[PathBuf]) -> Result<Reports, Failure> {
     Ok(reports)
 }
 
-/// Merges the newest night of each suite. A suite that was divided in two ways has a report for each.
-pub(crate) fn each_suite(reports: Reports) -> Vec<SuiteReport> {
+/// Merges the newest night of each suite. A suite that was divided in two ways has a report for each, and so have two
+/// files of one name.
+pub(crate) fn each_suite(mut reports: Reports) -> Vec<SuiteReport> {
+    // Of a suite with shards, a report that is no shard is an earlier night, or an earlier result of merging.
+    let divided: BTreeSet<_> = reports.iter().filter_map(|(_, it)| it.shard.map(|_| it.suite.clone())).collect();
+    reports.retain(|(_, report)| report.shard.is_some() || !divided.contains(&report.suite));
+
     let seeds: BTreeMap<_, _> = reports.iter().map(|(_, report)| (report.suite.clone(), report.seed)).collect();
+    let (tonight, others): (Reports, Reports) = reports.into_iter().partition(|(_, it)| seeds[&it.suite] == it.seed);
+
+    // Shards that were given no common seed look like several nights.
+    let start = tonight.iter().map(|(_, report)| report.started).min().unwrap_or_default();
+    for (folder, report) in others.iter().filter(|(_, other)| start.duration_since(other.started) < NIGHT) {
+        if report.exit() != Exit::Valid {
+            let (folder, seed) = (folder.display(), report.seed);
+            tracing::warn!("{folder} has failed tests, and is left out for its other seed; `--seed {seed}` merges it");
+        }
+    }
 
     let mut nights = BTreeMap::<_, Reports>::new();
-    for (folder, report) in reports.into_iter().filter(|(_, report)| seeds[&report.suite] == report.seed) {
+    for (folder, report) in tonight {
         nights.entry(Night::of(&report)).or_default().push((folder, report));
     }
     nights.into_values().filter_map(newest_night).collect()
@@ -57,16 +78,18 @@ struct Night {
     suite: String,
     seed: u64,
     shards: Option<usize>,
+    checksum: Option<u32>,
 }
 
 impl Night {
     fn of(report: &SuiteReport) -> Night {
-        Night { suite: report.suite.clone(), seed: report.seed, shards: report.shard.map(|shard| shard.all().count()) }
+        let shards = report.shard.map(|shard| shard.all().count());
+        Night { suite: report.suite.clone(), seed: report.seed, shards, checksum: report.checksum }
     }
 }
 
 /// Merges the reports of the night to which the newest of these belongs. The folders of its runs are absolute.
-pub(crate) fn newest_night(mut reports: Reports) -> Option<SuiteReport> {
+fn newest_night(mut reports: Reports) -> Option<SuiteReport> {
     let newest = reports.last().map(|(_, report)| report.clone())?;
 
     // A report that is no shard is a whole night.
@@ -96,6 +119,19 @@ pub(crate) fn newest_night(mut reports: Reports) -> Option<SuiteReport> {
     Some(merged)
 }
 
+/// Merges the newest night like [`newest_night`]. A test that it lacks, as after `--only`, keeps the row of its last
+/// failure, if that is recent.
+pub(crate) fn night_to_compare(reports: Reports) -> Option<SuiteReport> {
+    let recent = reports.iter().rev().take(MAX_PASSES as usize);
+    let rows: Vec<TestRow> = recent.flat_map(|(_, report)| report.tests.clone()).collect();
+
+    let mut night = newest_night(reports)?;
+    let mut names: BTreeSet<String> = night.tests.iter().map(|row| row.name.clone()).collect();
+    let latest = rows.into_iter().filter(|row| names.insert(row.name.clone()));
+    night.tests.extend(latest.filter(|row| FailureRecord::of(row).is_some()));
+    Some(night)
+}
+
 /// Returns the last attempt of a test that was run, and each earlier one that has found an unexpected violation: a test
 /// that passes when it is run again has not disproved that.
 fn rows_that_count(mut attempts: Vec<TestRow>) -> Vec<TestRow> {
@@ -113,7 +149,6 @@ fn rows_that_count(mut attempts: Vec<TestRow>) -> Vec<TestRow> {
 mod tests {
     use super::*;
     use crate::campaign::suite::report::tests::example;
-    use crate::console::exit::Exit;
 
     /// Returns a shard with one of the example's tests, as it is read from its file.
     fn shard(shard: &str, seed: u64, test: usize) -> (PathBuf, SuiteReport) {
@@ -153,6 +188,28 @@ mod tests {
     fn a_copy_of_a_shard_is_no_further_attempt() {
         let merged = newest_night(vec![shard("1/1", 7, 2), shard("1/1", 7, 2)]).expect("there are some");
         assert_eq!(merged.tests.len(), 1);
+    }
+
+    #[test]
+    fn shards_of_two_files_with_one_name_are_no_whole_night() {
+        let mut other = shard("2/2", 7, 1);
+        other.1.checksum = Some(1);
+        let exits: Vec<_> = each_suite(vec![shard("1/2", 7, 0), other]).iter().map(SuiteReport::exit).collect();
+        assert_eq!(exits, [Exit::Unknown, Exit::Unknown]);
+    }
+
+    #[test]
+    fn a_suite_without_shards_is_not_passed_over() {
+        let mut whole = shard("", 7, 2);
+        whole.1.suite = "other".to_owned();
+        let exits: Vec<_> = each_suite(vec![whole, shard("1/1", 7, 0)]).iter().map(SuiteReport::exit).collect();
+        assert_eq!(exits, [Exit::Valid, Exit::Invalid]);
+    }
+
+    #[test]
+    fn a_night_with_some_tests_does_not_forget_the_failures_of_others() {
+        let night = night_to_compare(vec![shard("", 6, 2), shard("", 7, 0)]).expect("there are some");
+        assert_eq!(night.tests.len(), 2);
     }
 
     #[test]

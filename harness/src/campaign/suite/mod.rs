@@ -73,6 +73,8 @@ impl SuiteTest {
 pub struct Suite {
     /// The name of its file.
     pub name: String,
+    /// A checksum of its file.
+    pub checksum: u32,
     /// The seed from which the tests' seeds are drawn, unless the file sets them.
     pub seed: u64,
     /// The time limit for the whole suite.

@@ -47,6 +47,9 @@ pub struct SuiteReport {
     /// The suite's file as the command line has named it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
+    /// A checksum of that file, which tells two suites of one name apart.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checksum: Option<u32>,
     /// The shards that a merged report lacks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<Shard>,
@@ -68,6 +71,7 @@ impl SuiteReport {
         SuiteReport {
             atlas: None,
             file: None,
+            checksum: Some(suite.checksum),
             missing: Vec::new(),
             changes: None,
             museum: suite.museum.clone(),
@@ -200,6 +204,7 @@ pub(super) mod tests {
             seed: 7,
             triage: None,
             failures: None,
+            checksum: None,
             museum: None,
             expect,
             outcome,
@@ -218,6 +223,7 @@ pub(super) mod tests {
         let witness = "linearizable mutex: process 3 acquired at n1 | (events 315 and 318)\n  although <it> is held";
         SuiteReport {
             atlas: None,
+            checksum: None,
             file: None,
             missing: Vec::new(),
             changes: None,

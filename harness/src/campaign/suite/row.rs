@@ -1,5 +1,6 @@
 //! One test of a suite with its result.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use super::failure_record::FailureRecord;
 use super::museum::MuseumRun;
 use super::outcome::{Expect, TestOutcome, TestStatus};
 use crate::report::{Results, Triage};
+use crate::spec::TestSpec;
 use crate::store::RunFolder;
 
 /// One test and its result.
@@ -47,6 +49,9 @@ pub struct TestRow {
     /// Its recent failures, if it has any and the night was compared with an earlier one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failures: Option<FailureRecord>,
+    /// A checksum of the test and of the files that the command of its system names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checksum: Option<u32>,
     /// Its place in the museum, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub museum: Option<MuseumRun>,
@@ -71,6 +76,7 @@ impl TestRow {
             again: test.again.clone(),
             run: None,
             failures: None,
+            checksum: None,
             museum: test.museum.clone(),
             faults: Coverage::default(),
         }
@@ -86,6 +92,7 @@ impl TestRow {
         // A run that failed has no results.
         let results = run.as_ref().and_then(|run| Results::read(&RunFolder::open(&suite.join(run)).ok()?).ok());
         TestRow {
+            checksum: run.is_some().then(|| checksum(&test.spec)),
             run,
             faults: results.as_ref().map(Coverage::of).unwrap_or_default(),
             triage: self.triage.or(results.and_then(|results| results.triage)),
@@ -128,4 +135,17 @@ impl TestRow {
             reason => format!("{}: {reason}", self.verdict()),
         }
     }
+}
+
+/// Returns a checksum that changes with a test, and when the programs of its system are built from other code.
+fn checksum(spec: &TestSpec) -> u32 {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(&serde_json::to_vec(spec).unwrap_or_default());
+
+    let words = spec.system.system().map(|system| system.command).unwrap_or_default();
+    let files = words.iter().flat_map(|word| word.split_whitespace().chain([word.as_str()])).map(Path::new);
+    for file in files.filter(|file| file.is_absolute() && file.is_file()).collect::<BTreeSet<_>>() {
+        hasher.update(&std::fs::read(file).unwrap_or_default());
+    }
+    hasher.finalize()
 }

@@ -39,15 +39,11 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
 
     let moment = run.results.moment();
     let until = moment.unwrap_or(run.results.seconds);
-    let node = run.results.last_event().and_then(|event| event.node.as_deref());
+    let node = failing_node(run);
 
     let mut happenings = faults(run, until);
     happenings.extend(lane_events(run, until + RECORDING_DELAY, node).into_iter().map(|event| of_lane(run, event)));
-    happenings.extend(moment.map(|second| Happening {
-        second,
-        node: node.unwrap_or_default().to_owned(),
-        what: html! { strong { "The violation shows." } },
-    }));
+    happenings.extend(moment.map(|second| violation(run, second)));
     happenings.sort_by(|one, other| one.second.total_cmp(&other.second));
 
     let rows = html! {
@@ -69,6 +65,22 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
     }
 }
 
+/// Returns the node that has crashed, or has given the wrong answer.
+fn failing_node<'r>(run: &RunView<'r>) -> Option<&'r str> {
+    run.results.crash().map(|crash| crash.node).or_else(|| run.results.last_event()?.node.as_deref())
+}
+
+fn violation(run: &RunView<'_>, second: f64) -> Happening {
+    let what = match run.results.crash() {
+        None => html! { strong { "The violation shows." } },
+        Some(crash) => html! {
+            strong { "It crashes (" (plain(crash.status)) ")." }
+            @if let Some(line) = crash.logged { " " code { (plain(line)) } }
+        },
+    };
+    Happening { second, node: failing_node(run).unwrap_or_default().to_owned(), what }
+}
+
 /// Returns the beginnings and ends of the last faults.
 fn faults(run: &RunView<'_>, until: f64) -> Vec<Happening> {
     let mut happenings = Vec::new();
@@ -78,7 +90,9 @@ fn faults(run: &RunView<'_>, until: f64) -> Vec<Happening> {
         happenings.push(Happening { second: span.start, node: node.clone(), what: begins });
 
         let ends = html! { b { @if span.is_crash() { "Restarted" } @else { "Healed" } } " (" (span.drawn) ")." };
-        happenings.extend(span.end.filter(|end| *end <= until).map(|second| Happening { second, node, what: ends }));
+        let last_restart = run.results.has_crashed_at_restart(span).then_some(until);
+        let end = span.end.filter(|end| *end <= until).or(last_restart);
+        happenings.extend(end.map(|second| Happening { second, node, what: ends }));
     }
     happenings
 }

@@ -21,6 +21,7 @@ use super::{held_locks, log_signature, silenced};
 use crate::cluster::Crash;
 use crate::cluster::client::defect;
 use crate::nemesis::NemesisReport;
+use crate::report::LOGGED;
 use crate::report::plot::seconds;
 use crate::spec::require::{self, Require};
 
@@ -56,7 +57,7 @@ pub(crate) fn harness(history: &PairedHistory<'_>, outcome: &RunOutcome, options
             )),
             _ => liveness(history.history(), unrecovered, options.faults, options.recovery),
         };
-        let error = refusal::persisting_error(unrecovered).map(refusal::signature);
+        let error = refusal::persisting_error(unrecovered).map(|error| refusal::signature(unrecovered, error));
         judgements.push(recovery.record_with("liveness", error));
     }
 
@@ -118,8 +119,10 @@ pub(super) fn replicas(files: &[(NodeId, PathBuf)]) -> Option<CheckRecord> {
 fn processes(crashes: &[Crash]) -> CheckOutcome {
     let unexplained: Vec<&Crash> = crashes.iter().filter(|crash| is_unexplained(crash)).collect();
     if let Some(first) = unexplained.first() {
-        let sentence =
-            |crash: &&Crash| format!("{} crashed: {}; no fault had killed it{}", crash.node, crash.status, log(crash));
+        let sentence = |crash: &&Crash| {
+            let said = crash.last_words.as_ref().map(|words| format!("{LOGGED}{}", words.line)).unwrap_or_default();
+            format!("{} crashed: {}; no fault explains that{said}{}", crash.node, crash.status, log(crash))
+        };
         let reason = unexplained.iter().map(sentence).collect::<Vec<_>>().join("\n");
         return CheckOutcome::Violation { anomaly: crash_anomaly(first), reason };
     }
@@ -159,10 +162,9 @@ fn is_unexplained(crash: &Crash) -> bool {
 
 /// Tells the first crash from others: by the line in which its node has said why, or else by its exit code.
 fn crash_detail(crashes: &[Crash]) -> Option<String> {
-    let Crash { log, signal, status, .. } = crashes.iter().find(|crash| is_unexplained(crash))?;
-    let message = log_signature::find_alarm(log).map(|at| log_signature::message(log[at..].iter().map(String::as_str)));
+    let Crash { last_words, signal, status, .. } = crashes.iter().find(|crash| is_unexplained(crash))?;
     let code = status.split(|c: char| !c.is_ascii_digit()).find(|digits| !digits.is_empty() && signal.is_none());
-    message.and_then(|message| log_signature::of(&message)).or(code.map(str::to_owned))
+    last_words.as_ref().and_then(log_signature::of_last_words).or(code.map(str::to_owned))
 }
 
 /// Returns the end of a sentence that shows a node's last log lines.
@@ -214,9 +216,7 @@ fn liveness(history: &History, unrecovered: &[UnrecoveredWorker], faults: bool, 
 
     let error = refusal::persisting_error(unrecovered);
     let refusal = error.and_then(|error| Refusal::of(history, error));
-    let ends_so =
-        |worker: &&UnrecoveredWorker| worker.errors.last().zip(error).is_some_and(|(last, it)| last.ends_with(it));
-    let said = unrecovered.iter().filter(ends_so).find_map(|worker| worker.said.as_deref());
+    let said = error.and_then(|error| refusal::words(unrecovered, error));
 
     let cause = holder.or_else(|| Some(refusal.as_ref()?.sentence(history, said)));
     let reason = format!(
@@ -399,6 +399,7 @@ mod tests {
             killed: false,
             after: None,
             log: vec![],
+            last_words: None,
         }
     }
 
@@ -412,7 +413,11 @@ mod tests {
     #[test]
     fn crashes_are_told_apart_by_their_fatal_line_or_their_exit_code() {
         let detail = |line: &str| {
-            crash_detail(&[Crash { status: "exit code 3".to_owned(), log: vec![line.to_owned()], ..crash(None) }])
+            crash_detail(&[Crash {
+                status: "exit code 3".to_owned(),
+                last_words: crate::cluster::LastWords::find(line),
+                ..crash(None)
+            }])
         };
         assert_eq!(detail("FATAL: bad checksum in segment 7").as_deref(), Some("FATAL: bad checksum in segment"));
         assert_eq!(detail("listening").as_deref(), Some("3"));

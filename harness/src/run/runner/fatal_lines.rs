@@ -12,7 +12,7 @@ use super::log_signature;
 use super::outcome::RunOutcome;
 use crate::cluster::exit::SHUTDOWN_TIME;
 use crate::cluster::tail::Tail;
-use crate::cluster::{Crash, NodeObserver};
+use crate::cluster::{Crash, LastWords, NodeObserver, last_words};
 use crate::console::names::shortened;
 use crate::fault::Harm;
 use crate::nemesis::FaultPeriod;
@@ -84,7 +84,7 @@ impl LogWatch {
             has_read |= !lines.is_empty();
 
             if let Some(first) = lines.lines().position(|line| self.system.is_fatal(line)) {
-                let message = log_signature::message(lines.lines().skip(first));
+                let message = last_words::message(lines.lines().skip(first));
                 let text = shortened(&self.mask.apply(&message), MAX_LINE_CHARS);
                 self.found.push(FatalLine { node: node.clone(), time, text });
             }
@@ -92,12 +92,14 @@ impl LogWatch {
         has_read
     }
 
-    /// Puts the last fatal line of a node before the last lines of its log, unless they have it. A stack trace may be
-    /// longer than they are.
+    /// Takes the last fatal line of a node as its last words, if it has no others, or if the line is among its last.
+    /// The system's own patterns are known only here.
     pub(super) fn add_fatal_line(&self, crash: &mut Crash) {
-        let is_shown = crash.log.iter().any(|line| self.system.is_fatal(line));
-        if let Some(line) = self.found.iter().rfind(|line| line.node == crash.node).filter(|_| !is_shown) {
-            crash.log.splice(0..0, [line.text.clone(), "…".to_owned()]);
+        let is_recent = crash.log.iter().any(|line| self.system.is_fatal(line));
+        let is_better = crash.last_words.as_ref().is_none_or(|words| is_recent && !self.system.is_fatal(&words.line));
+
+        if let Some(line) = self.found.iter().rfind(|line| line.node == crash.node).filter(|_| is_better) {
+            crash.last_words = Some(LastWords { line: line.text.clone(), function: None });
         }
     }
 

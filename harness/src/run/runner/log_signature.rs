@@ -1,45 +1,36 @@
 //! The signature of a fatal log line: its words without those that differ from run to run.
 
+use crate::cluster::LastWords;
 use crate::console::text::plain;
 
-/// Words of a line that says why a program gives up, and words of one that only may.
-const ALARMS: [&[&str]; 2] = [&["panic", "fatal", "assert", "sanitizer"], &["exception", "error", "abort", "corrupt"]];
 /// The beginnings of the message in a line of JSON or logfmt.
 const MESSAGE_KEYS: [&str; 3] = ["\"msg\":\"", "\"message\":\"", "msg=\""];
+/// The beginnings of the error that such a line may have beside its message.
+const ERROR_KEYS: [&str; 4] = ["\"error\":\"", "\"err\":\"", "error=\"", "err=\""];
+/// Names of source files that say nothing without their folder.
+const COMMON_FILES: [&str; 3] = ["mod.rs", "lib.rs", "main.rs"];
 /// The words of a date that have no digit.
 const DATE_WORDS: &str = "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec AM PM UTC";
 /// The most words of a signature.
 const MAX_WORDS: usize = 16;
 
-/// Returns the position of the line that explains a crash among the last ones of a log.
-pub(super) fn find_alarm(lines: &[String]) -> Option<usize> {
-    // The frames of a stack trace are indented, and name functions such as `panic`.
-    let has = |words: &[&str], line: &String| {
-        !line.starts_with(char::is_whitespace) && words.iter().any(|word| line.to_lowercase().contains(word))
-    };
-
-    // What follows a fatal line is its consequence, while earlier errors may have been harmless.
-    let fatal = lines.iter().position(|line| has(ALARMS[0], line));
-    fatal.or_else(|| lines.iter().rposition(|line| has(ALARMS[1], line)))
-}
-
-/// Returns the first of these lines, joined with the next if it announces that, as a panic of Rust does.
-pub(super) fn message<'l>(mut lines: impl Iterator<Item = &'l str>) -> String {
-    let first = lines.next().unwrap_or_default().trim_end();
-    match lines.next().filter(|_| first.ends_with(':')) {
-        Some(next) => format!("{first} {}", next.trim()),
-        None => first.to_owned(),
-    }
+/// Returns the signature of the last words of a process. One message may come from several functions.
+pub(super) fn of_last_words(words: &LastWords) -> Option<String> {
+    let signature = of(&words.line)?;
+    Some(words.function.as_ref().map_or(signature.clone(), |function| format!("{signature}, in {}", plain(function))))
 }
 
 /// Returns the signature of a line, unless nothing is left of it.
 pub(crate) fn of(line: &str) -> Option<String> {
     let line = plain(line);
-    let message = MESSAGE_KEYS.iter().find_map(|key| line.split_once(key));
-    let text = message.map_or(line.as_str(), |(_, rest)| rest.split('"').next().unwrap_or(rest));
+    let field = |keys: &[&str]| keys.iter().find_map(|key| line.split_once(key)?.1.split('"').next());
+    let text = match (field(&MESSAGE_KEYS), field(&ERROR_KEYS)) {
+        (Some(message), Some(error)) => format!("{message}: {error}"),
+        (message, _) => message.unwrap_or(&line).to_owned(),
+    };
 
     // Any thread of a pool may be the one that panics.
-    let text = text.find("panicked at ").map_or(text, |at| &text[at..]);
+    let text = text.find("panicked at ").map_or(text.as_str(), |at| &text[at..]);
 
     let words = text.split_whitespace().filter_map(constant_part);
     let words: Vec<_> = words.skip_while(|word| !word.contains(char::is_alphabetic)).take(MAX_WORDS).collect();
@@ -55,10 +46,20 @@ fn constant_part(word: &str) -> Option<&str> {
 
     // A place in the source keeps its file, while its line changes with every commit.
     let file = name.split(':').next().filter(|file| file.contains('.') && has_digit(name));
-    let part = file.unwrap_or(name);
+    let part = match file {
+        Some(file) if COMMON_FILES.contains(&file) => with_folder(word, name, file),
+        file => file.unwrap_or(name),
+    };
 
     let is_date = DATE_WORDS.split(' ').any(|date| date == part.trim_matches(|c: char| !c.is_alphabetic()));
     (!part.is_empty() && !has_digit(part) && !is_date).then_some(part)
+}
+
+/// Returns `log/mod.rs` of `src/log/mod.rs:12`, whose last part is `name` and begins with `file`.
+fn with_folder<'w>(path: &'w str, name: &str, file: &'w str) -> &'w str {
+    let name_start = path.len() - name.len();
+    let folder_start = path[..name_start.saturating_sub(1)].rfind('/').map_or(0, |slash| slash + 1);
+    &path[folder_start..name_start + file.len()]
 }
 
 #[cfg(test)]
@@ -66,8 +67,7 @@ mod tests {
     use super::*;
 
     fn signature(log: &str) -> Option<String> {
-        let lines: Vec<String> = log.lines().map(str::to_owned).collect();
-        of(&message(lines[find_alarm(&lines)?..].iter().map(String::as_str)))
+        of_last_words(&LastWords::find(log)?)
     }
 
     #[test]
@@ -86,6 +86,17 @@ mod tests {
     fn a_structured_line_is_known_by_its_message() {
         let log = r#"{"level":"fatal","ts":"2026","msg":"tocommit is out of range","member":"abc"}"#;
         assert_eq!(signature(log).as_deref(), Some("tocommit is out of range"));
+    }
+
+    #[test]
+    fn crashes_with_one_message_differ_by_their_error_or_place() {
+        for log in [
+            r#"{"level":"fatal","msg":"cannot go on","error":"WHAT"}"#,
+            "thread 'main' panicked at src/WHAT/mod.rs:10:5:\ncalled `Option::unwrap()` on a `None` value",
+            "java.lang.NullPointerException\n\tat kv.WHAT.run(A.java:12)",
+        ] {
+            assert_ne!(signature(&log.replace("WHAT", "vote")), signature(&log.replace("WHAT", "log")), "{log}");
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use grudge_checkers::history::{Event, History, Kind, Process};
 
 use super::core::UnrecoveredWorker;
+use super::log_signature;
 use crate::console::names::listed;
 use crate::report::plot::seconds;
 use crate::report::{first_words, summary};
@@ -26,9 +27,18 @@ pub(super) fn persisting_error(unrecovered: &[UnrecoveredWorker]) -> Option<&str
     counts.into_iter().max_by_key(|(error, count)| (!error.contains("timeout"), *count)).map(|(error, _)| error)
 }
 
-/// Returns the part of an error that is the same in every run. Client programs may report whole sentences.
-pub(super) fn signature(error: &str) -> String {
-    if error.contains(' ') { first_words(error) } else { error.to_owned() }
+/// Returns the words with which a node has answered, if the error does not have them.
+pub(super) fn words<'w>(unrecovered: &'w [UnrecoveredWorker], error: &str) -> Option<&'w str> {
+    let ends_so = |worker: &&UnrecoveredWorker| worker.errors.last().is_some_and(|last| last.ends_with(error));
+    unrecovered.iter().filter(ends_so).find_map(|worker| worker.said.as_deref())
+}
+
+/// Returns the part of an error that is the same in every run. Client programs may report whole sentences, and one
+/// status of HTTP may stand for many errors.
+pub(super) fn signature(unrecovered: &[UnrecoveredWorker], error: &str) -> String {
+    let name = if error.contains(' ') { first_words(error) } else { error.to_owned() };
+    let said = words(unrecovered, error).filter(|_| error.starts_with("http-")).and_then(log_signature::of);
+    said.map_or(name.clone(), |said| format!("{name} {said}"))
 }
 
 impl<'h> Refusal<'h> {

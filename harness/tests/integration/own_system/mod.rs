@@ -104,8 +104,18 @@ fn a_replay_uses_the_programs_of_the_current_checkout() {
     mended.write("mood", "FATAL: bad checksum");
     mended.run("replay download --bisect", 1);
 
+    mended.write("mood", "FATAL: another crash");
+    mended.run("replay download --bisect", 125);
+
     mended.write("server.py", "this does not start");
     mended.run("replay download --bisect", 125);
+}
+
+#[test]
+fn a_bisection_refuses_a_run_that_was_valid() {
+    let checkout = Checkout::new("");
+    checkout.run("sim raft --time 1s --faults none --seed 1", 0);
+    checkout.run("replay store/sim-raft-register/latest --sim --bisect", 254);
 }
 
 #[test]

@@ -1,0 +1,218 @@
+//! Finds the line of a log in which a program has said why it ends, and the function in which that happened.
+//!
+//! A log is read as entries: a line together with the stack trace below it, however long that is.
+
+use std::sync::LazyLock;
+
+use regex_lite::Regex;
+use serde::{Deserialize, Serialize};
+
+use crate::console::text::plain;
+use crate::system::is_runtime_report;
+
+/// The number of last entries that are searched for the report of a runtime, which may be followed by much output.
+const RUNTIME_REPORT_ENTRIES: usize = 60;
+/// The number of last entries that are searched for any other line. Earlier errors have been survived.
+const RECENT_ENTRIES: usize = 12;
+
+/// A line that says that a program gives up.
+static FATAL: LazyLock<Regex> = LazyLock::new(|| pattern(r"\b(panic|fatal|ftl)\b|\b(assert\w*|check)\b.* failed"));
+/// A line that may say so.
+static ERROR: LazyLock<Regex> = LazyLock::new(|| pattern(r"(exception|error)\b|\b(err\b|abort|corrupt)"));
+/// Words of a complaint. They are too common to count anywhere but in the last line.
+static COMPLAINT: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(
+        "\\b(fail|bad\\b|invalid|can't|cannot|could not|unable|missing|mismatch|giving up|unexpected|wrong|no such|\
+         denied|violat|inconsisten|broken|out of|exiting)",
+    )
+});
+/// A line of a level that reports no error, whatever its words.
+static HARMLESS: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r#"^[^ ]*( [^ ]+){0,3}? ?\b(?-i:INFO|DEBUG)\b|level\W+(info|debug)"#));
+/// A line that only announces the exit, such as `ERROR Exiting JVM with code 1`.
+static FAREWELL: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(
+        r"(^|[:\]=-] ?|(error|fatal) )(exiting|aborting|terminating|shutting down)( now| \w+ with [\w ]+| with [\w ]+)?\W*$",
+    )
+});
+
+/// The beginnings of the functions of runtimes and loggers, which only pass a failure on.
+const FOREIGN_FRAMES: [&str; 6] = ["java.", "jdk.", "sun.", "runtime.", "panic(", "go.uber.org/zap"];
+
+/// What a program has said about its crash.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastWords {
+    /// The line of its log.
+    pub line: String,
+    /// The innermost function of the stack trace, if the line has one.
+    pub function: Option<String>,
+}
+
+/// A line of a log with its stack trace.
+struct Entry<'l> {
+    line: &'l str,
+    /// The innermost frame comes first.
+    trace: Vec<&'l str>,
+}
+
+impl LastWords {
+    /// Finds them at the end of the log of one process.
+    pub(crate) fn find(log: &str) -> Option<LastWords> {
+        let entries = entries(log);
+        let last = |count: usize| entries.len().saturating_sub(count)..entries.len();
+        let says = |words: &Regex, at: &usize| {
+            let line = plain(entries[*at].line);
+            words.is_match(&line) && !HARMLESS.is_match(&line)
+        };
+        let explains = |words: &Regex, at: &usize| says(words, at) && !says(&FAREWELL, at);
+
+        // What follows a fatal line is its consequence, while an earlier error may have been harmless.
+        let report = last(RUNTIME_REPORT_ENTRIES).find(|at| is_runtime_report(entries[*at].line));
+        let fatal = || last(RECENT_ENTRIES).find(|at| explains(&FATAL, at));
+        let complaint = || last(1).find(|at| explains(&COMPLAINT, at));
+        let error = || last(RECENT_ENTRIES).rfind(|at| explains(&ERROR, at));
+        let at = report.or_else(fatal).or_else(complaint).or_else(error)?;
+
+        // The exceptions below a line say more than it does, and the last of them is the root cause.
+        let exceptions = entries[at + 1..].iter().take_while(|entry| entry.function().is_some());
+        let at = at + if report.is_some() { 0 } else { exceptions.count() };
+
+        let line = message(entries[at..].iter().map(|entry| entry.line));
+        Some(LastWords { line, function: entries[at].function() })
+    }
+}
+
+impl Entry<'_> {
+    fn function(&self) -> Option<String> {
+        self.trace.iter().find_map(|frame| function_of(frame)).map(str::to_owned)
+    }
+}
+
+fn pattern(text: &str) -> Regex {
+    Regex::new(&format!("(?i){text}")).expect("the pattern is a constant")
+}
+
+fn entries(log: &str) -> Vec<Entry<'_>> {
+    let mut entries: Vec<Entry<'_>> = Vec::new();
+    let mut is_dump = false;
+
+    for line in log.lines().filter(|line| !line.trim().is_empty()) {
+        // Go does not indent the functions of its dump, which lasts to the end of the process.
+        is_dump |= line.starts_with("goroutine ") && line.ends_with("[running]:");
+        let is_frame = is_dump || line.starts_with(char::is_whitespace) || line.starts_with("[signal ");
+
+        match entries.last_mut() {
+            Some(entry) if is_frame => entry.trace.push(line),
+
+            // Python prints an exception below its trace, whose innermost frame is the last.
+            Some(entry) if entry.line.starts_with("Traceback (most recent call last)") => {
+                entry.line = line;
+                entry.trace.reverse();
+            }
+            _ => entries.push(Entry { line, trace: Vec::new() }),
+        }
+    }
+    entries
+}
+
+/// Returns the function in a frame of Java, JavaScript, Python or Go, unless it belongs to the runtime.
+fn function_of(frame: &str) -> Option<&str> {
+    let text = frame.trim();
+    if text.starts_with("File \"") {
+        return text.rsplit_once(", in ").map(|(_, function)| function);
+    }
+
+    let call = match text.strip_prefix("at ") {
+        Some(call) => call,
+        None if frame == text && text.ends_with(')') => text,
+        None => return None,
+    };
+    if FOREIGN_FRAMES.iter().any(|start| call.starts_with(start)) || call.contains("node:") {
+        return None;
+    }
+
+    // An anonymous function of JavaScript has only its file and line.
+    let name = call.rsplit_once('(').map_or(call, |(name, _)| name);
+    name.rsplit('/').next()?.split(':').next().map(str::trim)
+}
+
+/// Returns the first of these lines, joined with the next if it announces that, as a panic of Rust does.
+pub(crate) fn message<'l>(mut lines: impl Iterator<Item = &'l str>) -> String {
+    let first = lines.next().unwrap_or_default().trim_end();
+    match lines.next().filter(|_| first.ends_with(':')) {
+        Some(next) => format!("{first} {}", next.trim()),
+        None => first.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[track_caller]
+    fn assert_words(log: &str, line: &str, function: Option<&str>) {
+        let expected = LastWords { line: line.to_owned(), function: function.map(str::to_owned) };
+        assert_eq!(LastWords::find(log), Some(expected));
+    }
+
+    #[test]
+    fn an_exception_of_java_is_found_above_a_long_trace_and_a_farewell() {
+        let log = format!(
+            "10:00 ERROR Main: Unexpected exception, exiting abnormally\njava.io.EOFException\n\
+             \tat java.base/java.io.DataInputStream.readInt(DataInputStream.java:397)\n{}\
+             10:00 INFO Audit: disabled\n10:00 ERROR Util: Exiting JVM with code 1",
+            "\tat kv.Header.read(Header.java:12)\n".repeat(40)
+        );
+        assert_words(&log, "java.io.EOFException", Some("kv.Header.read"));
+    }
+
+    #[test]
+    fn the_root_cause_below_a_fatal_line_counts() {
+        let log = "FATAL cannot run\njava.lang.RuntimeException\n\tat a.A.run(A.java:1)\n\
+                   Caused by: java.io.IOException: gap\n\tat a.Log.load(Log.java:2)\n\t... 4 more";
+        assert_words(log, "Caused by: java.io.IOException: gap", Some("a.Log.load"));
+    }
+
+    #[test]
+    fn an_exception_of_python_has_the_last_function_above_it() {
+        let log = "Traceback (most recent call last):\n  File \"kv.py\", line 9, in main\n    commit()\n  \
+                   File \"kv.py\", line 3, in commit\n    assert index > last\nAssertionError";
+        assert_words(log, "AssertionError", Some("commit"));
+    }
+
+    #[test]
+    fn a_panic_of_go_is_found_above_its_dump() {
+        let log = format!(
+            "panic: runtime error: nil map\n[signal SIGSEGV]\n\ngoroutine 9 [running]:\npanic({{0x1}})\n\t/go/p.go:1\n{}",
+            "example.org/kv/wal.(*Log).Append(0xc0)\n\t/kv/log.go:7 +0x1d\n".repeat(100)
+        );
+        assert_words(&log, "panic: runtime error: nil map", Some("wal.(*Log).Append"));
+    }
+
+    #[test]
+    fn an_error_of_javascript_has_its_first_own_function() {
+        let log = "node:fs:596\n  throw err;\n  ^\n\nError: ENOENT: no such file\n    at Object.openSync (node:fs:596:3)\n    \
+                   at load (/kv/s.js:4:9) {\n  errno: -2\n}\n\nNode.js v20.1.0";
+        assert_words(log, "Error: ENOENT: no such file", Some("load"));
+    }
+
+    #[test]
+    fn a_panic_of_rust_has_its_next_line() {
+        let log = "error: retrying\nthread 'a' panicked at src/log.rs:12:5:\ngap after 17\nnote: run with";
+        assert_words(log, "thread 'a' panicked at src/log.rs:12:5: gap after 17", None);
+    }
+
+    #[test]
+    fn a_complaint_counts_in_the_last_line_only() {
+        assert_words("error: no peer\nentry missing, giving up", "entry missing, giving up", None);
+        assert_eq!(LastWords::find("failed to reach n2\nn1 follows n2"), None);
+    }
+
+    #[test]
+    fn a_line_of_a_harmless_level_is_passed_over() {
+        for start in ["INFO", "2026-01-01 10:00:00,123 [main] INFO", "level=info", r#"{"level":"info","msg":"#] {
+            let log = format!("{start} on a fatal error, panic\nValueError: checksum");
+            assert_words(&log, "ValueError: checksum", None);
+        }
+    }
+}
