@@ -14,7 +14,6 @@ use crate::campaign::trials::{self, Budget};
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::status::StatusLine;
-use crate::nemesis::Schedule;
 use crate::report::{Results, terminal};
 use crate::spec::TestSpec;
 use crate::store::{self, RunFolder};
@@ -76,7 +75,7 @@ pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
         let store = folder.path().join("tries");
         let clusters = &mut Clusters::new(folder.path(), jobs)?;
         let attempts = needs::Attempts { symptom, tries: args.tries, clusters, budget, store: &store };
-        needs::of_run(&spec, &Schedule::read(&folder.schedule())?, attempts)?
+        needs::of_run(&spec, &results.faults_to_repeat(&folder)?, attempts)?
     };
     drop(status);
 

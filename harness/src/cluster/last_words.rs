@@ -36,6 +36,10 @@ static FAREWELL: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
+/// The words of a date that have no digit.
+pub(crate) const DATE_WORDS: &str =
+    "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec AM PM UTC";
+
 /// The beginnings of the functions of runtimes and loggers, which only pass a failure on.
 const FOREIGN_FRAMES: [&str; 6] = ["java.", "jdk.", "sun.", "runtime.", "panic(", "go.uber.org/zap"];
 
@@ -86,6 +90,12 @@ impl Entry<'_> {
     fn function(&self) -> Option<String> {
         self.trace.iter().find_map(|frame| function_of(frame)).map(str::to_owned)
     }
+}
+
+/// Returns true if a line of a log reports an error or a warning.
+pub(crate) fn is_alarming(line: &str) -> bool {
+    static WARNING: LazyLock<Regex> = LazyLock::new(|| pattern(r"\b(warn|wrn\b)"));
+    [&FATAL, &ERROR, &WARNING].iter().any(|words| words.is_match(line)) && !HARMLESS.is_match(line)
 }
 
 fn pattern(text: &str) -> Regex {

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use super::NodeObserver;
+use super::last_words::is_alarming;
 use super::roles::roles;
 use super::tail::Tail;
 use crate::console::names::shortened;
@@ -26,6 +27,10 @@ const READ_INTERVAL: Duration = Duration::from_millis(100);
 const ASK_INTERVAL: Duration = Duration::from_millis(500);
 /// The largest number of log lines that are taken from one node at one read.
 const MAX_LINES: usize = 8;
+/// The largest number of errors that are taken beyond these.
+const MAX_FURTHER_ERRORS: usize = 3;
+/// The number of further lines that are searched for them, so that a flood of lines costs little.
+const MAX_SEARCHED_LINES: usize = 40;
 /// The length to which a log line is shortened.
 const MAX_LINE_LENGTH: usize = 300;
 
@@ -141,11 +146,31 @@ fn replica_events(tail: &mut Tail, now: Duration, node: &str) -> Vec<LaneEvent> 
 
 fn log_lines(text: &str, now: Duration, node: &str) -> Vec<LaneEvent> {
     let mut lines = text.lines().filter(|line| !line.trim().is_empty());
-    let row = |line| LaneEvent::new(now, node, LaneKind::Log, shortened(line, MAX_LINE_LENGTH));
+    let row = |line: &str| LaneEvent::new(now, node, LaneKind::Log, shortened(line, MAX_LINE_LENGTH));
     let mut rows: Vec<LaneEvent> = lines.by_ref().take(MAX_LINES).map(row).collect();
 
-    if let more @ 1.. = lines.count() {
+    // The error of a restart would otherwise be lost behind its banner.
+    let rest: Vec<&str> = lines.collect();
+    let errors = rest.iter().take(MAX_SEARCHED_LINES).filter(|line| is_alarming(line)).take(MAX_FURTHER_ERRORS);
+    let errors: Vec<LaneEvent> = errors.map(|line| row(line)).collect();
+    let more = rest.len() - errors.len();
+    rows.extend(errors);
+
+    if more > 0 {
         rows.push(LaneEvent::omission(now, node, more));
     }
     rows
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_is_kept_behind_many_other_lines() {
+        let log = format!("{}[WRN] cannot decrypt\nready\n", "banner\n".repeat(20));
+        let rows = log_lines(&log, Duration::ZERO, "n1");
+        assert_eq!(rows[MAX_LINES].text, "[WRN] cannot decrypt");
+        assert_eq!(rows[MAX_LINES + 1..], [LaneEvent::omission(Duration::ZERO, "n1", 13)]);
+    }
 }

@@ -24,8 +24,30 @@ impl FaultSpan {
 
     /// Describes it in a clause, such as `n4 was cut off from 26.6 s to 30.0 s`.
     pub(crate) fn in_words(&self) -> String {
-        let until = self.end.map_or("on".to_owned(), |end| format!("to {end:.1} s"));
-        format!("{} from {:.1} s {until}", describe(&[self], Tense::During), self.start)
+        let time = match self.end {
+            Some(_) if self.is_momentary() => format!("at {:.1} s", self.start),
+            Some(end) => format!("from {:.1} s to {end:.1} s", self.start),
+            None => format!("from {:.1} s on", self.start),
+        };
+        format!("{} {time}", describe(&[self], Tense::During))
+    }
+
+    /// Returns true for a fault that is done once and leaves nothing to undo.
+    pub(super) fn is_momentary(&self) -> bool {
+        // An action that lasts longer may have a call that undoes it.
+        let is_short = self.end.is_some_and(|end| end - self.start < 1.0);
+        is_short && ["action", "restart", "reset", "file"].contains(&self.kind.as_str())
+    }
+
+    /// Returns the file on which its node was making a call when it hit, if it was aimed at one.
+    pub(super) fn interrupted_file(&self) -> Option<&str> {
+        self.receipt_json()["held"]["file"].as_str()
+    }
+
+    /// Returns true if it has cut a link in one direction only.
+    fn is_one_way(&self) -> bool {
+        let links = self.receipt.as_ref().map(RecordedReceipt::links).unwrap_or_default();
+        links.iter().any(|link| !links.iter().any(|back| back.from == link.to && back.to == link.from))
     }
 
     /// Returns the state of its nodes, if that has a word.
@@ -35,6 +57,7 @@ impl FaultSpan {
 
         Some(match self.kind.as_str() {
             _ if targets == 0 => return None,
+            "partition" if self.is_one_way() => "partly cut off",
             "partition" if targets < linked => "cut off",
             "partition" => "partitioned",
             "kill" if tense == Tense::During => "down",
@@ -75,6 +98,11 @@ pub(super) fn describe(spans: &[&FaultSpan], tense: Tense) -> String {
                 let alike = spans.iter().filter(|other| other.state(tense) == Some(state));
                 let nodes = Vec::from_iter(alike.flat_map(|other| other.targets()).collect::<BTreeSet<_>>());
                 format!("{} {} {state}", listed(&nodes), verb(nodes.len()))
+            }
+            None if span.is_momentary() => {
+                let targets = span.targets();
+                let place = if targets.is_empty() { String::new() } else { format!(" at {}", listed(&targets)) };
+                format!("`{}` {} done{place}", span.drawn, verb(1))
             }
             None if span.targets().is_empty() => format!("`{}` {} in force", span.drawn, verb(1)),
             None => format!("`{}` {} in force at {}", span.drawn, verb(1), listed(&span.targets())),

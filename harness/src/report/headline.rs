@@ -7,6 +7,7 @@ use grudge_checkers::verdict::{Verdict, Witness};
 use super::fault_words::{Tense, describe};
 use super::plot::seconds;
 use super::{CheckRecord, FailureClass, FaultSpan, Results, triage};
+use crate::cluster::last_words::DATE_WORDS;
 use crate::console::names::{capitalized, counted, shortened};
 use crate::console::text::plain;
 
@@ -92,7 +93,11 @@ impl Results {
 
         let sentence = match (&record.verdict, self.last_event()) {
             (Verdict::Unknown { .. }, _) => format!("The check `{}` has no verdict: {clause}", record.checker),
-            _ if record.checker == "liveness" => format!("No recovery: {reason}"),
+            _ if record.checker == "liveness" => {
+                // A reason that dates the refusal from a restart has named the fault.
+                let faults = if reason.contains("its restart") { String::new() } else { self.circumstances() };
+                format!("No recovery{faults}: {reason}")
+            }
             (_, Some(event)) => format!("{}{}", anomaly_at(record, event), self.circumstances()),
             _ if record.checker == "logs" => format!("Fatal log line: {reason}"),
             _ => format!("Violation of `{}`{}: {reason}", record.checker, self.circumstances()),
@@ -103,6 +108,14 @@ impl Results {
     /// Names the faults in force at the violation, and those that have ended during its counterexample.
     fn circumstances(&self) -> String {
         let Some(moment) = self.moment() else { return String::new() };
+
+        // A crash may be the very reason that a fault has no receipt.
+        let is_going_on = |span: &&FaultSpan| span.start <= moment && span.end.is_none_or(|end| end >= moment);
+        if let Some(span) = self.faults.iter().filter(|span| span.unproven && self.crash().is_some()).rfind(is_going_on)
+        {
+            return format!(", during `{}`", span.drawn);
+        }
+
         let begun = self.faults.iter().filter(|span| span.overlaps(0.0, moment));
         if begun.clone().next().is_none() {
             return if self.faults.is_empty() { ", without any fault" } else { ", before any fault" }.to_owned();
@@ -166,10 +179,13 @@ fn anomaly_name(record: &CheckRecord) -> String {
 
 /// Removes the date and the process number with which a log line begins.
 fn from_first_word(line: &str) -> &str {
+    let is_prefix = |word: &str| {
+        let word = word.trim_start_matches('[');
+        word.starts_with(|c: char| c.is_ascii_digit()) || DATE_WORDS.split(' ').any(|date| date == word) || word == "#"
+    };
+
     match line.split_once(' ') {
-        Some((first, rest)) if first.trim_start_matches('[').starts_with(|c: char| c.is_ascii_digit()) => {
-            from_first_word(rest.trim_start())
-        }
+        Some((first, rest)) if is_prefix(first) => from_first_word(rest.trim_start()),
         _ => line,
     }
 }
@@ -197,5 +213,6 @@ mod tests {
     #[test]
     fn a_quoted_line_begins_after_its_date() {
         assert_eq!(from_first_word("[7] 2026/12/28 01:02:03.4 [FTL] gap at 17"), "[FTL] gap at 17");
+        assert_eq!(from_first_word("31:M 28 Dec 2026 01:35:27.712 # Bad file"), "Bad file");
     }
 }

@@ -12,6 +12,8 @@ pub use grudge_workloads::check::{CheckRecord, FailureClass, overall};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::console::exit::Failure;
+use crate::nemesis::Schedule;
 use crate::spec::TestSpec;
 use crate::store::lanes;
 use crate::store::{self, RunFolder};
@@ -112,6 +114,20 @@ impl Results {
     pub(crate) fn with_leader_changes(self, count: u64) -> Results {
         let is_known = self.spec.system.system().is_ok_and(|system| system.leaders() == LeaderDiscovery::Known);
         Results { leader_changes: is_known.then_some(count), ..self }
+    }
+
+    /// Reads the faults that repeat this run. One without a receipt is among them if it may have had an effect: an
+    /// upgrade that crashes its node cannot be proven, and is the cause all the same.
+    pub(crate) fn faults_to_repeat(&self, folder: &RunFolder) -> Result<Schedule, Failure> {
+        let mut schedule = Schedule::read(&folder.schedule())?;
+        let unproven = self.faults.iter().filter(|span| span.unproven).filter_map(|span| span.number.checked_sub(1));
+
+        for index in unproven {
+            if let Some(fault) = schedule.faults.get_mut(index) {
+                fault.error = None;
+            }
+        }
+        Ok(schedule)
     }
 
     /// Says what the nemesis has achieved, where the table of faults does not.

@@ -95,8 +95,9 @@ impl StoredRun {
     /// The folder holds no run, or the run did not finish.
     pub fn read(folder: &RunFolder) -> Result<StoredRun, Failure> {
         let spec = TestSpec::read(&folder.test())?;
-        let schedule = Schedule::read(&folder.schedule())?;
-        let signature = VerdictSignature::of(&Results::read(folder)?.judgements);
+        let results = Results::read(folder)?;
+        let schedule = results.faults_to_repeat(folder)?;
+        let signature = VerdictSignature::of(&results.judgements);
         Ok(StoredRun { spec, schedule, signature })
     }
 
@@ -341,6 +342,21 @@ mod tests {
         let second = sim::run(&spec).expect("it can be simulated");
         let missed: Vec<_> = second.schedule.faults.iter().filter_map(|fault| fault.error.as_ref()).collect();
         assert!(missed.is_empty() && second.schedule.faults.len() == 2, "{missed:?}");
+    }
+
+    #[test]
+    fn a_fault_that_was_not_proven_is_replayed() {
+        let spec = TestSpec { bugs: Vec::new(), time: SignedDuration::from_secs(10), ..crate::spec::tests::example() };
+        let store = tempfile::tempdir().expect("a temporary folder");
+        let mut run = sim::run(&spec).expect("it can be simulated");
+        run.schedule.faults[0].error = Some("not proven".to_owned());
+
+        let mut saved = run.save(&spec, Timestamp::now(), store.path()).expect("a temporary folder");
+        let error = |results: &Results| results.faults_to_repeat(&saved.folder).expect("saved").faults.remove(0).error;
+        assert!(error(&saved.results).is_some());
+
+        saved.results.faults[0].unproven = true;
+        assert_eq!(error(&saved.results), None);
     }
 
     #[test]

@@ -40,7 +40,7 @@ impl FailedRun {
         }
 
         let spec = TestSpec::read(&folder.test())?;
-        let schedule = Schedule::read(&folder.schedule())?;
+        let schedule = results.faults_to_repeat(&folder)?;
         Ok(FailedRun { spec, schedule, kind, simulated: results.environment.simulated })
     }
 }

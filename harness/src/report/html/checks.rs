@@ -66,7 +66,10 @@ fn judgement(record: &CheckRecord, faults: &[FaultSpan]) -> Markup {
                 @if record.finding { span.quiet { " (informational)" } }
             }
             @match cycle(record) {
-                Some(cycle) => { (dependencies(&cycle)) details { summary { "The same as text" } (reason.unwrap_or_default()) } }
+                Some((cycle, text)) => {
+                    (dependencies(&cycle))
+                    details { summary { "The same as text" } p.reason { (plain(&shortened(&text, 10_000))) } }
+                }
                 None => (reason.unwrap_or_default()),
             }
             @if let Verdict::Invalid { witness } = &record.verdict { (counterexample(record, witness, faults)) }
@@ -114,7 +117,7 @@ fn bands(events: &[Event], faults: &[FaultSpan]) -> Vec<Band> {
 }
 
 /// Returns the dependencies between the transactions of a counterexample, if they alone show its anomaly.
-fn cycle(record: &CheckRecord) -> Option<Cycle> {
+fn cycle(record: &CheckRecord) -> Option<(Cycle, String)> {
     let Verdict::Invalid { witness } = &record.verdict else { return None };
     let anomaly = triage::anomaly(record)?;
     let history: History = witness.events.iter().cloned().collect();
@@ -122,7 +125,10 @@ fn cycle(record: &CheckRecord) -> Option<Cycle> {
     // The transactions may be on lists or on registers, so both analyses are tried.
     let all =
         [Promise::LIST_APPEND, Promise::RW_REGISTER].map(|promise| transactions::analyse(&history, promise).findings);
-    all.into_iter().flatten().find(|finding| finding.anomaly.to_string() == anomaly)?.cycle
+    let finding = all.into_iter().flatten().find(|finding| finding.anomaly.to_string() == anomaly)?;
+
+    // The recorded reason may begin the cycle at another transaction, and so number them otherwise.
+    Some((finding.cycle?, finding.reason))
 }
 
 fn dependencies(cycle: &Cycle) -> Markup {

@@ -24,6 +24,7 @@ pub(super) fn section(RunView { results, .. }: &RunView<'_>) -> Markup {
             section {
                 h2 { "Faults" }
                 (by_kind(results))
+                p.quiet { "Where faults overlap, an operation is counted for each of them." }
                 (table(&titles, html! { @for span in shown { (row(span)) } }))
                 (left_out(MAX_FAULTS, results.faults.len(), "results.json"))
             }

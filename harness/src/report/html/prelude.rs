@@ -9,6 +9,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use super::checks::event_table;
 use super::layout::table;
 use super::view::RunView;
+use crate::cluster::last_words;
 use crate::console::names::capitalized;
 use crate::console::text::plain;
 use crate::report::plot::seconds;
@@ -22,6 +23,7 @@ const MAX_FAULTS: usize = 6;
 const MAX_ROLES: usize = 8;
 const MAX_OWN_LINES: usize = 6;
 const MAX_OTHER_LINES: usize = 4;
+const MAX_EARLIER_ERRORS: usize = 3;
 /// The number of operations that are shown on each side of the violation.
 const NEARBY_CALLS: usize = 10;
 
@@ -56,7 +58,7 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
         section {
             h2 { @if moment.is_some() { "What led up to it" } @else { "How the run ended" } }
             (table(&["time", "node", "event"], rows))
-            p.quiet { "These are the last faults, roles and distinct log lines. Roles that are asked for come up to 0.5 s late." }
+            p.quiet { "These are the last faults, roles, distinct log lines and errors. Each has the time at which it was noticed: up to 0.1 s late, or 0.5 s for a role that is asked for." }
             (links(run, until + RECORDING_DELAY))
             @if let Some(event) = run.results.last_event() {
                 details { summary { "The history around the violation" } (event_table(nearby(run, event).into_iter())) }
@@ -86,12 +88,15 @@ fn faults(run: &RunView<'_>, until: f64) -> Vec<Happening> {
     let mut happenings = Vec::new();
     for span in run.results.faults.iter().filter(|span| span.overlaps(0.0, until)).rev().take(MAX_FAULTS) {
         let node = span.targets().join(" ");
-        let begins = html! { b { "Fault: " } (span.in_words()) " (" (span.drawn) ")." };
+        let begins = html! {
+            b { "Fault: " } (span.in_words()) " (" (span.drawn) ")."
+            @if let Some(file) = span.interrupted_file() { " It hit during a call on " code { (plain(file)) } "." }
+        };
         happenings.push(Happening { second: span.start, node: node.clone(), what: begins });
 
-        let ends = html! { b { @if span.is_crash() { "Restarted" } @else { "Healed" } } " (" (span.drawn) ")." };
+        let ends = html! { b { @if span.is_crash() || span.kind == "stop" { "Restarted" } @else { "Healed" } } " (" (span.drawn) ")." };
         let last_restart = run.results.has_crashed_at_restart(span).then_some(until);
-        let end = span.end.filter(|end| *end <= until).or(last_restart);
+        let end = span.end.filter(|end| *end <= until).or(last_restart).filter(|_| !span.is_momentary());
         happenings.extend(end.map(|second| Happening { second, node, what: ends }));
     }
     happenings
@@ -102,13 +107,17 @@ fn lane_events<'r>(run: &RunView<'r>, until: f64, node: Option<&str>) -> Vec<&'r
     let before = run.lanes.iter().rev().filter(|event| seconds(event.time) <= until);
     let mut events: Vec<_> = before.clone().filter(|event| event.kind.is_role()).take(MAX_ROLES).collect();
 
-    // A line that is repeated with other numbers would push out those that explain something.
+    // Frames of stack traces, and a line that is repeated with other numbers, would push out those that explain something.
     let mut seen = BTreeSet::new();
     let lines = before.filter(|event| event.kind == LaneKind::Log && !event.is_omission());
+    let lines = lines.filter(|line| !line.text.starts_with(char::is_whitespace));
     let lines = lines.filter(|line| seen.insert((&line.node, line.text.replace(|c: char| c.is_ascii_digit(), ""))));
     let (own, others): (Vec<_>, Vec<_>) = lines.partition(|line| node.is_none_or(|node| line.node == node));
 
-    events.extend(own.into_iter().take(MAX_OWN_LINES).chain(others.into_iter().take(MAX_OTHER_LINES)));
+    for (lines, count) in [(own, MAX_OWN_LINES), (others, MAX_OTHER_LINES)] {
+        let complaints = lines.iter().skip(count).filter(|line| last_words::is_alarming(&line.text));
+        events.extend(lines.iter().take(count).chain(complaints.take(MAX_EARLIER_ERRORS)));
+    }
     events.reverse();
     events
 }

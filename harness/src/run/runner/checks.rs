@@ -121,7 +121,7 @@ fn processes(crashes: &[Crash]) -> CheckOutcome {
     if let Some(first) = unexplained.first() {
         let sentence = |crash: &&Crash| {
             let said = crash.last_words.as_ref().map(|words| format!("{LOGGED}{}", words.line)).unwrap_or_default();
-            format!("{} crashed: {}; no fault explains that{said}{}", crash.node, crash.status, log(crash))
+            format!("{} crashed: {}; grudge had not ended this process{said}{}", crash.node, crash.status, log(crash))
         };
         let reason = unexplained.iter().map(sentence).collect::<Vec<_>>().join("\n");
         return CheckOutcome::Violation { anomaly: crash_anomaly(first), reason };

@@ -1,6 +1,6 @@
 //! The signature of a fatal log line: its words without those that differ from run to run.
 
-use crate::cluster::LastWords;
+use crate::cluster::last_words::{DATE_WORDS, LastWords};
 use crate::console::text::plain;
 
 /// The beginnings of the message in a line of JSON or logfmt.
@@ -9,8 +9,6 @@ const MESSAGE_KEYS: [&str; 3] = ["\"msg\":\"", "\"message\":\"", "msg=\""];
 const ERROR_KEYS: [&str; 4] = ["\"error\":\"", "\"err\":\"", "error=\"", "err=\""];
 /// Names of source files that say nothing without their folder.
 const COMMON_FILES: [&str; 3] = ["mod.rs", "lib.rs", "main.rs"];
-/// The words of a date that have no digit.
-const DATE_WORDS: &str = "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec AM PM UTC";
 /// The most words of a signature.
 const MAX_WORDS: usize = 16;
 
