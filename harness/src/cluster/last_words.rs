@@ -2,6 +2,8 @@
 //!
 //! A log is read as entries: a line together with the stack trace below it, however long that is.
 
+use std::fmt;
+use std::ops::Range;
 use std::sync::LazyLock;
 
 use regex_lite::Regex;
@@ -12,11 +14,16 @@ use crate::system::is_runtime_report;
 
 /// The number of last entries that are searched for the report of a runtime, which may be followed by much output.
 const RUNTIME_REPORT_ENTRIES: usize = 60;
-/// The number of last entries that are searched for any other line. Earlier errors have been survived.
-const RECENT_ENTRIES: usize = 12;
+/// The number of last entries that are searched for a fatal line, which may be followed by a shutdown.
+const FATAL_ENTRIES: usize = 12;
+/// The number of last entries that are searched for an error. Earlier ones have been survived.
+const ERROR_ENTRIES: usize = 3;
+/// The most lines of an exception's message that are passed over to find its first.
+const MESSAGE_LINES: usize = 6;
 
 /// A line that says that a program gives up.
-static FATAL: LazyLock<Regex> = LazyLock::new(|| pattern(r"\b(panic|fatal|ftl)\b|\b(assert\w*|check)\b.* failed"));
+static FATAL: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r"\b(panic|fatal|ftl)\b|\bassert\w*\b.* failed|\bcheck failed:|^terminate called"));
 /// A line that may say so.
 static ERROR: LazyLock<Regex> = LazyLock::new(|| pattern(r"(exception|error)\b|\b(err\b|abort|corrupt)"));
 /// Words of a complaint. They are too common to count anywhere but in the last line.
@@ -26,9 +33,16 @@ static COMPLAINT: LazyLock<Regex> = LazyLock::new(|| {
          denied|violat|inconsisten|broken|out of|exiting)",
     )
 });
-/// A line of a level that reports no error, whatever its words.
-static HARMLESS: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r#"^[^ ]*( [^ ]+){0,3}? ?\b(?-i:INFO|DEBUG)\b|level\W+(info|debug)"#));
+/// A line of a level that reports nothing wrong, whatever its words.
+static HARMLESS: LazyLock<Regex> = LazyLock::new(|| of_level("INFO|DEBUG"));
+/// A line of a level that a program survives.
+static WARNING: LazyLock<Regex> = LazyLock::new(|| of_level("WARN|WARNING|WRN"));
+/// A line that a logger has written.
+static LOGGED: LazyLock<Regex> = LazyLock::new(|| of_level("INFO|DEBUG|WARN|WARNING|ERROR"));
+/// The first line of an exception.
+static EXCEPTION: LazyLock<Regex> = LazyLock::new(|| pattern(r"^[\w.$]*(error|exception)\b"));
+/// What Node.js prints below an exception.
+static TRAILER: LazyLock<Regex> = LazyLock::new(|| pattern(r"^(Node\.js v\d|\(Use `node |\}$)"));
 /// A line that only announces the exit, such as `ERROR Exiting JVM with code 1`.
 static FAREWELL: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
@@ -59,30 +73,80 @@ struct Entry<'l> {
     trace: Vec<&'l str>,
 }
 
+/// The entries of a log. Each is named by its position.
+struct Entries<'l>(Vec<Entry<'l>>);
+
 impl LastWords {
-    /// Finds them at the end of the log of one process.
-    pub(crate) fn find(log: &str) -> Option<LastWords> {
-        let entries = entries(log);
-        let last = |count: usize| entries.len().saturating_sub(count)..entries.len();
-        let says = |words: &Regex, at: &usize| {
-            let line = plain(entries[*at].line);
-            words.is_match(&line) && !HARMLESS.is_match(&line)
-        };
-        let explains = |words: &Regex, at: &usize| says(words, at) && !says(&FAREWELL, at);
+    /// Finds them at the end of the log of one process. One that a signal has ended had no chance to complain, so only
+    /// a fatal line counts then.
+    pub(crate) fn find(log: &str, has_signal: bool) -> Option<LastWords> {
+        let entries = Entries(entries(log));
+        let exception = || entries.final_exception().filter(|_| !has_signal);
+        let error = || entries.final_error().filter(|_| !has_signal);
+        let at = entries.runtime_report().or_else(exception).or_else(|| entries.fatal_line()).or_else(error)?;
 
-        // What follows a fatal line is its consequence, while an earlier error may have been harmless.
-        let report = last(RUNTIME_REPORT_ENTRIES).find(|at| is_runtime_report(entries[*at].line));
-        let fatal = || last(RECENT_ENTRIES).find(|at| explains(&FATAL, at));
-        let complaint = || last(1).find(|at| explains(&COMPLAINT, at));
-        let error = || last(RECENT_ENTRIES).rfind(|at| explains(&ERROR, at));
-        let at = report.or_else(fatal).or_else(complaint).or_else(error)?;
+        let line = message(entries.0[entries.beginning_of_message(at)..].iter().map(|entry| entry.line));
+        Some(LastWords { line, function: entries.0[at].function() })
+    }
+}
 
-        // The exceptions below a line say more than it does, and the last of them is the root cause.
-        let exceptions = entries[at + 1..].iter().take_while(|entry| entry.function().is_some());
-        let at = at + if report.is_some() { 0 } else { exceptions.count() };
+impl Entries<'_> {
+    fn runtime_report(&self) -> Option<usize> {
+        self.last(RUNTIME_REPORT_ENTRIES).find(|at| is_runtime_report(self.0[*at].line))
+    }
 
-        let line = message(entries[at..].iter().map(|entry| entry.line));
-        Some(LastWords { line, function: entries[at].function() })
+    /// Finds an exception after which the program has only said goodbye. The last of a chain is the root cause.
+    fn final_exception(&self) -> Option<usize> {
+        let at = self.last(FATAL_ENTRIES).rfind(|at| self.may_explain(*at))?;
+        let is_thrown = self.0.last().is_some_and(|last| last.line.starts_with("Node.js v"));
+        let is_recent = self.last(ERROR_ENTRIES).contains(&at);
+        (is_thrown || is_recent && self.0[at].function().is_some()).then_some(at)
+    }
+
+    /// Finds the first fatal line. What follows it is its consequence.
+    fn fatal_line(&self) -> Option<usize> {
+        let at = self.last(FATAL_ENTRIES).find(|at| self.may_explain(*at) && self.says(&FATAL, *at))?;
+
+        // The exceptions directly below a line say more than it does.
+        Some(at + self.0[at + 1..].iter().take_while(|entry| entry.function().is_some()).count())
+    }
+
+    /// Finds a last line that complains or was printed past the logger, or else one of the last errors.
+    fn final_error(&self) -> Option<usize> {
+        let has_logger = self.last(FATAL_ENTRIES).any(|at| self.says(&LOGGED, at));
+        let is_last_word = |at: &usize| self.says(&COMPLAINT, *at) || has_logger && !self.says(&LOGGED, *at);
+
+        let candidates = |count| self.last(count).filter(|at| self.may_explain(*at));
+        candidates(1).find(is_last_word).or_else(|| candidates(ERROR_ENTRIES).rfind(|at| self.says(&ERROR, *at)))
+    }
+
+    /// Returns the first line of an exception whose message has several, given the last, which has the trace.
+    fn beginning_of_message(&self, last: usize) -> usize {
+        if self.0[last].function().is_none() || self.says(&ERROR, last) || self.says(&FATAL, last) {
+            return last;
+        }
+        (last.saturating_sub(MESSAGE_LINES)..last).rfind(|at| self.says(&EXCEPTION, *at)).unwrap_or(last)
+    }
+
+    fn may_explain(&self, at: usize) -> bool {
+        ![&HARMLESS, &WARNING, &FAREWELL, &TRAILER].iter().any(|words| self.says(words, at))
+    }
+
+    fn says(&self, words: &Regex, at: usize) -> bool {
+        words.is_match(&plain(self.0[at].line))
+    }
+
+    fn last(&self, count: usize) -> Range<usize> {
+        self.0.len().saturating_sub(count)..self.0.len()
+    }
+}
+
+impl fmt::Display for LastWords {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.function {
+            Some(function) => write!(f, "{} (in {function})", self.line),
+            None => f.write_str(&self.line),
+        }
     }
 }
 
@@ -94,8 +158,12 @@ impl Entry<'_> {
 
 /// Returns true if a line of a log reports an error or a warning.
 pub(crate) fn is_alarming(line: &str) -> bool {
-    static WARNING: LazyLock<Regex> = LazyLock::new(|| pattern(r"\b(warn|wrn\b)"));
     [&FATAL, &ERROR, &WARNING].iter().any(|words| words.is_match(line)) && !HARMLESS.is_match(line)
+}
+
+/// Matches a line of one of these levels: as one of its first words, or as a field of JSON or logfmt.
+fn of_level(levels: &str) -> Regex {
+    pattern(&format!(r"^[^ ]*( [^ ]+){{0,3}}? ?\b(?-i:{levels})\b|level\W+({levels})\b"))
 }
 
 fn pattern(text: &str) -> Regex {
@@ -162,7 +230,7 @@ mod tests {
     #[track_caller]
     fn assert_words(log: &str, line: &str, function: Option<&str>) {
         let expected = LastWords { line: line.to_owned(), function: function.map(str::to_owned) };
-        assert_eq!(LastWords::find(log), Some(expected));
+        assert_eq!(LastWords::find(log, false), Some(expected));
     }
 
     #[test]
@@ -213,9 +281,39 @@ mod tests {
     }
 
     #[test]
+    fn a_final_exception_counts_before_what_the_program_has_survived() {
+        let log = "WARN check failed: n2\nFATAL: role does not exist\nINFO n2 is back\n\
+                   Traceback (most recent call last):\n  File \"kv.py\", line 3, in load\nValueError: checksum";
+        assert_words(log, "ValueError: checksum", Some("load"));
+    }
+
+    #[test]
+    fn an_error_before_a_signal_is_not_its_reason() {
+        assert_eq!(LastWords::find("ERROR cannot reach n2", true), None);
+        assert!(LastWords::find("kv: log.c:7: append: Assertion `n > 0' failed.", true).is_some());
+    }
+
+    #[test]
+    fn a_last_line_that_is_printed_past_the_logger_counts() {
+        assert_words("ERROR cannot reach n2\nthe index went backwards", "the index went backwards", None);
+    }
+
+    #[test]
+    fn an_exception_of_several_lines_is_known_by_its_first() {
+        let log = "AssertionError [ERR_ASSERTION]: Expected equal values:\n\n1 !== 2\n\n    at commit (/s.js:4:9)\n\
+                   \nNode.js v20.1.0";
+        assert_words(log, "AssertionError [ERR_ASSERTION]: Expected equal values: 1 !== 2", Some("commit"));
+    }
+
+    #[test]
+    fn a_text_that_javascript_throws_counts() {
+        assert_words("^\nboom\n(Use `node --trace-uncaught ...` to show the error)\n\nNode.js v20.1.0", "boom", None);
+    }
+
+    #[test]
     fn a_complaint_counts_in_the_last_line_only() {
         assert_words("error: no peer\nentry missing, giving up", "entry missing, giving up", None);
-        assert_eq!(LastWords::find("failed to reach n2\nn1 follows n2"), None);
+        assert_eq!(LastWords::find("failed to reach n2\nn1 follows n2", false), None);
     }
 
     #[test]

@@ -448,7 +448,7 @@ impl Supervisor {
             killed: false,
             after: None,
             log: last_lines(&self.log, &self.mask),
-            last_words: last_words(&self.log, self.log_start, &self.mask),
+            last_words: last_words(&self.log, self.log_start, status.signal().is_some(), &self.mask),
         }
     }
 

@@ -114,11 +114,14 @@ pub(crate) fn last_lines(log: &Path, mask: &SecretMask) -> Vec<String> {
 }
 
 /// Returns what a process has said about its crash, without secrets. Its part of the log begins at byte `start`.
-pub(super) fn last_words(log: &Path, start: u64, mask: &SecretMask) -> Option<LastWords> {
+pub(super) fn last_words(log: &Path, start: u64, has_signal: bool, mask: &SecretMask) -> Option<LastWords> {
     let file = File::open(log).ok()?;
     let written = file.metadata().ok()?.len().saturating_sub(start);
-    let words = LastWords::find(&end_of(file, written.min(MAX_READ_BYTES)).ok()?)?;
-    Some(LastWords { line: shortened(&mask.apply(&words.line), MAX_LINE_CHARS), ..words })
+    let text = end_of(file, written.min(MAX_READ_BYTES)).ok()?;
+    let LastWords { line, function } = LastWords::find(&text, has_signal)?;
+
+    let shown = |text: String| shortened(&mask.apply(&text), MAX_LINE_CHARS);
+    Some(LastWords { line: shown(line), function: function.map(shown) })
 }
 
 #[cfg(test)]

@@ -57,7 +57,11 @@ impl FaultSpan {
 
         Some(match self.kind.as_str() {
             _ if targets == 0 => return None,
-            "partition" if self.is_one_way() => "partly cut off",
+            "partition" if self.receipt.as_ref().is_some_and(RecordedReceipt::cuts_only_clients) => {
+                "cut off from the clients"
+            }
+            "partition" if self.is_one_way() && targets < linked => "partly cut off",
+            "partition" if self.is_one_way() => "partitioned in one direction",
             "partition" if targets < linked => "cut off",
             "partition" => "partitioned",
             "kill" if tense == Tense::During => "down",

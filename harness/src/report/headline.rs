@@ -58,6 +58,12 @@ impl Results {
         Some(CrashReason { node, status, logged: line.split_once(LOGGED).map(|(_, logged)| logged) })
     }
 
+    /// Returns the reason of a crash, whether or not that decides the verdict.
+    pub(crate) fn crash_reason(&self) -> Option<&str> {
+        let record = self.judgements.iter().find(|record| record.checker == "processes" && record.anomaly.is_some())?;
+        record.verdict.reason().map(first_line)
+    }
+
     /// Returns true if a node has crashed while this fault seemed to keep it down, which means at its restart.
     pub(super) fn has_crashed_at_restart(&self, span: &FaultSpan) -> bool {
         let has_hit_it = self.crash().is_some_and(|crash| span.targets().iter().any(|target| target == crash.node));
@@ -102,7 +108,8 @@ impl Results {
             _ if record.checker == "logs" => format!("Fatal log line: {reason}"),
             _ => format!("Violation of `{}`{}: {reason}", record.checker, self.circumstances()),
         };
-        plain(&sentence) + "."
+        let crashed = self.crash_reason().and_then(|reason| reason.split(' ').next());
+        plain(&sentence) + &crashed.map(|node| format!(". Besides, {node} has crashed")).unwrap_or_default() + "."
     }
 
     /// Names the faults in force at the violation, and those that have ended during its counterexample.
@@ -121,16 +128,19 @@ impl Results {
             return if self.faults.is_empty() { ", without any fault" } else { ", before any fault" }.to_owned();
         }
 
-        // Without a counterexample, the last fault is the best guess.
+        // Without a counterexample, the best guess is the last fault, and that of a node that has crashed.
+        let crashed = self.crash().map(|crash| crash.node);
+        let has_hit = |span: &FaultSpan, node: Option<&str>| span.targets().iter().any(|it| Some(it.as_str()) == node);
+        let last_fault = begun.clone().rfind(|span| has_hit(span, crashed)).or(begun.clone().next_back());
         let first_event = self.witness().and_then(|witness| witness.events.first());
-        let last_start = begun.clone().map(|span| span.start).fold(0.0, f64::max);
+        let last_start = last_fault.map_or(0.0, |span| span.start);
         let since = first_event.map_or(last_start, |event| seconds(event.time));
 
         // Faults that are in force come first, then those of the node that has answered, then the latest.
-        let node = self.last_event().and_then(|event| event.node.as_ref());
+        let node = crashed.or_else(|| self.last_event()?.node.as_deref());
         let is_in_force = |span: &&FaultSpan| span.overlaps(moment, moment) && !self.has_crashed_at_restart(span);
         let mut faults: Vec<_> = begun.filter(|span| span.overlaps(since, moment)).rev().collect();
-        faults.sort_by_key(|span| (!is_in_force(span), !node.is_some_and(|node| span.targets().contains(node))));
+        faults.sort_by_key(|span| (!is_in_force(span), !has_hit(span, node)));
         faults.truncate(MAX_FAULTS);
         faults.sort_by(|one, other| one.start.total_cmp(&other.start));
 

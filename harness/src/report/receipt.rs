@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
+use crate::fault::targets::CLIENTS;
 use crate::fault::{NamedLink, Receipt};
 
 /// A receipt from a history or from `results.json`.
@@ -55,9 +56,15 @@ impl RecordedReceipt {
         peers
     }
 
+    /// Returns true if the fault has hit links, and each of them has the clients at one end.
+    pub(super) fn cuts_only_clients(&self) -> bool {
+        !self.links().is_empty() && self.links().iter().all(|link| link.from == CLIENTS || link.to == CLIENTS)
+    }
+
     /// Returns the nodes that the fault has hit. Those of a partition are the ones that have lost the most peers.
     pub(crate) fn targets(&self) -> Vec<String> {
-        let peers = self.lost_peers();
+        let mut peers = self.lost_peers();
+        peers.remove(CLIENTS);
         let Some(most) = peers.values().map(BTreeSet::len).max() else { return self.nodes() };
         peers.into_iter().filter(|(_, lost)| lost.len() == most).map(|(node, _)| node.to_owned()).collect()
     }
@@ -106,7 +113,20 @@ mod tests {
         for evidence in [measured, simulated] {
             let span =
                 partition(json!({ "evidence": evidence, "fault": 1, "nodes": ["n1", "n2", "n3"], "took_ms": 7.367 }));
-            assert_eq!(span.in_words(), "n2 was cut off from 1.0 s to 2.0 s");
+            assert_eq!(span.in_words(), "n2 was partly cut off from 1.0 s to 2.0 s");
+        }
+    }
+
+    #[test]
+    fn a_partition_is_worded_by_its_links() {
+        for (silent, words) in [
+            (json!(["n1→n2", "n2→n1", "n1→n3", "n3→n1"]), "n1 was cut off from 1.0 s"),
+            (json!(["n3→n1"]), "n1 and n3 were partitioned in one direction"),
+            (json!(["clients→n1"]), "n1 was cut off from the clients"),
+        ] {
+            let evidence = json!({ "links": { "passing": 1, "silent": silent } });
+            let span = partition(json!({ "evidence": evidence, "nodes": ["n1"], "took_ms": 1.0 }));
+            assert!(span.in_words().starts_with(words), "{}", span.in_words());
         }
     }
 

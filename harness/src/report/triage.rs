@@ -28,9 +28,11 @@ impl Triage {
     /// Triages a test with these results. Returns `None` if it is valid.
     #[must_use]
     pub fn of(test: &str, judgements: &[CheckRecord], longest_stall: f64) -> Option<Triage> {
-        // A broken invariant of the replicas is the cause, while what clients see of it differs from run to run.
-        let is_cause =
-            |record: &&CheckRecord| record.checker == "replicas" && !record.finding && record.anomaly.is_some();
+        // A broken invariant or a crash is a cause, while what clients see of it differs from run to run. And a new
+        // crash must not hide behind a violation that is known.
+        let is_cause = |record: &&CheckRecord| {
+            ["replicas", "processes"].contains(&record.checker.as_str()) && !record.finding && record.anomaly.is_some()
+        };
         let record = judgements.iter().find(is_cause).or_else(|| decisive(judgements))?;
         let class = class(record)?;
         let anomaly = anomaly(record).filter(|_| class == FailureClass::Violation);
@@ -167,6 +169,12 @@ mod tests {
         };
         assert_eq!(shape("processes", "crashed", "bad checksum"), "processes: crashed: bad checksum");
         assert_eq!(shape("linearizable register", "at `read`", "stale read"), "linearizable register: stale read");
+    }
+
+    #[test]
+    fn a_crash_does_not_hide_behind_another_violation() {
+        let judgements = [violation("set-full", "lost", ""), violation("processes", "crashed", "")];
+        assert_eq!(Triage::of("t", &judgements, 0.0).map(|it| it.shape).as_deref(), Some("processes: crashed"));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Replaces known secrets by their placeholders wherever they stand in a text.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -27,17 +28,25 @@ impl fmt::Debug for SecretMask {
 impl SecretMask {
     /// Lets `placeholder` stand for `secret`.
     pub(super) fn add(&mut self, secret: &str, placeholder: &str) {
-        if secret.len() >= MIN_LENGTH {
-            self.0.push(MaskedText { secret: secret.to_owned(), placeholder: placeholder.to_owned() });
+        // A log may have it as a string of JSON, and an answer is shown with single spaces.
+        let json = serde_json::Value::from(secret).to_string();
+        let spaced = secret.split_whitespace().collect::<Vec<_>>().join(" ");
 
-            // One secret may contain another, so the longest is replaced first.
-            self.0.sort_by_key(|masked| Reverse(masked.secret.len()));
+        for form in BTreeSet::from([secret, &json[1..json.len() - 1], &spaced]) {
+            if form.len() >= MIN_LENGTH {
+                self.0.push(MaskedText { secret: form.to_owned(), placeholder: placeholder.to_owned() });
+            }
         }
+
+        // One secret may contain another, so the longest is replaced first.
+        self.0.sort_by_key(|masked| Reverse(masked.secret.len()));
     }
 
-    /// Masks what a node has printed.
+    /// Masks what a node has printed. If that ends with `…`, it may have been cut within a secret.
     pub(crate) fn apply(&self, text: &str) -> String {
-        self.0.iter().fold(text.to_owned(), |text, masked| text.replace(&masked.secret, &masked.placeholder))
+        let text =
+            self.0.iter().fold(text.to_owned(), |text, masked| text.replace(&masked.secret, &masked.placeholder));
+        self.0.iter().find_map(|masked| masked.replace_beginning(text.strip_suffix('…')?)).unwrap_or(text)
     }
 
     /// Masks a text of a system's file, and leaves its placeholders whole: a password may be `data`.
@@ -47,6 +56,13 @@ impl SecretMask {
 }
 
 impl MaskedText {
+    /// Masks the beginning of the secret at the end of a text that was cut, if it is there.
+    fn replace_beginning(&self, text: &str) -> Option<String> {
+        let mut beginnings = (MIN_LENGTH..self.secret.len()).rev().filter_map(|length| self.secret.get(..length));
+        let before = beginnings.find_map(|beginning| text.strip_suffix(beginning))?;
+        Some(format!("{before}{}…", self.placeholder))
+    }
+
     fn replace_outside_placeholders(&self, text: &str) -> String {
         let is_in_name = |c: char| c.is_ascii_alphanumeric() || "-_:".contains(c);
         let mut masked = String::new();
@@ -77,6 +93,12 @@ mod tests {
         let mut mask = SecretMask::default();
         secrets.iter().for_each(|(secret, placeholder)| mask.add(secret, placeholder));
         mask
+    }
+
+    #[test]
+    fn a_secret_is_masked_when_escaped_respaced_or_cut() {
+        let mask = mask(&[("hunter\"  two", "{env:A}")]);
+        assert_eq!(mask.apply(r#"hunter\"  two, hunter" two, hunte…"#), "{env:A}, {env:A}, {env:A}…");
     }
 
     #[test]

@@ -30,6 +30,10 @@ impl SourceFile {
         Ok(SourceFile { root: root.display().to_string(), file: file.display().to_string() })
     }
 
+    pub(crate) fn root(&self) -> &str {
+        &self.root
+    }
+
     pub(crate) fn path(&self) -> PathBuf {
         Path::new(&self.root).join(&self.file)
     }

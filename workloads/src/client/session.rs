@@ -112,7 +112,8 @@ impl<C: Connection> Session<C> {
     pub(super) fn note_refusal(&mut self, body: &[u8]) {
         let text = String::from_utf8_lossy(&body[..body.len().min(MAX_REFUSAL_BYTES)]);
         let words: Vec<&str> = text.split_whitespace().collect();
-        self.refusal = (!words.is_empty()).then(|| words.join(" "));
+        let mark = if body.len() > MAX_REFUSAL_BYTES { "…" } else { "" };
+        self.refusal = (!words.is_empty()).then(|| words.join(" ") + mark);
     }
 
     /// Returns the deadline of the current operation.

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::failure_record::FailureRecord;
+use super::merge::ATTEMPT;
 use super::outcome::TestStatus;
 use super::row::TestRow;
 
@@ -37,15 +38,17 @@ impl Changes {
     /// Compares the tests that were run, and notes in each row how often its test has failed, for the next night.
     pub fn between(since: Timestamp, before: &[TestRow], now: &mut [TestRow]) -> Changes {
         // With new seeds, a defect shows in another test each night.
-        let recorded = before.iter().filter_map(|row| row.failures.as_ref()?.fingerprint.clone());
+        let recorded = before.iter().flat_map(|row| &row.failures).flat_map(FailureRecord::fingerprints).cloned();
         let known: HashSet<String> = fingerprints(before).chain(recorded).collect();
         let tonight: HashSet<String> = fingerprints(now).collect();
 
-        let before: HashMap<_, _> = before.iter().map(|row| (&row.name, row)).collect();
+        // A failed attempt comes before the last one of its test, and counts in its place.
+        let before: HashMap<_, _> = before.iter().rev().map(|row| (test_name(row), row)).collect();
         let mut changes = Changes { since, ..Changes::default() };
 
-        for row in now {
-            let old = before.get(&row.name).copied();
+        let mut compared = HashSet::new();
+        for row in now.iter_mut().filter(|row| compared.insert(test_name(row).to_owned()) || fails(row)) {
+            let old = before.get(test_name(row)).copied();
             row.failures = FailureRecord::after(old, row);
             if !row.outcome.was_run() {
                 continue;
@@ -94,6 +97,11 @@ impl Changes {
     }
 }
 
+/// Returns the name of a row without the number of its attempt.
+fn test_name(row: &TestRow) -> &str {
+    row.name.split(ATTEMPT).next().unwrap_or_default()
+}
+
 fn fails(row: &TestRow) -> bool {
     row.outcome.was_run() && row.status() != TestStatus::AsExpected
 }
@@ -124,14 +132,15 @@ mod tests {
     use crate::campaign::suite::report::tests::example;
     use crate::report::Triage;
 
-    /// Compares nights with new seeds, on which one test fails (`x`) or passes (`.`). Returns the last changes.
+    /// Compares nights with new seeds, on which one test fails (`x`, or otherwise: `y`) or passes (`.`). Returns the last changes.
     fn after_nights(nights: &str) -> Changes {
         let mut before = Vec::new();
         let mut changes = Changes::default();
         for (night, seed) in nights.chars().zip(1..) {
-            let failed = TestRow { seed, triage: Some(Triage::of_harness("t", "lost")), ..example().tests.remove(2) };
+            let triage = Some(Triage::of_harness("t", &night.to_string()));
+            let failed = TestRow { seed, triage, ..example().tests.remove(2) };
             let passed = TestRow { outcome: TestOutcome::Valid, triage: None, ..failed.clone() };
-            let mut now = vec![if night == 'x' { failed } else { passed }];
+            let mut now = vec![if night == '.' { passed } else { failed }];
             changes = Changes::between(Timestamp::UNIX_EPOCH, &before, &mut now);
             before = now;
         }
@@ -149,6 +158,19 @@ mod tests {
     #[test]
     fn a_rare_defect_is_not_new_when_it_is_hit_again() {
         assert_eq!(after_nights("x...x").still_failing, ["etcd-lock-7"]);
+    }
+
+    #[test]
+    fn a_defect_is_not_new_after_a_night_with_another() {
+        assert_eq!(after_nights("xyx").still_failing, ["etcd-lock-7"]);
+    }
+
+    #[test]
+    fn a_failed_attempt_is_remembered() {
+        let failed = TestRow { name: "etcd-lock-7 (attempt 1)".to_owned(), ..example().tests.remove(2) };
+        let passed = TestRow { seed: 8, outcome: TestOutcome::Valid, ..example().tests.remove(2) };
+        let changes = Changes::between(Timestamp::UNIX_EPOCH, &[failed, passed.clone()], &mut [passed]);
+        assert_eq!(changes.not_hit, ["etcd-lock-7"]);
     }
 
     #[test]

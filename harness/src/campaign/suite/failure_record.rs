@@ -9,6 +9,8 @@ use super::row::TestRow;
 const SIGNIFICANCE: f64 = 0.05;
 /// A failure is forgotten after so many passes in a row.
 pub(super) const MAX_PASSES: u32 = 30;
+/// The most fingerprints that are kept besides the last.
+const MAX_EARLIER: usize = 10;
 
 /// The nights of a test since it began to fail.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +25,9 @@ pub struct FailureRecord {
     /// The fingerprint of its last failure.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fingerprint: Option<String>,
+    /// The other fingerprints of its recent failures, the newest last.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub earlier: Vec<String>,
 }
 
 impl FailureRecord {
@@ -47,12 +52,24 @@ impl FailureRecord {
 
         let has_passed = before.is_some_and(|before| before.status() == TestStatus::AsExpected);
         let record = record.unwrap_or(FailureRecord { passed: has_passed.into(), ..FailureRecord::default() });
+
+        let fingerprint = row.triage.as_ref().map(|triage| triage.fingerprint.clone());
+        let others = record.fingerprints().filter(|other| Some(*other) != fingerprint.as_ref());
+        let mut earlier: Vec<String> = others.cloned().collect();
+        earlier.drain(..earlier.len().saturating_sub(MAX_EARLIER));
+
         Some(FailureRecord {
             failed: record.failed + 1,
             passed: record.passed + record.passed_since,
             passed_since: 0,
-            fingerprint: row.triage.as_ref().map(|triage| triage.fingerprint.clone()),
+            fingerprint,
+            earlier,
         })
+    }
+
+    /// Returns the fingerprints of its recent failures.
+    pub(super) fn fingerprints(&self) -> impl Iterator<Item = &String> {
+        self.earlier.iter().chain(&self.fingerprint)
     }
 
     /// Returns true if the passes since the last failure show that the defect is gone. `follows_change` tells whether

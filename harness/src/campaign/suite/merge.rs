@@ -16,6 +16,9 @@ use crate::store;
 /// Reports that were started within this time may have been meant as one night.
 const NIGHT: SignedDuration = SignedDuration::from_hours(12);
 
+/// What stands between the name of a test and the number of an earlier attempt.
+pub(super) const ATTEMPT: &str = " (attempt ";
+
 /// Reports with their folders.
 pub(crate) type Reports = Vec<(PathBuf, SuiteReport)>;
 
@@ -49,11 +52,13 @@ pub(crate) fn find(paths: &[PathBuf]) -> Result<Reports, Failure> {
 /// Merges the newest night of each suite. A suite that was divided in two ways has a report for each, and so have two
 /// files of one name.
 pub(crate) fn each_suite(mut reports: Reports) -> Vec<SuiteReport> {
-    // Of a suite with shards, a report that is no shard is an earlier night, or an earlier result of merging.
-    let divided: BTreeSet<_> = reports.iter().filter_map(|(_, it)| it.shard.map(|_| it.suite.clone())).collect();
-    reports.retain(|(_, report)| report.shard.is_some() || !divided.contains(&report.suite));
+    // An earlier result of merging only repeats its shards.
+    let shards = reports.iter().filter(|(_, report)| report.shard.is_some());
+    let seeds_of_shards: BTreeMap<_, _> = shards.map(|(_, report)| (report.suite.clone(), report.seed)).collect();
+    reports.retain(|(_, report)| !report.merged || !seeds_of_shards.contains_key(&report.suite));
 
-    let seeds: BTreeMap<_, _> = reports.iter().map(|(_, report)| (report.suite.clone(), report.seed)).collect();
+    let seeds = reports.iter().map(|(_, report)| (report.suite.clone(), report.seed));
+    let seeds: BTreeMap<_, _> = seeds.chain(seeds_of_shards).collect();
     let (tonight, others): (Reports, Reports) = reports.into_iter().partition(|(_, it)| seeds[&it.suite] == it.seed);
 
     // Shards that were given no common seed look like several nights.
@@ -61,7 +66,7 @@ pub(crate) fn each_suite(mut reports: Reports) -> Vec<SuiteReport> {
     for (folder, report) in others.iter().filter(|(_, other)| start.duration_since(other.started) < NIGHT) {
         if report.exit() != Exit::Valid {
             let (folder, seed) = (folder.display(), report.seed);
-            tracing::warn!("{folder} has failed tests, and is left out for its other seed; `--seed {seed}` merges it");
+            tracing::warn!("{folder} has failed tests, and is left out for its other seed, {seed}");
         }
     }
 
@@ -98,7 +103,8 @@ fn newest_night(mut reports: Reports) -> Option<SuiteReport> {
 
     let is_missing = |shard: &Shard| reports.iter().all(|(_, report)| report.shard != Some(*shard));
     let missing = newest.shard.iter().flat_map(|shard| shard.all()).filter(is_missing).collect();
-    let mut merged = SuiteReport { missing, shard: None, tests: Vec::new(), atlas: None, changes: None, ..newest };
+    let mut merged =
+        SuiteReport { merged: true, missing, shard: None, tests: Vec::new(), atlas: None, changes: None, ..newest };
 
     let mut attempts = BTreeMap::<String, Vec<TestRow>>::new();
     for (folder, report) in reports {
@@ -141,7 +147,7 @@ fn rows_that_count(mut attempts: Vec<TestRow>) -> Vec<TestRow> {
     let is_violation =
         |row: &TestRow| row.status() == TestStatus::Unexpected && matches!(row.outcome, TestOutcome::Invalid { .. });
     let violations = attempts.into_iter().zip(1..).filter(|(row, _)| is_violation(row));
-    let renamed = violations.map(|(row, number)| TestRow { name: format!("{} (attempt {number})", row.name), ..row });
+    let renamed = violations.map(|(row, number)| TestRow { name: format!("{}{ATTEMPT}{number})", row.name), ..row });
     renamed.chain([last]).collect()
 }
 
@@ -200,10 +206,9 @@ mod tests {
 
     #[test]
     fn a_suite_without_shards_is_not_passed_over() {
-        let mut whole = shard("", 7, 2);
-        whole.1.suite = "other".to_owned();
+        let whole = shard("", 7, 2);
         let exits: Vec<_> = each_suite(vec![whole, shard("1/1", 7, 0)]).iter().map(SuiteReport::exit).collect();
-        assert_eq!(exits, [Exit::Valid, Exit::Invalid]);
+        assert_eq!(exits, [Exit::Invalid, Exit::Valid]);
     }
 
     #[test]

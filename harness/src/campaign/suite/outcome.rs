@@ -93,7 +93,8 @@ impl TestOutcome {
 
         let check = reported.map(|judged| judged.checker.clone()).unwrap_or_default();
         let reason = reported.and_then(|judged| judged.verdict.reason()).unwrap_or_default();
-        let reason = format!("{check}: {reason}");
+        let crash = results.crash_reason().filter(|_| check != "processes").map(|line| format!("\nbesides, {line}"));
+        let reason = format!("{check}: {reason}{}", crash.unwrap_or_default());
 
         match Exit::from(&results.verdict) {
             Exit::Valid => TestOutcome::Valid,

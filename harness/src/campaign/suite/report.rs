@@ -50,6 +50,9 @@ pub struct SuiteReport {
     /// A checksum of that file, which tells two suites of one name apart.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checksum: Option<u32>,
+    /// Set if it was merged from shards.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub merged: bool,
     /// The shards that a merged report lacks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<Shard>,
@@ -72,6 +75,7 @@ impl SuiteReport {
             atlas: None,
             file: None,
             checksum: Some(suite.checksum),
+            merged: false,
             missing: Vec::new(),
             changes: None,
             museum: suite.museum.clone(),
@@ -225,6 +229,7 @@ pub(super) mod tests {
             atlas: None,
             checksum: None,
             file: None,
+            merged: false,
             missing: Vec::new(),
             changes: None,
             museum: None,

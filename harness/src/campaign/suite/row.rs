@@ -140,9 +140,14 @@ impl TestRow {
 /// Returns a checksum that changes with a test, and when the programs of its system are built from other code.
 fn checksum(spec: &TestSpec) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
-    hasher.update(&serde_json::to_vec(spec).unwrap_or_default());
+    let system = spec.system.system().ok();
 
-    let words = spec.system.system().map(|system| system.command).unwrap_or_default();
+    // The same files in another checkout are no change.
+    let test = serde_json::to_string(spec).unwrap_or_default();
+    let source = system.as_ref().and_then(|system| system.source.as_ref());
+    hasher.update(source.map_or(test.clone(), |source| test.replace(source.root(), "")).as_bytes());
+
+    let words = system.map(|system| system.command).unwrap_or_default();
     let files = words.iter().flat_map(|word| word.split_whitespace().chain([word.as_str()])).map(Path::new);
     for file in files.filter(|file| file.is_absolute() && file.is_file()).collect::<BTreeSet<_>>() {
         hasher.update(&std::fs::read(file).unwrap_or_default());

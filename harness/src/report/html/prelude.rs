@@ -88,8 +88,9 @@ fn faults(run: &RunView<'_>, until: f64) -> Vec<Happening> {
     let mut happenings = Vec::new();
     for span in run.results.faults.iter().filter(|span| span.overlaps(0.0, until)).rev().take(MAX_FAULTS) {
         let node = span.targets().join(" ");
+        let words = span.in_words();
         let begins = html! {
-            b { "Fault: " } (span.in_words()) " (" (span.drawn) ")."
+            b { "Fault: " } (words) @if !words.contains(&span.drawn) { " (" (span.drawn) ")" } "."
             @if let Some(file) = span.interrupted_file() { " It hit during a call on " code { (plain(file)) } "." }
         };
         happenings.push(Happening { second: span.start, node: node.clone(), what: begins });

@@ -120,7 +120,7 @@ fn processes(crashes: &[Crash]) -> CheckOutcome {
     let unexplained: Vec<&Crash> = crashes.iter().filter(|crash| is_unexplained(crash)).collect();
     if let Some(first) = unexplained.first() {
         let sentence = |crash: &&Crash| {
-            let said = crash.last_words.as_ref().map(|words| format!("{LOGGED}{}", words.line)).unwrap_or_default();
+            let said = crash.last_words.as_ref().map(|words| format!("{LOGGED}{words}")).unwrap_or_default();
             format!("{} crashed: {}; grudge had not ended this process{said}{}", crash.node, crash.status, log(crash))
         };
         let reason = unexplained.iter().map(sentence).collect::<Vec<_>>().join("\n");
@@ -218,11 +218,11 @@ fn liveness(history: &History, unrecovered: &[UnrecoveredWorker], faults: bool, 
     let refusal = error.and_then(|error| Refusal::of(history, error));
     let said = error.and_then(|error| refusal::words(unrecovered, error));
 
-    let cause = holder.or_else(|| Some(refusal.as_ref()?.sentence(history, said)));
+    let cause = holder.or_else(|| Some(refusal.as_ref()?.sentence(history, said.as_deref())));
     let reason = format!(
         "{}{} s after {end}, these workers had not completed their operations: {workers}",
         cause.map(|cause| format!("{cause}\n  ")).unwrap_or_default(),
-        recovery.as_secs()
+        recovery.as_secs_f64()
     );
 
     let mut events: Vec<Event> = match refusal {
@@ -415,7 +415,7 @@ mod tests {
         let detail = |line: &str| {
             crash_detail(&[Crash {
                 status: "exit code 3".to_owned(),
-                last_words: crate::cluster::LastWords::find(line),
+                last_words: crate::cluster::LastWords::find(line, false),
                 ..crash(None)
             }])
         };

@@ -1,14 +1,20 @@
 //! The signature of a fatal log line: its words without those that differ from run to run.
 
+use std::sync::LazyLock;
+
+use regex_lite::Regex;
+
 use crate::cluster::last_words::{DATE_WORDS, LastWords};
 use crate::console::text::plain;
 
-/// The beginnings of the message in a line of JSON or logfmt.
-const MESSAGE_KEYS: [&str; 3] = ["\"msg\":\"", "\"message\":\"", "msg=\""];
-/// The beginnings of the error that such a line may have beside its message.
-const ERROR_KEYS: [&str; 4] = ["\"error\":\"", "\"err\":\"", "error=\"", "err=\""];
+/// The message in a line of JSON or logfmt.
+static MESSAGE: LazyLock<Regex> = LazyLock::new(|| field("msg|message"));
+/// The error that such a line may have beside its message, or in its place.
+static ERROR: LazyLock<Regex> = LazyLock::new(|| field("error|err"));
 /// Names of source files that say nothing without their folder.
 const COMMON_FILES: [&str; 3] = ["mod.rs", "lib.rs", "main.rs"];
+/// Fewer letters beside digits are those of an id, such as `n1`.
+const MIN_NAME_LENGTH: usize = 3;
 /// The most words of a signature.
 const MAX_WORDS: usize = 16;
 
@@ -21,11 +27,9 @@ pub(super) fn of_last_words(words: &LastWords) -> Option<String> {
 /// Returns the signature of a line, unless nothing is left of it.
 pub(crate) fn of(line: &str) -> Option<String> {
     let line = plain(line);
-    let field = |keys: &[&str]| keys.iter().find_map(|key| line.split_once(key)?.1.split('"').next());
-    let text = match (field(&MESSAGE_KEYS), field(&ERROR_KEYS)) {
-        (Some(message), Some(error)) => format!("{message}: {error}"),
-        (message, _) => message.unwrap_or(&line).to_owned(),
-    };
+    let fields = [&MESSAGE, &ERROR].map(|field| Some(field.captures(&line)?.get(1)?.as_str().replace("\\\"", "\"")));
+    let fields: Vec<_> = fields.into_iter().flatten().collect();
+    let text = if fields.is_empty() { line.clone() } else { fields.join(": ") };
 
     // Any thread of a pool may be the one that panics.
     let text = text.find("panicked at ").map_or(text.as_str(), |at| &text[at..]);
@@ -38,8 +42,7 @@ pub(crate) fn of(line: &str) -> Option<String> {
 }
 
 /// Returns what stays the same of a word: nothing of a number or a date, and of a path the name of its file.
-fn constant_part(word: &str) -> Option<&str> {
-    let has_digit = |text: &str| text.contains(|c: char| c.is_ascii_digit());
+fn constant_part(word: &str) -> Option<String> {
     let name = word.rsplit('/').next().unwrap_or(word);
 
     // A place in the source keeps its file, while its line changes with every commit.
@@ -49,8 +52,31 @@ fn constant_part(word: &str) -> Option<&str> {
         file => file.unwrap_or(name),
     };
 
-    let is_date = DATE_WORDS.split(' ').any(|date| date == part.trim_matches(|c: char| !c.is_alphabetic()));
-    (!part.is_empty() && !has_digit(part) && !is_date).then_some(part)
+    let part = match has_digit(part) {
+        true => part.split(|c: char| !c.is_alphanumeric()).filter_map(name_in).collect::<Vec<_>>().join(" "),
+        false => part.to_owned(),
+    };
+    (!part.is_empty() && !is_date(part.trim_matches(|c: char| !c.is_alphabetic()))).then_some(part)
+}
+
+/// Returns the name in a piece of a word with digits: `idx` of `idx>0`, `crc` of `crc32`, and none of an id.
+fn name_in(piece: &str) -> Option<&str> {
+    let name = piece.trim_end_matches(|c: char| c.is_ascii_digit());
+    let is_number = has_digit(name) || name.chars().all(|c| c.is_ascii_hexdigit());
+    (name.len() >= MIN_NAME_LENGTH && !is_number && !is_date(name)).then_some(name)
+}
+
+fn has_digit(text: &str) -> bool {
+    text.contains(|c: char| c.is_ascii_digit())
+}
+
+fn is_date(word: &str) -> bool {
+    DATE_WORDS.split(' ').any(|date| date == word)
+}
+
+/// Matches a quoted field with one of these names. Its end may have been cut off.
+fn field(names: &str) -> Regex {
+    Regex::new(&format!(r#"\b(?:{names})(?:": ?|=)"((?:[^"\\]|\\.)*)"#)).expect("the pattern is a constant")
 }
 
 /// Returns `log/mod.rs` of `src/log/mod.rs:12`, whose last part is `name` and begins with `file`.
@@ -65,7 +91,7 @@ mod tests {
     use super::*;
 
     fn signature(log: &str) -> Option<String> {
-        of_last_words(&LastWords::find(log)?)
+        of_last_words(&LastWords::find(log, false)?)
     }
 
     #[test]
@@ -91,6 +117,10 @@ mod tests {
         for log in [
             r#"{"level":"fatal","msg":"cannot go on","error":"WHAT"}"#,
             "thread 'main' panicked at src/WHAT/mod.rs:10:5:\ncalled `Option::unwrap()` on a `None` value",
+            r#"{"level": "fatal", "msg": "cannot open \"WHAT\""}"#,
+            r#"{"code":5,"error":"WHAT"}"#,
+            "Assertion failed: WHAT>0",
+            "FATAL: WHAT32 mismatch",
             "java.lang.NullPointerException\n\tat kv.WHAT.run(A.java:12)",
         ] {
             assert_ne!(signature(&log.replace("WHAT", "vote")), signature(&log.replace("WHAT", "log")), "{log}");

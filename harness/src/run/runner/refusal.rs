@@ -27,17 +27,31 @@ pub(super) fn persisting_error(unrecovered: &[UnrecoveredWorker]) -> Option<&str
     counts.into_iter().max_by_key(|(error, count)| (!error.contains("timeout"), *count)).map(|(error, _)| error)
 }
 
-/// Returns the words with which a node has answered, if the error does not have them.
-pub(super) fn words<'w>(unrecovered: &'w [UnrecoveredWorker], error: &str) -> Option<&'w str> {
+/// Returns the words with which each node has answered, if the error does not have them.
+fn words_by_node<'w>(unrecovered: &'w [UnrecoveredWorker], error: &str) -> BTreeMap<&'w str, &'w str> {
     let ends_so = |worker: &&UnrecoveredWorker| worker.errors.last().is_some_and(|last| last.ends_with(error));
-    unrecovered.iter().filter(ends_so).find_map(|worker| worker.said.as_deref())
+    let refused = unrecovered.iter().filter(ends_so);
+    refused.filter_map(|worker| Some((worker.node.as_str(), worker.said.as_deref()?))).collect()
+}
+
+/// Returns these words once, or with the name of each node if they differ by more than numbers.
+pub(super) fn words(unrecovered: &[UnrecoveredWorker], error: &str) -> Option<String> {
+    let words = words_by_node(unrecovered, error);
+    let first = *words.values().next()?;
+    if words.values().all(|said| log_signature::of(said) == log_signature::of(first)) {
+        return Some(first.to_owned());
+    }
+
+    let each: Vec<_> = words.iter().map(|(node, said)| format!("{node}: {said}")).collect();
+    Some(format!("({})", each.join(", ")))
 }
 
 /// Returns the part of an error that is the same in every run. Client programs may report whole sentences, and one
 /// status of HTTP may stand for many errors.
 pub(super) fn signature(unrecovered: &[UnrecoveredWorker], error: &str) -> String {
     let name = if error.contains(' ') { first_words(error) } else { error.to_owned() };
-    let said = words(unrecovered, error).filter(|_| error.starts_with("http-")).and_then(log_signature::of);
+    let signatures = words_by_node(unrecovered, error).into_values().filter_map(log_signature::of);
+    let said = signatures.min().filter(|_| error.starts_with("http-"));
     said.map_or(name.clone(), |said| format!("{name} {said}"))
 }
 
