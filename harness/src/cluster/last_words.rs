@@ -175,8 +175,9 @@ fn entries(log: &str) -> Vec<Entry<'_>> {
     let mut is_dump = false;
 
     for line in log.lines().filter(|line| !line.trim().is_empty()) {
-        // Go does not indent the functions of its dump, which lasts to the end of the process.
-        is_dump |= line.starts_with("goroutine ") && line.ends_with("[running]:");
+        // Go does not indent the functions in the dump of a goroutine.
+        let fits_dump = line.ends_with(')') || line.starts_with("created by ") || line.starts_with(['\t', '.']);
+        is_dump = is_dump && fits_dump || line.starts_with("goroutine ") && line.ends_with("]:");
         let is_frame = is_dump || line.starts_with(char::is_whitespace) || line.starts_with("[signal ");
 
         match entries.last_mut() {
@@ -265,6 +266,12 @@ mod tests {
             "example.org/kv/wal.(*Log).Append(0xc0)\n\t/kv/log.go:7 +0x1d\n".repeat(100)
         );
         assert_words(&log, "panic: runtime error: nil map", Some("wal.(*Log).Append"));
+    }
+
+    #[test]
+    fn a_dump_of_go_that_was_survived_has_an_end() {
+        let log = "http: recovered\ngoroutine 9 [running]:\nmain.serve(0x1)\n\t/kv/a.go:7\nFATAL: gap in the log";
+        assert_words(log, "FATAL: gap in the log", None);
     }
 
     #[test]
