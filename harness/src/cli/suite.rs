@@ -12,6 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::merge::{self, MergeArgs, SuiteOutput};
 use crate::campaign::suite::atlas::{self, Atlas, AtlasRun};
+use crate::campaign::suite::checksum::Checksums;
 use crate::campaign::suite::outcome::TestOutcome;
 use crate::campaign::suite::report::{self, SuiteReport, TestRow};
 use crate::campaign::suite::run::SuiteRunner;
@@ -99,7 +100,9 @@ pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
     terminal::print_status(&format!("{}: {}, seed {}\n", suite.name, counted(tests.len(), "test"), suite.seed));
 
     let rows = perform(args, &suite, &tests, &folder)?;
-    let rows = rows.into_iter().zip(&tests).map(|(row, test)| row.with_run(&folder, test)).collect();
+    let mut checksums = Checksums::default();
+    let rows = rows.into_iter().zip(&tests);
+    let rows = rows.map(|(row, test)| row.with_run(&folder, test).with_checksum(test, &mut checksums)).collect();
     let mut report = SuiteReport::new(&suite, args.shard, started, begun.elapsed(), rows);
     report.file = Some(file.display().to_string());
 

@@ -41,6 +41,8 @@ static WARNING: LazyLock<Regex> = LazyLock::new(|| of_level("WARN|WARNING|WRN"))
 static LOGGED: LazyLock<Regex> = LazyLock::new(|| of_level("INFO|DEBUG|WARN|WARNING|ERROR"));
 /// The first line of an exception.
 static EXCEPTION: LazyLock<Regex> = LazyLock::new(|| pattern(r"^[\w.$]*(error|exception)\b"));
+/// The first line of an exception of Java, whose name has its package, or of its cause.
+static JAVA_EXCEPTION: LazyLock<Regex> = LazyLock::new(|| pattern(r"^(Caused by: )?(\w+\.)+[\w$]+(:|$)"));
 /// What Node.js prints below an exception.
 static TRAILER: LazyLock<Regex> = LazyLock::new(|| pattern(r"^(Node\.js v\d|\(Use `node |\}$)"));
 /// A line that only announces the exit, such as `ERROR Exiting JVM with code 1`.
@@ -51,8 +53,7 @@ static FAREWELL: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// The words of a date that have no digit.
-pub(crate) const DATE_WORDS: &str =
-    "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec AM PM UTC";
+const DATE_WORDS: &str = "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec AM PM UTC";
 
 /// The beginnings of the functions of runtimes and loggers, which only pass a failure on.
 const FOREIGN_FRAMES: [&str; 6] = ["java.", "jdk.", "sun.", "runtime.", "panic(", "go.uber.org/zap"];
@@ -129,7 +130,20 @@ impl Entries<'_> {
     }
 
     fn may_explain(&self, at: usize) -> bool {
-        ![&HARMLESS, &WARNING, &FAREWELL, &TRAILER].iter().any(|words| self.says(words, at))
+        let is_harmless = [&HARMLESS, &WARNING, &FAREWELL, &TRAILER].iter().any(|words| self.says(words, at));
+        !is_harmless && !self.is_attached_to_warning(at)
+    }
+
+    /// Returns true for an exception that a Java logger has printed below a warning. Other threads log those while a
+    /// program ends. An exception that nobody has caught begins with `Exception in thread`, and is not among them.
+    fn is_attached_to_warning(&self, at: usize) -> bool {
+        let is_attachment = |at: &usize| {
+            let entry = &self.0[*at];
+            self.says(&JAVA_EXCEPTION, *at) && !entry.trace.is_empty()
+        };
+
+        let header = (0..=at).rfind(|at| !is_attachment(at));
+        header.is_some_and(|header| header < at && self.says(&WARNING, header))
     }
 
     fn says(&self, words: &Regex, at: usize) -> bool {
@@ -159,6 +173,11 @@ impl Entry<'_> {
 /// Returns true if a line of a log reports an error or a warning.
 pub(crate) fn is_alarming(line: &str) -> bool {
     [&FATAL, &ERROR, &WARNING].iter().any(|words| words.is_match(line)) && !HARMLESS.is_match(line)
+}
+
+/// Returns true if a word is the name of a day or a month, or another part of a date that has no digit.
+pub(crate) fn is_date(word: &str) -> bool {
+    DATE_WORDS.split(' ').any(|date| date == word)
 }
 
 /// Matches a line of one of these levels: as one of its first words, or as a field of JSON or logfmt.
@@ -243,6 +262,13 @@ mod tests {
             "\tat kv.Header.read(Header.java:12)\n".repeat(40)
         );
         assert_words(&log, "java.io.EOFException", Some("kv.Header.read"));
+    }
+
+    #[test]
+    fn an_exception_below_a_warning_of_another_thread_is_passed_over() {
+        let log = "10:00 ERROR Main: cannot load\njava.io.EOFException\n\tat kv.Header.read(Header.java:12)\n\
+                   10:00 WARN Peer: cannot connect\njava.net.ConnectException: refused\n\tat kv.Peer.dial(Peer.java:3)";
+        assert_words(log, "java.io.EOFException", Some("kv.Header.read"));
     }
 
     #[test]

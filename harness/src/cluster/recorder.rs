@@ -150,10 +150,9 @@ fn log_lines(text: &str, now: Duration, node: &str) -> Vec<LaneEvent> {
     let mut rows: Vec<LaneEvent> = lines.by_ref().take(MAX_LINES).map(row).collect();
 
     // The error of a restart would otherwise be lost behind its banner.
-    let rest: Vec<&str> = lines.collect();
-    let errors = rest.iter().take(MAX_SEARCHED_LINES).filter(|line| is_alarming(line)).take(MAX_FURTHER_ERRORS);
-    let errors: Vec<LaneEvent> = errors.map(|line| row(line)).collect();
-    let more = rest.len() - errors.len();
+    let errors = lines.clone().take(MAX_SEARCHED_LINES).filter(|line| is_alarming(line)).take(MAX_FURTHER_ERRORS);
+    let errors: Vec<LaneEvent> = errors.map(row).collect();
+    let more = lines.count() - errors.len();
     rows.extend(errors);
 
     if more > 0 {

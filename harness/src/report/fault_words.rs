@@ -17,6 +17,16 @@ impl FaultSpan {
         FaultKind::named(&self.kind).is_some_and(FaultKind::is_crash)
     }
 
+    /// Returns true if its nodes were started again when it ended.
+    pub(super) fn ends_with_restart(&self) -> bool {
+        self.is_crash() || self.kind == FaultKind::Stop.name()
+    }
+
+    /// Returns true if this node is among its targets.
+    pub(super) fn has_hit(&self, node: &str) -> bool {
+        self.targets().iter().any(|target| target == node)
+    }
+
     /// Returns true if it was in force at some time between these two seconds.
     pub(super) fn overlaps(&self, from: f64, to: f64) -> bool {
         self.was_in_force() && self.start <= to && self.end.is_none_or(|end| end >= from)

@@ -6,27 +6,17 @@ use grudge_checkers::verdict::{Verdict, Witness};
 
 use super::fault_words::{Tense, describe};
 use super::plot::seconds;
-use super::{CheckRecord, FailureClass, FaultSpan, Results, triage};
-use crate::cluster::last_words::DATE_WORDS;
+use super::{CheckRecord, CrashReason, FailureClass, FaultSpan, Results, triage};
+use crate::cluster::last_words::is_date;
 use crate::console::names::{capitalized, counted, shortened};
 use crate::console::text::plain;
 
-/// What precedes the last words of a node in the reason of its crash.
-pub(crate) const LOGGED: &str = "; it logged: ";
 /// Operations that only change an object, so that their answer cannot be wrong.
 const UPDATES: [&str; 3] = ["write", "add", "enqueue"];
 /// A longer reason is shortened in the sentence.
 const MAX_REASON_CHARS: usize = 200;
 /// The most faults that the sentence names.
 const MAX_FAULTS: usize = 3;
-
-/// The parts of the reason of a crash.
-pub(super) struct CrashReason<'r> {
-    pub(super) node: &'r str,
-    pub(super) status: &'r str,
-    /// The line in which the node has said why.
-    pub(super) logged: Option<&'r str>,
-}
 
 impl Results {
     /// Returns the counterexample that decides the verdict.
@@ -52,10 +42,12 @@ impl Results {
     /// Returns the crash that decides the verdict, if one does.
     pub(super) fn crash(&self) -> Option<CrashReason<'_>> {
         triage::decisive(&self.judgements).filter(|record| record.checker == "processes")?;
-        let line = first_line(&self.witness()?.reason);
-        let (node, rest) = line.split_once(' ')?;
-        let status = rest.split("; ").next()?.split_once(": ")?.1;
-        Some(CrashReason { node, status, logged: line.split_once(LOGGED).map(|(_, logged)| logged) })
+        CrashReason::parse(first_line(&self.witness()?.reason))
+    }
+
+    /// Returns the node that has crashed, or has given the wrong answer.
+    pub(super) fn failing_node(&self) -> Option<&str> {
+        self.crash().map(|crash| crash.node).or_else(|| self.last_event()?.node.as_deref())
     }
 
     /// Returns the reason of a crash, whether or not that decides the verdict.
@@ -66,8 +58,7 @@ impl Results {
 
     /// Returns true if a node has crashed while this fault seemed to keep it down, which means at its restart.
     pub(super) fn has_crashed_at_restart(&self, span: &FaultSpan) -> bool {
-        let has_hit_it = self.crash().is_some_and(|crash| span.targets().iter().any(|target| target == crash.node));
-        has_hit_it && (span.is_crash() || span.kind == "stop")
+        span.ends_with_restart() && self.crash().is_some_and(|crash| span.has_hit(crash.node))
     }
 
     /// Returns the second of the run at which its violation showed.
@@ -108,7 +99,7 @@ impl Results {
             _ if record.checker == "logs" => format!("Fatal log line: {reason}"),
             _ => format!("Violation of `{}`{}: {reason}", record.checker, self.circumstances()),
         };
-        let crashed = self.crash_reason().and_then(|reason| reason.split(' ').next());
+        let crashed = self.crash_reason().and_then(CrashReason::parse).map(|crash| crash.node);
         plain(&sentence) + &crashed.map(|node| format!(". Besides, {node} has crashed")).unwrap_or_default() + "."
     }
 
@@ -118,8 +109,8 @@ impl Results {
 
         // A crash may be the very reason that a fault has no receipt.
         let is_going_on = |span: &&FaultSpan| span.start <= moment && span.end.is_none_or(|end| end >= moment);
-        if let Some(span) = self.faults.iter().filter(|span| span.unproven && self.crash().is_some()).rfind(is_going_on)
-        {
+        let crashed = self.crash().map(|crash| crash.node);
+        if let Some(span) = self.faults.iter().filter(|span| span.unproven && crashed.is_some()).rfind(is_going_on) {
             return format!(", during `{}`", span.drawn);
         }
 
@@ -129,15 +120,14 @@ impl Results {
         }
 
         // Without a counterexample, the best guess is the last fault, and that of a node that has crashed.
-        let crashed = self.crash().map(|crash| crash.node);
-        let has_hit = |span: &FaultSpan, node: Option<&str>| span.targets().iter().any(|it| Some(it.as_str()) == node);
+        let has_hit = |span: &FaultSpan, node: Option<&str>| node.is_some_and(|node| span.has_hit(node));
         let last_fault = begun.clone().rfind(|span| has_hit(span, crashed)).or(begun.clone().next_back());
         let first_event = self.witness().and_then(|witness| witness.events.first());
         let last_start = last_fault.map_or(0.0, |span| span.start);
         let since = first_event.map_or(last_start, |event| seconds(event.time));
 
         // Faults that are in force come first, then those of the node that has answered, then the latest.
-        let node = crashed.or_else(|| self.last_event()?.node.as_deref());
+        let node = self.failing_node();
         let is_in_force = |span: &&FaultSpan| span.overlaps(moment, moment) && !self.has_crashed_at_restart(span);
         let mut faults: Vec<_> = begun.filter(|span| span.overlaps(since, moment)).rev().collect();
         faults.sort_by_key(|span| (!is_in_force(span), !has_hit(span, node)));
@@ -191,7 +181,7 @@ fn anomaly_name(record: &CheckRecord) -> String {
 fn from_first_word(line: &str) -> &str {
     let is_prefix = |word: &str| {
         let word = word.trim_start_matches('[');
-        word.starts_with(|c: char| c.is_ascii_digit()) || DATE_WORDS.split(' ').any(|date| date == word) || word == "#"
+        word.starts_with(|c: char| c.is_ascii_digit()) || is_date(word) || word == "#"
     };
 
     match line.split_once(' ') {

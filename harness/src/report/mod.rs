@@ -19,6 +19,7 @@ use crate::store::lanes;
 use crate::store::{self, RunFolder};
 use crate::system::LeaderDiscovery;
 
+mod crash_reason;
 mod environment;
 pub(crate) mod explanation;
 pub(crate) mod export;
@@ -33,9 +34,10 @@ pub mod summary;
 pub mod terminal;
 mod triage;
 
+pub(crate) use crash_reason::CrashReason;
 pub use environment::Environment;
 pub(crate) use environment::version;
-pub(crate) use headline::{LOGGED, first_line};
+pub(crate) use headline::first_line;
 pub use receipt::RecordedReceipt;
 pub use summary::{Counts, FaultSpan, Latency, Operations};
 pub use triage::Triage;

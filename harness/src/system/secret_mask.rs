@@ -42,11 +42,16 @@ impl SecretMask {
         self.0.sort_by_key(|masked| Reverse(masked.secret.len()));
     }
 
-    /// Masks what a node has printed. If that ends with `…`, it may have been cut within a secret.
+    /// Masks what a node has printed. Wherever that has `…`, it may have been cut within a secret.
     pub(crate) fn apply(&self, text: &str) -> String {
         let text =
             self.0.iter().fold(text.to_owned(), |text, masked| text.replace(&masked.secret, &masked.placeholder));
-        self.0.iter().find_map(|masked| masked.replace_beginning(text.strip_suffix('…')?)).unwrap_or(text)
+        text.split_inclusive('…').map(|part| self.mask_cut(part).unwrap_or_else(|| part.to_owned())).collect()
+    }
+
+    fn mask_cut(&self, part: &str) -> Option<String> {
+        let kept = part.strip_suffix('…')?;
+        self.0.iter().find_map(|masked| masked.replace_beginning(kept))
     }
 
     /// Masks a text of a system's file, and leaves its placeholders whole: a password may be `data`.
@@ -99,6 +104,12 @@ mod tests {
     fn a_secret_is_masked_when_escaped_respaced_or_cut() {
         let mask = mask(&[("hunter\"  two", "{env:A}")]);
         assert_eq!(mask.apply(r#"hunter\"  two, hunter" two, hunte…"#), "{env:A}, {env:A}, {env:A}…");
+    }
+
+    #[test]
+    fn a_cut_secret_is_masked_inside_a_sentence() {
+        let mask = mask(&[("hunter2-more", "{env:A}")]);
+        assert_eq!(mask.apply("n1 said `hunter2…` twice"), "n1 said `{env:A}…` twice");
     }
 
     #[test]

@@ -30,8 +30,9 @@ impl SourceFile {
         Ok(SourceFile { root: root.display().to_string(), file: file.display().to_string() })
     }
 
-    pub(crate) fn root(&self) -> &str {
-        &self.root
+    /// Removes the root from the paths in a text.
+    pub(crate) fn without_root(&self, text: &str) -> String {
+        replace_folder(text, &self.root, "")
     }
 
     pub(crate) fn path(&self) -> PathBuf {

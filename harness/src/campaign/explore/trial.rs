@@ -68,7 +68,7 @@ impl Recording {
 
     /// Reads the folder of a run on real processes.
     pub(super) fn read(spec: TestSpec, FinishedRun { results, folder }: &FinishedRun) -> Result<Recording, Failure> {
-        let schedule = Schedule::read(&folder.schedule())?;
+        let schedule = results.faults_to_repeat(folder)?;
         Ok(Recording {
             spec,
             history: history_file::read(&folder.history())?,

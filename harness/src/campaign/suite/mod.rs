@@ -9,6 +9,7 @@
 
 pub mod atlas;
 pub mod changes;
+pub(crate) mod checksum;
 pub mod child;
 pub mod coverage;
 pub mod failure_record;

@@ -1,18 +1,17 @@
 //! One test of a suite with its result.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::SuiteTest;
+use super::checksum::Checksums;
 use super::coverage::Coverage;
 use super::failure_record::FailureRecord;
 use super::museum::MuseumRun;
 use super::outcome::{Expect, TestOutcome, TestStatus};
 use crate::report::{Results, Triage};
-use crate::spec::TestSpec;
 use crate::store::RunFolder;
 
 /// One test and its result.
@@ -92,12 +91,16 @@ impl TestRow {
         // A run that failed has no results.
         let results = run.as_ref().and_then(|run| Results::read(&RunFolder::open(&suite.join(run)).ok()?).ok());
         TestRow {
-            checksum: run.is_some().then(|| checksum(&test.spec)),
             run,
             faults: results.as_ref().map(Coverage::of).unwrap_or_default(),
             triage: self.triage.or(results.and_then(|results| results.triage)),
             ..self
         }
+    }
+
+    /// Adds the checksum of its test, if that has run.
+    pub(crate) fn with_checksum(self, test: &SuiteTest, checksums: &mut Checksums) -> TestRow {
+        TestRow { checksum: self.run.is_some().then(|| checksums.of(&test.spec)), ..self }
     }
 
     /// Compares its outcome with the expected one.
@@ -135,22 +138,4 @@ impl TestRow {
             reason => format!("{}: {reason}", self.verdict()),
         }
     }
-}
-
-/// Returns a checksum that changes with a test, and when the programs of its system are built from other code.
-fn checksum(spec: &TestSpec) -> u32 {
-    let mut hasher = crc32fast::Hasher::new();
-    let system = spec.system.system().ok();
-
-    // The same files in another checkout are no change.
-    let test = serde_json::to_string(spec).unwrap_or_default();
-    let source = system.as_ref().and_then(|system| system.source.as_ref());
-    hasher.update(source.map_or(test.clone(), |source| test.replace(source.root(), "")).as_bytes());
-
-    let words = system.map(|system| system.command).unwrap_or_default();
-    let files = words.iter().flat_map(|word| word.split_whitespace().chain([word.as_str()])).map(Path::new);
-    for file in files.filter(|file| file.is_absolute() && file.is_file()).collect::<BTreeSet<_>>() {
-        hasher.update(&std::fs::read(file).unwrap_or_default());
-    }
-    hasher.finalize()
 }

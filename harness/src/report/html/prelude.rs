@@ -41,7 +41,7 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
 
     let moment = run.results.moment();
     let until = moment.unwrap_or(run.results.seconds);
-    let node = failing_node(run);
+    let node = run.results.failing_node();
 
     let mut happenings = faults(run, until);
     happenings.extend(lane_events(run, until + RECORDING_DELAY, node).into_iter().map(|event| of_lane(run, event)));
@@ -58,18 +58,16 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
         section {
             h2 { @if moment.is_some() { "What led up to it" } @else { "How the run ended" } }
             (table(&["time", "node", "event"], rows))
-            p.quiet { "These are the last faults, roles, distinct log lines and errors. Each has the time at which it was noticed: up to 0.1 s late, or 0.5 s for a role that is asked for." }
+            p.quiet {
+                "These are the last faults, roles, distinct log lines and errors. Each has the time at which it was "
+                "noticed: up to 0.1 s late, or 0.5 s for a role that is asked for."
+            }
             (links(run, until + RECORDING_DELAY))
             @if let Some(event) = run.results.last_event() {
                 details { summary { "The history around the violation" } (event_table(nearby(run, event).into_iter())) }
             }
         }
     }
-}
-
-/// Returns the node that has crashed, or has given the wrong answer.
-fn failing_node<'r>(run: &RunView<'r>) -> Option<&'r str> {
-    run.results.crash().map(|crash| crash.node).or_else(|| run.results.last_event()?.node.as_deref())
 }
 
 fn violation(run: &RunView<'_>, second: f64) -> Happening {
@@ -80,7 +78,7 @@ fn violation(run: &RunView<'_>, second: f64) -> Happening {
             @if let Some(line) = crash.logged { " " code { (plain(line)) } }
         },
     };
-    Happening { second, node: failing_node(run).unwrap_or_default().to_owned(), what }
+    Happening { second, node: run.results.failing_node().unwrap_or_default().to_owned(), what }
 }
 
 /// Returns the beginnings and ends of the last faults.
@@ -95,7 +93,8 @@ fn faults(run: &RunView<'_>, until: f64) -> Vec<Happening> {
         };
         happenings.push(Happening { second: span.start, node: node.clone(), what: begins });
 
-        let ends = html! { b { @if span.is_crash() || span.kind == "stop" { "Restarted" } @else { "Healed" } } " (" (span.drawn) ")." };
+        let ending = if span.ends_with_restart() { "Restarted" } else { "Healed" };
+        let ends = html! { b { (ending) } " (" (span.drawn) ")." };
         let last_restart = run.results.has_crashed_at_restart(span).then_some(until);
         let end = span.end.filter(|end| *end <= until).or(last_restart).filter(|_| !span.is_momentary());
         happenings.extend(end.map(|second| Happening { second, node, what: ends }));
@@ -108,7 +107,7 @@ fn lane_events<'r>(run: &RunView<'r>, until: f64, node: Option<&str>) -> Vec<&'r
     let before = run.lanes.iter().rev().filter(|event| seconds(event.time) <= until);
     let mut events: Vec<_> = before.clone().filter(|event| event.kind.is_role()).take(MAX_ROLES).collect();
 
-    // Frames of stack traces, and a line that is repeated with other numbers, would push out those that explain something.
+    // Frames of stack traces, and lines repeated with other numbers, would push out those that explain something.
     let mut seen = BTreeSet::new();
     let lines = before.filter(|event| event.kind == LaneKind::Log && !event.is_omission());
     let lines = lines.filter(|line| !line.text.starts_with(char::is_whitespace));

@@ -21,7 +21,7 @@ use super::{held_locks, log_signature, silenced};
 use crate::cluster::Crash;
 use crate::cluster::client::defect;
 use crate::nemesis::NemesisReport;
-use crate::report::LOGGED;
+use crate::report::CrashReason;
 use crate::report::plot::seconds;
 use crate::spec::require::{self, Require};
 
@@ -120,8 +120,9 @@ fn processes(crashes: &[Crash]) -> CheckOutcome {
     let unexplained: Vec<&Crash> = crashes.iter().filter(|crash| is_unexplained(crash)).collect();
     if let Some(first) = unexplained.first() {
         let sentence = |crash: &&Crash| {
-            let said = crash.last_words.as_ref().map(|words| format!("{LOGGED}{words}")).unwrap_or_default();
-            format!("{} crashed: {}; grudge had not ended this process{said}{}", crash.node, crash.status, log(crash))
+            let words = crash.last_words.as_ref().map(ToString::to_string);
+            let reason = CrashReason { node: &crash.node, status: &crash.status, logged: words.as_deref() };
+            format!("{reason}{}", log(crash))
         };
         let reason = unexplained.iter().map(sentence).collect::<Vec<_>>().join("\n");
         return CheckOutcome::Violation { anomaly: crash_anomaly(first), reason };

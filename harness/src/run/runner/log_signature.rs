@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use regex_lite::Regex;
 
-use crate::cluster::last_words::{DATE_WORDS, LastWords};
+use crate::cluster::last_words::{LastWords, is_date};
 use crate::console::text::plain;
 
 /// The message in a line of JSON or logfmt.
@@ -68,10 +68,6 @@ fn name_in(piece: &str) -> Option<&str> {
 
 fn has_digit(text: &str) -> bool {
     text.contains(|c: char| c.is_ascii_digit())
-}
-
-fn is_date(word: &str) -> bool {
-    DATE_WORDS.split(' ').any(|date| date == word)
 }
 
 /// Matches a quoted field with one of these names. Its end may have been cut off.

@@ -43,7 +43,8 @@ const KEY: &str = "\
 - **Runs** counts those whose levels were checked. Simulated ones have random partitions, pauses and kills.
 - **Under a fault**, `3 / 0` says that the clients of 3 nodes could read, and no client could write. Only the second
   half of a fault counts, which leaves time for an election.
-- **Latency** is the median of reads / writes before the first fault: in the first seconds, while a JVM is cold.
+- **Latency** is the median of reads / writes before the first fault. It is measured in the first seconds, while a JVM
+  is cold and other tests may run beside it, so it does not rank the systems.
 - `–` marks what the workload does not have.";
 
 /// A cell of the table.
@@ -194,9 +195,11 @@ impl Atlas {
         page
     }
 
-    /// Renders the table as a picture.
+    /// Renders the table as a picture, without its last column.
     pub(super) fn svg(&self) -> String {
-        let rows = self.cells();
+        // The latencies of a cold JVM and of a native program do not compare, and a picture has no room to say so.
+        let mut rows = self.cells();
+        rows.iter_mut().for_each(|row| drop(row.pop()));
 
         // SVG has no tables, so the width of each column is estimated from its longest text.
         let mut edges = vec![0];
@@ -208,7 +211,7 @@ impl Atlas {
         let size = format!("0 0 {} {}", edges[edges.len() - 1], (rows.len() + 1 + LEGEND.len()) * ROW_HEIGHT);
         let picture = html! {
             svg xmlns="http://www.w3.org/2000/svg" viewBox=(size) font-family="sans-serif" font-size="13" {
-                title { "Consistency, availability and latency of each system" }
+                title { "Consistency and availability of each system" }
                 @for (line, row) in rows.iter().enumerate() {
                     @let top = line * ROW_HEIGHT;
                     @for (column, cell) in row.iter().enumerate() {
