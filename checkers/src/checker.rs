@@ -3,10 +3,11 @@
 use std::str::FromStr;
 
 use crate::diagnosis::Diagnosis;
+use crate::gate::{Assumptions, Canonical, Criterion, Pass};
 use crate::history::{Event, History, Tape};
 use crate::integrity::Durability;
 use crate::jepsen::Workload;
-use crate::judgement::{Checking, Judgement, judge_all};
+use crate::judgement::{Checking, Judgement};
 use crate::ladder::{self, Level};
 use crate::linearizability::Limits;
 use crate::model::{Named, Parameters};
@@ -131,24 +132,15 @@ impl Checker {
     /// The same, with the measurements that the checker makes beside its verdict.
     #[must_use]
     pub fn check_with_notes(self, history: &History, limits: &Limits) -> (Verdict, Vec<String>) {
-        match self.method(&Parameters::default()) {
-            Method::Whole(check) => {
-                let Diagnosis { verdict, notes, .. } = Diagnosis::of(history, |history| check(history, limits));
-                (verdict, notes)
-            }
-            Method::Model(model) => (model.check(history, limits), Vec::new()),
-            Method::Transactions(_) => {
-                let Judgement { verdict, notes, .. } = self.judge(history, limits);
-                (verdict, notes)
-            }
-        }
+        let Judgement { verdict, notes, .. } = self.judge(history, limits);
+        (verdict, notes)
     }
 
     /// Checks a history that is already paired, and names the anomaly. The notes on transactions are those of
     /// [`transactions::check_with_strongest`].
     #[must_use]
     pub fn diagnose(self, history: &PairedHistory<'_>, limits: &Limits) -> Diagnosis {
-        match self.method(&Parameters::default()) {
+        match self.method(&Assumptions::default()) {
             Method::Whole(check) => check(history, limits),
             Method::Model(model) => Diagnosis::unnamed(model.check(history.history(), limits)),
             Method::Transactions(promise) => transactions::diagnose(history.history(), promise, limits),
@@ -163,19 +155,7 @@ impl Checker {
 
     /// The same with other parameters than the defaults.
     pub fn judge_with(self, parameters: &Parameters, tape: &dyn Tape, limits: &Limits) -> Judgement {
-        let (mut judgement, cut) = judge_all(self.begin_with(parameters, limits), tape);
-
-        // Other violations stand whatever follows them, but nodes that differ may still agree in the part that is
-        // missing.
-        if let (Checker::Level(Level::Convergent), Verdict::Invalid { .. }, Some(damage)) =
-            (self, &judgement.verdict, cut)
-        {
-            let reason =
-                format!("the history is malformed ({damage}), and the last reads, which have to agree, may be missing");
-            judgement = Judgement::bare(Verdict::Unknown { reason }, judgement.operations);
-        }
-
-        judgement
+        Pass::whole(Criterion::Checker(self), tape, &parameters.into(), limits).in_order_of_time().judgement
     }
 
     /// Verifies a judgement of this checker with an independent implementation, if the judgement has a proof.
@@ -183,8 +163,10 @@ impl Checker {
     /// # Errors
     /// A sentence with the mistake in the proof.
     pub fn verify(self, parameters: &Parameters, tape: &dyn Tape, judgement: &Judgement) -> Result<Proof, String> {
-        match self.method(parameters) {
-            Method::Model(model) => model.verify(parameters, tape, judgement),
+        let assumptions = Assumptions::from(parameters);
+        let tape = Canonical::new(tape, &Criterion::Checker(self), &assumptions);
+        match self.method(&assumptions) {
+            Method::Model(model) => model.verify(parameters, &tape, judgement),
             Method::Whole(_) | Method::Transactions(_) => Ok(Proof::Nothing),
         }
     }
@@ -198,9 +180,13 @@ impl Checker {
     /// The same with other parameters than the defaults.
     #[must_use]
     pub fn begin_with(self, parameters: &Parameters, limits: &Limits) -> Box<dyn Checking> {
-        match self.method(parameters) {
+        self.begin_assuming(&parameters.into(), limits)
+    }
+
+    pub(crate) fn begin_assuming(self, assumptions: &Assumptions, limits: &Limits) -> Box<dyn Checking> {
+        match self.method(assumptions) {
             Method::Whole(check) => Box::new(WholeHistory { history: History::default(), check, limits: *limits }),
-            Method::Model(model) => model.begin_with(parameters, limits),
+            Method::Model(model) => model.begin_with(&assumptions.parameters(), limits),
             Method::Transactions(promise) => transactions::begin_within(promise, limits),
         }
     }
@@ -218,8 +204,9 @@ impl Checker {
         }))
     }
 
-    fn method(self, parameters: &Parameters) -> Method {
-        let rules = parameters.registers.clone();
+    fn method(self, assumptions: &Assumptions) -> Method {
+        let rules = assumptions.parameters().registers;
+        let assumptions = assumptions.clone();
         match self {
             Checker::Linearizable(model) => Method::Model(model),
             Checker::Set => without_limits(|history| set::diagnose_with_times(history, LocalReads::MayBeStale)),
@@ -227,9 +214,11 @@ impl Checker {
             Checker::Holders => Method::Whole(Box::new(|history, limits| holders::diagnose(history, limits.time))),
             Checker::Session => without_limits(session::diagnose),
             Checker::Pairs => without_limits(pairs::diagnose),
-            Checker::Counter => without_limits(counter::diagnose),
+            Checker::Counter => without_limits(move |history| counter::diagnose_assuming(history, &assumptions)),
             Checker::Ids => without_limits(ids::diagnose),
-            Checker::Workload(workload) => without_limits(move |history| workload.diagnose(history)),
+            Checker::Workload(workload) => {
+                without_limits(move |history| workload.diagnose_assuming(history, &assumptions))
+            }
             Checker::Ladder => {
                 Method::Whole(Box::new(move |history, limits| ladder::diagnose(&rules, history, limits)))
             }
@@ -247,7 +236,7 @@ impl Checker {
 const ALIASES: [(&str, &str); 5] = [
     ("append-kv", "kv"),
     ("unique-ids", "ids"),
-    ("set-full", "set"),
+    ("set-full+linearizable", "set"),
     ("broadcast", "eventual-set"),
     ("multi-register", "rw-register"),
 ];

@@ -23,6 +23,7 @@ use std::collections::BTreeMap;
 
 use crate::bounds::{SumBounds, SumChange};
 use crate::diagnosis::Diagnosis;
+use crate::gate::Assumptions;
 use crate::history::{Event, History, Operation, Outcome, by_key};
 use crate::paired::PairedHistory;
 use crate::verdict::{Verdict, Witness};
@@ -36,15 +37,21 @@ pub fn check(history: &History) -> Verdict {
 /// The same as [`check`] for a history that is already paired, with the name of the anomaly.
 #[must_use]
 pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
-    judge(history.operations()).unwrap_or_else(Diagnosis::unknown)
+    diagnose_assuming(history, &Assumptions::default())
 }
 
-fn judge(operations: &[Operation<'_>]) -> Result<Diagnosis, String> {
+/// The same for counters that need not begin at 0.
+pub(crate) fn diagnose_assuming(history: &PairedHistory<'_>, assumptions: &Assumptions) -> Diagnosis {
+    let judged = assumptions.initial_count().and_then(|initial| judge(history.operations(), initial));
+    judged.unwrap_or_else(Diagnosis::unknown)
+}
+
+fn judge(operations: &[Operation<'_>], initial: i128) -> Result<Diagnosis, String> {
     let mut reads = 0;
     for (key, operations) in by_key(operations.to_vec()) {
         let counter = Counter::new(&operations)?;
         reads += counter.reads.len();
-        if let Some(CounterViolation { detail, reason, shown, .. }) = counter.first_violation() {
+        if let Some(CounterViolation { detail, reason, shown, .. }) = counter.first_violation(initial) {
             return Ok(Diagnosis::detailed(detail, Witness::of(key, reason, shown.into_iter().copied())));
         }
     }
@@ -105,8 +112,8 @@ impl<'a, 'h> Counter<'a, 'h> {
     }
 
     /// Finds the first read that cannot have been the sum.
-    fn first_violation(&self) -> Option<CounterViolation<'a, 'h>> {
-        let out_of_bounds = self.out_of_bounds();
+    fn first_violation(&self, initial: i128) -> Option<CounterViolation<'a, 'h>> {
+        let out_of_bounds = self.out_of_bounds(initial);
 
         // Reads have to grow only if nothing is ever subtracted.
         let decrease = self.changes.iter().all(|change| change.amount >= 0).then(|| self.decrease()).flatten();
@@ -115,12 +122,13 @@ impl<'a, 'h> Counter<'a, 'h> {
     }
 
     /// Finds the first read outside the bounds that the changes allow.
-    fn out_of_bounds(&self) -> Option<CounterViolation<'a, 'h>> {
+    fn out_of_bounds(&self, initial: i128) -> Option<CounterViolation<'a, 'h>> {
         let change =
             |change: &CounterCall<'_, '_>| SumChange { amount: change.amount, start: change.start, end: change.end };
         let bounds = SumBounds::new(self.changes.iter().map(change));
         let mut violations = self.reads.iter().filter_map(|read| {
             let (low, high) = bounds.between(read.start, read.end);
+            let (low, high) = (initial + low, initial + high);
             let found = read.amount;
             let what = if found < low {
                 format!("although the changes acknowledged before it began sum up to at least {low}")

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Read};
-use std::ops::ControlFlow;
 
 use serde_json::Value;
 
 use crate::checker::Checker;
+use crate::gate::{Judged, Pass, Refusal};
 use crate::history::{Event, Kind, Process, ReadError, Recording, rules};
-use crate::judgement::{HistoryHeader, Judgement};
+use crate::judgement::Judgement;
 use crate::linearizability::Limits;
 use crate::model::Parameters;
 
@@ -20,8 +20,6 @@ use crate::model::Parameters;
 pub struct Guess {
     names: BTreeSet<String>,
     hints: BTreeSet<ValueHint>,
-    /// The name of the last event: nearly always the next event has a name that is known already.
-    last: String,
     additions: Additions,
     /// True if the order of the events is no order in time.
     lacks_times: bool,
@@ -57,6 +55,8 @@ enum ValueHint {
     Final,
     /// A read returned a number.
     Number,
+    /// A `get` or `put` has a value that is no text.
+    NoText,
 }
 
 /// A kind of value that a register seldom holds.
@@ -75,6 +75,9 @@ impl Compound {
         }
     }
 }
+
+/// The most names that are remembered. No checker that goes by names knows as many.
+const MAX_NAMES: usize = 20;
 
 /// The largest number of additions that are remembered.
 const MAX_ADDITIONS: usize = 1000;
@@ -132,6 +135,8 @@ const BY_NAMES: &[(&[&str], &str)] = &[
     (&["push", "pop"], "stack"),
     (&["insert", "poll"], "priority-queue"),
     (&["get", "put", "append"], "kv"),
+    (&["get", "put", "delete", "read", "write"], "register"),
+    (&["get", "put", "delete", "read", "write", "cas"], "cas-register"),
     (&["generate"], "ids"),
     (&["increment", "decrement", "add", "read"], "counter"),
     (&["grant", "renew", "check", "revoke"], "lease"),
@@ -139,8 +144,8 @@ const BY_NAMES: &[(&[&str], &str)] = &[
     (&["read", "write", "read-init"], "causal-register"),
     (&["read", "transfer"], "bank"),
     (&["audit", "read", "transfer"], "atomic-commit"),
-    (&["send", "poll", "txn", "assign", "subscribe", "crash", "debug-topic-partitions"], "kafka"),
     (&["txn"], "rw-register"),
+    (&["send", "poll", "txn", "assign", "subscribe", "crash", "debug-topic-partitions"], "kafka"),
     (&["raise", "lower", "wait"], "barrier"),
     (&["enter", "leave"], "double-barrier"),
     (&["publish", "cached", "compare"], "config"),
@@ -159,10 +164,13 @@ impl Guess {
             self.lacks_times = rules::are_declared(rules::SESSIONS, event);
         }
 
-        let is_new_name = event.f != self.last && {
-            event.f.clone_into(&mut self.last);
-            self.names.insert(event.f.clone())
-        };
+        let is_new_name = !self.names.contains(&event.f);
+        if is_new_name && event.f.bytes().any(|byte| byte.is_ascii_uppercase()) {
+            return self.push(&Event { f: event.f.to_ascii_lowercase(), ..event.clone() });
+        }
+        if is_new_name && self.names.len() < MAX_NAMES {
+            self.names.insert(event.f.clone());
+        }
 
         let mut is_new_hint = value_hint(event).is_some_and(|hint| self.hints.insert(hint));
         is_new_hint |= compound_hint(event).is_some_and(|hint| self.hints.insert(hint));
@@ -190,6 +198,11 @@ impl Guess {
         self.checker
     }
 
+    /// Returns the names of the operations so far.
+    pub(crate) fn names(&self) -> Vec<String> {
+        self.names.iter().cloned().collect()
+    }
+
     fn infer(&self) -> Option<&'static str> {
         let shows = |hint| self.hints.contains(&hint);
 
@@ -213,6 +226,7 @@ impl Guess {
             "register" if shows(ValueHint::TwoLists) => Some("pairs"),
             // Balances of accounts, or a list of all writes: no register.
             "register" | "cas-register" if [Compound::List, Compound::Map].into_iter().any(is_read_only) => None,
+            "kv" if shows(ValueHint::NoText) && !self.names.contains("append") => Some("register"),
             "counter" if shows(ValueHint::Read(Compound::Map)) => Some("monotonic"),
             "mutex" if shows(ValueHint::Grant) => None,
             "priority-queue" if shows(ValueHint::Unordered) => None,
@@ -249,6 +263,7 @@ fn compound_hint(event: &Event) -> Option<ValueHint> {
         ("read", Kind::Ok) => Compound::of(&event.value).map(ValueHint::Read),
         ("write", _) => Compound::of(&event.value).map(ValueHint::Written),
         ("cas", _) => event.value.as_array()?.iter().find_map(Compound::of).map(ValueHint::Written),
+        ("get" | "put", _) => (!event.value.is_null() && !event.value.is_string()).then_some(ValueHint::NoText),
         ("insert", Kind::Invoke) if event.value.is_number() => None,
         ("insert", Kind::Invoke) => Some(if is_row(&event.value) { ValueHint::Row } else { ValueHint::Unordered }),
         _ => None,
@@ -289,9 +304,6 @@ pub struct Guessed {
     pub judgement: Judgement,
 }
 
-/// Number of events that are read for a first guess before the check begins.
-const SAMPLE: u64 = 10_000;
-
 /// Checks a file with the checker that fits its operations. None if no checker does.
 ///
 /// # Errors
@@ -301,32 +313,11 @@ pub fn judge<R: Read, F: Fn() -> io::Result<R>>(
     parameters: &Parameters,
     limits: &Limits,
 ) -> Result<Option<Guessed>, ReadError> {
-    let mut guess = Guess::default();
-    let mut seen = 0;
-    let damage = recording.play_while(&mut |event| {
-        guess.push(event);
-        seen += 1;
-        if seen < SAMPLE { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    });
-
-    while let Some(checker) = guess.checker() {
-        let mut checking = checker.begin_with(parameters, limits);
-        let mut header = HistoryHeader::default();
-        let played = recording.play_while(&mut |event| {
-            if guess.push(event) {
-                return ControlFlow::Break(());
-            }
-            header.read(event);
-            checking.push(event);
-            ControlFlow::Continue(())
-        });
-
-        // If the guess has changed on the way, the check begins again with the new checker.
-        if guess.checker() == Some(checker) {
-            let judgement = checking.finish(recording).with_reservations(played, header);
-            return Ok(Some(Guessed { checker, judgement }));
+    match Pass::guessed(recording, &parameters.into(), limits).map(Pass::in_order_of_time) {
+        Ok(Judged { criterion, judgement, .. }) => {
+            Ok(criterion.checker().map(|checker| Guessed { checker, judgement }))
         }
+        Err(Refusal::Unreadable(damage)) => Err(damage),
+        Err(_) => Ok(None),
     }
-
-    damage.map(|()| None)
 }

@@ -102,6 +102,8 @@ pub enum Decider {
     Set,
     /// The intervals in which a lock was certainly held.
     Holders,
+    /// The search for a legal order on the graph of a partial order.
+    Graph,
 }
 
 impl Decider {
@@ -118,6 +120,7 @@ impl Decider {
             Decider::PriorityQueue => "priority queue of unique values",
             Decider::Set => "set, element by element",
             Decider::Holders => "times of holding",
+            Decider::Graph => "history graph",
         }
     }
 }
@@ -139,14 +142,13 @@ pub trait Checking: Send {
     fn finish(self: Box<Self>, tape: &dyn Tape) -> Judgement;
 }
 
-/// Feeds a whole history to a checker. Returns the judgement, and the read error if there was one.
-pub(crate) fn judge_all(mut checking: Box<dyn Checking>, tape: &dyn Tape) -> (Judgement, Option<String>) {
+/// Feeds a whole history to a checker.
+pub(crate) fn judge_all(mut checking: Box<dyn Checking>, tape: &dyn Tape) -> Judgement {
     let mut header = HistoryHeader::default();
     let played = tape.play(&mut |event| {
         header.read(event);
         checking.push(event);
     });
 
-    let cut = played.as_ref().err().map(ToString::to_string);
-    (checking.finish(tape).with_reservations(played, header), cut)
+    checking.finish(tape).with_reservations(played, header)
 }

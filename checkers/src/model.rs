@@ -5,6 +5,7 @@
 
 pub use crate::models::*;
 
+use crate::graph::{HistoryGraph, Objects};
 use crate::history::{History, Tape};
 use crate::judgement::{Checking, Judgement, judge_all};
 use crate::linearizability::{self, Limits};
@@ -61,6 +62,21 @@ macro_rules! models {
             pub fn begin_with(self, parameters: &Parameters, limits: &Limits) -> Box<dyn Checking> {
                 match (self, parameters) {
                     $((Named::$Name, $parameters) => linearizability::begin($model, limits),)*
+                }
+            }
+
+            /// Judges whether one legal order of all operations keeps the edges of a graph.
+            #[must_use]
+            pub fn judge_graph(self, parameters: &Parameters, graph: &HistoryGraph<'_>, limits: &Limits) -> Judgement {
+                match (self, parameters) {
+                    $((Named::$Name, $parameters) => graph.judge($model, limits),)*
+                }
+            }
+
+            /// Returns its objects for a search on a graph, still without operations.
+            pub(crate) fn objects(self, parameters: &Parameters) -> Objects {
+                match (self, parameters) {
+                    $((Named::$Name, $parameters) => Objects::new($model),)*
                 }
             }
 
@@ -139,7 +155,7 @@ impl Told {
     /// Checks whether the history is linearizable by this model; `unknown` if a step could not be computed.
     #[must_use]
     pub fn judge(&self, tape: &dyn Tape, limits: &Limits) -> Judgement {
-        let (judgement, _) = judge_all(linearizability::begin(self.clone(), limits), tape);
+        let judgement = judge_all(linearizability::begin(self.clone(), limits), tape);
         match self.take_error() {
             Some(reason) => Judgement::bare(Verdict::Unknown { reason }, judgement.operations),
             None => judgement,

@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::history::{Event, Operation};
+use crate::history::{Event, Operation, Process};
+use crate::mentions::{self, Mention};
 
 /// The result of a check, ordered from best to worst: of several, the worst wins.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -46,6 +47,16 @@ impl Witness {
         }
 
         Witness::of_events(key, reason, events)
+    }
+
+    /// Returns the reason with the names that the file has given to clients, in place of the numbers of their processes.
+    #[must_use]
+    pub fn reason_with_names(&self) -> String {
+        mentions::replace(&self.reason, |mention| {
+            let Mention::Process(number) = mention else { return None };
+            let mut events = self.events.iter().filter(|event| event.process == Process::Client(number));
+            events.find_map(Event::client_name).map(str::to_owned)
+        })
     }
 
     /// Copies these events, in the history's order, each once.

@@ -53,7 +53,7 @@ fn build(setup: &Setup<'_>) -> Behaviour {
 
     let checks = vec![
         Check::named("atomic-commit"),
-        Check::named("bank"),
+        Check::named("bank+fresh-reads"),
         Check::paired("non-blocking", non_blocking).informational(),
     ];
     Behaviour { main: options.timed(main.boxed()), liveness: last.patient(RETRY_PAUSE).boxed(), checks }

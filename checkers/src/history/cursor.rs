@@ -55,6 +55,10 @@ impl<R: Read> Cursor<R> {
         self.window.rest()
     }
 
+    pub(super) fn line(&self) -> u64 {
+        self.place.line
+    }
+
     pub(super) fn is_last(&self) -> bool {
         self.is_last
     }

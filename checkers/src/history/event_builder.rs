@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::clients::{self, Clients};
 use super::reading::FieldNames;
-use super::{Event, spelling, text};
+use super::{Event, Process, spelling, text};
 
 /// Fills an event member by member. The memory of the event before is used again.
 #[derive(Debug)]
@@ -14,6 +14,8 @@ pub(super) struct EventBuilder<'e> {
     pub(super) event: &'e mut Event,
     pub(super) index: Option<u64>,
     pub(super) has: PresentMembers,
+    /// The error of a version that is no integer. It counts only for a client, and the process may come later.
+    version_error: Option<String>,
 }
 
 /// The members that the event has so far.
@@ -44,7 +46,7 @@ const TRANSACTION: &str = "txn";
 
 impl<'e> EventBuilder<'e> {
     pub(super) fn new(event: &'e mut Event) -> Self {
-        let mut builder = EventBuilder { event, index: None, has: PresentMembers::default() };
+        let mut builder = EventBuilder { event, index: None, has: PresentMembers::default(), version_error: None };
         builder.restart();
         builder
     }
@@ -53,12 +55,18 @@ impl<'e> EventBuilder<'e> {
     pub(super) fn restart(&mut self) {
         let event = &mut *self.event;
         event.time = 0;
-        event.process = super::Process::Client(0);
+        event.process = Process::Client(0);
         event.version = None;
         event.extra.clear();
 
         self.index = None;
         self.has = PresentMembers::default();
+        self.version_error = None;
+    }
+
+    /// Returns true if it is an event of a client with a member `key`. The members of the nemesis mean nothing.
+    pub(super) fn has_client_key(&self) -> bool {
+        self.has.key && self.event.process != Process::Nemesis
     }
 
     /// Takes one member.
@@ -97,7 +105,10 @@ impl<'e> EventBuilder<'e> {
                 has.error = true;
                 event.error = some_text(value);
             }
-            "version" => event.version = optional(&value, |number| i64::try_from(number).ok(), "an integer")?,
+            "version" => match optional(&value, |number| i64::try_from(number).ok(), "an integer") {
+                Ok(version) => event.version = version,
+                Err(problem) => self.version_error = Some(format!("{name}: {problem}")),
+            },
             // As in CSV, where a comma at the end of the header makes a column without a name.
             "" => {}
             other => event.extra.push((other.to_owned(), as_text(value))),
@@ -124,7 +135,10 @@ impl<'e> EventBuilder<'e> {
     /// # Errors
     /// It has no type, or its index is lower than that of the event before.
     pub(super) fn finish(self, context: &mut FileContext) -> Result<(), String> {
-        let EventBuilder { event, index, has } = self;
+        let EventBuilder { event, index, has, version_error } = self;
+        if let Some(problem) = version_error.filter(|_| event.process != Process::Nemesis) {
+            return Err(problem);
+        }
         if !has.kind {
             return Err("the event has no `type`".to_owned());
         }

@@ -178,6 +178,16 @@ impl<R: Read> Reader<R> {
         }
     }
 
+    /// Returns a field that is to be renamed, and was not found so far.
+    pub(super) fn unseen_name(&self) -> Option<&str> {
+        match self {
+            Reader::Csv(reader) => reader.names().unseen(),
+            Reader::Edn(reader) => reader.names().unseen(),
+            Reader::JsonLines(reader) => reader.names().unseen(),
+            Reader::Foreign(_) => None,
+        }
+    }
+
     /// Reads the next event into the one that is given; false at the end. After an error there are no more events, and
     /// the content of the event means nothing.
     ///

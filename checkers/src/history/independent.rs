@@ -10,9 +10,9 @@ use super::{Event, Kind, Process};
 /// Detects values that are pairs of key and value.
 ///
 /// Values are taken for such pairs only if no other meaning is possible: each event of a client has a pair that begins
-/// with a name or a number, except completions without a value; a call and its completion have the same key; and at
-/// least one call reads a key, `[key nil]`, replaces its value, `[key [old new]]`, or inserts a row into one of two
-/// tables, `[key [row nil]]`. If a single value is of another kind, all values stay as they are.
+/// with a name or a number, except completions without a result; a call and its completion have the same key; and at
+/// least one call reads a key, `[key nil]`, replaces its value, `[key [old new]]`, inserts a row into one of two
+/// tables, `[key [row nil]]`, or runs a transaction, `[key [step …]]`. If a single value is of another kind, all values stay as they are.
 #[derive(Debug, Default)]
 pub(super) struct Independent {
     open: FxHashMap<Process, Value>,
@@ -28,8 +28,8 @@ impl Independent {
         }
 
         let Some((key, value)) = pair(&event.value) else {
-            // Only a completion may lack a value.
-            self.is_refuted = event.kind == Kind::Invoke || !event.value.is_null();
+            // A completion may lack a value, and one without success may have an error in its place.
+            self.is_refuted = event.kind == Kind::Invoke || event.kind == Kind::Ok && !event.value.is_null();
             return;
         };
 
@@ -38,6 +38,7 @@ impl Independent {
             self.has_keyed_call |= match event.f.as_str() {
                 "cas" => both.is_some(),
                 "insert" => both.is_some_and(|both| both.iter().any(Value::is_null)),
+                "txn" => value.as_array().is_some_and(|steps| steps.iter().all(Value::is_array)),
                 _ => value.is_null(),
             };
             self.open.insert(event.process, key.clone());

@@ -14,6 +14,7 @@ pub mod foreign;
 mod format;
 mod independent;
 pub mod json;
+pub mod log;
 mod numbers;
 mod operation;
 mod pairing;
@@ -45,6 +46,10 @@ pub use tape::Tape;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+/// The fields beside those of the schema that readers or checkers use.
+pub(crate) const USED_EXTRAS: [&str; 8] =
+    ["user", "snapshot", "final?", "seek-to-beginning?", "rebalance-log", "rules", "left-out", clients::NAME];
 
 /// One row of a history: the call or the completion of an operation, or an action of the nemesis.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -94,9 +99,37 @@ impl Event {
         }
     }
 
+    /// Copies another event into its memory, which a derived `clone_from` does not do.
+    pub(crate) fn copy_from(&mut self, other: &Event) {
+        let Event { index, time, process, kind, f, key, value, node, error, version, extra } = self;
+        *index = other.index;
+        *time = other.time;
+        *process = other.process;
+        *kind = other.kind;
+        *version = other.version;
+
+        f.clone_from(&other.f);
+        key.clone_from(&other.key);
+        value.clone_from(&other.value);
+        node.clone_from(&other.node);
+        error.clone_from(&other.error);
+        extra.clone_from(&other.extra);
+    }
+
+    /// Returns a field that the schema does not know, unless it is empty.
+    pub(crate) fn extra_field(&self, name: &str) -> Option<&str> {
+        self.extra.iter().find(|(field, text)| field == name && !text.is_empty()).map(|(_, text)| text.as_str())
+    }
+
+    /// Returns the name of its client, if the file has given it one.
+    #[must_use]
+    pub fn client_name(&self) -> Option<&str> {
+        self.extra_field(clients::NAME)
+    }
+
     /// Returns true if it is marked as one of the final reads, which decide about systems that only converge.
     pub(crate) fn is_final(&self) -> bool {
-        self.extra.iter().any(|(name, value)| name == "final?" && value == "true")
+        self.extra_field("final?") == Some("true")
     }
 }
 

@@ -2,14 +2,15 @@
 //! become one.
 
 use std::borrow::Cow;
+use std::fmt;
 
 use serde_json::Value;
 
 /// The limit up to which a float represents every whole number.
 const MAX_EXACT: f64 = 9_007_199_254_740_992.0;
 
-/// The number of significant digits that a float distinguishes.
-const MAX_DIGITS: usize = 17;
+/// The most digits with which a whole number is written out. No float has more.
+const MAX_WHOLE_DIGITS: i64 = 400;
 
 /// Reads JSON. A whole number is the same with and without a point or an exponent: `1.0` and `1E0` are `1`.
 pub(super) fn json(text: &str) -> Result<Value, serde_json::Error> {
@@ -37,7 +38,7 @@ pub(super) fn has_float(value: &Value) -> bool {
     }
 }
 
-/// Puts quotes around the numbers in JSON text that would lose digits.
+/// Rewrites the numbers in JSON text that would lose digits: as integers where they fit, and otherwise in quotes.
 pub(super) fn keep_as_text(json: &str) -> Cow<'_, str> {
     let bytes = json.as_bytes();
     let mut kept = String::new();
@@ -51,9 +52,10 @@ pub(super) fn keep_as_text(json: &str) -> Cow<'_, str> {
             b'-' | b'0'..=b'9' => {
                 let length = bytes[at..].iter().take_while(|byte| is_of_number(**byte)).count();
                 let token = &json[at..at + length];
-                if let Some(Value::String(exact)) = number(token) {
+                let is_plain = |exact: &Value| exact.is_f64() || exact.is_number() && !token.contains(['.', 'e', 'E']);
+                if let Some(exact) = number(token).filter(|exact| !is_plain(exact)) {
                     kept += &json[copied..at];
-                    kept.extend(["\"", &exact, "\""]);
+                    kept += &exact.to_string();
                     copied = at + length;
                 }
 
@@ -104,23 +106,64 @@ pub(super) fn number(token: &str) -> Option<Value> {
         return None;
     }
 
-    // An integer beyond 64 bits stays text.
     if unsigned.bytes().all(|byte| byte.is_ascii_digit()) {
-        let integer = token.parse::<u64>().map(Value::from).or_else(|_| token.parse::<i64>().map(Value::from));
-        return Some(integer.unwrap_or_else(|_| Value::from(token)));
+        return Some(integer(token));
     }
 
     let float: f64 = token.parse().ok().filter(|_| token.bytes().all(is_of_number))?;
-    if significant_digits(unsigned) > MAX_DIGITS || !float.is_finite() {
-        return Some(Value::from(token));
+    let Some(decimal) = Decimal::of(unsigned) else { return Some(Value::from(token)) };
+    let sign = &token[..token.len() - unsigned.len()];
+
+    if decimal.digits.is_empty() {
+        return Some(Value::from(0));
     }
-    whole(float).or_else(|| serde_json::Number::from_f64(float).map(Value::Number))
+    if decimal.power >= 0 && decimal.digits.len() as i64 + decimal.power <= MAX_WHOLE_DIGITS {
+        return Some(integer(&format!("{sign}{}{}", decimal.digits, "0".repeat(decimal.power as usize))));
+    }
+
+    // Each float stands for one decimal number: the shortest that is rounded to it.
+    let is_exact = Decimal::of(&format!("{:e}", float.abs())).as_ref() == Some(&decimal);
+    let number = serde_json::Number::from_f64(float).filter(|_| is_exact);
+    Some(number.map_or_else(|| Value::from(format!("{sign}{decimal}")), Value::Number))
 }
 
-fn significant_digits(unsigned: &str) -> usize {
-    let mantissa = unsigned.split(['e', 'E']).next().unwrap_or_default();
-    let digits: String = mantissa.chars().filter(char::is_ascii_digit).collect();
-    digits.trim_matches('0').len()
+/// Reads an integer. One beyond 64 bits stays text.
+fn integer(token: &str) -> Value {
+    let integer = token.parse::<u64>().map(Value::from).or_else(|_| token.parse::<i64>().map(Value::from));
+    integer.unwrap_or_else(|_| Value::from(token))
+}
+
+/// A number without a sign, in the one form that all its spellings share.
+#[derive(PartialEq, Eq)]
+struct Decimal {
+    /// Its digits, without zeros at either end.
+    digits: String,
+    /// The power of ten by which they are multiplied.
+    power: i64,
+}
+
+impl Decimal {
+    fn of(unsigned: &str) -> Option<Decimal> {
+        let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
+        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+        let all = [whole, fraction].concat();
+
+        let significant = all.trim_end_matches('0');
+        let zeros = (all.len() - significant.len()) as i64;
+        let power = i64::from(exponent.parse::<i32>().ok()?) - fraction.len() as i64 + zeros;
+        Some(Decimal { digits: significant.trim_start_matches('0').to_owned(), power })
+    }
+}
+
+impl fmt::Display for Decimal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Decimal { digits, power } = self;
+        match usize::try_from(digits.len() as i64 + power) {
+            Ok(0) => write!(f, "0.{digits}"),
+            Ok(whole) if whole < digits.len() => write!(f, "{}.{}", &digits[..whole], &digits[whole..]),
+            _ => write!(f, "{digits}e{power}"),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -144,7 +187,10 @@ mod tests {
             ("1.0", json!(1)),
             ("-0", json!(0)),
             ("[1E+06,2.50]", json!([1_000_000, 2.5])),
-            ("1e20", json!(1e20)),
+            ("1e20", json!("100000000000000000000")),
+            ("1E16", json!(10_000_000_000_000_000_u64)),
+            ("9007199254740993.0", json!(9_007_199_254_740_993_u64)),
+            ("[0.10,0.10000000000000001]", json!([0.1, "0.10000000000000001"])),
         ] {
             assert_eq!(json(text).expect("it is JSON"), value, "{text}");
         }

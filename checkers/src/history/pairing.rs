@@ -29,7 +29,7 @@ impl Pairing {
 
         if event.kind == Kind::Invoke {
             let mut call = self.spare.pop().unwrap_or_else(|| Box::new(Event::empty()));
-            copy(event, &mut call);
+            call.copy_from(event);
             return match self.open.insert(event.process, (position, call)) {
                 Some((_, open)) => Err(overlap(event, &open)),
                 None => Ok(()),
@@ -65,21 +65,4 @@ impl Pairing {
         open.sort_unstable_by_key(|(call, _)| *call);
         open
     }
-}
-
-/// Copies an event into the memory of another, which a derived `clone_from` does not do.
-fn copy(from: &Event, to: &mut Event) {
-    let Event { index, time, process, kind, f, key, value, node, error, version, extra } = to;
-    *index = from.index;
-    *time = from.time;
-    *process = from.process;
-    *kind = from.kind;
-    *version = from.version;
-
-    f.clone_from(&from.f);
-    key.clone_from(&from.key);
-    value.clone_from(&from.value);
-    node.clone_from(&from.node);
-    error.clone_from(&from.error);
-    extra.clone_from(&from.extra);
 }

@@ -1,5 +1,7 @@
 //! Options for files that do not follow the schema by themselves.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use super::schema::COLUMNS;
 
 /// Options for reading a file.
@@ -16,12 +18,30 @@ pub struct Reading {
 const SPAN: [&str; 2] = ["start", "end"];
 
 /// Translates names of the file into those of the schema.
-#[derive(Clone, Debug, Default)]
-pub(super) struct FieldNames(Vec<(String, String)>);
+#[derive(Debug, Default)]
+pub(super) struct FieldNames(Vec<Renaming>);
+
+#[derive(Debug)]
+struct Renaming {
+    from: String,
+    to: String,
+    /// Set once the file has shown the name.
+    is_seen: AtomicBool,
+}
 
 impl FieldNames {
-    pub(super) fn new(reading: &Reading) -> FieldNames {
-        FieldNames(reading.renamed.clone())
+    pub(super) fn new(reading: &Reading) -> Self {
+        let renaming = |(from, to): &(String, String)| Renaming {
+            from: from.trim().to_owned(),
+            to: to.clone(),
+            is_seen: AtomicBool::new(false),
+        };
+        FieldNames(reading.renamed.iter().map(renaming).collect())
+    }
+
+    /// Returns a name that is to be translated, and was never asked for.
+    pub(super) fn unseen(&self) -> Option<&str> {
+        self.0.iter().find(|renaming| !renaming.is_seen.load(Ordering::Relaxed)).map(|it| it.from.as_str())
     }
 
     /// Returns true if no names are translated.
@@ -36,12 +56,13 @@ impl FieldNames {
         }
 
         let written = name.trim().trim_start_matches(':');
-        if let Some((_, field)) = self.0.iter().find(|(from, _)| from.trim().eq_ignore_ascii_case(written)) {
-            return field;
+        if let Some(renaming) = self.0.iter().find(|renaming| renaming.from.eq_ignore_ascii_case(written)) {
+            renaming.is_seen.store(true, Ordering::Relaxed);
+            return &renaming.to;
         }
 
         // If another column is renamed to a field, a column of that name does not stand for it.
-        let is_taken = |field: &str| self.0.iter().any(|(_, to)| to == field);
+        let is_taken = |field: &str| self.0.iter().any(|renaming| renaming.to == field);
         COLUMNS
             .into_iter()
             .chain(SPAN)

@@ -49,12 +49,15 @@ impl<R: Read, F: Fn() -> io::Result<R>> Recording<F> {
     /// As [`Recording::new`], for a file that does not follow the schema by itself.
     ///
     /// # Errors
-    /// As of [`Recording::new`].
+    /// As of [`Recording::new`], and a renamed field that the file does not have.
     pub fn with(open: F, format: Option<Format>, reading: Reading) -> Result<Self, ReadError> {
         let reader = begin(&open, format, &reading)?;
         let format = reader.format();
         let foreign = if let Reader::Foreign(reader) = &reader { reader.again() } else { None };
         let conventions = detect(reader, &reading);
+        if !reading.renamed.is_empty() {
+            check_renamed(begin(&open, Some(format), &reading)?)?;
+        }
         Ok(Recording { open, format, reading, conventions, foreign })
     }
 
@@ -67,6 +70,11 @@ impl<R: Read, F: Fn() -> io::Result<R>> Recording<F> {
     /// file.
     pub fn is_jepsen(&self) -> bool {
         self.conventions.is_jepsen
+    }
+
+    /// Returns true if its values are split into key and value.
+    pub fn is_keyed(&self) -> bool {
+        self.conventions.is_keyed
     }
 
     /// Writes it in another format, so that the same rules apply.
@@ -151,6 +159,10 @@ impl<R: Read, F: Fn() -> io::Result<R>> Tape for Recording<F> {
         })
     }
 
+    fn play_while(&self, each: &mut dyn FnMut(&Event) -> ControlFlow<()>) -> Result<(), ReadError> {
+        Recording::play_while(self, each)
+    }
+
     fn pick(&self, positions: &[usize]) -> Result<Vec<Event>, ReadError> {
         // Only CSV can skip events without parsing them.
         let Reader::Csv(mut reader) = self.begin()? else { return self.pick_by_reading(positions) };
@@ -180,6 +192,20 @@ fn begin<R: Read>(
 ) -> Result<Reader<R>, ReadError> {
     let source = open().map_err(|error| ReadError::source(1, error))?;
     Reader::with(source, format, reading)
+}
+
+/// Reads until each renamed field was found. Damage is ignored here, and reported when the history is checked.
+fn check_renamed<R: Read>(mut reader: Reader<R>) -> Result<(), ReadError> {
+    let mut event = Event::empty();
+    while let Some(name) = reader.unseen_name() {
+        let problem = format!("the file has no field `{name}` that could be renamed");
+        match reader.refill(&mut event) {
+            Ok(true) => {}
+            Ok(false) => return Err(ReadError::new(1, None, problem)),
+            Err(_) => break,
+        }
+    }
+    Ok(())
 }
 
 /// Reads as many events as are needed for the conventions. Errors are ignored here, and reported when it is checked.

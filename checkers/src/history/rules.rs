@@ -3,7 +3,7 @@
 use super::Event;
 
 /// The name of the field in [`Event::extra`].
-const NAME: &str = "rules";
+pub(super) const NAME: &str = "rules";
 
 /// The rules of a history that was converted from one of Jepsen's.
 pub(super) const JEPSEN: &str = "jepsen";
@@ -11,6 +11,9 @@ pub(super) const JEPSEN: &str = "jepsen";
 /// The rules of a history without times: the events of each client are in their order, and those of different clients
 /// have none.
 pub(crate) const SESSIONS: &str = "sessions";
+
+/// The rules of a history that was converted from a log: the times of its events count, and not their order.
+pub(super) const INTERVALS: &str = "intervals";
 
 /// Returns true if the first event of a history names these rules.
 pub(crate) fn are_declared(rules: &str, first: &Event) -> bool {
@@ -40,5 +43,10 @@ pub(crate) fn unchecked(first: &Event) -> Option<&str> {
 
 /// Returns the fields of a first event that are about the whole history.
 pub(super) fn declarations(first: &Event) -> impl Iterator<Item = &(String, String)> {
-    first.extra.iter().filter(|(name, _)| name == NAME || name == UNCHECKED)
+    first.extra.iter().filter(|(name, _)| is_declaration(name))
+}
+
+/// Returns true if a field of this name is about the whole history.
+pub(super) fn is_declaration(name: &str) -> bool {
+    name == NAME || name == UNCHECKED
 }

@@ -4,6 +4,9 @@
 /// The number of digits that a spreadsheet shows of a number with an exponent: the others are lost.
 const SHOWN_DIGITS: usize = 6;
 
+/// The reason why a number such as `1.5` is not whole.
+pub(super) const HAS_FRACTION: &str = "it has a fraction";
+
 /// Reads a whole number in any spelling. `separator` stands between the columns of the file: if it is a comma, a comma
 /// within a number separates thousands, and a point begins a fraction.
 ///
@@ -47,7 +50,7 @@ pub(super) fn whole(text: &str, separator: Option<u8>) -> Result<i128, &'static 
         } else if number % 10 == 0 {
             number /= 10;
         } else {
-            return Err("it has a fraction");
+            return Err(HAS_FRACTION);
         }
     }
 
@@ -119,7 +122,8 @@ pub(super) fn moment(text: &str) -> Option<u64> {
     }
 
     // Padding the fraction to nine digits gives nanoseconds.
-    let nanoseconds: i128 = format!("{fraction:0<9}").parse().ok()?;
+    let digits = fraction.bytes().map(|digit| digit - b'0').chain(std::iter::repeat(0)).take(9);
+    let nanoseconds = digits.fold(0, |number, digit| number * 10 + i128::from(digit));
     let seconds = i128::from(days * 86_400 + hours * 3600 + minutes * 60 + seconds - offset * 60);
     u64::try_from(seconds * 1_000_000_000 + nanoseconds).ok()
 }

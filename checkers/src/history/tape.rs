@@ -1,5 +1,7 @@
 //! Histories that can be read more than once.
 
+use std::ops::ControlFlow;
+
 use super::{Event, History, ReadError};
 
 /// A history that can be read repeatedly, from memory or from its source.
@@ -9,6 +11,15 @@ pub trait Tape {
     /// # Errors
     /// The read error, after all events before it were passed on.
     fn play(&self, each: &mut dyn FnMut(&Event)) -> Result<(), ReadError>;
+
+    /// As [`Tape::play`], until `each` returns `Break`.
+    ///
+    /// # Errors
+    /// The read error, after all events before it were passed on.
+    fn play_while(&self, each: &mut dyn FnMut(&Event) -> ControlFlow<()>) -> Result<(), ReadError> {
+        let mut is_wanted = true;
+        self.play(&mut |event| is_wanted = is_wanted && each(event).is_continue())
+    }
 
     /// Returns the events at these positions, which are in increasing order; fewer if the tape ends before.
     ///

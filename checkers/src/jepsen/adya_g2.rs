@@ -12,7 +12,10 @@ use serde_json::Value;
 
 use super::{WorkloadResult, WorkloadViolation, malformed, unexpected};
 use crate::diagnosis::ViolationName;
+use crate::gate::{OrderUse, Profile};
 use crate::history::{Operation, Outcome};
+
+pub(super) const PROFILE: Profile = Profile::of(&["insert"]).passing_over(&["read"]).using(OrderUse::Nothing);
 
 pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'h>, String> {
     // Reads are for the check of durability.

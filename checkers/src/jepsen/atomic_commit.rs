@@ -15,7 +15,11 @@ use serde::Deserialize;
 
 use super::{WorkloadResult, WorkloadViolation, malformed};
 use crate::diagnosis::ViolationName;
+use crate::gate::{OrderUse, Profile};
 use crate::history::{Operation, Outcome};
+
+pub(super) const PROFILE: Profile =
+    Profile::of(&["transfer", "audit"]).passing_over(&["read", "read-local"]).using(OrderUse::Both);
 
 #[derive(Deserialize)]
 struct CommitRequest {

@@ -6,12 +6,14 @@
 //! | `read` | | the balance of each account: `{"a": 10, "b": 5}` or `[10, 5]` |
 //! | `read-local` | | the same, of a moment that may be past |
 //!
-//! The history does not contain the correct total: it is the one that most reads found. It does not contain the initial
-//! balances either, but reads and transfers bound them, and they are not negative. Snapshot isolation is enough for the
-//! total; for single accounts, a `read` has to show the transfers acknowledged before it began. The check takes O(n log
-//! n).
+//! As in Jepsen, a read may show an old snapshot. The total is the one that the user states, or else the one that most
+//! reads found, and an account changes only if a transfer names it.
+//!
+//! With fresh reads, a `read` also has to show the transfers acknowledged before it began. The initial balances need
+//! not be known for that: reads and transfers bound them, and they are not negative. The check takes O(n log n).
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use rustc_hash::FxHashMap;
 use serde_json::Value;
@@ -19,11 +21,16 @@ use serde_json::Value;
 use super::{WorkloadResult, WorkloadViolation, key_text, malformed, unexpected};
 use crate::bounds::{SumBounds, SumChange};
 use crate::diagnosis::ViolationName;
+use crate::gate::{Assumption, Assumptions, Profile};
 use crate::history::{Operation, Outcome};
+
+pub(super) const PROFILE: Profile = Profile::of(&["transfer", "read", "read-local"])
+    .passing_over(&["audit"])
+    .assuming(&[Assumption::Initial, Assumption::Total]);
 
 /// Tells whether balances may be negative.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Overdraft {
+enum Overdraft {
     Allowed,
     Forbidden,
 }
@@ -36,7 +43,13 @@ struct BalanceRead<'h> {
     wrong: Option<(String, &'h Value)>,
 }
 
-pub(super) fn judge<'h>(operations: &[Operation<'h>], overdraft: Overdraft) -> Result<WorkloadResult<'h>, String> {
+pub(super) fn judge<'h, const HAS_OVERDRAFT: bool, const HAS_FRESH_READS: bool>(
+    operations: &[Operation<'h>],
+    assumptions: &Assumptions,
+) -> Result<WorkloadResult<'h>, String> {
+    let overdraft = if HAS_OVERDRAFT { Overdraft::Allowed } else { Overdraft::Forbidden };
+    let initial = InitialState::of(assumptions)?;
+
     let mut reads = Vec::new();
     let mut transfers = Some(BTreeMap::new());
     for operation in operations {
@@ -60,11 +73,127 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>], overdraft: Overdraft) -> R
 
     // The most common total counts as correct; of equally common ones, the one that was read first.
     let reference = reads.iter().rev().max_by_key(|read| common[&read.total]);
-    let by_sum = reads.iter().find_map(|read| read.violation(reference?));
+    let by_sum = reads.iter().find_map(|read| initial.violation(read).or_else(|| read.violation(reference?)));
+
     let violation = by_sum.or_else(|| {
-        transfers?.iter().find_map(|(account, transfers)| inconsistent_account(account, transfers, &reads, overdraft))
+        let transfers = transfers?;
+        let stale = |(account, changes): (&String, &Vec<SumChange>)| {
+            inconsistent_account(account, changes, &reads, initial.bounds(account, overdraft))
+        };
+
+        let stale_read = transfers.iter().filter(|_| HAS_FRESH_READS).find_map(stale);
+        stale_read
+            .or_else(|| untouched_account(&transfers, &reads, &initial))
+            .or_else(|| missing_money(operations, &reads, overdraft))
     });
     Ok(WorkloadResult { checked: reads.len(), violation, undecided: None })
+}
+
+/// What the user has stated about the bank before the first transfer.
+struct InitialState {
+    balances: Option<BTreeMap<String, i128>>,
+    total: Option<i128>,
+}
+
+impl InitialState {
+    fn of(assumptions: &Assumptions) -> Result<InitialState, String> {
+        let parse = |initial: &Value| {
+            let amount = |(account, balance): (String, &Value)| Some((account, i128::from(balance.as_i64()?)));
+            let balances: Option<BTreeMap<_, _>> =
+                accounts(initial).and_then(|all| all.into_iter().map(amount).collect());
+            balances.ok_or_else(|| format!("the initial value of a bank has to be its balances, not `{initial}`"))
+        };
+
+        let balances = assumptions.initial.as_ref().filter(|initial| !initial.is_null()).map(parse).transpose()?;
+        let sum = balances.as_ref().map(|balances| balances.values().sum());
+        match (assumptions.total.map(i128::from), sum) {
+            (Some(total), Some(sum)) if total != sum => {
+                Err(format!("the initial balances add up to {sum}, not {total}"))
+            }
+            (total, sum) => Ok(InitialState { balances, total: total.or(sum) }),
+        }
+    }
+
+    fn violation<'h>(&self, read: &BalanceRead<'h>) -> Option<WorkloadViolation<'h>> {
+        let total = self.total.filter(|total| *total != read.total)?;
+        let events = read.operation.events();
+        let reason = format!("the read of {events} found {} in all accounts together, not {total}", read.total);
+        Some(WorkloadViolation { name: ViolationName::Detail("wrong total"), reason, shown: vec![read.operation] })
+    }
+
+    /// Returns the balances that an account may have had.
+    fn bounds(&self, account: &str, overdraft: Overdraft) -> RangeInclusive<i128> {
+        match (&self.balances, overdraft) {
+            (Some(balances), _) => balance_of(balances, account)..=balance_of(balances, account),
+            (None, Overdraft::Forbidden) => 0..=i128::MAX,
+            (None, Overdraft::Allowed) => i128::MIN..=i128::MAX,
+        }
+    }
+}
+
+/// Returns the balance of an account. Some tests delete an account when it is empty.
+fn balance_of(balances: &BTreeMap<String, i128>, account: &str) -> i128 {
+    balances.get(account).copied().unwrap_or(0)
+}
+
+/// Finds an account that has changed, appeared or gone although no transfer names it.
+fn untouched_account<'h>(
+    transfers: &Transfers,
+    reads: &[BalanceRead<'h>],
+    initial: &InitialState,
+) -> Option<WorkloadViolation<'h>> {
+    let first = reads.first()?;
+    let (before, shown_before) = match &initial.balances {
+        Some(balances) => (balances, None),
+        None => (&first.balances, Some(first.operation)),
+    };
+
+    reads.iter().find_map(|BalanceRead { operation, balances, .. }| {
+        let mut untouched = before.keys().chain(balances.keys()).filter(|account| !transfers.contains_key(*account));
+        let account = untouched.find(|account| balance_of(before, account) != balance_of(balances, account))?;
+
+        let reason = format!(
+            "the read of {} found {} in account `{account}`, which had held {}, although no transfer names it",
+            operation.events(),
+            balance_of(balances, account),
+            balance_of(before, account)
+        );
+        let shown = shown_before.into_iter().chain([*operation]).collect();
+        Some(WorkloadViolation { name: ViolationName::Detail("impossible balance"), reason, shown })
+    })
+}
+
+/// Finds an acknowledged transfer in a bank in which no read has found any money.
+fn missing_money<'h>(
+    operations: &[Operation<'h>],
+    reads: &[BalanceRead<'h>],
+    overdraft: Overdraft,
+) -> Option<WorkloadViolation<'h>> {
+    let is_empty = |read: &BalanceRead<'_>| match overdraft {
+        Overdraft::Allowed => read.balances.is_empty(),
+        Overdraft::Forbidden => read.total == 0,
+    };
+    let last = reads.last().filter(|_| reads.iter().all(is_empty))?.operation;
+
+    let moves_money = |it: &&Operation<'h>| it.invoke.value["amount"].as_i64().is_some_and(|amount| amount != 0);
+    let mut transfers = operations.iter().filter(|it| it.f() == "transfer" && it.outcome() == Outcome::Ok);
+    let transfer = transfers.find(moves_money).filter(|transfer| transfer.ret < Some(last.call))?;
+
+    let reason = format!(
+        "the read of {} found no money, although the transfer of {} had moved some",
+        last.events(),
+        transfer.events()
+    );
+    Some(WorkloadViolation { name: ViolationName::Detail("missing accounts"), reason, shown: vec![*transfer, last] })
+}
+
+/// Returns the accounts of a map, or of a list in which they have numbers.
+fn accounts(value: &Value) -> Option<Vec<(String, &Value)>> {
+    match value {
+        Value::Object(accounts) => Some(accounts.iter().map(|(name, balance)| (name.clone(), balance)).collect()),
+        Value::Array(balances) => Some(balances.iter().enumerate().map(|(at, it)| (at.to_string(), it)).collect()),
+        _ => None,
+    }
 }
 
 type Transfers = BTreeMap<String, Vec<SumChange>>;
@@ -93,12 +222,11 @@ fn inconsistent_account<'h>(
     account: &str,
     transfers: &[SumChange],
     reads: &[BalanceRead<'h>],
-    overdraft: Overdraft,
+    initial: RangeInclusive<i128>,
 ) -> Option<WorkloadViolation<'h>> {
     let bounds = SumBounds::new(transfers.iter().copied());
-    let min_balance = if overdraft == Overdraft::Forbidden { 0 } else { i128::MIN };
-    let mut lower = BalanceBound { balance: min_balance, read: None };
-    let mut upper = BalanceBound { balance: i128::MAX, read: None };
+    let mut lower = BalanceBound { balance: *initial.start(), read: None };
+    let mut upper = BalanceBound { balance: *initial.end(), read: None };
 
     // A `read-local` may show any past moment, so only a `read` bounds the initial balance.
     for BalanceRead { operation, balances, .. } in reads.iter().filter(|read| read.operation.f() == "read") {
@@ -118,6 +246,9 @@ fn inconsistent_account<'h>(
             let other = [lower.read, upper.read].into_iter().flatten().find(|other| other.call != operation.call);
             let why = match &other {
                 Some(other) => format!("which does not fit the transfers and the read of {}", other.events()),
+                None if initial.start() == initial.end() => {
+                    format!("which does not fit the transfers and its initial balance of {}", initial.start())
+                }
                 None => format!("although at least {low} more had been transferred to it than from it"),
             };
 
@@ -135,11 +266,7 @@ fn inconsistent_account<'h>(
 
 impl<'h> BalanceRead<'h> {
     fn new(operation: Operation<'h>, value: &'h Value, overdraft: Overdraft) -> Result<Self, String> {
-        let balances: Vec<(String, &Value)> = match value {
-            Value::Object(accounts) => accounts.iter().map(|(name, balance)| (name.clone(), balance)).collect(),
-            Value::Array(balances) => balances.iter().enumerate().map(|(at, it)| (at.to_string(), it)).collect(),
-            other => return Err(malformed(&operation, "the balances of all accounts", other)),
-        };
+        let balances = accounts(value).ok_or_else(|| malformed(&operation, "the balances of all accounts", value))?;
 
         let mut total = 0;
         let mut wrong = None;

@@ -6,15 +6,26 @@
 //! | `read-init` | | the value before the first write: 0 or `null` |
 //! | `read` | | the value |
 //!
-//! A read that returned `null` after a write was not recorded. The check takes one pass.
+//! The check takes one pass.
 
 use serde_json::Value;
 
 use super::{WorkloadResult, WorkloadViolation, unexpected};
 use crate::diagnosis::ViolationName;
+use crate::gate::{Assumption, Assumptions, OrderUse, Profile};
 use crate::history::{Operation, Outcome};
+use crate::model::NullReads;
 
-pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'h>, String> {
+pub(super) const PROFILE: Profile = Profile::of(&["read-init", "read", "write"])
+    .observed_by(&["read-init", "read"])
+    .assuming(&[Assumption::Initial, Assumption::NullReads])
+    .using(OrderUse::Both);
+
+pub(super) fn judge<'h>(operations: &[Operation<'h>], assumptions: &Assumptions) -> Result<WorkloadResult<'h>, String> {
+    let ignores_null = assumptions.parameters().registers.null_reads == NullReads::TellNothing;
+    let is_initial =
+        |found: &Value| assumptions.initial.as_ref().map_or(*found == 0 || found.is_null(), |it| it == found);
+
     let mut last: Option<Operation<'h>> = None;
     let mut indeterminate: Vec<&Value> = Vec::new();
     let mut checked = 0;
@@ -36,8 +47,8 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
                 checked += 1;
 
                 // A write of unknown outcome may take effect at any later time, so its value stays legal.
-                let is_last = last.map_or(*found == 0, |last| last.invoke.value == *found);
-                if found.is_null() || is_last || indeterminate.contains(&found) {
+                let is_last = last.map_or(is_initial(found), |last| last.invoke.value == *found);
+                if found.is_null() && ignores_null || is_last || indeterminate.contains(&found) {
                     continue;
                 }
 

@@ -14,7 +14,10 @@ use serde_json::Value;
 
 use super::{WorkloadResult, WorkloadViolation, malformed, unexpected};
 use crate::diagnosis::ViolationName;
+use crate::gate::Profile;
 use crate::history::{Operation, Outcome};
+
+pub(super) const PROFILE: Profile = Profile::of(&["write", "read"]);
 
 pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'h>, String> {
     let mut writes: FxHashMap<String, &Operation<'h>> = FxHashMap::default();

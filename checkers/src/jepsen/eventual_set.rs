@@ -8,20 +8,37 @@
 //! So leave some time between the last addition and the last reads, or mark the reads that count with `final?`, as
 //! Maelstrom does; then only these are checked.
 
+use std::collections::BTreeMap;
+
 use crate::diagnosis::Diagnosis;
-use crate::history::{Kind, Process};
+use crate::history::{Kind, Operation, Outcome, Process};
 use crate::paired::PairedHistory;
 use crate::set::{self, LocalReads};
+use crate::verdict::Verdict;
 
 pub(super) fn judge(history: &PairedHistory<'_>) -> Diagnosis {
-    if history.events().iter().any(|event| event.is_final()) {
-        return set::check_convergence(history, &|read| read.invoke.is_final(), LocalReads::LikeAllReads);
-    }
+    let are_marked = history.events().iter().any(|event| event.is_final());
 
     // Without marks, the reads count that begin after the last event of an addition that may have happened.
     let of_clients = history.events().iter().filter(|event| event.process != Process::Nemesis);
     let additions = of_clients.filter(|event| set::is_addition(&event.f) && event.kind != Kind::Fail);
     let last_change = additions.map(|event| event.index).max();
+    let counts =
+        |read: &Operation<'_>| if are_marked { read.invoke.is_final() } else { Some(read.invoke.index) > last_change };
 
-    set::check_convergence(history, &|read| Some(read.invoke.index) > last_change, LocalReads::LikeAllReads)
+    let diagnosis = set::check_convergence(history, &counts, LocalReads::LikeAllReads);
+    match unread_node(history, &counts).filter(|_| diagnosis.verdict == Verdict::Valid) {
+        Some(node) => Diagnosis::unknown(format!("no read at {node} succeeded in the end, so it may lack elements")),
+        None => diagnosis,
+    }
+}
+
+/// Finds a node that was asked for a set, and has given no answer that counts.
+fn unread_node<'h>(history: &PairedHistory<'h>, counts: &dyn Fn(&Operation<'_>) -> bool) -> Option<&'h str> {
+    let mut has_answered = BTreeMap::new();
+    for read in history.operations().iter().filter(|operation| !set::is_addition(operation.f())) {
+        let Some(node) = read.node() else { continue };
+        *has_answered.entry((node, read.key())).or_insert(false) |= read.outcome() == Outcome::Ok && counts(read);
+    }
+    has_answered.into_iter().find(|(_, has_answered)| !has_answered).map(|((node, _), _)| node)
 }

@@ -4,15 +4,20 @@
 //!
 //! Operations may have any name; the `value` is a list of steps: one `["w", key, value]`, or several `["r", key,
 //! value]`. Each key is written once. Reads of the same keys are sorted by the number of writes that they saw; each has
-//! to have seen all that the previous one saw. This takes O(n log n).
+//! to have seen all that the previous one saw. Reads of different keys are compared as [`snapshots`]. This takes
+//! O(n log n).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use super::snapshots::{self, Sighting};
 use super::{WorkloadResult, WorkloadViolation, malformed};
 use crate::diagnosis::ViolationName;
+use crate::gate::{OrderUse, Profile};
 use crate::history::{Operation, Outcome};
+
+pub(super) const PROFILE: Profile = Profile::of(&[]).using(OrderUse::Nothing);
 
 struct SnapshotRead<'h> {
     operation: Operation<'h>,
@@ -60,7 +65,25 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
         }
     }
 
-    Ok(WorkloadResult { checked, ..WorkloadResult::default() })
+    Ok(WorkloadResult { checked, violation: fork_across_groups(&groups), undecided: None })
+}
+
+/// Detects a fork among reads of different keys.
+fn fork_across_groups<'h>(groups: &BTreeMap<Vec<String>, Vec<SnapshotRead<'h>>>) -> Option<WorkloadViolation<'h>> {
+    let mut known = BTreeSet::new();
+    if groups.keys().flatten().all(|key| known.insert(key)) {
+        return None;
+    }
+
+    let reads: Vec<_> = groups.iter().flat_map(|(keys, reads)| reads.iter().map(move |read| (keys, read))).collect();
+    let sightings = reads.iter().enumerate().flat_map(|(read, (keys, SnapshotRead { seen, .. }))| {
+        keys.iter().map(move |key| Sighting { read, object: key, stage: seen.contains_key(key).into() })
+    });
+
+    let shown: Vec<_> = snapshots::cycle(reads.len(), sightings)?.into_iter().map(|at| reads[at].1.operation).collect();
+    let events: Vec<String> = shown.iter().map(Operation::events).collect();
+    let reason = format!("long fork: each of these missed a write that the next one saw: {}", events.join("; "));
+    Some(WorkloadViolation { name: ViolationName::Anomaly("long fork"), reason, shown })
 }
 
 /// Detects a fork: the first read saw a write that the second missed, though the second saw at least as many.

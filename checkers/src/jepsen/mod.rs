@@ -12,13 +12,15 @@ mod kafka;
 mod long_fork;
 mod monotonic;
 mod pn_counter;
+mod snapshots;
 mod total_queue;
 mod unordered_queue;
 
 use serde_json::Value;
 
-use self::bank::Overdraft;
+use self::kafka::SendOrder;
 use crate::diagnosis::{Diagnosis, ViolationName};
+use crate::gate::{Assumptions, OrderUse, Profile};
 use crate::history::{History, Operation, by_key};
 use crate::paired::PairedHistory;
 use crate::verdict::{Verdict, Witness};
@@ -30,50 +32,48 @@ pub struct Workload(usize);
 struct WorkloadEntry {
     name: &'static str,
     title: &'static str,
-    check: fn(&PairedHistory<'_>) -> Diagnosis,
+    profile: Profile,
+    check: Method,
+}
+
+/// The way in which a workload is checked.
+#[derive(Clone, Copy)]
+enum Method {
+    EachKey(KeyCheck),
+    Whole(fn(&PairedHistory<'_>) -> Diagnosis),
+}
+
+const fn entry(name: &'static str, title: &'static str, profile: Profile, check: KeyCheck) -> WorkloadEntry {
+    WorkloadEntry { name, title, profile, check: Method::EachKey(check) }
 }
 
 const ALL: &[WorkloadEntry] = &[
+    entry("bank", "bank", bank::PROFILE, bank::judge::<false, false>),
+    entry("bank-overdraft", "bank", bank::PROFILE, bank::judge::<true, false>),
+    entry("long-fork", "no long fork", long_fork::PROFILE, |all, _| long_fork::judge(all)),
+    entry("adya-g2", "no G2 of predicates", adya_g2::PROFILE, |all, _| adya_g2::judge(all)),
+    entry("causal-register", "causal register", causal_register::PROFILE, causal_register::judge),
+    entry("causal-reverse", "causal reverse", causal_reverse::PROFILE, |all, _| causal_reverse::judge(all)),
+    entry("total-queue", "total queue", total_queue::PROFILE, |all, _| total_queue::judge(all)),
+    entry("unordered-queue", "unordered queue", unordered_queue::PROFILE, |all, _| unordered_queue::judge(all)),
+    entry("pn-counter", "pn-counter", pn_counter::PROFILE, pn_counter::judge),
     WorkloadEntry {
-        name: "bank",
-        title: "bank",
-        check: |history| each_key(history, |all| bank::judge(all, Overdraft::Forbidden)),
+        name: "eventual-set",
+        title: "eventual set",
+        profile: Profile { shows_all: false, ..Profile::OF_SETS.using(OrderUse::Both) },
+        check: Method::Whole(eventual_set::judge),
     },
+    entry("kafka", "log", kafka::PROFILE, |all, _| kafka::judge(all, SendOrder::OfEachProcess)),
+    entry("atomic-commit", "atomic commit", atomic_commit::PROFILE, |all, _| atomic_commit::judge(all)),
+    entry("monotonic", "monotonic counters", monotonic::PROFILE, |all, _| monotonic::judge(all)),
+    entry("bank+fresh-reads", "bank", bank::PROFILE, bank::judge::<false, true>),
+    entry("bank-overdraft+fresh-reads", "bank", bank::PROFILE, bank::judge::<true, true>),
+    entry("kafka+ordered-sends", "log", kafka::PROFILE, |all, _| kafka::judge(all, SendOrder::RealTime)),
     WorkloadEntry {
-        name: "bank-overdraft",
-        title: "bank",
-        check: |history| each_key(history, |all| bank::judge(all, Overdraft::Allowed)),
-    },
-    WorkloadEntry { name: "long-fork", title: "no long fork", check: |history| each_key(history, long_fork::judge) },
-    WorkloadEntry { name: "adya-g2", title: "no G2 of predicates", check: |history| each_key(history, adya_g2::judge) },
-    WorkloadEntry {
-        name: "causal-register",
-        title: "causal register",
-        check: |history| each_key(history, causal_register::judge),
-    },
-    WorkloadEntry {
-        name: "causal-reverse",
-        title: "causal reverse",
-        check: |history| each_key(history, causal_reverse::judge),
-    },
-    WorkloadEntry { name: "total-queue", title: "total queue", check: |history| each_key(history, total_queue::judge) },
-    WorkloadEntry {
-        name: "unordered-queue",
-        title: "unordered queue",
-        check: |history| each_key(history, unordered_queue::judge),
-    },
-    WorkloadEntry { name: "pn-counter", title: "pn-counter", check: |history| each_key(history, pn_counter::judge) },
-    WorkloadEntry { name: "eventual-set", title: "eventual set", check: eventual_set::judge },
-    WorkloadEntry { name: "kafka", title: "log", check: |history| each_key(history, kafka::judge) },
-    WorkloadEntry {
-        name: "atomic-commit",
-        title: "atomic commit",
-        check: |history| each_key(history, atomic_commit::judge),
-    },
-    WorkloadEntry {
-        name: "monotonic",
-        title: "monotonic counters",
-        check: |history| each_key(history, monotonic::judge),
+        name: "set-full",
+        title: "set-full with stale reads",
+        profile: Profile::OF_SETS,
+        check: Method::Whole(crate::set::diagnose_allowing_stale),
     },
 ];
 
@@ -123,19 +123,30 @@ impl Workload {
     /// The same as [`Workload::check`] for a history that is already paired, with the name of the anomaly.
     #[must_use]
     pub fn diagnose(self, history: &PairedHistory<'_>) -> Diagnosis {
-        (ALL[self.0].check)(history)
+        self.diagnose_assuming(history, &Assumptions::default())
+    }
+
+    pub(crate) fn diagnose_assuming(self, history: &PairedHistory<'_>, assumptions: &Assumptions) -> Diagnosis {
+        match ALL[self.0].check {
+            Method::EachKey(judge) => each_key(history, assumptions, judge),
+            Method::Whole(judge) => judge(history),
+        }
+    }
+
+    pub(crate) fn profile(self) -> Profile {
+        ALL[self.0].profile
     }
 }
 
 /// A check of the operations on one key.
-type KeyCheck = for<'h> fn(&[Operation<'h>]) -> Result<WorkloadResult<'h>, String>;
+type KeyCheck = for<'h> fn(&[Operation<'h>], &Assumptions) -> Result<WorkloadResult<'h>, String>;
 
 /// Checks the operations of each key separately.
-fn each_key(history: &PairedHistory<'_>, judge: KeyCheck) -> Diagnosis {
+fn each_key(history: &PairedHistory<'_>, assumptions: &Assumptions, judge: KeyCheck) -> Diagnosis {
     let mut checked = 0;
     let mut undecided = None;
     for (key, operations) in by_key(history.operations().to_vec()) {
-        let found = match judge(&operations) {
+        let found = match judge(&operations, assumptions) {
             Ok(found) => found,
             Err(reason) => return Diagnosis::unknown(reason),
         };

@@ -6,13 +6,17 @@
 //! | `read` | a list of counters | their values: `{"2": 5, "3": 17}` |
 //!
 //! No operation finds less than one that returned before it began, no two increments give the same value, and of two
-//! reads of the same counters one is nowhere behind the other. The check takes O(n log n).
+//! reads one is nowhere behind the other. The check takes O(n log n).
 
 use std::collections::BTreeMap;
 
+use super::snapshots::{self, Sighting};
 use super::{WorkloadResult, WorkloadViolation, malformed, unexpected};
 use crate::diagnosis::ViolationName;
+use crate::gate::Profile;
 use crate::history::{Operation, Outcome};
+
+pub(super) const PROFILE: Profile = Profile::of(&["increment", "read"]).showing_all();
 
 struct CounterValues<'h> {
     operation: Operation<'h>,
@@ -35,7 +39,7 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
         all.push(CounterValues { operation: *operation, values, increments: operation.f() == "increment" });
     }
 
-    let violation = lost_update(&all).or_else(|| backwards(&all)).or_else(|| fork(&all));
+    let violation = lost_update(&all).or_else(|| backwards(&all)).or_else(|| fork(&all)).or_else(|| cycle(&all));
     Ok(WorkloadResult { checked: all.len(), violation, undecided: None })
 }
 
@@ -107,4 +111,21 @@ fn fork<'h>(all: &[CounterValues<'h>]) -> Option<WorkloadViolation<'h>> {
         );
         Some(WorkloadViolation { name: ViolationName::Detail("incomparable reads"), reason, shown: vec![one, other] })
     })
+}
+
+/// Finds reads of different counters of which each is behind the next in one.
+fn cycle<'h>(all: &[CounterValues<'h>]) -> Option<WorkloadViolation<'h>> {
+    let reads: Vec<_> = all.iter().filter(|it| !it.increments).collect();
+    if reads.windows(2).all(|pair| pair[0].values.keys().eq(pair[1].values.keys())) {
+        return None;
+    }
+
+    let sightings = reads.iter().enumerate().flat_map(|(read, CounterValues { values, .. })| {
+        values.iter().map(move |(counter, value)| Sighting { read, object: counter, stage: *value })
+    });
+
+    let shown: Vec<_> = snapshots::cycle(reads.len(), sightings)?.into_iter().map(|at| reads[at].operation).collect();
+    let events: Vec<String> = shown.iter().map(Operation::events).collect();
+    let reason = format!("each of these reads is behind the next one in some counter: {}", events.join("; "));
+    Some(WorkloadViolation { name: ViolationName::Detail("incomparable reads"), reason, shown })
 }

@@ -15,7 +15,10 @@ use serde_json::Value;
 
 use super::{WorkloadResult, WorkloadViolation, unexpected};
 use crate::diagnosis::ViolationName;
+use crate::gate::Profile;
 use crate::history::{Operation, Outcome};
+
+pub(super) const PROFILE: Profile = Profile::of(&["enqueue", "dequeue", "drain"]);
 
 #[derive(Default)]
 struct QueueElement<'h> {

@@ -13,7 +13,10 @@ use rustc_hash::FxHashMap;
 
 use super::{WorkloadResult, WorkloadViolation, unexpected};
 use crate::diagnosis::ViolationName;
+use crate::gate::Profile;
 use crate::history::{Operation, Outcome};
+
+pub(super) const PROFILE: Profile = Profile::of(&["enqueue", "dequeue"]);
 
 pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'h>, String> {
     let mut put_in: FxHashMap<String, Vec<usize>> = FxHashMap::default();

@@ -45,7 +45,7 @@ pub(super) fn sequential(record: &RegisterRecord<'_>, limits: &Limits) -> Option
     }
 
     let promise = Promise { level: Isolation::StrongSessionSerializable, ..Promise::RW_REGISTER };
-    match judge_all(transactions::begin_within(promise, limits), &history).0.verdict {
+    match judge_all(transactions::begin_within(promise, limits), &history).verdict {
         Verdict::Valid => Some(Verdict::Valid),
         Verdict::Unknown { .. } => None,
         Verdict::Invalid { witness } => {

@@ -7,8 +7,8 @@
 //! | `cas` | `[old, new]` | | its own |
 //!
 //! Registers start empty unless [`RegisterRules`] say otherwise; each key is one register. Operations that failed did
-//! not happen; those of unknown outcome may have happened, at any time after their call. Operations with other names
-//! are ignored. A *session* is a process, and one operation comes before another in it if it succeeded and returned
+//! not happen; those of unknown outcome may have happened, at any time after their call. An operation of another
+//! name, except a client's `hop` to another node, leaves the verdict unknown. A *session* is a process, and one operation comes before another in it if it succeeded and returned
 //! before the other was called.
 //!
 //! # The levels
@@ -66,6 +66,9 @@ use crate::verdict::{Verdict, Witness};
 use guarantees::GuaranteeVerdicts;
 use record::RegisterRecord;
 use version_order::{OrderMode, VersionResult};
+
+/// The operations that change no register and read none.
+pub(crate) const PASSED_OVER: &[&str] = &["hop"];
 
 /// A consistency level, from the strongest to the weakest as far as they can be compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

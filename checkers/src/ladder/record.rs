@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashMap;
 
-use crate::history::{Event, Operation, Outcome, Process};
+use crate::history::{Operation, Outcome, Process};
 use crate::models::{Data, Datum, FailedCas, NullReads, RegisterRules, argument};
 use crate::paired::PairedHistory;
 use crate::verdict::Witness;
@@ -84,7 +84,7 @@ impl<'h> RegisterRecord<'h> {
     /// Reads a history.
     ///
     /// # Errors
-    /// A compare-and-set that cannot be read: which, and what was expected.
+    /// An operation that cannot be read: which, and what was expected.
     pub(super) fn read(history: &PairedHistory<'h>, rules: &RegisterRules) -> Result<RegisterRecord<'h>, String> {
         let mut data = Data::default();
         let initial = data.intern(&rules.initial);
@@ -113,7 +113,7 @@ impl<'h> RegisterRecord<'h> {
 
             let next = sessions.len();
             let session = *sessions.entry(operation.process()).or_insert(next);
-            let named = named_user(operation.invoke);
+            let named = operation.invoke.extra_field("user");
             record.has_users |= named.is_some();
 
             let next = users.len();
@@ -129,7 +129,7 @@ impl<'h> RegisterRecord<'h> {
         Ok(record)
     }
 
-    /// Parses the operation on a register. None if it is no such operation, did not happen, or shows nothing.
+    /// Parses the operation on a register. None if it did not happen, or shows nothing.
     fn access(&mut self, operation: &Operation<'h>, rules: &RegisterRules) -> Result<Option<RegisterAccess>, String> {
         let argument = argument(operation);
         Ok(match (operation.f(), operation.outcome(), operation.completion) {
@@ -151,7 +151,9 @@ impl<'h> RegisterRecord<'h> {
                     return Err(format!("{events}: expected `[old, new]` as the value of a cas, found `{argument}`"));
                 }
             },
-            _ => None,
+            ("read" | "write" | "cas", ..) | (_, Outcome::Fail, _) => None,
+            (f, ..) if super::PASSED_OVER.contains(&f) => None,
+            _ => return Err(crate::jepsen::unexpected(operation, "`read`, `write` or `cas`")),
         })
     }
 
@@ -211,8 +213,4 @@ impl<'h> RegisterRecord<'h> {
 pub(super) enum CallEvent {
     Call(usize),
     Return(usize),
-}
-
-fn named_user(invoke: &Event) -> Option<&str> {
-    invoke.extra.iter().find(|(column, text)| column == "user" && !text.is_empty()).map(|(_, text)| text.as_str())
 }

@@ -188,7 +188,7 @@ impl<'t, M: Model> Explainer<'_, 't, M> {
             match edge.weight() {
                 Relation::RealTime => Some(CycleStep { from, to, why: StepReason::RealTime }),
                 Relation::ReadsFrom => Some(CycleStep { from, to, why: StepReason::ReadsFrom }),
-                Relation::Process => None,
+                Relation::Process | Relation::Cause => None,
             }
         });
 

@@ -7,19 +7,27 @@
 
 use super::outcome::{RecipeResult, argument, named, precedes, succeeded};
 use crate::diagnosis::Diagnosis;
+use crate::gate::Profile;
 use crate::history::{History, Operation, Outcome, by_key};
 use crate::jepsen::unexpected;
 use crate::verdict::Witness;
 
+pub(super) const PROFILE: Profile = Profile::of(&["raise", "lower", "wait"]).without_values();
+pub(super) const DOUBLE: Profile = Profile::of(&["enter", "leave"]);
+
 /// Checks that no client passes a barrier while it is raised.
 pub(super) fn single(_: &History, operations: &[Operation<'_>]) -> Result<RecipeResult, String> {
     let mut result = RecipeResult::default();
+    let mut second_round = None;
     for (key, round) in by_key(operations.to_vec()) {
         let [raises, lowers, waits] = by_name(&round, ["raise", "lower", "wait"])?;
 
         // Only a `raise` that succeeded surely closes the barrier, but a `lower` of unknown outcome may open it.
-        let Some(raise) = raises.into_iter().find(succeeded) else { continue };
+        let Some(raise) = raises.iter().copied().find(succeeded) else { continue };
         let lower = lowers.into_iter().find(|lower| lower.outcome() != Outcome::Fail);
+
+        let is_again = |raise: &&Operation<'_>| succeeded(raise) && lower.is_some_and(|lower| precedes(&lower, raise));
+        second_round = second_round.or(raises.iter().find(is_again).map(second_round_at));
 
         // A `wait` that began before the `raise` returned may have found the barrier open.
         for wait in waits.into_iter().filter(|wait| succeeded(wait) && precedes(&raise, wait)) {
@@ -39,7 +47,16 @@ pub(super) fn single(_: &History, operations: &[Operation<'_>]) -> Result<Recipe
         }
     }
 
-    Ok(result)
+    second_round.map_or(Ok(result), Err)
+}
+
+/// Formats the error for an operation that uses a barrier a second time.
+fn second_round_at(operation: &Operation<'_>) -> String {
+    format!(
+        "{}: this `{}` begins a second round; each round needs a `key` of its own",
+        operation.events(),
+        operation.f()
+    )
 }
 
 /// Checks that the members of a double barrier enter together and leave together.
@@ -60,6 +77,11 @@ pub(super) fn double(_: &History, operations: &[Operation<'_>]) -> Result<Recipe
         leaves.retain(succeeded);
         let first_returned = leaves.iter().min_by_key(|leave| leave.ret);
         let last_called = leaves.last();
+
+        let further = enters.iter().filter(|enter| succeeded(enter)).nth(size);
+        if let Some(enter) = further.filter(|enter| first_returned.is_some_and(|leave| precedes(leave, enter))) {
+            return Err(second_round_at(enter));
+        }
 
         let (detail, reason, shown) = match (first_returned, last_called) {
             _ if arrived < size => (

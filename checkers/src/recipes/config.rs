@@ -17,9 +17,12 @@ use serde::Deserialize;
 use super::calm::Calm;
 use super::outcome::{RecipeResult, answer, argument, named};
 use crate::diagnosis::Diagnosis;
+use crate::gate::{OrderUse, Profile};
 use crate::history::{History, Operation, Outcome, Process};
 use crate::jepsen::unexpected;
 use crate::verdict::Witness;
+
+pub(super) const PROFILE: Profile = Profile::of(&["publish", "cached", "compare"]).using(OrderUse::Durations);
 
 /// The longest calm time for which a copy may be out of date.
 const MAX_LAG: Duration = Duration::from_secs(5);

@@ -9,15 +9,18 @@
 //! either shared holds, or at most `permits` others, by default one. Of two holds that exclude each other, the one with
 //! the lower ticket comes first, and no two have the same. The check takes O(n log n).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
 use super::outcome::{RecipeResult, answer, argument, named, succeeded};
 use crate::diagnosis::Diagnosis;
+use crate::gate::Profile;
 use crate::history::{History, Operation};
 use crate::jepsen::unexpected;
 use crate::verdict::Witness;
+
+pub(super) const PROFILE: Profile = Profile::of(&["acquire", "prove", "reenter", "exit", "release", "crash"]);
 
 #[derive(Deserialize)]
 struct HoldRequest {
@@ -79,6 +82,12 @@ pub(super) fn check<'h>(_: &History, operations: &[Operation<'h>]) -> Result<Rec
             "prove" | "reenter" | "exit" | "release" | "crash" => {}
             _ => return Err(unexpected(operation, "`acquire`, `prove`, `reenter`, `exit`, `release` or `crash`")),
         }
+    }
+
+    let mut numbers = BTreeSet::new();
+    if let Some(GrantedHold { request, acquire, .. }) = granted.iter().find(|it| !numbers.insert(it.request.hold)) {
+        let events = acquire.events();
+        return Err(format!("{events}: hold {} was granted before; each hold needs a number of its own", request.hold));
     }
 
     let note = wakeups_note(&granted);

@@ -14,6 +14,7 @@ mod registry;
 mod watch;
 
 use crate::diagnosis::Diagnosis;
+use crate::gate::Profile;
 use crate::history::{History, Operation};
 use crate::paired::PairedHistory;
 use crate::verdict::Verdict;
@@ -28,16 +29,17 @@ type RecipeCheck = for<'h> fn(&'h History, &[Operation<'h>]) -> Result<RecipeRes
 struct RecipeEntry {
     name: &'static str,
     title: &'static str,
+    profile: Profile,
     check: RecipeCheck,
 }
 
 const ALL: &[RecipeEntry] = &[
-    RecipeEntry { name: "holds", title: "exclusion and fairness", check: holds::check },
-    RecipeEntry { name: "barrier", title: "barrier", check: barrier::single },
-    RecipeEntry { name: "double-barrier", title: "double barrier", check: barrier::double },
-    RecipeEntry { name: "config", title: "subscribers", check: config::check },
-    RecipeEntry { name: "registry", title: "providers", check: registry::check },
-    RecipeEntry { name: "watch", title: "watch guarantees", check: watch::check },
+    RecipeEntry { name: "holds", title: "exclusion and fairness", profile: holds::PROFILE, check: holds::check },
+    RecipeEntry { name: "barrier", title: "barrier", profile: barrier::PROFILE, check: barrier::single },
+    RecipeEntry { name: "double-barrier", title: "double barrier", profile: barrier::DOUBLE, check: barrier::double },
+    RecipeEntry { name: "config", title: "subscribers", profile: config::PROFILE, check: config::check },
+    RecipeEntry { name: "registry", title: "providers", profile: registry::PROFILE, check: registry::check },
+    RecipeEntry { name: "watch", title: "watch guarantees", profile: watch::PROFILE, check: watch::check },
 ];
 
 impl Recipe {
@@ -56,6 +58,10 @@ impl Recipe {
     #[must_use]
     pub fn title(self) -> &'static str {
         ALL[self.0].title
+    }
+
+    pub(crate) fn profile(self) -> Profile {
+        ALL[self.0].profile
     }
 
     /// Checks a history, and returns the verdict with measurements. It is `unknown` if the history cannot be read or has

@@ -21,9 +21,13 @@ use std::time::Duration;
 use super::calm::Calm;
 use super::outcome::{RecipeResult, answer, argument, named, precedes, succeeded};
 use crate::diagnosis::Diagnosis;
+use crate::gate::{OrderUse, Profile};
 use crate::history::{History, Operation, Outcome, Process};
 use crate::jepsen::unexpected;
 use crate::verdict::Witness;
+
+pub(super) const PROFILE: Profile =
+    Profile::of(&["register", "prove", "deregister", "crash", "lookup", "view", "route"]).using(OrderUse::Durations);
 
 /// Returns the time after which a crashed provider must be gone: the timeout, a tick, and a second for the way to the
 /// client. Clients are not told the tick, but by default a session of ZooKeeper lasts at least two, and etcd looks for
@@ -81,6 +85,10 @@ pub(super) fn check<'h>(history: &History, operations: &[Operation<'h>]) -> Resu
         if result.violation.is_some() {
             return Ok(result);
         }
+    }
+
+    if history.events.iter().all(|event| event.time == 0) {
+        return Err("the history has no times, so it does not show whether providers come and go in time".to_owned());
     }
 
     let lingered = providers.lingered.as_secs_f64();

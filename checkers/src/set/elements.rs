@@ -234,6 +234,12 @@ impl<'h> SetElements<'h> {
     ) -> Result<(), String> {
         let Some(completion) = read.completion else { return Ok(()) };
         let Some(ret) = read.ret else { return Ok(()) };
+
+        // In Clojure, `nil` is the empty set.
+        if completion.value.is_null() {
+            return Ok(());
+        }
+
         let Some(values) = completion.value.as_array() else {
             let events = read.events();
             let found = &completion.value;

@@ -73,12 +73,29 @@ pub(crate) fn diagnose_with_times(history: &PairedHistory<'_>, local: LocalReads
         Err(reason) => return Diagnosis::unknown(reason),
     };
 
+    let mut notes = latencies.lines();
+    if anomaly == Some(report::STALE) {
+        notes.push("nothing was lost; the models `set-full` and `eventual-set` allow stale reads".to_owned());
+    }
+
     let diagnosis = match report {
         Report { witness: Some(witness), .. } => Diagnosis::invalid(anomaly, witness).with_further(further),
         Report { reads: 0, .. } => Diagnosis::unknown("no read of the set succeeded, so there was nothing to check"),
         _ => Diagnosis::valid(),
     };
-    diagnosis.with_notes(latencies.lines())
+    diagnosis.with_notes(notes)
+}
+
+/// Checks a set as Jepsen's *set-full* does by default: stale elements are counted, and are no violation.
+pub(crate) fn diagnose_allowing_stale(history: &PairedHistory<'_>) -> Diagnosis {
+    // Lost elements and phantoms are reported before stale ones.
+    match report::of(history, LocalReads::MayBeStale) {
+        Ok(SetAnalysis { report, anomaly: Some(report::STALE), latencies, .. }) => {
+            let count = format!("stale elements: {}; the model `set` forbids them", report.counts.stale);
+            Diagnosis::valid().with_notes([vec![count], latencies.lines()].concat())
+        }
+        _ => diagnose_with_times(history, LocalReads::MayBeStale),
+    }
 }
 
 /// The same as [`check`], with the number of elements per outcome.

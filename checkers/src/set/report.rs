@@ -40,6 +40,8 @@ pub struct Report {
 
 /// The name of the anomaly that a known element is missing for good.
 pub(super) const LOST: &str = "lost";
+/// The name of the anomaly that a known element is missing for a while.
+pub(super) const STALE: &str = "stale";
 
 /// A report with the results that are not a part of it.
 pub(super) struct SetAnalysis {
@@ -137,7 +139,7 @@ impl WorstViolation<'_> {
     fn anomaly(&self) -> &'static str {
         match &self.finding {
             SetViolation::Phantom(_) => "phantom",
-            SetViolation::Missed(element, read) if element.shown.is_some_and(|shown| shown.call > read.call) => "stale",
+            SetViolation::Missed(element, read) if element.shown.is_some_and(|shown| shown.call > read.call) => STALE,
             SetViolation::Missed(..) => LOST,
         }
     }

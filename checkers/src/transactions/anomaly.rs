@@ -124,11 +124,22 @@ pub enum Scope {
 pub struct Anomaly {
     scope: Scope,
     class: Class,
+    /// Set for an internal anomaly in which a read contradicts a write of its own transaction.
+    misses_own_write: bool,
 }
 
 impl Anomaly {
     pub(super) fn new(class: Class, scope: Scope) -> Self {
-        Anomaly { scope, class }
+        Anomaly { scope, class, misses_own_write: false }
+    }
+
+    /// Returns the anomaly of a read that contradicts an earlier write or read of its transaction.
+    pub(super) fn internal(misses_own_write: bool) -> Self {
+        Anomaly { scope: Scope::Data, class: Class::Internal, misses_own_write }
+    }
+
+    pub(super) fn misses_own_write(self) -> bool {
+        self.misses_own_write
     }
 
     /// Returns the class of the anomaly.
@@ -141,6 +152,12 @@ impl Anomaly {
     #[must_use]
     pub fn scope(self) -> Scope {
         self.scope
+    }
+}
+
+impl From<Class> for Anomaly {
+    fn from(class: Class) -> Anomaly {
+        Anomaly::new(class, Scope::Data)
     }
 }
 

@@ -187,8 +187,16 @@ enum MicroFilter {
 
 /// A micro-operation as it stands in the history.
 pub(super) enum MicroOp<'v> {
-    Write { key: &'v Value, value: &'v Value },
-    Read { key: &'v Value, value: &'v Value },
+    Write {
+        key: &'v Value,
+        value: &'v Value,
+    },
+    Read {
+        key: &'v Value,
+        value: &'v Value,
+    },
+    /// A read whose result was not recorded.
+    Unrecorded,
 }
 
 impl MicroOp<'_> {
@@ -204,8 +212,9 @@ impl MicroOp<'_> {
             _ => return Err(format!("expected `[\"{write}\", key, value]` or `[\"r\", key, value]`, found `{micro}`")),
         };
 
-        // The long names are those of Knossos' multi-register, which initially holds 0.
+        // The long names are those of Knossos' multi-register, which initially holds 0 and has `nil` for no result.
         let (f, value) = match (kind, f) {
+            (Kind::RwRegister, "read") if value.is_null() => return Ok(MicroOp::Unrecorded),
             (Kind::RwRegister, "read") => ("r", if *value == 0 { &Value::Null } else { value }),
             (Kind::RwRegister, "write") if *value == 0 => {
                 return Err(format!("`{micro}` writes 0, which is the value before the first write"));
@@ -234,6 +243,7 @@ fn read(
     filter: MicroFilter,
 ) -> Result<Option<(Key, MicroAction)>, String> {
     let (key, act) = match (MicroOp::of(kind, micro)?, kind) {
+        (MicroOp::Unrecorded, _) => return Ok(None),
         (MicroOp::Read { .. }, _) if filter == MicroFilter::Writes => return Ok(None),
         (MicroOp::Read { key, value }, Kind::RwRegister) => {
             let key = store.key(key);

@@ -83,8 +83,8 @@ pub(super) struct Constraints {
 }
 
 impl Constraints {
-    /// Derives the constraints; none if there are more than `max_conflicts` conflicts.
-    pub(super) fn of(facts: &Facts, level: Isolation, max_conflicts: usize) -> Option<Constraints> {
+    /// Derives the constraints; none if there are more than `max`.
+    pub(super) fn of(facts: &Facts, level: Isolation, max: usize) -> Option<Constraints> {
         let model = level.model();
         let txns = number(facts.txns.len());
         let mut constraints = Constraints { model, txns, edges: Vec::new(), never: Vec::new(), conflicts: Vec::new() };
@@ -96,21 +96,32 @@ impl Constraints {
 
         constraints.add_client_order(facts, level.order());
 
-        for key in 0..number(facts.keys.len()) {
-            constraints.add_key(facts, key);
-            if constraints.conflicts.len() > max_conflicts {
-                return None;
-            }
+        // The pairs of writers are counted before they are made.
+        let keys = 0..number(facts.keys.len());
+        let free = keys.clone().map(|key| facts.writers(key).len() - facts.known(key) as usize);
+        if constraints.separates_writers() && free.map(|free| free * free.saturating_sub(1) / 2).sum::<usize>() > max {
+            return None;
         }
+        keys.for_each(|key| constraints.add_key(facts, key));
 
         for txn in 0..txns {
             constraints.add_reads(facts, txn);
-            if constraints.conflicts.len() > max_conflicts {
+            if constraints.count() > max {
                 return None;
             }
         }
 
-        Some(constraints)
+        (constraints.count() <= max).then_some(constraints)
+    }
+
+    /// Returns the number of all constraints.
+    pub(super) fn count(&self) -> usize {
+        self.edges.len() + self.never.len() + self.conflicts.len()
+    }
+
+    /// Only snapshot levels need a choice for each pair of writers: elsewhere any total order keeps them apart.
+    fn separates_writers(&self) -> bool {
+        matches!(self.model, DataModel::Snapshot | DataModel::ParallelSnapshot)
     }
 
     /// Returns the number of points.
@@ -208,8 +219,7 @@ impl Constraints {
             free.iter().for_each(|&writer| self.add_edge(last, writer, EdgeReason::WriteWrite(key)));
         }
 
-        // Only snapshot levels need a choice for each pair: elsewhere any total order keeps writers apart.
-        if matches!(self.model, DataModel::Snapshot | DataModel::ParallelSnapshot) {
+        if self.separates_writers() {
             for (at, &writer) in free.iter().enumerate() {
                 let others = free[at + 1..].iter();
                 self.conflicts.extend(others.map(|&other| Conflict { key, reader: NO_READER, writer, other }));

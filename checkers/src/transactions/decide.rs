@@ -84,43 +84,76 @@ fn by_order(facts: &Facts, level: Isolation, limits: SolverLimits) -> Decision {
         }
 
         // Leaves time for the later attempts.
-        let now = Instant::now();
-        let share = SolverLimits { deadline: now + limits.deadline.saturating_duration_since(now) / 4, ..limits };
-        if let Some(order) = schedule::run(facts, scope, has_snapshots, share) {
+        if let Some(order) = schedule::run(facts, scope, has_snapshots, part_of(limits, 0.25)) {
             return Decision::Holds(is_serializable.then_some(order));
         }
     }
 
-    // A violation of causal consistency is cheap to find, and refutes every level that implies it.
-    let causal = match level.order() {
-        Scope::RealTime => Some(Isolation::StrictCausal),
-        Scope::Process => Some(Isolation::Causal),
-        Scope::Data => None,
+    // A violation of visibility is cheap to find, and refutes every level that implies the weaker one.
+    let weaker = match level.order() {
+        Scope::RealTime => Isolation::StrictCausal,
+        Scope::Process => Isolation::Causal,
+        Scope::Data => Isolation::ReadAtomic,
     };
 
-    if let Some(causal) = causal.filter(|causal| level.implies(*causal))
-        && let Decision::Violated(cause) = by_visibility(facts, causal, limits)
+    if level.implies(weaker)
+        && let Decision::Violated(cause) = by_visibility(facts, weaker, limits)
     {
         return Decision::Violated(cause);
     }
 
-    by_constraints(facts, level, limits)
+    by_constraints_or_stronger(facts, level, limits)
+}
+
+/// Decides a level with the constraint solver. If that gives up, a stronger level may still be found to hold: it leaves
+/// the search fewer choices, and serializability has none for each pair of writers.
+fn by_constraints_or_stronger(facts: &Facts, level: Isolation, limits: SolverLimits) -> Decision {
+    let serializable = [Scope::RealTime, Scope::Process, Scope::Data].map(Isolation::serializable_in);
+    let stronger = serializable.into_iter().chain([Isolation::StrictSnapshotIsolation]);
+    let stronger: Vec<_> = stronger.filter(|other| other.implies(level) && !level.implies(*other)).collect();
+
+    let own_time = if stronger.is_empty() { limits } else { part_of(limits, 0.75) };
+    let undecided = match by_constraints(facts, level, own_time) {
+        undecided @ Decision::Undecided(_) => undecided,
+        decided => return decided,
+    };
+
+    for (tried, other) in stronger.iter().enumerate() {
+        let share = part_of(limits, 1.0 / (stronger.len() - tried) as f64);
+        if let Decision::Holds(order) = by_constraints(facts, *other, share) {
+            return Decision::Holds(order.filter(|_| level.model() == DataModel::Serializable));
+        }
+    }
+    undecided
+}
+
+/// Returns limits with this part of the remaining time.
+fn part_of(limits: SolverLimits, part: f64) -> SolverLimits {
+    let now = Instant::now();
+    SolverLimits { deadline: now + limits.deadline.saturating_duration_since(now).mul_f64(part), ..limits }
 }
 
 /// Number of transactions up to which all are compared pairwise at once.
 const PAIRWISE_UP_TO: usize = 500;
 
+/// The bytes that a constraint takes, with what the solver keeps of it.
+const CONSTRAINT_BYTES: usize = 64;
+
 /// Decides a level with the constraint solver.
 fn by_constraints(facts: &Facts, level: Isolation, limits: SolverLimits) -> Decision {
-    if Reach::bytes(facts.txns.len()) > limits.memory {
+    let Some(free) = limits.memory.checked_sub(Reach::bytes(facts.txns.len())) else {
         return Decision::Undecided(OUT_OF_MEMORY);
+    };
+    if Instant::now() > limits.deadline {
+        return Decision::Undecided(OUT_OF_TIME);
     }
 
-    let Some(constraints) = Constraints::of(facts, level, limits.memory / 64) else {
+    let Some(constraints) = Constraints::of(facts, level, free / CONSTRAINT_BYTES) else {
         return Decision::Undecided(OUT_OF_MEMORY);
     };
 
-    match solver::solve(&constraints, limits) {
+    let memory = limits.memory - constraints.count() * CONSTRAINT_BYTES;
+    match solver::solve(&constraints, SolverLimits { memory, ..limits }) {
         Solution::Order(order) => Decision::Holds((level.model() == DataModel::Serializable).then_some(order)),
         Solution::Contradiction(proof) => Decision::Violated(Cause::NoOrder(proof)),
         Solution::GaveUp => Decision::Undecided(OUT_OF_TIME),

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::anomaly::Class;
+use super::anomaly::Anomaly;
 use super::txn_store::{Position, Txn, number};
 use super::write_index::DuplicateWrite;
 
@@ -75,11 +75,17 @@ pub(super) struct AnomalyRecord {
 
 /// Anomalies other than cycles.
 #[derive(Debug, Default)]
-pub(super) struct AnomalyRecords(pub(super) BTreeMap<Class, AnomalyRecord>);
+pub(super) struct AnomalyRecords(pub(super) BTreeMap<Anomaly, AnomalyRecord>);
 
 impl AnomalyRecords {
     /// Counts an anomaly. It is described only if it is the earliest so far.
-    pub(super) fn record(&mut self, class: Class, at: Position, describe: impl FnOnce() -> (Vec<Txn>, String)) {
+    pub(super) fn record(
+        &mut self,
+        class: impl Into<Anomaly>,
+        at: Position,
+        describe: impl FnOnce() -> (Vec<Txn>, String),
+    ) {
+        let class = class.into();
         let known = self.0.get_mut(&class);
         let count = known.as_ref().map_or(0, |known| known.count) + 1;
         match known {

@@ -163,8 +163,17 @@ impl Isolation {
     }
 
     /// Returns the order of transactions that the level requires, besides that of the data.
-    pub(super) fn order(self) -> Scope {
+    pub(crate) fn order(self) -> Scope {
         LEVELS[self as usize].3
+    }
+
+    /// Returns serializability in an order that agrees with this one.
+    pub(super) fn serializable_in(order: Scope) -> Isolation {
+        match order {
+            Scope::Data => Isolation::Serializable,
+            Scope::Process => Isolation::StrongSessionSerializable,
+            Scope::RealTime => Isolation::StrictSerializable,
+        }
     }
 
     /// Returns the strongest implied level that does not require real-time order.
@@ -193,6 +202,8 @@ impl Isolation {
             | Class::IncompatibleOrder
             | Class::DirtyUpdate
             | Class::FutureRead => DataModel::ReadCommitted,
+            // Weaker levels let a second read differ from the first, but not a read from the transaction's own write.
+            Class::Internal if anomaly.misses_own_write() => DataModel::ReadCommitted,
             Class::Internal => DataModel::ReadAtomic,
             Class::LostUpdate => DataModel::CursorStability,
             Class::GSingle => DataModel::ParallelSnapshot,

@@ -12,7 +12,7 @@
 
 use smallvec::SmallVec;
 
-use super::anomaly::Class;
+use super::anomaly::{Anomaly, Class};
 use super::dependencies::{Dependency, GraphBuilder};
 use super::text::{elements_text, list_text};
 use super::txn_store::{Code, Key, ListPrefix, Micro, MicroAction, Txn, TxnStore, number};
@@ -277,18 +277,23 @@ impl ListCheck<'_, '_> {
         let is_same = |before: ListPrefix| before == read.base || store.list(before) == store.list(read.base);
 
         // A read must return all of its transaction's earlier appends, and the same of others as before.
-        if read.own.len() < read.written.len() || !before.is_none_or(is_same) {
-            self.builder.anomalies.record(Class::Internal, store.txns[read.txn as usize].ret, || {
-                let found = before.map(|before| format!("read {}", list_text(store, store.list(before))));
-                let appended = Some(read.written).filter(|written| !written.is_empty());
-                let appended = appended.map(|written| format!("appended {}", elements_text(store, written)));
-                let before: Vec<String> = found.into_iter().chain(appended).collect();
+        let misses_own_write = read.own.len() < read.written.len();
+        if misses_own_write || !before.is_none_or(is_same) {
+            self.builder.anomalies.record(
+                Anomaly::internal(misses_own_write),
+                store.txns[read.txn as usize].ret,
+                || {
+                    let found = before.map(|before| format!("read {}", list_text(store, store.list(before))));
+                    let appended = Some(read.written).filter(|written| !written.is_empty());
+                    let appended = appended.map(|written| format!("appended {}", elements_text(store, written)));
+                    let before: Vec<String> = found.into_iter().chain(appended).collect();
 
-                let key = store.show_key(key);
-                let before = before.join(", ");
-                let found = list_text(store, &read.full_list(store));
-                (vec![read.txn], format!("of {key}, T1 {before}, and then read {found}"))
-            });
+                    let key = store.show_key(key);
+                    let before = before.join(", ");
+                    let found = list_text(store, &read.full_list(store));
+                    (vec![read.txn], format!("of {key}, T1 {before}, and then read {found}"))
+                },
+            );
         }
     }
 

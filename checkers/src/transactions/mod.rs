@@ -1,7 +1,7 @@
 //! Infers isolation anomalies from histories of transactions (Kingsbury and Alvaro, "Elle: inferring isolation
 //! anomalies from experimental observations", 2020; the anomalies are those of Adya, "Weak consistency", 1999).
 //!
-//! An operation is a transaction, and its `value` a list of micro-operations; `f` and `key` make no difference.
+//! An operation is a transaction, and its `value` a list of micro-operations; `f` makes no difference.
 //!
 //! | micro-operation | lists | registers |
 //! |---|---|---|
@@ -275,6 +275,7 @@ fn conclude(collector: TxnCollector, promise: Promise, limits: Option<&Limits>, 
         // Lists with an order that agrees with real time satisfy every level.
         && analysis.order.is_none()
         && may_hide_violation(promise)
+        && !has_serializable_lists(&analysis, promise)
     {
         let facts = Facts::of(&store, &by_key, &happened, promise.kind).expect("every value was written once");
         let bounds = SolverLimits { deadline: began + limits.time, memory: limits.memory };
@@ -301,6 +302,11 @@ fn may_hide_violation(promise: Promise) -> bool {
         DataModel::Serializable => promise.kind == Kind::RwRegister,
         _ => true,
     }
+}
+
+/// Tells whether lists are serializable in the order that the promised level demands, which implies that level.
+fn has_serializable_lists(analysis: &Analysis, promise: Promise) -> bool {
+    promise.kind == Kind::ListAppend && analysis.against(Isolation::serializable_in(promise.level.order())).is_none()
 }
 
 /// Examines all keys. The result does not depend on the number of threads.

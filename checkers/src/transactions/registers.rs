@@ -19,7 +19,7 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::Inference;
-use super::anomaly::Class;
+use super::anomaly::{Anomaly, Class};
 use super::components::components;
 use super::dependencies::{Dependency, DependencyEdge, DependencySet, Graph, GraphBuilder};
 use super::text::value_text;
@@ -400,7 +400,7 @@ fn check_transaction(store: &TxnStore, key: Key, micros: &[u32], writes: &WriteI
 
         // Within a transaction, a read returns the value that it last wrote or read.
         if let Some((before, did)) = expected.filter(|(before, _)| *before != value) {
-            builder.anomalies.record(Class::Internal, at, || {
+            builder.anomalies.record(Anomaly::internal(did == "wrote"), at, || {
                 let key = store.show_key(key);
                 let before = value_text(store, before);
                 let value = value_text(store, value);

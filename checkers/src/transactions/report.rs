@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::anomaly::{Anomaly, Scope};
+use super::anomaly::Anomaly;
 use super::cycles::FoundCycles;
 use super::dependencies::{AnomalyRecord, Dependency};
 use super::explain_dependency::TxnExplainer;
@@ -126,14 +126,13 @@ impl Analysis {
 pub(super) fn findings(
     explainer: &TxnExplainer<'_>,
     tape: &dyn Tape,
-    anomalies: BTreeMap<super::anomaly::Class, AnomalyRecord>,
+    anomalies: BTreeMap<Anomaly, AnomalyRecord>,
     cycles: BTreeMap<Anomaly, FoundCycles>,
 ) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for (class, anomaly_record) in anomalies {
+    for (anomaly, anomaly_record) in anomalies {
         let shown = CitedTxns::of(explainer.store, tape, &anomaly_record.txns);
         let reason = format!("{}. {}", anomaly_record.words, shown.describe(explainer.store, explainer.kind));
-        let anomaly = Anomaly::new(class, Scope::Data);
         findings.push(finding(anomaly, anomaly_record.count, &reason, shown, None));
     }
 

@@ -25,7 +25,7 @@ const LADDER: [Isolation; 8] = [
 pub(crate) fn diagnose(tape: &dyn Tape, promise: Promise, limits: &Limits) -> Diagnosis {
     let check = |level| {
         let limits = if level == promise.level { *limits } else { Limits { time: limits.time / 8, ..*limits } };
-        judge_all(begin_within(Promise { level, ..promise }, &limits), tape).0.verdict
+        judge_all(begin_within(Promise { level, ..promise }, &limits), tape).verdict
     };
 
     let analysis = analyse(tape, promise);

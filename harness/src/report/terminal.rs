@@ -128,29 +128,27 @@ pub fn witness(witness: &Witness) -> String {
 
 /// Renders events as an indented table, and none as nothing.
 pub(crate) fn events(events: &[Event]) -> String {
-    let mut text = String::new();
-    if events.is_empty() {
-        return text;
-    }
+    let header = ["index", "time", "process", "type", "f", "key", "value", "node", "error", "version"];
+    let rows = events.iter().map(|event| row(event).into());
+    if events.is_empty() { String::new() } else { indented_table(header.map(str::to_owned).into(), rows) }
+}
 
+/// Renders a table of users' texts below a verdict.
+pub(crate) fn indented_table(header: Vec<String>, rows: impl Iterator<Item = Vec<String>>) -> String {
     let mut table = table();
-    table.set_header(["index", "time", "process", "type", "f", "key", "value", "node", "error", "version"]);
-
-    for event in events {
-        table.add_row(row(event).map(|cell| escaped(&cell)));
+    table.set_header(header.iter().map(|title| escaped(title)));
+    for row in rows {
+        table.add_row(row.iter().map(|cell| escaped(cell)));
     }
 
-    for line in table.to_string().lines() {
-        let _ = writeln!(text, "  {line}");
-    }
-    text
+    table.to_string().lines().map(|line| format!("  {line}\n")).collect()
 }
 
 fn row(event: &Event) -> [String; 10] {
     [
         event.index.to_string(),
         format!("{:.6}", seconds(event.time)),
-        event.process.to_string(),
+        event.client_name().map_or_else(|| event.process.to_string(), str::to_owned),
         event.kind.to_string(),
         event.f.clone(),
         event.key.clone().unwrap_or_default(),

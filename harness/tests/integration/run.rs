@@ -132,11 +132,14 @@ fn assert_valid_under_leader_kills(system: &str, workload: &str, nodes: &str, ti
     // On a busy machine the leader may answer too late for one kill, so there is time for another.
     let faults = ["--nodes", nodes, "--faults", "kill:leader", "--time", time, "--rate", "50", "--seed", "21"];
     let (output, folder) = test(&store, &[&[system, "--workload", workload], &faults[..]].concat());
-    assert_eq!(output.status.code(), Some(0), "{}", printed(&output));
-
     let results = results(&folder);
     let faults = results["faults"].as_array().expect("faults are a list");
-    assert!(faults.iter().any(|fault| fault["receipt"].is_object()), "its leader was found and killed: {faults:?}");
+    let kills = faults.iter().filter(|fault| fault["receipt"].is_object()).count();
+    assert!(kills > 0, "its leader was found and killed: {}", printed(&output));
+
+    // No release has repaired ZOOKEEPER-2846, which loses writes at some nodes if the victim of one kill leads after the next.
+    let may_lose_writes = system == "zookeeper" && kills > 1 && printed(&output).contains("are lost at some nodes");
+    assert!(output.status.code() == Some(0) || may_lose_writes, "{}", printed(&output));
 }
 
 #[test]

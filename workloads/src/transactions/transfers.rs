@@ -20,7 +20,8 @@ const OPENING_BALANCE: i64 = 100;
 pub(crate) fn build(setup: &Setup<'_>) -> Behaviour {
     let count = setup.options.keys.unwrap_or(8).clamp(2, phases::MAX_ROWS);
     let accounts = Accounts { count: count as u64 };
-    let behaviour = phases::behaviour(setup.options, accounts, vec![phases::check_of_snapshots("bank", setup.options)]);
+    let behaviour =
+        phases::behaviour(setup.options, accounts, vec![phases::check_of_snapshots("bank+fresh-reads", setup.options)]);
     behaviour.with_integrity(setup, Shape::Balances(OPENING_BALANCE), Freshness::Recent)
 }
 

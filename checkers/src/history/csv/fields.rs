@@ -6,13 +6,6 @@ use super::rows::Rows;
 use super::{COLUMNS, REQUIRED};
 use crate::history::ReadError;
 
-/// Places of the columns with the times of a whole operation.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct SpanColumns {
-    pub(super) start: usize,
-    pub(super) end: usize,
-}
-
 /// Places of columns, from 0.
 #[derive(Debug)]
 pub(super) struct Fields {
@@ -26,8 +19,8 @@ pub(super) struct Fields {
     pub(super) node: Option<usize>,
     pub(super) error: Option<usize>,
     pub(super) version: Option<usize>,
-    /// `start` and `end`, if the file has both and no `time`: then a row is a whole operation.
-    pub(super) span: Option<SpanColumns>,
+    /// True if the file has `start` and `end` and no `time`: then a row is a whole operation.
+    pub(super) has_operations: bool,
     /// Columns that the schema does not know, with their names.
     pub(super) extra: Vec<(usize, String)>,
 }
@@ -42,12 +35,10 @@ impl Fields {
 
         let place = |name| rows.place(name).unwrap_or_default();
         let time = rows.place("time");
-        let span = rows.place("start").zip(rows.place("end")).filter(|_| time.is_none());
-        let span = span.map(|(start, end)| SpanColumns { start, end });
-        let known = |name: &str| {
-            // Spreadsheets may leave a column without a name behind the last one.
-            name.is_empty() || COLUMNS.contains(&name) || (span.is_some() && (name == "start" || name == "end"))
-        };
+        let has_operations = rows.place("start").is_some() && rows.place("end").is_some() && time.is_none();
+
+        // Spreadsheets may leave a column without a name behind the last one.
+        let known = |name: &str| name.is_empty() || COLUMNS.contains(&name);
 
         let columns = rows.columns().iter().enumerate();
         Ok(Fields {
@@ -61,7 +52,7 @@ impl Fields {
             node: rows.place("node"),
             error: rows.place("error"),
             version: rows.place("version"),
-            span,
+            has_operations,
             extra: columns.filter(|(_, name)| !known(name)).map(|(at, name)| (at, name.clone())).collect(),
         })
     }

@@ -15,7 +15,7 @@ const MAX_SEARCHED: usize = 64 << 10;
 
 /// The layout of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Layout {
+pub(in crate::history) struct Layout {
     pub(super) separator: u8,
     /// Number of lines above the names: a title, comments, `sep=;`.
     pub(super) lines_above: u64,
@@ -23,12 +23,20 @@ pub(super) struct Layout {
     pub(super) is_spaced: bool,
 }
 
-/// Finds the row with the names and passes the lines above it. If there is none, the first line is taken for it.
+/// Finds the row with the names that a history needs.
 pub(super) fn find<R: Read>(window: &mut SourceWindow<R>, names: &FieldNames) -> Result<Layout, ReadError> {
+    find_by(window, &|found| REQUIRED.iter().all(|required| found.iter().any(|name| names.field(name) == *required)))
+}
+
+/// Finds the row with the names and passes the lines above it. If there is none, the first line is taken for it.
+pub(in crate::history) fn find_by<R: Read>(
+    window: &mut SourceWindow<R>,
+    is_header: &dyn Fn(&[&str]) -> bool,
+) -> Result<Layout, ReadError> {
     loop {
         let seen = window.rest();
         let is_enough = window.rest().len() >= MAX_SEARCHED;
-        if let Some((layout, above)) = search(seen, names) {
+        if let Some((layout, above)) = search(seen, is_header) {
             window.pass(above);
             return Ok(layout);
         }
@@ -45,16 +53,13 @@ pub(super) fn find<R: Read>(window: &mut SourceWindow<R>, names: &FieldNames) ->
 }
 
 /// Returns the layout, and the number of bytes above the names.
-fn search(seen: &[u8], names: &FieldNames) -> Option<(Layout, usize)> {
+fn search(seen: &[u8], is_header: &dyn Fn(&[&str]) -> bool) -> Option<(Layout, usize)> {
     let mut above = 0;
     for (lines_above, line) in (0..).zip(seen.split_inclusive(|byte| *byte == b'\n')) {
         if let Ok(text) = std::str::from_utf8(line) {
             // Files of old Macs have a single carriage return as line end.
             let text = text.split('\r').next().unwrap_or_default().trim_end_matches('\n');
-            let separator = SEPARATORS.into_iter().find(|separator| {
-                let found: Vec<&str> = fields(text, *separator).map(|name| names.field(name)).collect();
-                REQUIRED.iter().all(|name| found.contains(name))
-            });
+            let separator = SEPARATORS.into_iter().find(|it| is_header(&fields(text, *it).collect::<Vec<_>>()));
 
             if let Some(separator) = separator {
                 let is_spaced = text.as_bytes().windows(2).any(|pair| pair[0] == separator && pair[1] == b' ');

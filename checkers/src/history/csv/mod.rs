@@ -22,15 +22,15 @@ mod layout;
 mod reader;
 mod row_parser;
 mod rows;
-mod spans;
 mod writer;
 
 use std::io;
 
 pub use super::schema::COLUMNS;
 pub use formula::{guard, unguard};
+pub(super) use layout::find_by as find_layout;
 pub use reader::CsvReader as Reader;
-pub(super) use spans::{Span, keep_calls, to_events};
+pub(super) use rows::{Row, Rows};
 pub use writer::Writer;
 
 #[cfg(doc)]

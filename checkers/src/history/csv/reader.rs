@@ -2,12 +2,14 @@
 
 use std::io::Read;
 
-use super::fields::{Fields, SpanColumns};
+use super::fields::Fields;
+use super::layout;
 use super::row_parser::RowParser;
 use super::rows::{Row, Rows};
-use super::{layout, spans};
 use crate::history::clients::Clients;
+use crate::history::log::OperationLog;
 use crate::history::reading::{FieldNames, Reading};
+use crate::history::whole::keep_calls;
 use crate::history::window::SourceWindow;
 use crate::history::{Event, ReadError};
 
@@ -17,10 +19,12 @@ use crate::history::{Event, ReadError};
 /// A file with columns `start` and `end` instead of `time` (both in nanoseconds) has one row for each operation, in
 /// any order; `type` is its outcome, and `end` may be empty if that is unknown. Each row becomes two events, and such a
 /// file is read as a whole before the first event. Events of the same time are ordered so that operations which touch
-/// are concurrent, except those of one process, which makes one call at a time.
+/// are concurrent, except those of one process, which makes one call at a time. Where no sequence of events expresses
+/// that, this one orders more; [`log_check`](crate::log_check) judges such files exactly.
 #[derive(Debug)]
 pub struct CsvReader<R: Read> {
     rows: Rows<SourceWindow<R>>,
+    names: FieldNames,
     parser: RowParser,
     state: CsvState,
 }
@@ -55,9 +59,13 @@ impl<R: Read> CsvReader<R> {
         let layout = layout::find(&mut window, &names)?;
         let rows = Rows::new(window, layout, &names)?;
         let fields = Fields::find(&rows)?;
-        let state = if fields.span.is_some() { CsvState::Spans } else { CsvState::Events(IndexCounter::of(&fields)) };
+        let state = if fields.has_operations { CsvState::Spans } else { CsvState::Events(IndexCounter::of(&fields)) };
         let parser = RowParser { fields, clients: Clients::default(), separator: layout.separator };
-        Ok(CsvReader { rows, parser, state })
+        Ok(CsvReader { rows, names, parser, state })
+    }
+
+    pub(in crate::history) fn names(&self) -> &FieldNames {
+        &self.names
     }
 
     /// Returns true if the file has a column for keys: then values are not pairs of key and value.
@@ -72,8 +80,8 @@ impl<R: Read> CsvReader<R> {
     /// The row is damaged.
     pub fn refill(&mut self, event: &mut Event) -> Result<bool, ReadError> {
         // Rows that are whole operations may be in any order, so all are read before the first event.
-        if let (CsvState::Spans, Some(times)) = (&self.state, self.parser.fields.span) {
-            self.state = self.read_spans(times);
+        if let CsvState::Spans = self.state {
+            self.state = self.read_spans();
         }
 
         let more = match &mut self.state {
@@ -133,20 +141,10 @@ impl<R: Read> CsvReader<R> {
     }
 
     /// Reads all operations and turns them into events.
-    fn read_spans(&mut self, times: SpanColumns) -> CsvState {
-        let mut spans = Vec::new();
-        let error = loop {
-            let row = self.rows.next();
-            match row.and_then(|row| row.map(|row| self.parser.read_span(&row, times)).transpose()) {
-                Ok(Some(span)) => spans.push(span),
-                Ok(None) => break None,
-                Err(error) => break Some(error),
-            }
-        };
-
-        let mut events = spans::to_events(spans);
+    fn read_spans(&mut self) -> CsvState {
+        let (mut events, error) = OperationLog::events_of_table(&mut self.rows);
         if error.is_some() {
-            spans::keep_calls(&mut events);
+            keep_calls(&mut events);
         }
         CsvState::Buffered { events: events.into_iter(), error }
     }

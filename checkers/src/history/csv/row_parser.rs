@@ -1,11 +1,10 @@
-//! Parses rows as events and as whole operations.
+//! Parses rows as events.
 
-use super::fields::{Fields, SpanColumns};
+use super::fields::Fields;
 use super::rows::Row;
-use super::spans::Span;
 use super::unguard;
 use crate::history::clients::{self, Clients};
-use crate::history::{Event, Kind, ReadError, spelling, text};
+use crate::history::{Event, Process, ReadError, spelling, text};
 
 /// Parses rows. It knows the columns and the clients so far.
 #[derive(Debug)]
@@ -27,36 +26,6 @@ impl RowParser {
         event.time = self.time(row, self.fields.time)?.unwrap_or(0);
         self.read_common(row, event)?;
         Ok(index)
-    }
-
-    /// Reads a row that is a whole operation, with its times in these columns.
-    pub(super) fn read_span(
-        &mut self,
-        row: &Row<'_>,
-        SpanColumns { start, end }: SpanColumns,
-    ) -> Result<Span, ReadError> {
-        let mut event = Event::empty();
-        self.read_common(row, &mut event)?;
-        if event.kind == Kind::Invoke {
-            let problem = "expected `ok`, `fail` or `info`: with `start` and `end` a row is a whole operation";
-            return Err(row.error(Some(self.fields.kind), problem));
-        }
-
-        let Some(begun) = self.time(row, Some(start))? else {
-            return Err(row.error(Some(start), format!("expected {NANOSECONDS}, found nothing")));
-        };
-        let ended = self.time(row, Some(end))?;
-        if ended.is_some_and(|ended| ended < begun) {
-            return Err(row.error(Some(end), "the operation ends before it starts"));
-        }
-
-        // Only an operation of unknown outcome may lack an end.
-        if ended.is_none() && event.kind != Kind::Info {
-            let problem = format!("expected {NANOSECONDS}, found nothing, and the outcome is `{}`", event.kind);
-            return Err(row.error(Some(end), problem));
-        }
-
-        Ok(Span { event, start: begun, end: ended })
     }
 
     /// Reads all of an event but its index and time.
@@ -87,7 +56,10 @@ impl RowParser {
             .map_err(|problem| error(fields.value, problem))?;
         text::refill_optional(&mut event.node, text_of(fields.node));
         text::refill_optional(&mut event.error, text_of(fields.error));
-        event.version = self.number(row, self.fields.version, "an integer")?;
+
+        // The nemesis may write anything there, such as the release that it installs.
+        let version = self.number(row, self.fields.version, "an integer");
+        event.version = if process == Process::Nemesis { version.unwrap_or_default() } else { version? };
         Ok(())
     }
 

@@ -12,7 +12,7 @@ use crate::history::{Column, ReadError, text};
 
 /// A row with as many fields as the first row.
 #[derive(Debug)]
-pub(super) struct Row<'r> {
+pub(in crate::history) struct Row<'r> {
     /// The text of all fields, one after another.
     text: &'r str,
     record: &'r ::csv::ByteRecord,
@@ -26,12 +26,14 @@ pub(super) struct Row<'r> {
 
 /// The rows of a file, after the first.
 #[derive(Debug)]
-pub(super) struct Rows<R> {
+pub(in crate::history) struct Rows<R> {
     csv: ::csv::Reader<LineCounter<R>>,
     columns: Vec<String>,
     layout: Layout,
     /// True if the first row is that of our own writer.
     is_own_format: bool,
+    /// The first row as it was written. Files that were joined repeat it.
+    header: ::csv::ByteRecord,
     /// The last row that was read.
     record: ::csv::ByteRecord,
     /// The line in which it ends.
@@ -40,7 +42,7 @@ pub(super) struct Rows<R> {
 
 impl<R: Read> Rows<R> {
     /// Reads the first row, which names the columns.
-    pub(super) fn new(source: R, layout: Layout, names: &FieldNames) -> Result<Self, ReadError> {
+    pub(in crate::history) fn new(source: R, layout: Layout, names: &FieldNames) -> Result<Self, ReadError> {
         let mut builder = ::csv::ReaderBuilder::new();
         let csv = builder.has_headers(false).flexible(true).delimiter(layout.separator);
         let csv = csv.from_reader(LineCounter::new(source, layout));
@@ -48,7 +50,7 @@ impl<R: Read> Rows<R> {
         let columns = Vec::new();
         let record = ::csv::ByteRecord::new();
         let last_line = layout.lines_above + 1;
-        let mut rows = Rows { csv, columns, layout, is_own_format: false, record, last_line };
+        let mut rows = Rows { csv, columns, layout, is_own_format: false, header: record.clone(), record, last_line };
         if !rows.skip()? {
             return Err(ReadError::new(1, None, "the file is empty; its first row names the columns"));
         }
@@ -60,6 +62,7 @@ impl<R: Read> Rows<R> {
         let line: u64 = row.line;
 
         rows.columns = columns;
+        rows.header = rows.record.clone();
         rows.is_own_format = is_own_format;
 
         let is_duplicate = |at: usize| !rows.columns[at].is_empty() && rows.columns[..at].contains(&rows.columns[at]);
@@ -73,28 +76,32 @@ impl<R: Read> Rows<R> {
         Ok(rows)
     }
 
+    pub(in crate::history) fn separator(&self) -> u8 {
+        self.layout.separator
+    }
+
     /// Returns the line with the columns' names.
-    pub(super) fn first_line(&self) -> u64 {
+    pub(in crate::history) fn first_line(&self) -> u64 {
         self.layout.lines_above + 1
     }
 
     /// Returns true if the last field of the current row may be truncated: our own writer ends every row with a line
     /// feed, so it was killed here.
-    pub(super) fn may_be_truncated(&self) -> bool {
+    pub(in crate::history) fn may_be_truncated(&self) -> bool {
         self.is_own_format && self.csv.get_ref().tail == Tail::Text
     }
 
     /// Returns the place of the column with this name.
-    pub(super) fn place(&self, name: &str) -> Option<usize> {
+    pub(in crate::history) fn place(&self, name: &str) -> Option<usize> {
         self.columns.iter().position(|column| column == name)
     }
 
-    pub(super) fn columns(&self) -> &[String] {
+    pub(in crate::history) fn columns(&self) -> &[String] {
         &self.columns
     }
 
     /// Reads the next row, and checks that it is whole.
-    pub(super) fn next(&mut self) -> Result<Option<Row<'_>>, ReadError> {
+    pub(in crate::history) fn next(&mut self) -> Result<Option<Row<'_>>, ReadError> {
         if !self.skip()? {
             return Ok(None);
         }
@@ -103,8 +110,8 @@ impl<R: Read> Rows<R> {
         row.check(tail).map(|()| Some(row))
     }
 
-    /// Reads the next row without checking it; false at the end. Blank rows and comments do not count.
-    pub(super) fn skip(&mut self) -> Result<bool, ReadError> {
+    /// Reads the next row without checking it; false at the end. Blank rows, comments and headers do not count.
+    pub(in crate::history) fn skip(&mut self) -> Result<bool, ReadError> {
         loop {
             let more = self.csv.read_byte_record(&mut self.record);
             let end = self.csv.position().byte();
@@ -115,7 +122,7 @@ impl<R: Read> Rows<R> {
 
             // Nearly all rows begin with a digit, which rules out blank rows and comments at once.
             let is_row = self.record.as_slice().first().is_some_and(|first| first.is_ascii_digit());
-            if is_row || !self.is_blank() && !self.is_comment() {
+            if is_row || !self.is_blank() && !self.is_comment() && !self.is_header() {
                 return Ok(true);
             }
         }
@@ -123,6 +130,11 @@ impl<R: Read> Rows<R> {
 
     fn is_blank(&self) -> bool {
         self.record.as_slice().iter().all(u8::is_ascii_whitespace)
+    }
+
+    fn is_header(&self) -> bool {
+        let fields = self.record.iter().map(|field| field.strip_prefix("\u{feff}".as_bytes()).unwrap_or(field));
+        fields.eq(&self.header)
     }
 
     /// Returns true if it begins with `#` and has no valid event type.
@@ -156,24 +168,28 @@ impl<R: Read> Rows<R> {
 }
 
 impl<'r> Row<'r> {
+    pub(in crate::history) fn line(&self) -> u64 {
+        self.line
+    }
+
     fn written(&self, at: usize) -> &'r str {
         self.record.range(at).map_or("", |field| &self.text[field])
     }
 
     /// Returns a field with the blanks that may be a part of its text.
-    pub(super) fn value(&self, at: usize) -> &'r str {
+    pub(in crate::history) fn value(&self, at: usize) -> &'r str {
         if self.is_spaced { self.get(at) } else { self.written(at) }
     }
 
     /// Returns a field, without blanks around it that mean nothing.
-    pub(super) fn get(&self, at: usize) -> &'r str {
+    pub(in crate::history) fn get(&self, at: usize) -> &'r str {
         let field = self.written(at);
         let is_padded = matches!(field.as_bytes(), [b' ' | b'\t', ..] | [.., b' ' | b'\t']);
         if is_padded && !self.is_exact { field.trim() } else { field }
     }
 
     /// Creates an error in this row, in the column at this place.
-    pub(super) fn error(&self, at: Option<usize>, problem: impl Into<String>) -> ReadError {
+    pub(in crate::history) fn error(&self, at: Option<usize>, problem: impl Into<String>) -> ReadError {
         let line = self.line_of(at.unwrap_or(0));
         ReadError::new(line, at.map(|at| column(self.columns, at)), problem)
     }

@@ -287,8 +287,9 @@ impl<'b> EdnParser<'b> {
         self.at += 1;
 
         // `[:r 1 nil]` must equal the step `["r", 1, null]` of the other formats.
-        if let [Value::String(head), _, ..] = &mut items[..]
+        if let [Value::String(head), rest @ ..] = &mut items[..]
             && let Some(name) = head.strip_prefix(':').filter(|name| STEPS.contains(name))
+            && (!rest.is_empty() || name == "poll")
         {
             *head = name.to_owned();
         }

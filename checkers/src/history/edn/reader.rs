@@ -91,6 +91,10 @@ impl<R: Read> EdnReader<R> {
         Ok(false)
     }
 
+    pub(in crate::history) fn names(&self) -> &FieldNames {
+        &self.context.names
+    }
+
     /// Returns true if an event so far had a `:key`, even if it was nil: then values are not pairs of key and value.
     pub(in crate::history) fn has_keys(&self) -> bool {
         self.has_keys
@@ -164,7 +168,7 @@ fn next(
         }
     }
 
-    let has_key = builder.has.key;
+    let has_key = builder.has_client_key();
     if let Err(problem) = builder.finish(context) {
         return parser.error(begun, problem);
     }

@@ -41,6 +41,14 @@ const FORMATS: [ForeignFormat; 4] = [
 /// Number of bytes that are needed to recognize a format.
 const RECOGNIZABLE: usize = 512;
 
+impl ForeignFormat {
+    fn of<R: Read>(window: &mut SourceWindow<R>) -> Option<&'static ForeignFormat> {
+        // An error of the source is reported by the next reader.
+        while window.rest().len() < RECOGNIZABLE && matches!(window.more(), Ok(true)) {}
+        FORMATS.iter().find(|format| (format.recognizes)(window.rest()))
+    }
+}
+
 /// The events of a file, and the error that stopped the reading.
 #[derive(Debug)]
 struct ForeignHistory {
@@ -77,11 +85,14 @@ impl ForeignReader {
     /// Reads the whole file, if it has one of these formats. Otherwise the window has more of it, and has passed
     /// nothing.
     pub(super) fn detect<R: Read>(window: &mut SourceWindow<R>) -> Option<ForeignReader> {
-        // An error of the source is reported by the next reader.
-        while window.rest().len() < RECOGNIZABLE && matches!(window.more(), Ok(true)) {}
-        let format = FORMATS.iter().find(|format| (format.recognizes)(window.rest()))?;
+        let format = ForeignFormat::of(window)?;
         let ForeignHistory { events, error } = (format.read)(&mut BufReader::new(window));
         Some(ForeignReader::of(Arc::new(events), error, format.format))
+    }
+
+    /// Returns true if a file has one of these formats, without reading more than its beginning.
+    pub(super) fn recognizes<R: Read>(window: &mut SourceWindow<R>) -> bool {
+        ForeignFormat::of(window).is_some()
     }
 
     pub(super) fn format(&self) -> Format {

@@ -5,11 +5,13 @@
 //! Line ends are optional: objects may follow each other in any way, and a file may be an array of them.
 
 mod objects;
+mod raw;
 mod reader;
 mod writer;
 
 use std::io;
 
+pub(super) use raw::RawObjects;
 pub use reader::JsonReader as Reader;
 pub(super) use reader::read_error;
 pub use writer::append;

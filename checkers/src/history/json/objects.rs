@@ -1,6 +1,25 @@
 //! Finds the ends of objects, and commas before a closing bracket.
 
 use std::borrow::Cow;
+use std::io::Read;
+
+use crate::history::ReadError;
+use crate::history::cursor::Cursor;
+
+/// Skips the space and commas between objects, and returns the byte behind them.
+pub(super) fn skip_space<R: Read>(cursor: &mut Cursor<R>) -> Result<Option<u8>, ReadError> {
+    loop {
+        let rest = cursor.rest();
+        let length = rest.iter().take_while(|byte| byte.is_ascii_whitespace() || **byte == b',').count();
+        let found = rest.get(length).copied();
+        cursor.pass(length);
+        if found.is_some() || cursor.is_last() {
+            return Ok(found);
+        }
+
+        cursor.more()?;
+    }
+}
 
 /// Returns the first line, if it ends with a closing brace.
 pub(super) fn line(text: &[u8]) -> Option<&[u8]> {
@@ -39,9 +58,26 @@ impl TextKind {
 }
 
 impl ObjectScanner {
+    /// Reads up to the closing brace of the object at the cursor, and returns its length.
+    pub(super) fn length<R: Read>(cursor: &mut Cursor<R>) -> Result<usize, ReadError> {
+        let mut scan = ObjectScanner::default();
+        loop {
+            if let Some(length) = scan.end(cursor.rest()) {
+                return Ok(length);
+            }
+            if cursor.is_last() {
+                return Err(
+                    cursor.error(cursor.rest().len(), "the file ends in the middle of an object: it is truncated")
+                );
+            }
+
+            cursor.more()?;
+        }
+    }
+
     /// Returns the length of the object at the beginning of the text, if its end is there. Continues after the text of
     /// the call before.
-    pub(super) fn end(&mut self, text: &[u8]) -> Option<usize> {
+    fn end(&mut self, text: &[u8]) -> Option<usize> {
         while self.at < text.len() {
             if self.inside == TextKind::Text {
                 // Most bytes of a text are plain letters.

@@ -69,13 +69,17 @@ impl<R: Read> JsonReader<R> {
         self.has_keys
     }
 
+    pub(in crate::history) fn names(&self) -> &FieldNames {
+        &self.context.names
+    }
+
     fn event(&mut self, event: &mut Event) -> Result<bool, ReadError> {
-        let mut first = self.skip_space()?;
+        let mut first = objects::skip_space(&mut self.cursor)?;
         if self.state == JsonState::Before {
             self.state = if first == Some(b'[') { JsonState::Within } else { JsonState::Open };
             if self.state == JsonState::Within {
                 self.cursor.pass(1);
-                first = self.skip_space()?;
+                first = objects::skip_space(&mut self.cursor)?;
             }
         }
 
@@ -91,24 +95,9 @@ impl<R: Read> JsonReader<R> {
     /// Reads the closing bracket of the history, which must be the end of the file.
     fn end(&mut self) -> Result<bool, ReadError> {
         self.cursor.pass(1);
-        match self.skip_space()? {
+        match objects::skip_space(&mut self.cursor)? {
             None => Ok(false),
             Some(_) => Err(self.cursor.error(0, "expected the end of the file after the history's closing bracket")),
-        }
-    }
-
-    /// Skips the space and commas between objects, and returns the byte behind them.
-    fn skip_space(&mut self) -> Result<Option<u8>, ReadError> {
-        loop {
-            let rest = self.cursor.rest();
-            let length = rest.iter().take_while(|byte| byte.is_ascii_whitespace() || **byte == b',').count();
-            let found = rest.get(length).copied();
-            self.cursor.pass(length);
-            if found.is_some() || self.cursor.is_last() {
-                return Ok(found);
-            }
-
-            self.cursor.more()?;
         }
     }
 
@@ -123,7 +112,7 @@ impl<R: Read> JsonReader<R> {
             None => self.any_object(&mut builder)?,
         };
 
-        self.has_keys |= builder.has.key;
+        self.has_keys |= builder.has_client_key();
         builder.finish(&mut self.context).map_err(|problem| self.cursor.error(0, problem))?;
         self.cursor.pass(length);
         Ok(())
@@ -132,7 +121,7 @@ impl<R: Read> JsonReader<R> {
     /// Reads an object of any layout, also with commas before a closing bracket and with numbers that would lose
     /// digits. Returns its length.
     fn any_object(&mut self, builder: &mut EventBuilder<'_>) -> Result<usize, ReadError> {
-        let length = self.length()?;
+        let length = ObjectScanner::length(&mut self.cursor)?;
         let object = &self.cursor.rest()[..length];
         let text = std::str::from_utf8(object).map_err(|error| self.cursor.error(error.valid_up_to(), NOT_UTF8))?;
         builder.restart();
@@ -161,22 +150,6 @@ impl<R: Read> JsonReader<R> {
             }
         }
     }
-
-    /// Reads up to the closing brace of the object at the cursor, and returns its length.
-    fn length(&mut self) -> Result<usize, ReadError> {
-        let mut scan = ObjectScanner::default();
-        loop {
-            if let Some(length) = scan.end(self.cursor.rest()) {
-                return Ok(length);
-            }
-            if self.cursor.is_last() {
-                let end = self.cursor.rest().len();
-                return Err(self.cursor.error(end, "the file ends in the middle of an object: it is truncated"));
-            }
-
-            self.cursor.more()?;
-        }
-    }
 }
 
 /// Converts the error of a file that was parsed as a whole.
@@ -188,7 +161,7 @@ pub(in crate::history) fn read_error(error: serde_json::Error) -> ReadError {
 }
 
 /// Formats the error without its position in the object, which is not that in the file.
-fn without_place(error: &serde_json::Error) -> String {
+pub(super) fn without_place(error: &serde_json::Error) -> String {
     let text = error.to_string();
     let place = format!(" at line {} column {}", error.line(), error.column());
     text.strip_suffix(&place).map(str::to_owned).unwrap_or(text)

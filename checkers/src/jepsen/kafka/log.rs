@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
 use super::super::{WorkloadViolation, key_text, malformed, unexpected};
@@ -23,6 +23,8 @@ pub(super) struct Batch<'h> {
     pub(super) sent: Vec<Message<'h>>,
     /// Messages polled by each step from each partition.
     pub(super) polled: Vec<Vec<Message<'h>>>,
+    /// True if one of its steps is a poll, even one that returned nothing.
+    pub(super) has_poll: bool,
 }
 
 /// Operations that sent and first polled a message.
@@ -59,8 +61,10 @@ impl<'h> Logs<'h> {
                     logs.note_sent(&batch)?;
                     logs.batches.push(batch);
                 }
-                "subscribe" => logs.subscribed = true,
-                "assign" => logs.batches.push(Batch { operation: *operation, sent: Vec::new(), polled: Vec::new() }),
+                f @ ("assign" | "subscribe") => {
+                    logs.subscribed |= f == "subscribe";
+                    logs.batches.push(Batch::empty(*operation));
+                }
                 "crash" | "debug-topic-partitions" => {}
                 _ => return Err(unexpected(operation, "`send`, `poll`, `txn`, `assign` or `subscribe`")),
             }
@@ -147,16 +151,19 @@ impl<'h> Logs<'h> {
         self.aborted().or_else(|| self.misplaced.clone()).or_else(|| self.duplicate())
     }
 
-    /// Finds a polled message whose send failed or was never called.
+    /// Finds a polled message whose send failed, or had not been called.
     fn aborted(&self) -> Option<WorkloadViolation<'h>> {
         self.batches.iter().filter(|batch| batch.operation.outcome() == Outcome::Ok).find_map(|batch| {
             let sent = |message: &Message<'h>| self.deliveries.get(&message.name()).and_then(|delivery| delivery.sent);
-            let did_not_happen =
-                |message: &&Message<'h>| sent(message).is_none_or(|sent| sent.outcome() == Outcome::Fail);
+            let did_not_happen = |message: &&Message<'h>| {
+                sent(message)
+                    .is_none_or(|sent| sent.outcome() == Outcome::Fail || Some(sent.call) > batch.operation.ret)
+            };
             let message = batch.polled.iter().flatten().find(did_not_happen)?;
             let sent = sent(message);
             let what = match &sent {
-                Some(sent) => format!("whose send had failed ({})", sent.events()),
+                Some(sent) if sent.outcome() == Outcome::Fail => format!("whose send had failed ({})", sent.events()),
+                Some(sent) => format!("whose send had not begun ({})", sent.events()),
                 None => "which was never sent".to_owned(),
             };
 
@@ -186,12 +193,23 @@ impl<'h> Logs<'h> {
 }
 
 impl<'h> Batch<'h> {
+    fn empty(operation: Operation<'h>) -> Batch<'h> {
+        Batch { operation, sent: Vec::new(), polled: Vec::new(), has_poll: false }
+    }
+
+    /// Returns the partitions that its process polls from now on, if it changes them.
+    pub(super) fn assigned(&self) -> Option<FxHashSet<String>> {
+        let keys = self.operation.invoke.value.as_array().into_iter().flatten();
+        matches!(self.operation.f(), "assign" | "subscribe").then(|| keys.map(key_text).collect())
+    }
+
     fn new(operation: Operation<'h>) -> Result<Batch<'h>, String> {
         // Only the completion has the offsets. Without one, the call still names the messages that were sent.
         let event = operation.completion.filter(|it| it.value.is_array()).unwrap_or(operation.invoke);
-        let mut batch = Batch { operation, sent: Vec::new(), polled: Vec::new() };
+        let mut batch = Batch::empty(operation);
         let wrong = || malformed(&operation, "steps such as `[\"send\", key, message]` or `[\"poll\"]`", &event.value);
         for step in event.value.as_array().ok_or_else(wrong)? {
+            batch.has_poll |= step[0] == "poll";
             match step.as_array().map(Vec::as_slice) {
                 Some([Value::String(f), key, value]) if f == "send" => {
                     batch.sent.push(Message::new(key_text(key), value).unwrap_or(Message {

@@ -14,26 +14,44 @@
 //! - *lost-write*: a message was sent and never polled, though a later one was;
 //! - *precommitted-read*: a transaction polled a message that it had sent itself;
 //! - *poll-skip*, *nonmonotonic-poll*: the next message that a process polled is not the next one of the log;
-//! - *nonmonotonic-send*: a message has a smaller offset than one that was acknowledged before it was sent.
+//! - *nonmonotonic-send*: a message has a smaller offset than one that was acknowledged before it was sent;
+//! - *unseen*: an acknowledged message was never polled, though a consumer polled until nothing came.
 //!
 //! Polls are compared across operations only if no process subscribes, since the system may then reassign partitions at
-//! any time. A message after the last one polled does not count as missed. Transactions may interleave, and cycles of
-//! them are not looked for. The check takes O(n log n).
+//! any time, and within an operation only if it has no `rebalance-log`. Transactions may interleave, and cycles of them
+//! are not looked for. The check takes O(n log n).
 
 mod log;
 mod order;
+mod unseen;
 
 use self::log::Logs;
 use super::WorkloadResult;
+use crate::gate::{OrderUse, Profile};
 use crate::history::Operation;
 
-pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'h>, String> {
+pub(super) const PROFILE: Profile = Profile::of(&["send", "poll", "txn", "assign", "subscribe"])
+    .passing_over(&["crash", "debug-topic-partitions"])
+    .using(OrderUse::Both)
+    .showing_all();
+
+/// The sends whose offsets have to follow their order.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SendOrder {
+    /// Those of one process, as in Jepsen.
+    OfEachProcess,
+    /// Those of all processes.
+    RealTime,
+}
+
+pub(super) fn judge<'h>(operations: &[Operation<'h>], send_order: SendOrder) -> Result<WorkloadResult<'h>, String> {
     let logs = Logs::new(operations)?;
     let violation = logs
         .misplaced()
         .or_else(|| order::lost(&logs))
         .or_else(|| order::precommitted(&logs))
         .or_else(|| order::polls(&logs))
-        .or_else(|| order::sends(&logs));
-    Ok(WorkloadResult { checked: logs.polled(), violation, undecided: None })
+        .or_else(|| order::sends(&logs, send_order))
+        .or_else(|| unseen::violation(&logs));
+    Ok(WorkloadResult { checked: logs.polled(), violation, undecided: unseen::doubt(&logs) })
 }

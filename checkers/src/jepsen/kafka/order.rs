@@ -4,6 +4,7 @@
 use rustc_hash::FxHashMap;
 
 use super::super::WorkloadViolation;
+use super::SendOrder;
 use super::log::{Logs, Message};
 use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Outcome, Process};
@@ -47,6 +48,20 @@ pub(super) fn precommitted<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>>
     })
 }
 
+/// The message of a partition that a process has polled last.
+struct LastPoll<'a, 'h> {
+    /// Its place in the log.
+    place: usize,
+    message: &'a Message<'h>,
+    operation: Operation<'h>,
+}
+
+/// Returns true if an event of the operation has this field, and it is neither false nor an empty list.
+fn has_field(operation: &Operation<'_>, name: &str) -> bool {
+    let mut texts = operation.completion.into_iter().chain([operation.invoke]).filter_map(|it| it.extra_field(name));
+    texts.any(|text| !matches!(text, "false" | "[]"))
+}
+
 /// Finds a polled message that is not the next one after the process's last poll.
 pub(super) fn polls<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>> {
     // Offsets may have gaps, so polls are compared by their places in the log.
@@ -56,23 +71,30 @@ pub(super) fn polls<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>> {
         .flat_map(|(key, log)| log.keys().enumerate().map(|(place, offset)| ((key.as_str(), *offset), place)))
         .collect();
 
-    let mut last: FxHashMap<(Process, &str), (usize, &Message<'h>, Operation<'h>)> = FxHashMap::default();
-    for batch in &logs.batches {
+    let mut positions: FxHashMap<Process, FxHashMap<&str, LastPoll<'_, 'h>>> = FxHashMap::default();
+    for batch in logs.batches.iter().filter(|batch| batch.operation.outcome() != Outcome::Fail) {
         let operation = batch.operation;
         let process = batch.operation.process();
+        let last = positions.entry(process).or_default();
 
-        // After an assignment a consumer may continue anywhere.
-        if operation.f() == "assign" {
-            last.retain(|(poller, _), _| *poller != process);
+        // A consumer keeps its place in the partitions that stay assigned to it, unless it seeks.
+        if let Some(kept) = batch.assigned() {
+            let seeks = has_field(&operation, "seek-to-beginning?");
+            last.retain(|key, _| !seeks && kept.contains(*key));
         }
 
         if operation.outcome() != Outcome::Ok {
             continue;
         }
 
+        // The system may have reassigned partitions since the last operation.
+        if logs.subscribed {
+            last.clear();
+        }
+
+        let is_rebalanced = has_field(&operation, "rebalance-log");
         for step in &batch.polled {
-            // The system may have reassigned partitions since the last step.
-            if logs.subscribed {
+            if is_rebalanced {
                 last.clear();
             }
 
@@ -80,7 +102,9 @@ pub(super) fn polls<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>> {
                 let Some(offset) = message.offset else { continue };
                 let key = message.key.as_str();
                 let place = places[&(key, offset)];
-                let Some((before, other, first)) = last.insert((process, key), (place, message, operation)) else {
+                let Some(LastPoll { place: before, message: other, operation: first }) =
+                    last.insert(key, LastPoll { place, message, operation })
+                else {
                     continue;
                 };
                 let (anomaly, how) = match place {
@@ -117,12 +141,13 @@ struct Sent<'a, 'h> {
 }
 
 /// Finds a message with a smaller offset than one that was acknowledged before it was sent.
-pub(super) fn sends<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>> {
-    let mut by_key: FxHashMap<&str, Vec<Sent<'_, 'h>>> = FxHashMap::default();
+pub(super) fn sends<'h>(logs: &Logs<'h>, order: SendOrder) -> Option<WorkloadViolation<'h>> {
+    let mut by_key: FxHashMap<(&str, Option<Process>), Vec<Sent<'_, 'h>>> = FxHashMap::default();
     for batch in logs.batches.iter().filter(|batch| batch.operation.outcome() == Outcome::Ok) {
         for message in &batch.sent {
             let sent = message.offset.map(|offset| Sent { message, offset, operation: batch.operation });
-            by_key.entry(&message.key).or_default().extend(sent);
+            let sender = (order == SendOrder::OfEachProcess).then(|| batch.operation.process());
+            by_key.entry((&message.key, sender)).or_default().extend(sent);
         }
     }
 

@@ -18,9 +18,12 @@ mod stream;
 
 use super::calm::Calm;
 use super::outcome::{RecipeResult, argument, succeeded};
+use crate::gate::{OrderUse, Profile};
 use crate::history::{History, Operation, Outcome};
 use crate::jepsen::unexpected;
 use guarantee::{BrokenGuarantees, WatchedWrite};
+
+pub(super) const PROFILE: Profile = Profile::of(&["write", "watch", "compact"]).using(OrderUse::Durations);
 
 pub(super) fn check<'h>(history: &History, operations: &[Operation<'h>]) -> Result<RecipeResult, String> {
     let mut writes = Vec::new();
@@ -52,5 +55,17 @@ pub(super) fn check<'h>(history: &History, operations: &[Operation<'h>]) -> Resu
         stream::check(&writes, &polls, &Calm::of(history, operations), &mut broken)?
     };
 
-    Ok(broken.result(events))
+    // A deletion of a key that is not there has no revision, and no event either.
+    let is_unplaced = |write: &&WatchedWrite<'_>| {
+        succeeded(&write.operation) && write.revision.is_none() && write.changes.iter().any(|(_, new)| new.is_some())
+    };
+
+    let result = broken.result(events);
+    match writes.iter().find(is_unplaced).filter(|_| result.violation.is_none()) {
+        Some(write) => Err(format!(
+            "{}: this write has no `version`, so it is unknown whether a watch should have delivered it",
+            write.operation.events()
+        )),
+        None => Ok(result),
+    }
 }

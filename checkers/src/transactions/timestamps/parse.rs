@@ -69,6 +69,7 @@ impl TimestampStream {
 
         for micro in micros {
             match MicroOp::of(kind, micro).map_err(|problem| unreadable(event, &problem))? {
+                MicroOp::Unrecorded => {}
                 MicroOp::Write { key, value } => {
                     let key = self.key(key);
                     self.write(&mut result.writes, key, value);

@@ -4,12 +4,16 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use grudge_checkers::checker::Checker;
+use grudge_checkers::gate::Judged;
 use grudge_checkers::judgement::{Decider, Judgement};
 use grudge_checkers::verdict::Verdict;
 use grudge_checkers::verify::Proof;
+use grudge_workloads::check::overall;
 use owo_colors::OwoColorize;
 use serde::Serialize;
 
+use crate::console::text::escaped;
 use crate::report::{CheckRecord, terminal};
 
 /// The result of checking one file.
@@ -33,18 +37,22 @@ pub(super) struct CheckedHistory {
     /// The result of the independent verification, if requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     proof: Option<String>,
+    /// The smallest difference of the clocks that would explain a violation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    explaining_skew_seconds: Option<f64>,
+    /// For the folder of a run, the result of each of its checks.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    checks: Vec<CheckRecord>,
+    /// For a log, the table of the counterexample's rows as its files have them.
+    #[serde(skip)]
+    written_rows: Option<String>,
 }
 
 impl CheckedHistory {
     /// Combines a judgement with its verification: a refuted verdict becomes `unknown`.
-    pub(super) fn new(
-        file: String,
-        checker: String,
-        judgement: Judgement,
-        proof: Option<Result<Proof, String>>,
-        took: Duration,
-    ) -> CheckedHistory {
-        let Judgement { mut verdict, deciders, operations, orders: _, prefix, notes } = judgement;
+    pub(super) fn new(file: String, judged: Judged, proof: Option<Result<Proof, String>>) -> CheckedHistory {
+        let checker = judged.criterion.checker().map_or_else(|| "linearizable".to_owned(), Checker::title);
+        let Judgement { mut verdict, deciders, operations, orders: _, prefix, notes } = judged.judgement;
         let proof = match proof {
             None => None,
             Some(Ok(proof)) => Some(describe_proof(proof)),
@@ -56,30 +64,64 @@ impl CheckedHistory {
             }
         };
 
+        let ordered = prefix.map(|prefix| prefix.order.len());
+        CheckedHistory { deciders, notes, ordered, proof, ..CheckedHistory::bare(file, checker, verdict, operations) }
+    }
+
+    /// Combines the checks of a run.
+    pub(super) fn of_run(folder: String, operations: usize, checks: Vec<CheckRecord>, note: Option<String>) -> Self {
+        let bare = CheckedHistory::bare(folder, "the run's own checks".to_owned(), overall(&checks), operations);
+        CheckedHistory { checks, notes: note.into_iter().collect(), ..bare }
+    }
+
+    fn bare(file: String, checker: String, verdict: Verdict, operations: usize) -> CheckedHistory {
         CheckedHistory {
             file,
             checker,
             verdict,
             operations,
-            deciders,
-            seconds: took.as_secs_f64(),
-            peak_memory_bytes: peak_memory(),
-            notes,
-            ordered: prefix.map(|prefix| prefix.order.len()),
-            proof,
+            deciders: BTreeMap::new(),
+            seconds: 0.0,
+            peak_memory_bytes: 0,
+            notes: Vec::new(),
+            ordered: None,
+            proof: None,
+            explaining_skew_seconds: None,
+            checks: Vec::new(),
+            written_rows: None,
         }
+    }
+
+    /// Adds what only a log has.
+    pub(super) fn of_log(self, written_rows: String, explaining_skew: Option<Duration>) -> CheckedHistory {
+        let explaining_skew_seconds = explaining_skew.map(|skew| skew.as_secs_f64());
+        CheckedHistory { written_rows: Some(written_rows), explaining_skew_seconds, ..self }
+    }
+
+    /// Adds the time that the check has taken, and the memory so far.
+    pub(super) fn after(self, took: Duration) -> CheckedHistory {
+        CheckedHistory { seconds: took.as_secs_f64(), peak_memory_bytes: peak_memory(), ..self }
     }
 
     pub(super) fn to_text(&self) -> String {
         let mut text = String::new();
         let deciders: Vec<&str> = self.deciders.keys().map(|decider| decider.name()).collect();
         let by = if deciders.is_empty() { String::new() } else { format!(", by {}", deciders.join(" and ")) };
-        let file = self.file.bold();
+        let name = escaped(&self.file);
+        let file = name.bold();
         let memory = megabytes(self.peak_memory_bytes);
         let _ = writeln!(text, "{file}: {} operations{by}, {:.3} s, peak {memory}", self.operations, self.seconds);
 
-        let judged = CheckRecord::required(&self.checker, self.verdict.clone());
-        text += &terminal::judgements(std::slice::from_ref(&judged));
+        let mut judged = CheckRecord::required(&self.checker, self.verdict.clone());
+        let mut rows = "";
+        if let (Verdict::Invalid { witness }, Some(written)) = (&mut judged.verdict, &self.written_rows) {
+            witness.events.clear();
+            rows = written;
+        }
+
+        text +=
+            &terminal::judgements(if self.checks.is_empty() { std::slice::from_ref(&judged) } else { &self.checks });
+        text += rows;
 
         if let Some(ordered) = self.ordered {
             let _ = writeln!(text, "  {ordered} operations had been linearized when the search ended");
@@ -90,7 +132,7 @@ impl CheckedHistory {
         }
 
         for note in &self.notes {
-            let _ = writeln!(text, "  {note}");
+            let _ = writeln!(text, "  {}", escaped(note));
         }
         text
     }
@@ -116,7 +158,9 @@ pub(super) fn summary(all: &[CheckedHistory]) -> String {
     });
 
     let counts: Vec<String> = counts.into_iter().flatten().collect();
-    format!("{} histories: {}\n", all.len(), counts.join(", "))
+    let are_logs = all.iter().all(|checked| checked.written_rows.is_some());
+    let advice = if are_logs { "; each was checked by itself, and --merge would take them as one" } else { "" };
+    format!("{} histories: {}{advice}\n", all.len(), counts.join(", "))
 }
 
 fn megabytes(bytes: u64) -> String {

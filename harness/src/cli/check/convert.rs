@@ -2,36 +2,52 @@
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use grudge_checkers::history::{Format, Reading, Recording};
+use grudge_checkers::history::{Format, Recording};
 
-use crate::cli::history_input::HistoryInput;
+use super::{Task, logs};
 use crate::console::exit::{Exit, Failure};
 
-pub(super) fn run(files: &[PathBuf], to: &Path, reading: Reading) -> Result<Exit, Failure> {
-    let [file] = files else {
-        return Err(Failure::BadArguments("--to converts one history: give one file to read".to_owned()));
-    };
+pub(super) fn run(task: &Task<'_>, to: &Path) -> Result<Exit, Failure> {
     let name = to.display().to_string();
     let Some(format) = Format::of_name(&name) else {
         let problem = "unknown extension; use .csv, .edn or .jsonl, optionally followed by .gz or .zst";
         return Err(Failure::BadArguments(format!("cannot write {name}: {problem}")));
     };
 
-    let source = HistoryInput::new(file)?;
-    let invalid = |error| Failure::BadArguments(format!("{}: {error}", source.name()));
-    let recording = Recording::with(|| source.open(), source.format(), reading).map_err(invalid)?;
+    if task.is_log() {
+        let mut reading = task.reading.clone();
+        reading.keeps_all_columns = true;
+
+        // The rows have no order, so a part of them is no history.
+        let log = logs::read(task, &reading)?;
+        return match log.damage() {
+            Some(damage) => {
+                Err(Failure::BadArguments(format!("the history is malformed ({damage}); nothing was written")))
+            }
+            None => create(task, to, &|sink| log.convert(sink, format)),
+        };
+    }
+
+    let input = &task.inputs[0];
+    let recording = Recording::with(|| input.open(), input.format(), task.args.reading())
+        .map_err(|error| task.misfit(0, &format!("{}: {error}", input.name())))?;
+    create(task, to, &|sink| recording.convert(sink, format))
+}
+
+fn create(task: &Task<'_>, to: &Path, history: &dyn Fn(&mut dyn Write) -> io::Result<()>) -> Result<Exit, Failure> {
+    let name = to.display().to_string();
 
     // An existing file may be the one that is read.
     let sink = File::create_new(to).map_err(|error| Failure::BadArguments(format!("cannot write {name}: {error}")))?;
-    match write(sink, &name, |sink| recording.convert(sink, format)) {
+    match write(sink, &name, history) {
         Ok(()) => Ok(Exit::Valid),
         Err(error) if error.kind() == io::ErrorKind::InvalidData => Err(Failure::BadArguments(format!(
             "{}: the history is malformed ({error}); only the events before that were written to {name}",
-            source.name()
+            task.name()
         ))),
         Err(error) => Err(Failure::Harness(anyhow::Error::new(error).context(format!("cannot write {name}")))),
     }

@@ -11,6 +11,7 @@
 
 mod keys;
 mod records;
+mod spans;
 
 use std::io::BufRead;
 
@@ -18,8 +19,9 @@ use rustc_hash::FxHashSet;
 
 use self::keys::{KnownValues, RegisterOperation, Unexpressed};
 use self::records::{EtcdRecord, EtcdStep};
+use self::spans::{Span, to_events};
 use super::{ForeignEvents, ForeignHistory};
-use crate::history::csv::{Span, keep_calls, to_events};
+use crate::history::whole::keep_calls;
 use crate::history::{Event, Kind, Process, ReadError, event_builder, json, rules};
 
 pub(super) fn recognizes(beginning: &[u8]) -> bool {

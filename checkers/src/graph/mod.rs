@@ -4,9 +4,17 @@
 //! * [`Relation::RealTime`]: one returned before the other was called. The graph contains only the edges that do not
 //!   follow from others, about as many as operations times concurrency; the relation itself is all paths.
 //! * [`Relation::ReadsFrom`]: one observed a value that only the other can have produced.
+//! * [`Relation::Cause`]: one led to the other, as by a message.
+//!
+//! [`HistoryGraph::judge`] decides linearizability under any such graph. A log with millions of operations is searched
+//! in the same way, but keeps its edges of time implicit ([`happened_before`]).
 //!
 //! Operations that failed are left out: they did not happen. The graph is the same for the same history, node for node
 //! and edge for edge, and a consistency model is a kind of cycle that it forbids (Adya, "Weak consistency", 1999).
+
+mod check;
+mod happened_before;
+mod search;
 
 use std::fmt::{self, Write as _};
 
@@ -14,6 +22,8 @@ use petgraph::graph::{DiGraph, NodeIndex};
 use petgraph::visit::EdgeRef;
 use rustc_hash::FxHashMap;
 
+pub(crate) use self::happened_before::{ANY_SKEW, Edge, HappenedBefore, Interval, NEVER, OWN_CLOCK, OpId, Progress};
+pub(crate) use self::search::{Bounds, Found, GAVE_UP, GraphSearch, Objects};
 use crate::history::{Operation, Outcome, Process};
 use crate::models::Datum;
 
@@ -26,6 +36,8 @@ pub enum Relation {
     RealTime,
     /// One observed the value that the other produced.
     ReadsFrom,
+    /// One took effect before the other because it led to it.
+    Cause,
 }
 
 impl fmt::Display for Relation {
@@ -34,6 +46,7 @@ impl fmt::Display for Relation {
             Relation::Process => "process",
             Relation::RealTime => "real time",
             Relation::ReadsFrom => "reads from",
+            Relation::Cause => "cause",
         })
     }
 }
@@ -61,6 +74,8 @@ struct Endpoint {
 #[derive(Clone, Debug)]
 pub struct HistoryGraph<'h> {
     graph: DiGraph<Operation<'h>, Relation>,
+    /// True if the edges say no more and no less than the positions of the events.
+    has_intervals: bool,
 }
 
 impl<'h> HistoryGraph<'h> {
@@ -68,15 +83,32 @@ impl<'h> HistoryGraph<'h> {
     /// order.
     #[must_use]
     pub fn new(operations: &[Operation<'h>]) -> Self {
+        let mut this = HistoryGraph::of_processes(operations);
+        this.add_real_time_order();
+        HistoryGraph { has_intervals: true, ..this }
+    }
+
+    /// Builds the graph of these operations with process order alone, for a history without a common clock.
+    #[must_use]
+    pub fn of_processes(operations: &[Operation<'h>]) -> Self {
         let mut graph = DiGraph::new();
         for operation in operations.iter().filter(|operation| operation.outcome() != Outcome::Fail) {
             graph.add_node(*operation);
         }
 
-        let mut this = HistoryGraph { graph };
+        let mut this = HistoryGraph { graph, has_intervals: false };
         this.add_process_order();
-        this.add_real_time_order();
         this
+    }
+
+    /// Adds that one operation came before another. One of unknown outcome may take effect at any later time, so it
+    /// only passes on the order of those before it.
+    ///
+    /// # Panics
+    /// A node is not in the graph.
+    pub fn add_order(&mut self, first: NodeIndex, second: NodeIndex, relation: Relation) {
+        self.graph.add_edge(first, second, relation);
+        self.has_intervals = false;
     }
 
     /// Returns the nodes and edges. Node numbers follow the order of the calls.
@@ -153,7 +185,7 @@ impl<'h> HistoryGraph<'h> {
             let operation = &self.graph[node];
             let value = operation.completion.unwrap_or(operation.invoke).value.to_string();
             let label = format!("{}: {} {value}", operation.process(), operation.f());
-            writeln!(dot, "  {} [label={label:?}]", node.index()).expect("a string takes everything");
+            writeln!(dot, "  {} [label={}]", node.index(), dot_string(&label)).expect("a string takes everything");
         }
 
         for edge in self.graph.edge_references() {
@@ -171,4 +203,10 @@ impl<'h> HistoryGraph<'h> {
         dot.push_str("}\n");
         dot
     }
+}
+
+/// Quotes a text for Graphviz, which knows no escapes but those of quotes, backslashes and line ends.
+pub(crate) fn dot_string(text: &str) -> String {
+    let escaped = text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+    format!("\"{}\"", escaped.replace(char::is_control, " "))
 }

@@ -1,10 +1,14 @@
 //! The input of a history: a file, perhaps compressed, standard input, or another pipe.
 
+#[cfg(feature = "parquet")]
+mod parquet;
+
 use std::fs::{self, File};
 use std::io::{self, Read, Seek};
 use std::path::{Path, PathBuf};
 
 use flate2::read::MultiGzDecoder;
+use grudge_checkers::history::log::{LogFile, Records};
 use grudge_checkers::history::{Format, History, Recording, Tape};
 use tempfile::NamedTempFile;
 
@@ -103,6 +107,17 @@ impl HistoryInput {
         &self.name
     }
 
+    /// Returns the folder of the run whose history it is.
+    pub(super) fn run_folder(&self) -> Option<PathBuf> {
+        let folder = self.path.parent().map(|it| if it.as_os_str().is_empty() { Path::new(".") } else { it })?;
+        (self.path.ends_with("history.csv") && crate::store::is_run(folder)).then(|| folder.to_owned())
+    }
+
+    pub(super) fn is_parquet(&self) -> bool {
+        let mut magic = [0; 4];
+        File::open(&self.path).and_then(|mut file| file.read_exact(&mut magic)).is_ok() && magic == *b"PAR1"
+    }
+
     /// Returns the format that the file's name implies.
     pub(super) fn format(&self) -> Option<Format> {
         Format::of_name(&self.name)
@@ -126,6 +141,31 @@ impl HistoryInput {
             [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Box::new(zstd::Decoder::new(file)?),
             _ => Box::new(file),
         })
+    }
+}
+
+impl LogFile for HistoryInput {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn format(&self) -> Option<Format> {
+        HistoryInput::format(self)
+    }
+
+    fn open(&self) -> io::Result<Box<dyn Read + '_>> {
+        HistoryInput::open(self)
+    }
+
+    fn records(&self) -> io::Result<Option<Records<'_>>> {
+        if !self.is_parquet() {
+            return Ok(None);
+        }
+
+        #[cfg(feature = "parquet")]
+        return parquet::records(File::open(&self.path)?).map(Some);
+        #[cfg(not(feature = "parquet"))]
+        Err(io::Error::other("this grudge was built without the feature `parquet`"))
     }
 }
 

@@ -1,0 +1,142 @@
+//! Rewrites events into the one form that a checker knows, so that no checker has to know the others.
+
+use std::cell::Cell;
+
+use rustc_hash::FxHashMap;
+use serde_json::Value;
+
+use super::{Assumptions, Criterion, Profile};
+use crate::checker::Checker;
+use crate::history::{Event, Kind, Process, ReadError, Tape};
+
+/// The rewriting for one checker.
+pub(crate) struct Canonical<'a> {
+    tape: &'a dyn Tape,
+    profile: Profile,
+    has_transactions: bool,
+    /// The initial value of the registers of transactions, unless it is `null`.
+    initial: Option<&'a Value>,
+    /// Set once a transaction has written that value, which makes its readers ambiguous.
+    has_written_initial: Cell<bool>,
+}
+
+/// The state of one pass over the events.
+pub(crate) struct Rewriter<'c, 'a> {
+    canonical: &'c Canonical<'a>,
+    /// The keys of the pending transactions, since a completion need not repeat the key of its call.
+    keys: FxHashMap<Process, String>,
+    rewritten: Event,
+}
+
+impl<'a> Canonical<'a> {
+    pub(crate) fn new(tape: &'a dyn Tape, criterion: &Criterion, assumptions: &'a Assumptions) -> Canonical<'a> {
+        let has_transactions = matches!(criterion, Criterion::Checker(Checker::Transactions(_)));
+        let initial = assumptions.initial.as_ref().filter(|initial| has_transactions && !initial.is_null());
+        let profile = criterion.profile();
+        Canonical { tape, profile, has_transactions, initial, has_written_initial: Cell::new(false) }
+    }
+
+    pub(crate) fn rewriter(&self) -> Rewriter<'_, 'a> {
+        Rewriter { canonical: self, keys: FxHashMap::default(), rewritten: Event::empty() }
+    }
+
+    /// Returns the reason why the events so far cannot be judged in their rewritten form.
+    pub(super) fn doubt(&self) -> Option<String> {
+        let initial = self.initial.filter(|_| self.has_written_initial.get())?;
+        Some(format!("a transaction writes the initial value {initial}, so its readers cannot be told apart"))
+    }
+
+    fn is_misnamed(&self, event: &Event) -> bool {
+        let is_alias = self.profile.has_registers && matches!(event.f.as_str(), "get" | "put" | "delete");
+        let has_capitals = || !self.profile.operations.is_empty() && event.f.bytes().any(|it| it.is_ascii_uppercase());
+        (is_alias || has_capitals()) && event.process != Process::Nemesis
+    }
+
+    /// Gives an operation the name by which the checker knows it.
+    pub(crate) fn rename(&self, event: &mut Event) {
+        if !self.is_misnamed(event) {
+            return;
+        }
+
+        event.f.make_ascii_lowercase();
+        let name = match event.f.as_str() {
+            _ if !self.profile.has_registers => return,
+            "get" => "read",
+            "put" => "write",
+            "delete" => {
+                event.value = Value::Null;
+                "write"
+            }
+            _ => return,
+        };
+        name.clone_into(&mut event.f);
+    }
+
+    /// Gives the objects of each key names of their own, and lets `null` stand for the initial value.
+    fn rewrite_steps(&self, event: &mut Event, key: Option<&str>) {
+        let is_answer = event.kind == Kind::Ok;
+        for step in event.value.as_array_mut().into_iter().flatten() {
+            let Some([name, object, rest @ ..]) = step.as_array_mut().map(Vec::as_mut_slice) else { continue };
+            if let Some(key) = key {
+                *object = Value::Array(vec![key.into(), object.take()]);
+            }
+
+            let (Some(initial), [value]) = (self.initial, rest) else { continue };
+            match name.as_str() {
+                Some("w" | "write") if value == initial => self.has_written_initial.set(true),
+                Some("r") if is_answer && value.is_null() => *value = "nothing".into(),
+                Some("r" | "read") if value == initial => {
+                    *name = "r".into();
+                    *value = Value::Null;
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+impl Rewriter<'_, '_> {
+    /// Returns the next event in its canonical form.
+    pub(crate) fn apply<'e>(&'e mut self, event: &'e Event) -> &'e Event {
+        let canonical = self.canonical;
+        if canonical.has_transactions {
+            return self.transaction(event);
+        }
+        if !canonical.is_misnamed(event) {
+            return event;
+        }
+
+        self.rewritten.copy_from(event);
+        canonical.rename(&mut self.rewritten);
+        &self.rewritten
+    }
+
+    fn transaction<'e>(&'e mut self, event: &'e Event) -> &'e Event {
+        if event.key.is_none() && self.keys.is_empty() && self.canonical.initial.is_none() {
+            return event;
+        }
+
+        let of_call = self.keys.remove(&event.process);
+        if let (Kind::Invoke, Some(key)) = (event.kind, &event.key) {
+            self.keys.insert(event.process, key.clone());
+        }
+
+        self.rewritten.copy_from(event);
+        self.canonical.rewrite_steps(&mut self.rewritten, event.key.as_deref().or(of_call.as_deref()));
+        &self.rewritten
+    }
+}
+
+impl Tape for Canonical<'_> {
+    fn play(&self, each: &mut dyn FnMut(&Event)) -> Result<(), ReadError> {
+        let mut rewriter = self.rewriter();
+        self.tape.play(&mut |event| each(rewriter.apply(event)))
+    }
+
+    /// Transactions are picked only to be shown, so they stay as the user wrote them.
+    fn pick(&self, positions: &[usize]) -> Result<Vec<Event>, ReadError> {
+        let mut events = self.tape.pick(positions)?;
+        events.iter_mut().for_each(|event| self.rename(event));
+        Ok(events)
+    }
+}

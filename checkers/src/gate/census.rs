@@ -1,0 +1,198 @@
+//! Counts what a history contains while a checker reads it, and compares that with what the checker has looked at.
+
+use std::collections::BTreeSet;
+
+use super::time_jump::{TimeJump, TimeWatch};
+use super::{Assumption, Assumptions, OrderUse, Profile};
+use crate::history::{Event, Kind, Process, USED_EXTRAS};
+use crate::judgement::Judgement;
+use crate::model::{FailedCas, NullReads};
+use crate::verdict::{Verdict, Witness};
+
+/// The most names of operations that are counted one by one.
+const MAX_NAMES: usize = 64;
+/// The name under which all further ones are counted.
+const FURTHER_NAMES: &str = "…";
+/// The number of first events that are searched for fields without an effect.
+const SEARCHED_EVENTS: usize = 2000;
+
+/// The counts of the operations with one name.
+#[derive(Debug, Default)]
+struct NameCount {
+    name: String,
+    calls: usize,
+    succeeded: usize,
+    failed: usize,
+    /// Those that succeeded with `null`.
+    empty: usize,
+}
+
+/// The contents of a history so far.
+#[derive(Debug, Default)]
+pub(crate) struct Census {
+    counts: Vec<NameCount>,
+    events: usize,
+    unused_fields: BTreeSet<String>,
+    has_values: bool,
+    has_versions: bool,
+    /// True if a read or a compare-and-set has found 0.
+    has_found_zero: bool,
+    times: TimeWatch,
+}
+
+impl Census {
+    pub(crate) fn push(&mut self, event: &Event) {
+        let position = self.events;
+        self.events += 1;
+        if event.process == Process::Nemesis {
+            return;
+        }
+
+        self.times.push(event, position);
+        self.has_values |= !event.value.is_null();
+        if position < SEARCHED_EVENTS {
+            let unused = event.extra.iter().filter(|(name, _)| !USED_EXTRAS.contains(&name.as_str()));
+            self.unused_fields.extend(unused.map(|(name, _)| name.clone()));
+        }
+
+        let count = self.count_of(&event.f);
+        match event.kind {
+            Kind::Invoke => count.calls += 1,
+            Kind::Fail => count.failed += 1,
+            Kind::Info => {}
+            Kind::Ok => {
+                count.succeeded += 1;
+                count.empty += usize::from(event.value.is_null());
+                self.has_versions |= event.version.is_some();
+                self.has_found_zero |= event.value == 0 && event.f == "read" || event.value[0] == 0 && event.f == "cas";
+            }
+        }
+    }
+
+    fn count_of(&mut self, name: &str) -> &mut NameCount {
+        let find = |name: &str| self.counts.iter().position(|count| count.name == name);
+        let name = if self.counts.len() < MAX_NAMES || find(name).is_some() { name } else { FURTHER_NAMES };
+
+        let place = find(name).unwrap_or_else(|| {
+            self.counts.push(NameCount { name: name.to_owned(), ..NameCount::default() });
+            self.counts.len() - 1
+        });
+        &mut self.counts[place]
+    }
+
+    pub(crate) fn has_versions(&self) -> bool {
+        self.has_versions
+    }
+
+    pub(super) fn unused_fields(&self) -> Vec<String> {
+        self.unused_fields.iter().cloned().collect()
+    }
+
+    /// Returns true if operations have succeeded, and the values by which they could be judged are missing.
+    pub(crate) fn lacks_values(&self, profile: &Profile) -> bool {
+        profile.needs_values && !self.has_values && !self.has_versions && self.counts.iter().any(|it| it.succeeded > 0)
+    }
+
+    /// Returns the place at which the order of the events contradicts their times, if the checker depends on it.
+    pub(super) fn time_jump(&self, profile: &Profile) -> Option<TimeJump> {
+        self.times.jump().filter(|_| !matches!(profile.order, OrderUse::Nothing | OrderUse::Clients))
+    }
+
+    /// Lets a judgement stand as far as the checker has looked, and notes what it has left out.
+    pub(crate) fn admit(&self, mut judgement: Judgement, profile: &Profile, assumptions: &Assumptions) -> Judgement {
+        let unchecked = self.counts.iter().filter(|count| !profile.checks(&count.name));
+        let (harmless, foreign): (Vec<_>, Vec<_>) =
+            unchecked.partition(|count| profile.is_harmless(&count.name) || count.failed == count.calls);
+
+        // An operation that the checker does not know may explain a violation as well as hide one.
+        if !foreign.is_empty() {
+            let known = profile.operations.join("`, `");
+            let reason = format!("the history has {}, but this model knows only `{known}`", listed(&foreign));
+            return Judgement::bare(Verdict::Unknown { reason }, judgement.operations);
+        }
+
+        if judgement.verdict == Verdict::Valid
+            && let Some(reason) = self.why_nothing_was_checked(profile, assumptions)
+        {
+            return Judgement::bare(Verdict::Unknown { reason }, judgement.operations);
+        }
+
+        if !harmless.is_empty() {
+            judgement.notes.push(format!("left out: {}", listed(&harmless)));
+        }
+        judgement.notes.extend(self.notes(&judgement.verdict, profile, assumptions));
+        judgement
+    }
+
+    fn why_nothing_was_checked(&self, profile: &Profile, assumptions: &Assumptions) -> Option<String> {
+        let checked = self.counts.iter().filter(|count| profile.checks(&count.name));
+        let observers = checked.clone().filter(|count| profile.observers.contains(&count.name.as_str()));
+
+        let refusals = observers.clone().filter(|count| count.name == "cas").map(|count| count.failed);
+        let refusals = if assumptions.failed_cas == FailedCas::FoundAnother { refusals.sum() } else { 0 };
+        let observations = observers.map(|count| count.succeeded).sum::<usize>() + refusals;
+        let ignored = self.ignored_reads(profile, assumptions);
+
+        // For the consistency levels, the version that a write has got is an answer that can be wrong.
+        let checks_versions = self.has_versions && profile.assumptions.contains(&Assumption::OneVersionCounter);
+
+        let reason = if self.counts.is_empty() {
+            "the history has no operations".to_owned()
+        } else if refusals == 0 && checked.clone().all(|count| count.succeeded == 0) {
+            "no operation succeeded".to_owned()
+        } else if profile.observers.is_empty() || observations > ignored || checks_versions {
+            self.lacks_values(profile).then(|| "no operation has a value".to_owned())?
+        } else if ignored > 0 {
+            "every read returned null, which counts as no result unless `--null-reads empty` is given".to_owned()
+        } else {
+            let observers = profile.observers.iter().filter(|name| profile.checks(name));
+            format!("no `{}` succeeded", observers.copied().collect::<Vec<_>>().join("` or `"))
+        };
+        Some(reason + ", so there was nothing to check")
+    }
+
+    /// Returns the number of reads whose `null` is taken for a result that was not recorded.
+    fn ignored_reads(&self, profile: &Profile, assumptions: &Assumptions) -> usize {
+        let are_ignored = profile.assumptions.contains(&Assumption::NullReads)
+            && assumptions.parameters().registers.null_reads == NullReads::TellNothing;
+        self.counts.iter().filter(|count| are_ignored && count.name == "read").map(|count| count.empty).sum()
+    }
+
+    /// Names the defaults on which the verdict rests, and the fields that had no effect on it.
+    fn notes(&self, verdict: &Verdict, profile: &Profile, assumptions: &Assumptions) -> Vec<String> {
+        let mut notes = Vec::new();
+        let witness = if let Verdict::Invalid { witness } = verdict { Some(witness) } else { None };
+
+        let ignored = self.ignored_reads(profile, assumptions);
+        if ignored > 0 {
+            notes
+                .push(format!("left out: {ignored} `read` that returned null; `--null-reads empty` checks those, too"));
+        }
+
+        let has_default_initial = profile.has_registers && assumptions.initial.is_none();
+        if has_default_initial && assumptions.is_jepsen && (witness.is_some() || self.has_found_zero) {
+            notes.push("at first each register held 0; `--initial` names another value, such as null".to_owned());
+        }
+        if has_default_initial && !assumptions.has_unknown_initial && witness.is_some_and(reads_unwritten_value) {
+            notes.push("if the keys had values before the history began, `--unknown-initial` says so".to_owned());
+        }
+
+        if !self.unused_fields.is_empty() {
+            notes.push(format!("fields that were not used: {}", self.unused_fields().join(", ")));
+        }
+        notes
+    }
+}
+
+/// Lists operations with their numbers: ``3 `delete` and 1 `scan` ``.
+fn listed(counts: &[&NameCount]) -> String {
+    let parts: Vec<String> = counts.iter().map(|count| format!("{} `{}`", count.calls, count.name)).collect();
+    parts.join(" and ")
+}
+
+/// Returns true if a counterexample has a read of a value, and no attempt to write that.
+fn reads_unwritten_value(witness: &Witness) -> bool {
+    let (reads, updates): (Vec<_>, Vec<_>) = witness.events.iter().partition(|event| event.f == "read");
+    let is_written = |read: &Event| updates.iter().any(|it| it.value == read.value || it.value[1] == read.value);
+    reads.iter().any(|read| read.kind == Kind::Ok && !read.value.is_null() && !is_written(read))
+}

@@ -1,0 +1,288 @@
+//! The one way from a history to a verdict, for every checker.
+//!
+//! Each checker declares which operations and assumptions it uses, and the gate holds it to that:
+//!
+//! * Each operation is checked, or counted and named as left out. One that may matter makes the verdict `unknown`.
+//! * A history in which no answer could have been wrong is `unknown`, never `valid`.
+//! * An assumption without an effect is refused, and a field without an effect is named.
+
+mod assumptions;
+mod canonical;
+mod census;
+mod profile;
+mod time_jump;
+mod versions;
+
+use std::ops::ControlFlow;
+
+pub use assumptions::{Assumption, Assumptions};
+pub(crate) use canonical::Canonical;
+pub(crate) use census::Census;
+pub(crate) use profile::{OrderUse, Profile};
+pub use time_jump::TimeJump;
+
+use crate::checker::Checker;
+use crate::guess::Guess;
+use crate::history::{Event, ReadError, Tape};
+use crate::judgement::{Checking, HistoryHeader, Judgement};
+use crate::ladder::Level;
+use crate::linearizability::{self, Limits};
+use crate::model::Told;
+use crate::verdict::Verdict;
+use crate::verify::Proof;
+
+/// Number of events that are read for a first guess before the check begins.
+const SAMPLE: u64 = 10_000;
+
+/// What a history is judged by.
+#[derive(Clone, Debug)]
+pub enum Criterion {
+    /// A checker of this crate.
+    Checker(Checker),
+    /// Linearizability by a model of the user.
+    Program(Told),
+}
+
+/// A question about a history.
+#[derive(Clone, Debug, Default)]
+pub struct Request {
+    /// What to judge it by; if there is none, a checker is inferred from the operations.
+    pub criterion: Option<Criterion>,
+    /// What the history does not say.
+    pub assumptions: Assumptions,
+    /// The limits of searches.
+    pub limits: Limits,
+}
+
+/// The answer to a request.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Judged {
+    /// What the history was judged by.
+    pub criterion: Criterion,
+    /// The verdict with its evidence.
+    pub judgement: Judgement,
+    /// The place at which the order of the events contradicts their times. The verdict is then `unknown`.
+    pub time_jump: Option<TimeJump>,
+}
+
+/// The reason why a history was not judged.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Refusal {
+    /// No checker was named, and the history is damaged before one could be inferred.
+    #[error(transparent)]
+    Unreadable(ReadError),
+    /// No checker was named, and none fits the operations with these names.
+    #[error("cannot infer a model from the operations ({})", if .0.is_empty() { "there are none".to_owned() } else { .0.join(", ") })]
+    NoModel(Vec<String>),
+    /// An assumption has no effect.
+    #[error("the model `{model}` does not use {}", .assumption.option())]
+    UnusedAssumption {
+        /// The name of the checker.
+        model: &'static str,
+        /// The assumption.
+        assumption: Assumption,
+    },
+    /// No operation has a value, but there are these fields that the schema does not know.
+    #[error("no operation has a `value`; the fields that were not used are: {}", .0.join(", "))]
+    NoValues(Vec<String>),
+    /// Initial values are unknown, which only [`log_check`](crate::log_check) can take into account.
+    #[error("a history with unknown initial values has to be read as a log")]
+    NoLog,
+    /// A skew is given for times whose unit is in doubt.
+    #[error("the times are large numbers without a unit, and a skew needs one: name it with --time-unit")]
+    NoTimeUnit,
+    /// The checker depends on which client has made a call, and the history does not say.
+    #[error("the model `{0}` needs to know the client of each operation, and no column is mapped to `process`")]
+    NoClients(&'static str),
+}
+
+impl Criterion {
+    /// Returns the checker, unless it is a model of the user.
+    #[must_use]
+    pub fn checker(&self) -> Option<Checker> {
+        if let Criterion::Checker(checker) = self { Some(*checker) } else { None }
+    }
+
+    pub(crate) fn name(&self) -> &'static str {
+        self.checker().map_or("--model-program", Checker::name)
+    }
+
+    pub(crate) fn profile(&self) -> Profile {
+        self.checker().map_or(Profile::OF_PROGRAM, Checker::profile)
+    }
+
+    /// Refuses assumptions that it does not use.
+    pub(crate) fn accept(&self, assumptions: &Assumptions) -> Result<(), Refusal> {
+        let profile = self.profile();
+        let unused = assumptions.stated().find(|assumption| !profile.assumptions.contains(assumption));
+        unused.map_or(Ok(()), |assumption| Err(Refusal::UnusedAssumption { model: self.name(), assumption }))
+    }
+
+    fn begin(&self, assumptions: &Assumptions, limits: &Limits) -> Box<dyn Checking> {
+        match self {
+            Criterion::Checker(checker) => checker.begin_assuming(assumptions, limits),
+            Criterion::Program(model) => linearizability::begin(model.clone(), limits),
+        }
+    }
+
+    /// Withdraws a judgement if the user's model has failed to compute a step.
+    pub(crate) fn confirm(&self, judgement: Judgement) -> Judgement {
+        let error = if let Criterion::Program(model) = self { model.take_error() } else { None };
+        match error {
+            Some(reason) => Judgement::bare(Verdict::Unknown { reason }, judgement.operations),
+            None => judgement,
+        }
+    }
+}
+
+impl Judged {
+    /// Verifies the judgement with an independent implementation, if it has a proof.
+    ///
+    /// # Errors
+    /// A sentence with the mistake in the proof.
+    pub fn verify(&self, tape: &dyn Tape, assumptions: &Assumptions) -> Result<Proof, String> {
+        let Some(checker) = self.criterion.checker() else { return Ok(Proof::Nothing) };
+        checker.verify(&assumptions.parameters(), tape, &self.judgement)
+    }
+}
+
+/// Judges a history whose events are in the order in which they happened.
+///
+/// # Errors
+/// No checker fits the history, or the request does not fit the checker.
+pub fn judge(tape: &dyn Tape, request: &Request) -> Result<Judged, Refusal> {
+    let Request { criterion, assumptions, limits } = request;
+    if assumptions.has_unknown_initial {
+        return Err(Refusal::NoLog);
+    }
+
+    let pass = match criterion {
+        Some(criterion) => {
+            criterion.accept(assumptions)?;
+            Pass::whole(criterion.clone(), tape, assumptions, limits)
+        }
+        None => Pass::guessed(tape, assumptions, limits)?,
+    };
+
+    pass.criterion.accept(assumptions)?;
+    if pass.lacks_values() && !pass.census.unused_fields().is_empty() {
+        return Err(Refusal::NoValues(pass.census.unused_fields()));
+    }
+    Ok(pass.in_order_of_time())
+}
+
+/// The result of one checker, as far as the gate admits it.
+pub(crate) struct Pass {
+    pub(crate) criterion: Criterion,
+    pub(crate) judgement: Judgement,
+    census: Census,
+}
+
+impl Pass {
+    /// Runs a checker on a whole history.
+    pub(crate) fn whole(criterion: Criterion, tape: &dyn Tape, assumptions: &Assumptions, limits: &Limits) -> Pass {
+        let pass = Pass::run(criterion, tape, assumptions, limits, &mut |_| true);
+        pass.expect("nothing ends this pass early")
+    }
+
+    /// Runs the checker that fits the first events, and begins again where a later event does not fit: `read` and
+    /// `write` are those of a register until a `cas` comes.
+    pub(crate) fn guessed(tape: &dyn Tape, assumptions: &Assumptions, limits: &Limits) -> Result<Pass, Refusal> {
+        let mut guess = Guess::default();
+        let mut seen = 0;
+        let sampled = tape.play_while(&mut |event| {
+            guess.push(event);
+            seen += 1;
+            if seen < SAMPLE { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+
+        while let Some(checker) = guess.checker() {
+            let criterion = Criterion::Checker(checker);
+            if let Some(pass) = Pass::run(criterion, tape, assumptions, limits, &mut |event| !guess.push(event)) {
+                return Ok(pass);
+            }
+        }
+
+        sampled.map_err(Refusal::Unreadable)?;
+        Err(Refusal::NoModel(guess.names()))
+    }
+
+    /// Runs a checker, unless an event does not fit it.
+    fn run(
+        criterion: Criterion,
+        tape: &dyn Tape,
+        assumptions: &Assumptions,
+        limits: &Limits,
+        fits: &mut dyn FnMut(&Event) -> bool,
+    ) -> Option<Pass> {
+        let canonical = Canonical::new(tape, &criterion, assumptions);
+        let mut rewriter = canonical.rewriter();
+        let mut checking = criterion.begin(assumptions, limits);
+        let mut header = HistoryHeader::default();
+        let mut census = Census::default();
+
+        let mut has_ended_early = false;
+        let played = tape.play_while(&mut |event| {
+            if !fits(event) {
+                has_ended_early = true;
+                return ControlFlow::Break(());
+            }
+
+            let event = rewriter.apply(event);
+            header.read(event);
+            census.push(event);
+            checking.push(event);
+            ControlFlow::Continue(())
+        });
+        if has_ended_early {
+            return None;
+        }
+
+        let mut judgement = criterion.confirm(checking.finish(&canonical));
+        if let Some(reason) = canonical.doubt().or_else(|| missing_end(&criterion, &judgement, played.as_ref().err())) {
+            judgement = Judgement::bare(Verdict::Unknown { reason }, judgement.operations);
+        }
+
+        let profile = criterion.profile();
+        let may_compare_keys =
+            assumptions.has_one_version_counter || !profile.assumptions.contains(&Assumption::OneVersionCounter);
+        if !may_compare_keys && versions::compares_keys(&judgement.verdict) {
+            let mut by_values = Pass::whole(criterion, &versions::Unversioned(tape), assumptions, limits);
+            if !matches!(by_values.judgement.verdict, Verdict::Invalid { .. }) {
+                let reason = versions::DOUBT.to_owned();
+                by_values.judgement = Judgement::bare(Verdict::Unknown { reason }, judgement.operations);
+            }
+            return Some(by_values);
+        }
+
+        let judgement = census.admit(judgement.with_reservations(played, header), &profile, assumptions);
+        Some(Pass { criterion, judgement, census })
+    }
+
+    pub(crate) fn lacks_values(&self) -> bool {
+        self.census.lacks_values(&self.criterion.profile())
+    }
+
+    /// Withdraws the verdict if the order of the events, on which it rests, contradicts their times.
+    pub(crate) fn in_order_of_time(self) -> Judged {
+        let Pass { criterion, mut judgement, census } = self;
+        let time_jump = census.time_jump(&criterion.profile());
+        if let Some(TimeJump { index, .. }) = time_jump {
+            let reason = format!(
+                "the events are not in the order of time: by its time, the operation that ends with event {index} came \
+                 before one that stands above it; `--merge` orders them by time"
+            );
+            judgement = Judgement::bare(Verdict::Unknown { reason }, judgement.operations);
+        }
+        Judged { criterion, judgement, time_jump }
+    }
+}
+
+/// Other violations stand whatever follows them, but nodes that differ may still agree in the part that is missing.
+fn missing_end(criterion: &Criterion, judgement: &Judgement, damage: Option<&ReadError>) -> Option<String> {
+    let compares_last_reads = criterion.checker() == Some(Checker::Level(Level::Convergent));
+    let damage = damage.filter(|_| compares_last_reads && matches!(judgement.verdict, Verdict::Invalid { .. }))?;
+    Some(format!("the history is malformed ({damage}), and the last reads, which have to agree, may be missing"))
+}

@@ -1,0 +1,192 @@
+//! What each checker declares about itself. The gate holds the checker to it.
+
+use super::Assumption;
+use crate::checker::Checker;
+use crate::ladder::Level;
+use crate::model::Named;
+use crate::transactions::{Inference, Kind, Promise, Scope};
+
+/// The operations, assumptions and order that a checker uses.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Profile {
+    /// The operations that it checks. It is empty if their names make no difference.
+    pub(crate) operations: &'static [&'static str],
+    /// The other operations that may occur.
+    pub(crate) others: Others,
+    /// The operations whose answer can be wrong, so that one of them has to succeed. It is empty if that is any.
+    pub(crate) observers: &'static [&'static str],
+    pub(crate) assumptions: &'static [Assumption],
+    pub(crate) order: OrderUse,
+    /// True if a history without any value cannot be wrong.
+    pub(crate) needs_values: bool,
+    /// True if a counterexample has all operations on whose order it rests.
+    pub(crate) shows_all: bool,
+    /// True if the objects are registers, whose operations also have the names of a key-value store.
+    pub(crate) has_registers: bool,
+}
+
+/// Operations that a checker does not check.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Others {
+    /// These change nothing that it checks. Any other one might, so that it leaves the verdict unknown.
+    Harmless(&'static [&'static str]),
+    /// None can explain or hide a violation.
+    AllHarmless,
+}
+
+/// The part of the order of operations on which a verdict rests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OrderUse {
+    /// None.
+    Nothing,
+    /// The order within each client.
+    Clients,
+    /// Real time, whichever client has made a call.
+    RealTime,
+    /// Real time, and who has made a call.
+    Both,
+    /// As [`OrderUse::Both`], and how much time has passed.
+    Durations,
+}
+
+const REGISTER_ASSUMPTIONS: &[Assumption] =
+    &[Assumption::Initial, Assumption::UnknownInitial, Assumption::NullReads, Assumption::FailedCas];
+const LEVEL_ASSUMPTIONS: &[Assumption] = &[
+    Assumption::Initial,
+    Assumption::UnknownInitial,
+    Assumption::NullReads,
+    Assumption::FailedCas,
+    Assumption::OneVersionCounter,
+];
+
+impl Profile {
+    /// The profile of a model that the user has written.
+    pub(crate) const OF_PROGRAM: Profile = Profile::of(&[]).assuming(&[Assumption::Initial]).without_values();
+    /// The profile of grow-only sets.
+    pub(crate) const OF_SETS: Profile =
+        Profile::of(&["add", "broadcast", "read", "read-local"]).observed_by(&["read", "read-local"]).showing_all();
+    /// The profile of counters.
+    pub(crate) const OF_COUNTERS: Profile =
+        Profile::of(&["add", "increment", "decrement", "read"]).observed_by(&["read"]).assuming(&[Assumption::Initial]);
+
+    pub(crate) const fn of(operations: &'static [&'static str]) -> Profile {
+        Profile {
+            operations,
+            others: Others::Harmless(&[]),
+            observers: &[],
+            assumptions: &[],
+            order: OrderUse::RealTime,
+            needs_values: true,
+            shows_all: false,
+            has_registers: false,
+        }
+    }
+
+    pub(crate) const fn passing_over(self, operations: &'static [&'static str]) -> Profile {
+        Profile { others: Others::Harmless(operations), ..self }
+    }
+
+    pub(crate) const fn observed_by(self, observers: &'static [&'static str]) -> Profile {
+        Profile { observers, ..self }
+    }
+
+    pub(crate) const fn assuming(self, assumptions: &'static [Assumption]) -> Profile {
+        Profile { assumptions, ..self }
+    }
+
+    pub(crate) const fn using(self, order: OrderUse) -> Profile {
+        Profile { order, ..self }
+    }
+
+    pub(crate) const fn without_values(self) -> Profile {
+        Profile { needs_values: false, ..self }
+    }
+
+    pub(crate) const fn showing_all(self) -> Profile {
+        Profile { shows_all: true, ..self }
+    }
+
+    const fn of_registers(operations: &'static [&'static str]) -> Profile {
+        let profile = Profile::of(operations).observed_by(&["read", "cas"]).assuming(REGISTER_ASSUMPTIONS);
+        Profile { has_registers: true, ..profile }
+    }
+
+    /// Returns true if an operation of this name is checked.
+    pub(super) fn checks(&self, name: &str) -> bool {
+        self.operations.is_empty() || self.operations.contains(&name)
+    }
+
+    /// Returns true if an operation of this name can be left out without a doubt.
+    pub(super) fn is_harmless(&self, name: &str) -> bool {
+        match self.others {
+            Others::Harmless(names) => names.contains(&name),
+            Others::AllHarmless => true,
+        }
+    }
+}
+
+impl Checker {
+    pub(crate) fn profile(self) -> Profile {
+        match self {
+            Checker::Linearizable(model) => of_model(model),
+            Checker::Set => Profile::OF_SETS,
+            Checker::Lease => Profile::of(&["grant", "renew", "check", "revoke"]).using(OrderUse::Durations),
+            Checker::Holders => {
+                let profile = Profile::of(&["acquire", "prove", "work", "release"]).observed_by(&["acquire"]);
+                profile.using(OrderUse::Both).without_values().showing_all()
+            }
+            Checker::Session => {
+                Profile { others: Others::AllHarmless, ..Profile::of(&["read", "write"]).using(OrderUse::Clients) }
+            }
+            Checker::Pairs => Profile::of(&["write", "read"]).observed_by(&["read"]).using(OrderUse::Nothing),
+            Checker::Counter => Profile::OF_COUNTERS,
+            Checker::Ids => Profile::of(&["generate"]).using(OrderUse::Nothing),
+            Checker::Workload(workload) => workload.profile(),
+            Checker::Ladder | Checker::Level(Level::Convergent) => of_level(OrderUse::Both),
+            Checker::Level(Level::Linearizable) => of_level(OrderUse::RealTime),
+            Checker::Level(Level::MonotonicPerUser) => of_level(OrderUse::Both),
+            Checker::Level(_) => of_level(OrderUse::Clients),
+            Checker::Transactions(promise) => of_transactions(promise),
+            Checker::Recipe(recipe) => recipe.profile(),
+            Checker::Durability => Profile::of(&[]).using(OrderUse::Both),
+        }
+    }
+}
+
+fn of_model(model: Named) -> Profile {
+    let lock = Profile::of(&["acquire", "release"]).without_values();
+    match model {
+        Named::Register => Profile::of_registers(&["read", "write"]),
+        Named::CasRegister => Profile::of_registers(&["read", "write", "cas"]),
+        Named::Kv => Profile::of(&["get", "put", "append"]).observed_by(&["get"]),
+        Named::Mutex => lock,
+        Named::FencedMutex => Profile::of(&["acquire", "prove", "release"]),
+        Named::OwnedMutex | Named::ReentrantMutex => lock.using(OrderUse::Both),
+        Named::Semaphore => lock.using(OrderUse::Both).assuming(&[Assumption::Permits]),
+        Named::ReadWriteLock => Profile {
+            operations: &["acquire-read", "release-read", "acquire-write", "release-write"],
+            ..lock.using(OrderUse::Both)
+        },
+        Named::Queue => Profile::of(&["enqueue", "dequeue"]).observed_by(&["dequeue"]),
+        Named::Stack => Profile::of(&["push", "pop"]).observed_by(&["pop"]),
+        Named::PriorityQueue => Profile::of(&["insert", "poll"]).observed_by(&["poll"]),
+        Named::Set => Profile::of(&["add", "remove", "contains"]),
+    }
+}
+
+fn of_level(order: OrderUse) -> Profile {
+    let registers = Profile::of_registers(&["read", "write", "cas"]);
+    registers.passing_over(crate::ladder::PASSED_OVER).assuming(LEVEL_ASSUMPTIONS).using(order).showing_all()
+}
+
+fn of_transactions(promise: Promise) -> Profile {
+    let order = match (promise.level.order(), promise.inference) {
+        (Scope::RealTime, _) => OrderUse::RealTime,
+        (_, Inference::Linearizable) => OrderUse::Both,
+        (Scope::Process, _) | (_, Inference::Sequential) => OrderUse::Clients,
+        (Scope::Data, _) => OrderUse::Nothing,
+    };
+
+    let assumptions: &[Assumption] = if promise.kind == Kind::RwRegister { &[Assumption::Initial] } else { &[] };
+    Profile::of(&[]).using(order).assuming(assumptions).showing_all()
+}

@@ -1,0 +1,97 @@
+//! Rows that name other rows as their causes: a message, a parent span.
+
+use super::store::{NONE, Names, renumbered};
+use crate::graph::{Edge, OpId, Relation};
+
+/// A row with an id or with causes.
+#[derive(Clone, Copy, Debug)]
+struct LinkedRow {
+    id: u32,
+    /// Its operation; [`NONE`] if the mapping leaves the row out.
+    op: OpId,
+}
+
+/// A row that names a cause.
+#[derive(Clone, Copy, Debug)]
+struct Reference {
+    row: u32,
+    cause: u32,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Causes {
+    ids: Names,
+    rows: Vec<LinkedRow>,
+    references: Vec<Reference>,
+}
+
+/// The edges that the causes of a log give.
+#[derive(Debug, Default)]
+pub(super) struct ResolvedCauses {
+    pub(super) edges: Vec<Edge>,
+    /// The number of references to an id that no row has.
+    pub(super) dangling: usize,
+}
+
+impl Causes {
+    /// Adds a row, and returns its number. `after` is one id, or several as a list or with spaces between them.
+    pub(super) fn add(&mut self, id: &str, after: &str) -> u32 {
+        let row = self.rows.len() as u32;
+        self.rows.push(LinkedRow { id: self.ids.number(id), op: NONE });
+
+        let causes = after.split([' ', ',', ';', '[', ']', '"']).filter(|cause| !cause.is_empty());
+        self.references.extend(causes.map(|cause| Reference { row, cause: self.ids.number(cause) }));
+        row
+    }
+
+    /// Records the operation of a row.
+    pub(super) fn assign(&mut self, row: Option<u32>, op: OpId) {
+        if let Some(row) = row {
+            self.rows[row as usize].op = op;
+        }
+    }
+
+    /// Appends the rows of another file, whose operations are numbered from `first_op` on.
+    pub(super) fn append(&mut self, other: Causes, first_op: OpId) {
+        let ids = self.ids.absorb(&other.ids);
+        let first_row = self.rows.len() as u32;
+
+        let rows = other
+            .rows
+            .iter()
+            .map(|row| LinkedRow { id: renumbered(row.id, &ids), op: row.op.saturating_add(first_op) });
+        self.rows.extend(rows);
+        let references =
+            other.references.iter().map(|it| Reference { row: first_row + it.row, cause: renumbered(it.cause, &ids) });
+        self.references.extend(references);
+    }
+
+    /// Returns the edges. Rows without an operation get the numbers from `first_free` on.
+    ///
+    /// # Errors
+    /// An id that is named as a cause, and that several rows have.
+    pub(super) fn resolve(&self, first_free: OpId) -> Result<ResolvedCauses, String> {
+        let mut rows_by_id = vec![Vec::new(); if self.references.is_empty() { 0 } else { self.ids.len() }];
+        for (row, LinkedRow { id, .. }) in (0..).zip(&self.rows) {
+            if let Some(rows) = rows_by_id.get_mut(*id as usize) {
+                rows.push(row);
+            }
+        }
+
+        let node = |row: u32| Some(self.rows[row as usize].op).filter(|op| *op != NONE).unwrap_or(first_free + row);
+        let mut resolved = ResolvedCauses::default();
+        for Reference { row, cause } in &self.references {
+            match rows_by_id[*cause as usize][..] {
+                [] => resolved.dangling += 1,
+                [from] => resolved.edges.push(Edge { to: node(*row), from: node(from), relation: Relation::Cause }),
+                _ => {
+                    return Err(format!(
+                        "several rows have the id `{}`, which is named as a cause",
+                        self.ids.name(*cause)
+                    ));
+                }
+            }
+        }
+        Ok(resolved)
+    }
+}

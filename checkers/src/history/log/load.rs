@@ -1,0 +1,232 @@
+//! Reads the files of a log, and joins their operations.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Read;
+use std::ops::ControlFlow;
+
+use rayon::prelude::*;
+use rustc_hash::FxHashMap;
+
+use super::binding::place;
+use super::causes::Causes;
+use super::file_reader::{FileContents, FileReader};
+use super::mapping::{ANY, Mapping, TimeUnit};
+use super::table::{self, Columns, Extent, LogFile};
+use super::times::TimeForms;
+use super::{Client, FileInfo, LogReading, OperationLog, Timeline};
+use crate::history::csv::Rows;
+use crate::history::independent::Independent;
+use crate::history::{Event, ReadError, text};
+
+const HALF_A_DAY: i64 = 12 * 3600 * 1_000_000_000;
+
+/// The reason why a log, or a part of it, cannot be read.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum LogError {
+    /// A row of one file cannot be read.
+    #[error("{name}: {error}")]
+    Row {
+        /// The number of the file among those that were read.
+        file: usize,
+        /// Its name.
+        name: String,
+        /// The error with its place.
+        error: ReadError,
+    },
+    /// The files do not fit each other or the mapping.
+    #[error("{0}")]
+    Whole(String),
+}
+
+/// What was read of a file, and the error at which that has stopped.
+struct ReadFile {
+    name: String,
+    contents: FileContents,
+    error: Option<ReadError>,
+}
+
+impl OperationLog {
+    /// Reads files as one log. If one is damaged after its first operation, the log has that as its
+    /// [damage](OperationLog::damage).
+    ///
+    /// # Errors
+    /// A file is no log, or does not fit the mapping or the other files.
+    pub fn read(files: &[&dyn LogFile], reading: &LogReading) -> Result<OperationLog, LogError> {
+        let read: Vec<ReadFile> = files.par_iter().map(|file| read_file(*file, reading)).collect();
+
+        // A time with a fraction shows that the times before it were no nanoseconds either.
+        if let Some(unit) = read.iter().find_map(|file| file.contents.times.suggested_unit) {
+            drop(read);
+            let mapping = Mapping { time_unit: Some(unit), ..reading.mapping.clone() };
+            let log = OperationLog::read(files, &LogReading { mapping, ..reading.clone() })?;
+            return Ok(OperationLog { assumed_unit: Some(unit), ..log });
+        }
+
+        OperationLog::join(read, reading)
+    }
+
+    /// Reads the rest of a table with a row for each operation, and returns its events up to the first error.
+    pub(in crate::history) fn events_of_table<R: Read>(rows: &mut Rows<R>) -> (Vec<Event>, Option<ReadError>) {
+        let reading = LogReading { keyed: Some(false), keeps_all_columns: true, ..LogReading::default() };
+        let mut reader = FileReader::new(&reading);
+        let error = table::read_csv(rows, &mut |row| reader.push(row).map(ControlFlow::Continue)).err();
+
+        let file = ReadFile { name: String::new(), contents: reader.finish(), error: None };
+        match OperationLog::join(vec![file], &reading) {
+            Ok(log) => (log.events(), error),
+            Err(problem) => (Vec::new(), error.or(Some(ReadError::new(1, None, problem.to_string())))),
+        }
+    }
+
+    /// Returns its events in an order that keeps what happened before what.
+    fn events(&self) -> Vec<Event> {
+        let timeline = Timeline::tight(self, &self.happened_before(0));
+        let timeline = timeline.unwrap_or_else(|_| Timeline::loose(self, self.ops(), 0));
+
+        let mut events = vec![Event::empty(); timeline.len()];
+        events.iter_mut().enumerate().for_each(|(position, event)| timeline.fill_named(position, event));
+        events
+    }
+
+    fn join(files: Vec<ReadFile>, reading: &LogReading) -> Result<OperationLog, LogError> {
+        let mut log = OperationLog::default();
+        let mut totals = Totals::default();
+        log.store.ops.reserve_exact(files.iter().map(|file| file.contents.store.ops.len()).sum());
+
+        for (number, ReadFile { name, contents, error }) in files.into_iter().enumerate() {
+            match error.map(|error| LogError::Row { file: number, name: name.clone(), error }) {
+                Some(error) if contents.store.ops.is_empty() => return Err(error),
+                damage => log.damage = log.damage.or(damage),
+            }
+            log.append(name, contents, &reading.mapping, &mut totals);
+        }
+
+        if log.damage.is_none() {
+            totals.check(&log, &reading.mapping).map_err(LogError::Whole)?;
+        }
+
+        // The numbers behind those of the operations are left for the writes of unknown initial values.
+        log.causes = totals.causes.resolve(u32::MAX / 2).map_err(LogError::Whole)?;
+        log.number_clients();
+        log.is_keyed = !totals.has_keys && reading.keyed.unwrap_or_else(|| log.has_keyed_values());
+        log.assumed_unit = totals.times.has_bare_numbers.then_some(TimeUnit::Nanoseconds);
+        log.notes = totals.notes(&reading.mapping, log.causes.dangling);
+        log.unused_columns = totals.unused_columns.into_iter().collect();
+        Ok(log)
+    }
+
+    fn append(&mut self, name: String, contents: FileContents, mapping: &Mapping, totals: &mut Totals) {
+        let file = self.files.len();
+        let mut clients = Vec::new();
+        for name in contents.clients.iter() {
+            let next = self.clients.len() as u32;
+            let (first, first_file) = *totals.clients.entry(name.to_owned()).or_insert((next, file));
+            let is_namesake = first != next && !mapping.shared_clients;
+            if is_namesake {
+                self.clients[first as usize].file = Some(first_file);
+            }
+            if is_namesake || first == next {
+                self.clients.push(Client { name: name.to_owned(), file: is_namesake.then_some(file), number: 0 });
+            }
+            clients.push(if is_namesake { next } else { first });
+        }
+
+        let first_op = self.ops().end;
+        self.store.append(contents.store, &clients);
+        self.files.push(FileInfo { name, kind: contents.kind, ops: first_op..self.ops().end });
+        self.is_in_order_of_rows |= contents.is_in_order_of_rows;
+        self.nemesis.extend(contents.nemesis);
+        self.declarations.extend(contents.declarations);
+
+        totals.causes.append(contents.causes, first_op);
+        totals.times.merge(contents.times);
+        totals.has_keys |= contents.has_keys;
+        totals.columns.extend(contents.columns);
+        totals.unused_columns.extend(contents.unused_columns);
+        totals.used_operations.extend(contents.used_operations);
+        contents.ignored.into_iter().for_each(|(name, count)| *totals.ignored.entry(name).or_default() += count);
+    }
+
+    /// Gives the clients the numbers of their processes: their names if those are distinct numbers.
+    fn number_clients(&mut self) {
+        let own = |client: &Client| {
+            text::natural(&client.name).filter(|it| client.file.is_none() && it.to_string() == client.name)
+        };
+        let have_numbers = self.clients.iter().all(|client| own(client).is_some());
+        for (next, client) in (0..).zip(&mut self.clients) {
+            client.number = own(client).filter(|_| have_numbers).unwrap_or(next);
+        }
+    }
+
+    fn has_keyed_values(&self) -> bool {
+        let mut independent = Independent::default();
+        let mut event = Event::empty();
+        for (op, is_completion) in self.ops().flat_map(|op| [(op, false), (op, true)]) {
+            self.fill(op, is_completion, &mut event);
+            independent.push(&event);
+            if independent.is_refuted() {
+                break;
+            }
+        }
+        independent.is_certain()
+    }
+}
+
+fn read_file(file: &dyn LogFile, reading: &LogReading) -> ReadFile {
+    let mut reader = FileReader::new(reading);
+    let extent = Extent::Whole { keyed: reading.keyed };
+    let read = table::read(file, &reading.mapping, extent, &mut |row| reader.push(row).map(ControlFlow::Continue));
+    ReadFile { name: file.name().to_owned(), contents: reader.finish(), error: read.err() }
+}
+
+/// What is known of all files together.
+#[derive(Default)]
+struct Totals {
+    /// For each name of a client, its first number and file.
+    clients: FxHashMap<String, (u32, usize)>,
+    causes: Causes,
+    times: TimeForms,
+    has_keys: bool,
+    columns: Columns,
+    unused_columns: BTreeSet<String>,
+    used_operations: BTreeSet<String>,
+    ignored: BTreeMap<String, usize>,
+}
+
+impl Totals {
+    fn check(&self, log: &OperationLog, mapping: &Mapping) -> Result<(), String> {
+        let missing = mapping.columns.values().find(|name| place(&self.columns, name).is_none());
+        if let Some(name) = missing.filter(|_| !self.columns.is_empty()) {
+            let found: Vec<&str> = self.columns.iter().map(String::as_str).collect();
+            return Err(format!("no row has the member `{name}`; the members are: {}", found.join(", ")));
+        }
+
+        let TimeForms { has_dates, has_times_of_day, has_bare_numbers, .. } = self.times;
+        if [has_dates, has_times_of_day, has_bare_numbers].into_iter().filter(|has| *has).count() > 1 {
+            return Err("the times cannot be compared: some have a date, and others have none or no unit".to_owned());
+        }
+
+        let starts = || log.store.ops.iter().map(|op| op.start);
+        if has_times_of_day && starts().max().zip(starts().min()).is_some_and(|(last, first)| last - first > HALF_A_DAY)
+        {
+            return Err(
+                "the times have no date and lie more than 12 hours apart, so midnight may be among them".to_owned()
+            );
+        }
+        Ok(())
+    }
+
+    fn notes(&self, mapping: &Mapping, dangling: usize) -> Vec<String> {
+        let ignored: Vec<String> = self.ignored.iter().map(|(name, count)| format!("{count} `{name}`")).collect();
+        let unused = mapping.operations.keys().filter(|name| *name != ANY && !self.used_operations.contains(*name));
+        let unused: Vec<&str> = unused.map(String::as_str).collect();
+
+        let notes = [
+            (!ignored.is_empty()).then(|| format!("left out by the mapping: {}", ignored.join(", "))),
+            (!unused.is_empty()).then(|| format!("operations of the mapping that no row has: {}", unused.join(", "))),
+            (dangling > 0).then(|| format!("causes that are in none of the files, and were left out: {dangling}")),
+        ];
+        notes.into_iter().flatten().collect()
+    }
+}

@@ -1,0 +1,217 @@
+//! What the columns and values of a log mean.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The key of [`Mapping::operations`] and [`Mapping::outcomes`] that stands for all values without a key of their own.
+pub(super) const ANY: &str = "*";
+/// The name of the operation of rows that are left out.
+pub(super) const IGNORE: &str = "ignore";
+
+/// The meaning of a log's columns and values. What it does not mention has its meaning in the schema.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+#[non_exhaustive]
+pub struct Mapping {
+    /// The column of each field. That of a nested member of JSON is its path, such as `http.status`.
+    pub columns: BTreeMap<Field, String>,
+    /// The operation for each value of the field `f`; `ignore` leaves a row out.
+    pub operations: BTreeMap<String, String>,
+    /// The outcome for each value of the field `type`. In a key, `x` stands for any digit, and the value of `f` may
+    /// come first: `PUT 4xx`.
+    pub outcomes: BTreeMap<String, Status>,
+    /// How arguments and results are written.
+    pub values: ValueForm,
+    /// The unit of times that are numbers.
+    pub time_unit: Option<TimeUnit>,
+    /// The unit of durations.
+    pub duration_unit: Option<TimeUnit>,
+    /// True if a client is the same in all files that have its name.
+    pub shared_clients: bool,
+}
+
+macro_rules! fields {
+    ($($(#[$doc:meta])* $Field:ident,)*) => {
+        /// What a column can stand for.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        #[serde(rename_all = "lowercase")]
+        #[non_exhaustive]
+        pub enum Field {
+            $($(#[$doc])* $Field,)*
+        }
+
+        impl Field {
+            /// All fields.
+            pub const ALL: [Field; [$(Field::$Field),*].len()] = [$(Field::$Field),*];
+        }
+    };
+}
+
+fields! {
+    /// The time at which an operation began.
+    Start,
+    /// The time at which it ended.
+    End,
+    /// The time that it took.
+    Duration,
+    /// The time of an event.
+    Time,
+    /// The client.
+    Process,
+    /// The name of the operation.
+    F,
+    /// The object.
+    Key,
+    /// The outcome, or the type of an event.
+    Type,
+    /// The result, or the argument where there is no result.
+    Value,
+    /// The argument.
+    Argument,
+    /// The result.
+    Result,
+    /// The value that a compare-and-set expects.
+    Expected,
+    /// The node that was asked.
+    Node,
+    /// The reason of a failure.
+    Error,
+    /// The version that the system gave.
+    Version,
+    /// The host whose clock has timed the row.
+    Clock,
+    /// The name by which other rows refer to this one.
+    Id,
+    /// The ids of the operations that took effect before this one.
+    After,
+    /// The user, who may have several clients.
+    User,
+    /// The timestamp at which a transaction has read.
+    Snapshot,
+    /// The number of an event.
+    Index,
+}
+
+impl fmt::Display for Field {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// The meaning of a status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum Status {
+    /// The row is the call of an operation, and a later one its completion.
+    Invoke,
+    /// The operation has succeeded.
+    Ok,
+    /// It certainly had no effect.
+    Fail,
+    /// Its effect is unknown.
+    Info,
+    /// It has found nothing under its key.
+    Absent,
+}
+
+/// The way in which arguments and results are written.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum ValueForm {
+    /// JSON, or a bare word.
+    #[default]
+    Json,
+    /// Plain text: two values are equal if they are written alike.
+    Text,
+}
+
+/// A unit of time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub enum TimeUnit {
+    /// Nanoseconds.
+    #[serde(rename = "ns")]
+    Nanoseconds,
+    /// Microseconds.
+    #[serde(rename = "us", alias = "µs")]
+    Microseconds,
+    /// Milliseconds.
+    #[serde(rename = "ms")]
+    Milliseconds,
+    /// Seconds.
+    #[serde(rename = "s")]
+    Seconds,
+}
+
+impl TimeUnit {
+    pub(super) fn nanoseconds(self) -> i64 {
+        match self {
+            TimeUnit::Nanoseconds => 1,
+            TimeUnit::Microseconds => 1_000,
+            TimeUnit::Milliseconds => 1_000_000,
+            TimeUnit::Seconds => 1_000_000_000,
+        }
+    }
+
+    pub(super) fn words(self) -> &'static str {
+        match self {
+            TimeUnit::Nanoseconds => "nanoseconds",
+            TimeUnit::Microseconds => "microseconds",
+            TimeUnit::Milliseconds => "milliseconds",
+            TimeUnit::Seconds => "seconds",
+        }
+    }
+}
+
+impl Mapping {
+    /// Returns the entry of [`Mapping::operations`] for a value of `f`.
+    pub(super) fn operation(&self, written: &str) -> Option<(&String, &String)> {
+        let in_any_case = || self.operations.iter().find(|(name, _)| name.eq_ignore_ascii_case(written));
+        self.operations.get_key_value(written).or_else(in_any_case).or_else(|| self.operations.get_key_value(ANY))
+    }
+
+    /// Returns the meaning of a status. An entry for this operation counts before others, and then the most exact one.
+    pub(super) fn outcome(&self, operation: &str, status: &str) -> Option<Status> {
+        let entries = self.outcomes.iter().filter_map(|(key, meaning)| {
+            let own = key.split_at_checked(operation.len()).filter(|(name, _)| name.eq_ignore_ascii_case(operation));
+            let own_pattern = own.and_then(|(_, rest)| rest.strip_prefix(' '));
+            let wildcards = wildcards_to_match(own_pattern.unwrap_or(key), status)?;
+            Some(((own_pattern.is_none(), wildcards), *meaning))
+        });
+        entries.min_by_key(|(rank, _)| *rank).map(|(_, meaning)| meaning)
+    }
+}
+
+/// Returns the number of wildcards with which a pattern matches a status.
+fn wildcards_to_match(pattern: &str, status: &str) -> Option<usize> {
+    if pattern == ANY {
+        return Some(usize::MAX);
+    }
+
+    let pairs = pattern.bytes().zip(status.bytes());
+    let mut different = pairs.filter(|(wanted, found)| !wanted.eq_ignore_ascii_case(found));
+    let wildcards = different.try_fold(0, |count, (wanted, found)| {
+        (wanted.eq_ignore_ascii_case(&b'x') && found.is_ascii_digit()).then_some(count + 1)
+    });
+    wildcards.filter(|_| pattern.len() == status.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_most_exact_entry_gives_the_outcome() {
+        let entries = [("*", Status::Info), ("4xx", Status::Fail), ("404", Status::Absent), ("PUT 4xx", Status::Ok)];
+        let outcomes = entries.map(|(key, status)| (key.to_owned(), status)).into();
+        let mapping = Mapping { outcomes, ..Mapping::default() };
+
+        let found = [("GET", "404"), ("GET", "429"), ("put", "404"), ("GET", "4040")];
+        let expected = [Status::Absent, Status::Fail, Status::Ok, Status::Info];
+        assert_eq!(found.map(|(operation, status)| mapping.outcome(operation, status)), expected.map(Some));
+    }
+}

@@ -1,0 +1,120 @@
+//! Operations in a few dozen bytes each.
+
+use indexmap::IndexSet;
+use rustc_hash::FxBuildHasher;
+
+use super::details::{self, Detail};
+use crate::graph::OpId;
+use crate::history::{Event, Kind, text};
+
+/// Stands for no key, client or clock.
+pub(crate) const NONE: u32 = u32::MAX;
+
+/// Texts that are numbered in the order in which they come.
+#[derive(Debug, Default)]
+pub(super) struct Names(IndexSet<Box<str>, FxBuildHasher>);
+
+impl Names {
+    /// Returns the number of a text; [`NONE`] if it is empty.
+    pub(super) fn number(&mut self, name: &str) -> u32 {
+        match self.0.get_index_of(name) {
+            _ if name.is_empty() => NONE,
+            Some(known) => known as u32,
+            None => self.0.insert_full(name.into()).0 as u32,
+        }
+    }
+
+    pub(super) fn name(&self, number: u32) -> &str {
+        self.0.get_index(number as usize).map_or("", |name| name)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|name| &**name)
+    }
+
+    /// Adds other names, and returns the new number of each.
+    pub(super) fn absorb(&mut self, other: &Names) -> Vec<u32> {
+        other.iter().map(|name| self.number(name)).collect()
+    }
+}
+
+/// Returns the new number of a name, of those that [`Names::absorb`] has returned.
+pub(super) fn renumbered(number: u32, new: &[u32]) -> u32 {
+    new.get(number as usize).copied().unwrap_or(NONE)
+}
+
+/// One operation.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LoggedOp {
+    pub(crate) start: i64,
+    /// The same as the start if the log has no end.
+    pub(crate) end: i64,
+    /// The end of its details among the packed bytes. They begin at the end of those of the previous operation.
+    pub(super) details_end: usize,
+    pub(crate) client: u32,
+    pub(super) clock: u32,
+    pub(super) f: u32,
+    pub(crate) key: u32,
+    pub(super) line: u32,
+    pub(super) outcome: Kind,
+}
+
+/// The operations of a log.
+#[derive(Debug, Default)]
+pub(super) struct Store {
+    pub(super) ops: Vec<LoggedOp>,
+    details: Vec<u8>,
+    pub(super) names: Names,
+    pub(super) keys: Names,
+    pub(super) clocks: Names,
+}
+
+impl Store {
+    pub(super) fn push(&mut self, op: LoggedOp, details: &[u8]) -> OpId {
+        self.details.extend(details);
+        self.ops.push(LoggedOp { details_end: self.details.len(), ..op });
+        self.ops.len() as OpId - 1
+    }
+
+    /// Appends the operations of another file, given the new numbers of its clients.
+    pub(super) fn append(&mut self, other: Store, clients: &[u32]) {
+        let names = self.names.absorb(&other.names);
+        let keys = self.keys.absorb(&other.keys);
+        let clocks = self.clocks.absorb(&other.clocks);
+
+        let before = self.details.len();
+        self.details.extend(other.details);
+        self.ops.extend(other.ops.into_iter().map(|op| LoggedOp {
+            details_end: before + op.details_end,
+            client: renumbered(op.client, clients),
+            clock: renumbered(op.clock, &clocks),
+            f: renumbered(op.f, &names),
+            key: renumbered(op.key, &keys),
+            ..op
+        }));
+    }
+
+    fn details(&self, op: OpId) -> &[u8] {
+        let begin = op.checked_sub(1).map_or(0, |previous| self.ops[previous as usize].details_end);
+        &self.details[begin..self.ops[op as usize].details_end]
+    }
+
+    /// Returns the line of the completion, if that has a row of its own.
+    pub(super) fn end_line(&self, op: OpId) -> Option<u64> {
+        details::unpack(self.details(op)).find(|(detail, _)| *detail == Detail::EndLine)?.1.parse().ok()
+    }
+
+    /// Makes an event the call or the completion of an operation, apart from its index and process.
+    pub(super) fn fill(&self, op: OpId, is_completion: bool, event: &mut Event) {
+        let LoggedOp { start, end, f, key, outcome, .. } = self.ops[op as usize];
+        event.time = if is_completion { end } else { start }.max(0) as u64;
+        event.kind = if is_completion { outcome } else { Kind::Invoke };
+        text::refill(&mut event.f, self.names.name(f));
+        text::refill_optional(&mut event.key, self.keys.name(key));
+        details::fill(self.details(op), event);
+    }
+}

@@ -1,0 +1,105 @@
+//! Looks at some rows of a file, without reading it as a history.
+
+use std::ops::ControlFlow;
+
+use super::LogReading;
+use super::binding::Binding;
+use super::mapping::{Field, Mapping};
+use super::proposal;
+use super::table::{self, Columns, Extent, LogFile, TableKind};
+use crate::history::{Kind, rules, text};
+
+/// The number of rows that are looked at.
+const SAMPLE_ROWS: usize = 200;
+
+/// The beginning of a file.
+#[derive(Debug, Default)]
+pub struct Survey {
+    pub(super) kind: TableKind,
+    pub(super) columns: Columns,
+    pub(super) binding: Binding,
+    /// The cells of the first rows. Earlier rows may lack the last columns.
+    rows: Vec<Vec<String>>,
+}
+
+impl Survey {
+    /// Reads the first rows of a file, as far as they can be read.
+    #[must_use]
+    pub fn of(file: &dyn LogFile, mapping: &Mapping) -> Survey {
+        let mut survey = Survey::default();
+
+        // Errors are reported when the file is read as a whole.
+        let _ = table::read(file, mapping, Extent::Beginning, &mut |row| {
+            survey.kind = row.kind;
+            if survey.columns.len() < row.columns.len() {
+                survey.columns.clone_from(row.columns);
+            }
+
+            survey.rows.push((0..row.columns.len()).map(|at| row.text(at).chars().take(100).collect()).collect());
+            Ok(if survey.rows.len() < SAMPLE_ROWS { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+        });
+
+        survey.binding = Binding::new(&survey.columns, mapping, survey.kind);
+        survey
+    }
+
+    /// Returns true if the file has to be read as a log, because its rows are not events in the order of time.
+    #[must_use]
+    pub fn is_log(&self) -> bool {
+        let has = |field| self.binding.get(field).is_some();
+        let has_calls = self.cells(self.binding.get(Field::Type)).any(|cell| text::kind(cell) == Ok(Kind::Invoke));
+        let is_timed = self.cells(self.columns.get_index_of(rules::NAME)).next() == Some(rules::INTERVALS);
+
+        is_timed
+            || matches!(self.kind, TableKind::Decoded | TableKind::Spans)
+            || !has_calls && (has(Field::Start) || has(Field::Duration))
+    }
+
+    /// Returns a mapping in TOML that may fit the file; none if its rows give no hint.
+    #[must_use]
+    pub fn proposal(&self, mapping: &Mapping) -> Option<String> {
+        proposal::propose(self, mapping)
+    }
+
+    pub(super) fn cells(&self, column: Option<usize>) -> impl Iterator<Item = &str> + Clone {
+        self.rows.iter().filter_map(move |row| row.get(column?)).map(String::as_str)
+    }
+}
+
+/// A row as its file has it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WrittenRow {
+    /// Its line, or its number in a format without lines.
+    pub line: u64,
+    /// What that number counts: `line`, `row`, `span` or `event`.
+    pub unit: &'static str,
+    /// The names of the columns that have a meaning, each with its cell.
+    pub cells: Vec<(String, String)>,
+}
+
+/// Returns the rows of a file for which `is_wanted` holds, given their position from 0 and their line, up to `count`.
+#[must_use]
+pub fn written_rows(
+    file: &dyn LogFile,
+    reading: &LogReading,
+    count: usize,
+    is_wanted: &dyn Fn(usize, u64) -> bool,
+) -> Vec<WrittenRow> {
+    let mut rows = Vec::new();
+    let mut position = 0;
+
+    // A file that has changed since it was checked has fewer such rows.
+    let _ = table::read(file, &reading.mapping, Extent::Whole { keyed: reading.keyed }, &mut |row| {
+        if is_wanted(position, row.line) {
+            let binding = Binding::new(row.columns, &reading.mapping, row.kind);
+            let used = row.columns.iter().enumerate().filter(|(at, _)| binding.uses(*at));
+            let cells = used.map(|(at, name)| (name.clone(), row.text(at).into_owned())).collect();
+            rows.push(WrittenRow { line: row.line, unit: row.kind.unit(), cells });
+        }
+
+        position += 1;
+        Ok(if rows.len() < count { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+    });
+    rows
+}

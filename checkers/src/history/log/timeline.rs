@@ -1,0 +1,262 @@
+//! The operations of a log as a sequence of events, which is what most checkers read.
+//!
+//! A sequence can only express an order of intervals, so a partial order gets two: one that orders less, and one that
+//! orders more. What is invalid in the first is invalid, and what is valid in the second is valid.
+
+use std::ops::ControlFlow;
+
+use rustc_hash::FxHashMap;
+
+use super::OperationLog;
+use super::store::NONE;
+use crate::graph::{HappenedBefore, OpId, Progress};
+use crate::history::{Event, Process, ReadError, Tape, clients, rules};
+
+/// An event of a timeline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Moment {
+    Call(OpId),
+    /// The call of an operation that has predecessors by edges. At the same time, it comes after the other calls.
+    LateCall(OpId),
+    Return(OpId),
+    /// An event of the nemesis, by its number.
+    Nemesis(u32),
+}
+
+/// A sequence of the events of a log.
+pub(crate) struct Timeline<'l> {
+    log: &'l OperationLog,
+    moments: Vec<Moment>,
+    /// The process of each operation that began while another one of its client was pending.
+    extra_processes: FxHashMap<OpId, u64>,
+    /// The client of each of those processes.
+    owners: FxHashMap<u64, u32>,
+}
+
+impl<'l> Timeline<'l> {
+    /// Returns the events of some operations in an order that claims only what holds by any clocks within the skew.
+    pub(crate) fn loose(log: &'l OperationLog, ops: impl Iterator<Item = OpId>, skew: i64) -> Timeline<'l> {
+        Timeline::of(log, sorted(log, ops, skew, &|_| false))
+    }
+
+    /// Returns the events in an order that keeps what happened before what, and otherwise follows the clocks.
+    ///
+    /// # Errors
+    /// Operations that come before each other in a circle.
+    pub(crate) fn tight(log: &'l OperationLog, order: &HappenedBefore) -> Result<Timeline<'l>, Vec<OpId>> {
+        let moments = sorted(log, log.ops(), 0, &|op| !order.sources(op).is_empty());
+        Ok(Timeline::of(log, if order.has_edges() { follow_edges(moments, order)? } else { moments }))
+    }
+
+    /// Returns these operations one after another.
+    pub(crate) fn sequential(log: &'l OperationLog, ops: impl Iterator<Item = OpId>) -> Timeline<'l> {
+        Timeline::of(log, ops.flat_map(|op| [Moment::Call(op), Moment::Return(op)]).collect())
+    }
+
+    /// A process makes one call at a time, so a client with several pending calls gets further processes.
+    fn of(log: &'l OperationLog, moments: Vec<Moment>) -> Timeline<'l> {
+        let mut timeline =
+            Timeline { log, moments: Vec::new(), extra_processes: FxHashMap::default(), owners: FxHashMap::default() };
+        let mut is_busy = vec![false; log.clients.len()];
+        let mut idle: FxHashMap<u32, Vec<u64>> = FxHashMap::default();
+        let first_extra = log.clients.iter().map(|client| client.number.saturating_add(1)).max().unwrap_or(0);
+
+        for moment in &moments {
+            match *moment {
+                Moment::Call(op) | Moment::LateCall(op) => {
+                    let client = log.op(op).client;
+                    if is_busy.get_mut(client as usize).is_none_or(|is_busy| std::mem::replace(is_busy, true)) {
+                        let new = first_extra.wrapping_add(timeline.owners.len() as u64);
+                        let process = idle.get_mut(&client).and_then(Vec::pop).unwrap_or(new);
+                        timeline.owners.insert(process, client);
+                        timeline.extra_processes.insert(op, process);
+                    }
+                }
+                Moment::Return(op) => match timeline.extra_processes.get(&op) {
+                    Some(process) => idle.entry(log.op(op).client).or_default().push(*process),
+                    None => is_busy[log.op(op).client as usize] = false,
+                },
+                Moment::Nemesis(_) => {}
+            }
+        }
+
+        Timeline { moments, ..timeline }
+    }
+
+    /// Returns true if a client has several processes.
+    pub(crate) fn splits_clients(&self) -> bool {
+        self.owners.values().any(|client| *client != NONE)
+    }
+
+    /// Returns the operation of the event at a position.
+    pub(crate) fn op_at(&self, position: usize) -> Option<OpId> {
+        match *self.moments.get(position)? {
+            Moment::Call(op) | Moment::LateCall(op) | Moment::Return(op) => Some(op),
+            Moment::Nemesis(_) => None,
+        }
+    }
+
+    /// Returns the positions of the calls and completions of some operations, which are in increasing order.
+    pub(crate) fn positions(&self, ops: &[OpId]) -> Vec<usize> {
+        (0..self.moments.len()).filter(|at| self.op_at(*at).is_some_and(|op| ops.binary_search(&op).is_ok())).collect()
+    }
+
+    /// Returns the client of a process, or [`NONE`].
+    pub(crate) fn client_of(&self, process: u64) -> u32 {
+        let own = || self.log.clients.iter().position(|client| client.number == process).map(|at| at as u32);
+        self.owners.get(&process).copied().or_else(own).unwrap_or(NONE)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.moments.len()
+    }
+
+    /// Makes an event the one at a position.
+    pub(crate) fn fill(&self, position: usize, event: &mut Event) {
+        match self.moments[position] {
+            Moment::Nemesis(number) => event.copy_from(&self.log.nemesis[number as usize]),
+            moment @ (Moment::Call(op) | Moment::LateCall(op) | Moment::Return(op)) => {
+                self.log.fill(op, matches!(moment, Moment::Return(_)), event);
+                if let Some(process) = self.extra_processes.get(&op) {
+                    event.process = Process::Client(*process);
+                }
+            }
+        }
+
+        event.index = position as u64;
+        if position == 0 {
+            event.extra.extend(self.log.declarations.iter().cloned());
+        }
+    }
+
+    /// As [`Timeline::fill`], with the name of the client unless that is the number of the process.
+    pub(crate) fn fill_named(&self, position: usize, event: &mut Event) {
+        self.fill(position, event);
+        let name = self.op_at(position).and_then(|op| self.log.client_name(self.log.op(op).client));
+        if let Some(name) = name.filter(|name| *name != event.process.to_string()) {
+            event.extra.push((clients::NAME.to_owned(), name));
+        }
+    }
+}
+
+impl Tape for Timeline<'_> {
+    fn play(&self, each: &mut dyn FnMut(&Event)) -> Result<(), ReadError> {
+        self.play_while(&mut |event| {
+            each(event);
+            ControlFlow::Continue(())
+        })
+    }
+
+    fn play_while(&self, each: &mut dyn FnMut(&Event) -> ControlFlow<()>) -> Result<(), ReadError> {
+        let mut event = Event::empty();
+        let _ = (0..self.moments.len()).try_for_each(|position| {
+            self.fill(position, &mut event);
+            each(&event)
+        });
+        Ok(())
+    }
+
+    fn pick(&self, positions: &[usize]) -> Result<Vec<Event>, ReadError> {
+        let pick = |position: &usize| {
+            let mut event = Event::empty();
+            self.fill_named(*position, &mut event);
+            event
+        };
+        Ok(positions.iter().filter(|position| **position < self.moments.len()).map(pick).collect())
+    }
+}
+
+/// A timeline with all that is needed to read it back as the same log.
+pub(super) struct Converted<'l> {
+    pub(super) timeline: Timeline<'l>,
+    /// True if the order of the events claims more than is known, so that their times have to count instead.
+    pub(super) is_timed: bool,
+}
+
+impl Tape for Converted<'_> {
+    fn play(&self, each: &mut dyn FnMut(&Event)) -> Result<(), ReadError> {
+        let mut event = Event::empty();
+        for position in 0..self.timeline.len() {
+            self.timeline.fill_named(position, &mut event);
+            if position == 0 && self.is_timed {
+                rules::declare(rules::INTERVALS, &mut event);
+            }
+            each(&event);
+        }
+        Ok(())
+    }
+
+    fn pick(&self, positions: &[usize]) -> Result<Vec<Event>, ReadError> {
+        self.timeline.pick(positions)
+    }
+}
+
+/// Sorts events by time. Calls come before the returns of the same time, since operations that touch may have overlapped.
+fn sorted(
+    log: &OperationLog,
+    ops: impl Iterator<Item = OpId>,
+    skew: i64,
+    is_late: &dyn Fn(OpId) -> bool,
+) -> Vec<Moment> {
+    let mut calls = Vec::new();
+    let mut returns = Vec::new();
+    for op in ops {
+        calls.push((log.op(op).start, if is_late(op) { Moment::LateCall(op) } else { Moment::Call(op) }));
+        returns.push((log.op(op).end.saturating_add(skew), Moment::Return(op)));
+    }
+
+    // Each file is mostly in order, and the stable sort merges such runs in linear time.
+    calls.append(&mut returns);
+    calls.extend((0..).zip(&log.nemesis).map(|(number, event)| (event.time as i64, Moment::Nemesis(number))));
+    calls.sort();
+    calls.into_iter().map(|(_, moment)| moment).collect()
+}
+
+/// Moves the events of operations forward to before the calls that they precede.
+fn follow_edges(moments: Vec<Moment>, order: &HappenedBefore) -> Result<Vec<Moment>, Vec<OpId>> {
+    let mut returned = Progress::new(order);
+    let mut is_called = vec![false; order.ops().len()];
+    let mut is_waiting = is_called.clone();
+    let mut followed = Vec::with_capacity(moments.len());
+
+    for moment in moments {
+        let op = match moment {
+            Moment::Call(op) | Moment::LateCall(op) if !is_called[op as usize] => op,
+            Moment::Return(op) if !returned.is_done(op) => {
+                returned.finish(op);
+                followed.push(moment);
+                continue;
+            }
+            Moment::Nemesis(_) => {
+                followed.push(moment);
+                continue;
+            }
+            _ => continue,
+        };
+
+        // Each of these waits for the return of the next.
+        let mut waiting = vec![op];
+        while let Some(&last) = waiting.last() {
+            is_waiting[last as usize] = true;
+            match returned.waits_for(last) {
+                Some(earlier) if is_waiting[earlier as usize] => {
+                    return Err(waiting.into_iter().skip_while(|op| *op != earlier).collect());
+                }
+                Some(earlier) => waiting.push(earlier),
+                None => {
+                    waiting.pop();
+                    is_waiting[last as usize] = false;
+                    if !std::mem::replace(&mut is_called[last as usize], true) {
+                        followed.push(Moment::Call(last));
+                    }
+                    if last != op {
+                        returned.finish(last);
+                        followed.push(Moment::Return(last));
+                    }
+                }
+            }
+        }
+    }
+
+    Ok(followed)
+}

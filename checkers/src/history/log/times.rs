@@ -1,0 +1,168 @@
+//! Times and durations as logs write them, in nanoseconds.
+
+use super::mapping::TimeUnit;
+use crate::graph::NEVER;
+use crate::history::{spelling, text};
+
+/// The latest time. The one after it stands for an end that never comes.
+pub(super) const LATEST: i64 = NEVER - 1;
+
+/// The endings of names and numbers that give a unit. One that ends with another stands before that.
+const UNITS: [(&str, TimeUnit); 16] = [
+    ("nanoseconds", TimeUnit::Nanoseconds),
+    ("microseconds", TimeUnit::Microseconds),
+    ("milliseconds", TimeUnit::Milliseconds),
+    ("seconds", TimeUnit::Seconds),
+    ("nanos", TimeUnit::Nanoseconds),
+    ("nano", TimeUnit::Nanoseconds),
+    ("micros", TimeUnit::Microseconds),
+    ("millis", TimeUnit::Milliseconds),
+    ("msec", TimeUnit::Milliseconds),
+    ("secs", TimeUnit::Seconds),
+    ("sec", TimeUnit::Seconds),
+    ("ns", TimeUnit::Nanoseconds),
+    ("us", TimeUnit::Microseconds),
+    ("µs", TimeUnit::Microseconds),
+    ("ms", TimeUnit::Milliseconds),
+    ("s", TimeUnit::Seconds),
+];
+
+/// The forms in which a log has written its times.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct TimeForms {
+    pub(super) has_dates: bool,
+    /// True if a time has no date.
+    pub(super) has_times_of_day: bool,
+    /// True if a time is a number whose unit nobody has named.
+    pub(super) has_bare_numbers: bool,
+    /// The unit that a bare number with a fraction suggests. Nanoseconds have none.
+    pub(super) suggested_unit: Option<TimeUnit>,
+}
+
+impl TimeForms {
+    pub(super) fn merge(&mut self, other: TimeForms) {
+        self.has_dates |= other.has_dates;
+        self.has_times_of_day |= other.has_times_of_day;
+        self.has_bare_numbers |= other.has_bare_numbers;
+        self.suggested_unit = self.suggested_unit.or(other.suggested_unit);
+    }
+
+    /// Reads a time. `separator` stands between the columns of its file.
+    pub(super) fn read(&mut self, written: &str, unit: Option<TimeUnit>, separator: Option<u8>) -> Result<i64, String> {
+        let expected =
+            || format!("expected a number or a date with a time such as 2026-03-01T10:00:00.5Z, found `{written}`");
+        if written.contains(':') {
+            let has_date = written.contains(['T', 't', ' ']);
+            self.has_dates |= has_date;
+            self.has_times_of_day |= !has_date;
+            return spelling::moment(written).and_then(|time| i64::try_from(time).ok()).ok_or_else(expected);
+        }
+
+        self.has_bare_numbers |= unit.is_none();
+        let number = Number::read(written, separator).map_err(|problem| expected() + &problem)?;
+        match unit {
+            Some(unit) => number.in_nanoseconds(unit),
+            None if number.billionths == 0 => number.in_nanoseconds(TimeUnit::Nanoseconds),
+            None => {
+                let units = [TimeUnit::Seconds, TimeUnit::Milliseconds, TimeUnit::Microseconds];
+                self.suggested_unit = units.into_iter().find(|unit| number.in_nanoseconds(*unit).is_ok());
+                Err(expected() + ": it has a fraction, and no unit is given")
+            }
+        }
+    }
+}
+
+/// Reads a duration, which may have a unit of its own: `12ms`.
+pub(super) fn duration(written: &str, unit: Option<TimeUnit>, separator: Option<u8>) -> Result<i64, String> {
+    let own = UNITS.into_iter().find_map(|(ending, unit)| Some((written.strip_suffix(ending)?, Some(unit))));
+    let (digits, unit) = own.unwrap_or((written, unit));
+
+    let number =
+        Number::read(digits, separator).map_err(|why| format!("expected a duration, found `{written}`{why}"))?;
+    number.in_nanoseconds(unit.ok_or("the duration has no unit; name one in the mapping: duration-unit = \"ms\"")?)
+}
+
+/// Returns the unit with which the name of a column ends: `DurationMs`, `start_ns`, `time (s)`.
+pub(super) fn unit_of_column(name: &str) -> Option<TimeUnit> {
+    let name = name.trim_end_matches([')', ']']);
+    UNITS.into_iter().find_map(|(ending, unit)| {
+        let (before, last_word) = name.split_at_checked(name.len().checked_sub(ending.len())?)?;
+        let is_word = !before.ends_with(char::is_alphanumeric)
+            || before.ends_with(char::is_lowercase) && last_word.starts_with(char::is_uppercase);
+        (is_word && last_word.eq_ignore_ascii_case(ending)).then_some(unit)
+    })
+}
+
+/// A number from 0.
+struct Number {
+    whole: u64,
+    billionths: i64,
+}
+
+impl Number {
+    /// The error is empty, or continues a sentence.
+    fn read(written: &str, separator: Option<u8>) -> Result<Number, String> {
+        if let Some(whole) = text::natural(written) {
+            return Ok(Number { whole, billionths: 0 });
+        }
+
+        // Three digits behind a mark may also be thousands, which the general rules tell.
+        let decimal = written.trim().split_once(['.', ',']).and_then(Number::of_digits);
+        let is_plain = written.trim().split_once('.').is_some() && matches!(separator, None | Some(b','));
+        match (decimal, is_plain) {
+            (Some(decimal), true) => Ok(decimal),
+            (decimal, _) => match spelling::whole(written, separator).map(u64::try_from) {
+                Ok(Ok(whole)) => Ok(Number { whole, billionths: 0 }),
+                Ok(Err(_)) => Err(String::new()),
+                Err("") => decimal.ok_or_else(String::new),
+                Err(spelling::HAS_FRACTION) => decimal.or_else(|| Number::of_float(written)).ok_or_else(String::new),
+                Err(problem) => Err(format!(": {problem}")),
+            },
+        }
+    }
+
+    fn of_digits((whole, fraction): (&str, &str)) -> Option<Number> {
+        let kept = fraction.get(..fraction.len().min(9)).filter(|_| fraction.bytes().all(|it| it.is_ascii_digit()))?;
+        let billionths = text::natural(kept)? as i64 * 10_i64.pow(9 - kept.len() as u32);
+        Some(Number { whole: text::natural(whole)?, billionths })
+    }
+
+    /// Reads a number with an exponent, as JSON writes small ones.
+    fn of_float(written: &str) -> Option<Number> {
+        let float: f64 = written.trim().parse().ok()?;
+        Number::of_digits(format!("{float:.9}").split_once('.')?)
+    }
+
+    fn in_nanoseconds(&self, unit: TimeUnit) -> Result<i64, String> {
+        let fraction = self.billionths * unit.nanoseconds() / 1_000_000_000;
+        let whole = i64::try_from(self.whole).ok().and_then(|whole| whole.checked_mul(unit.nanoseconds()));
+
+        // Some programs write the largest integer for an end that never came.
+        match whole.and_then(|whole| whole.checked_add(fraction)) {
+            Some(nanoseconds) => Ok(nanoseconds.min(LATEST)),
+            None if unit == TimeUnit::Nanoseconds => Ok(LATEST),
+            None => Err(format!("{} {} are more than 292 years; is the unit right?", self.whole, unit.words())),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_of_a_column_may_give_its_unit() {
+        let names = ["DurationMs", "start_ns", "time (s)", "startTimeUnixNano", "status", "items"];
+        let (ms, ns) = (Some(TimeUnit::Milliseconds), Some(TimeUnit::Nanoseconds));
+        assert_eq!(names.map(unit_of_column), [ms, ns, Some(TimeUnit::Seconds), ns, None, None]);
+    }
+
+    #[test]
+    fn a_duration_may_have_a_fraction_and_a_unit() {
+        let read = |written| duration(written, Some(TimeUnit::Milliseconds), None);
+        assert_eq!(
+            ["12", "0.25", "1.5 s", "7µs", "1e-3"].map(read),
+            [12_000_000, 250_000, 1_500_000_000, 7000, 1000].map(Ok)
+        );
+    }
+}

@@ -1,0 +1,78 @@
+//! Searches the smallest difference of the clocks that would explain a violation.
+//!
+//! A larger skew orders fewer operations, so the skew is doubled until the violation is gone, and then bisected.
+
+use std::fmt;
+use std::time::Duration;
+
+use super::trial::Trial;
+use crate::graph::{ANY_SKEW, Bounds};
+use crate::verdict::Verdict;
+
+/// The result of the search. Skews are in nanoseconds.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum SkewExplanation {
+    /// The history is valid with this skew, and invalid with any smaller one.
+    Smallest(i64),
+    /// It is invalid with any skew.
+    None,
+    /// It is invalid with the first skew, and valid with the second if there is one; in between it was not decided.
+    Between(i64, Option<i64>),
+}
+
+pub(super) fn explain(trial: Trial<'_>, given: i64, bounds: Bounds) -> SkewExplanation {
+    // The order changes only where the skew equals the difference of two times.
+    let log = trial.log;
+    let times = || log.ops().take(log.operation_count()).flat_map(|op| [log.op(op).start, log.op(op).end]);
+    let first = times().min().unwrap_or(0);
+    let step = times().fold(0, |step, time| gcd(step, time - first)).max(1);
+    let most = (times().max().unwrap_or(0) - first).min(ANY_SKEW) / step;
+
+    let mut invalid = given / step;
+    let mut valid = None;
+    while invalid < most && valid != Some(invalid + 1) {
+        let steps = valid.map_or((2 * invalid + 1).min(most), |valid| invalid.midpoint(valid));
+        let outcome = (!bounds.remaining().time.is_zero()).then(|| trial.run(steps * step, bounds.share(0.5)));
+        match outcome.map(|outcome| (outcome.judgement.verdict, outcome.evidence.shown)) {
+            Some((Verdict::Valid, _)) => valid = Some(steps),
+            Some((Verdict::Invalid { .. }, _)) => invalid = steps,
+            _ => return SkewExplanation::Between((invalid * step).max(given), valid.map(|valid| valid * step)),
+        }
+    }
+
+    valid.map_or(SkewExplanation::None, |valid| SkewExplanation::Smallest(valid * step))
+}
+
+fn gcd(one: i64, other: i64) -> i64 {
+    if other == 0 { one } else { gcd(other, one % other) }
+}
+
+fn duration(nanoseconds: i64) -> Duration {
+    Duration::from_nanos(nanoseconds.unsigned_abs())
+}
+
+impl SkewExplanation {
+    pub(super) fn skew(self) -> Option<Duration> {
+        if let SkewExplanation::Smallest(skew) = self { Some(duration(skew)) } else { None }
+    }
+
+    /// Returns true if it is worth a line for a user who has not asked.
+    pub(super) fn is_telling(&self, given: i64) -> bool {
+        matches!(self, SkewExplanation::Smallest(_)) || given > 0
+    }
+}
+
+impl fmt::Display for SkewExplanation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            SkewExplanation::Smallest(skew) => {
+                write!(f, "it would be valid if clocks could differ by {:?}, and not by less", duration(skew))
+            }
+            SkewExplanation::None => f.write_str("no difference of the clocks would explain it"),
+            SkewExplanation::Between(invalid, valid) => {
+                write!(f, "only clocks that differ by more than {:?} could explain it", duration(invalid))?;
+                valid.map_or(Ok(()), |valid| write!(f, ", and {:?} would", duration(valid)))
+            }
+        }
+    }
+}
