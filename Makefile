@@ -14,6 +14,7 @@
 # make bench       how many simulated seconds pass in a second, checkers included; the checkers by themselves; a hooked
 #                  clock; the layer under a disk
 # make bench-explore   how soon `grudge explore` finds each planted bug; MODE=real or MODE=museum on real processes: hours
+# make bench-logs  a million rows from ten hosts whose clocks differ
 # make bench-network   how long a partition takes until it is proven, and what the packets' switch costs
 # make bench-replicas  the built-in replicas beside ZooKeeper and etcd: most of an hour, as root; ONLY=rates for one scenario
 # make bench-runner    how many operations a second the runner records, by itself, and that its memory does not grow
@@ -33,7 +34,7 @@ GRUDGE := target/release/grudge
 DEMO_GRUDGE := target/demo/grudge
 DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
 
-.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-explore bench-network bench-replicas bench-runner bench-triage fuzz alone build proto fmt clippy doc ruff mypy python deps cargo iptables
+.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-explore bench-logs bench-network bench-replicas bench-runner bench-triage fuzz alone build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
 	cargo build --profile demo --locked -p grudge --bin grudge --no-default-features
@@ -57,6 +58,9 @@ bench-clock: cargo
 MODE ?= sim
 bench-explore: build
 	python3 harness/benches/explore.py $(GRUDGE) $(MODE)
+
+bench-logs: build
+	python3 harness/benches/logs.py $(GRUDGE)
 
 bench-triage: build
 	python3 harness/benches/triage.py $(GRUDGE) $(or $(filter-out sim,$(MODE)),planted)

@@ -74,9 +74,9 @@ macro_rules! models {
             }
 
             /// Returns its objects for a search on a graph, still without operations.
-            pub(crate) fn objects(self, parameters: &Parameters) -> Objects {
+            pub(crate) fn objects(self, parameters: &Parameters, capacity: usize) -> Objects {
                 match (self, parameters) {
-                    $((Named::$Name, $parameters) => Objects::new($model),)*
+                    $((Named::$Name, $parameters) => Objects::new($model, capacity),)*
                 }
             }
 

@@ -6,6 +6,8 @@
 mod linearizability_anomaly;
 
 use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use grudge_checkers::checker::Checker;
@@ -18,6 +20,9 @@ use grudge_checkers::online::Watch;
 use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::verdict::Verdict;
 use serde::{Deserialize, Serialize};
+
+/// The reason why a check of final reads has no verdict.
+const NO_FINAL_READS: &str = "the run ended before every worker had made its final reads";
 
 /// Limits of an informational check, which may not take as long as a required one.
 pub(crate) const INFORMATIONAL: Limits = Limits { time: Duration::from_secs(10), memory: 100 << 20 };
@@ -129,6 +134,8 @@ pub struct Check {
     method: CheckMethod,
     /// Each returns a reason if the history, though without a violation, proves nothing.
     doubts: Vec<fn(&History) -> Option<String>>,
+    /// If it compares final reads: set once every worker has made them.
+    has_final_reads: Option<Arc<AtomicBool>>,
     watch: Option<Watch>,
 }
 
@@ -194,7 +201,15 @@ impl Check {
     }
 
     fn new(name: String, method: CheckMethod) -> Check {
-        Check { name, informational: false, is_excused_by_faults: false, method, doubts: Vec::new(), watch: None }
+        Check {
+            name,
+            informational: false,
+            is_excused_by_faults: false,
+            method,
+            doubts: Vec::new(),
+            has_final_reads: None,
+            watch: None,
+        }
     }
 
     /// Reports its verdict beside that of the run.
@@ -206,6 +221,18 @@ impl Check {
     /// Makes a violation informational if it follows a fault, which may have taken writes away.
     pub(crate) fn excused_by_faults(self) -> Check {
         Check { is_excused_by_faults: true, watch: None, ..self }
+    }
+
+    /// Leaves its verdict unknown unless the flag is set.
+    pub(crate) fn after_final_reads(self, has_final_reads: Arc<AtomicBool>) -> Check {
+        Check { has_final_reads: Some(has_final_reads), ..self }
+    }
+
+    /// Prepares it for the history of an earlier run, whose results show whether that made its final reads.
+    #[must_use]
+    pub fn repeating(self, earlier: &[CheckRecord]) -> Check {
+        let had_them = earlier.iter().any(|it| it.checker == self.name && it.verdict.reason() != Some(NO_FINAL_READS));
+        Check { has_final_reads: self.has_final_reads.filter(|_| !had_them), ..self }
     }
 
     /// Turns `valid` into `unknown` if the function gives a reason.
@@ -227,7 +254,9 @@ impl Check {
     }
 
     fn finish(self, history: &PairedHistory<'_>) -> Option<CheckRecord> {
+        let lacks_final_reads = self.has_final_reads.is_some_and(|flag| !flag.load(Ordering::Relaxed));
         let mut diagnosis = match self.method {
+            _ if lacks_final_reads => Diagnosis::unknown(NO_FINAL_READS),
             CheckMethod::Streaming(checking) => Diagnosis::unnamed(checking.finish(history.history()).verdict),
             CheckMethod::Whole(check) => check(history)?,
         };

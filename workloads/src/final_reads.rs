@@ -64,11 +64,7 @@ impl FinalReads {
 
     /// Creates a check of the last reads. They prove nothing if the run ended before the nodes had their time to agree.
     pub(crate) fn check(&self, name: &str, check: fn(&PairedHistory<'_>) -> Diagnosis) -> Check {
-        let concluded = Arc::clone(&self.concluded);
-        Check::paired(name, move |history| match concluded.load(Ordering::Relaxed) {
-            true => check(history),
-            false => Diagnosis::unknown("the run ended before every worker had made its final reads"),
-        })
+        Check::paired(name, check).after_final_reads(Arc::clone(&self.concluded))
     }
 }
 

@@ -33,6 +33,7 @@ pub(crate) struct Census {
     counts: Vec<NameCount>,
     events: usize,
     unused_fields: BTreeSet<String>,
+    has_keys: bool,
     has_values: bool,
     has_versions: bool,
     /// True if a read or a compare-and-set has found 0.
@@ -49,6 +50,7 @@ impl Census {
         }
 
         self.times.push(event, position);
+        self.has_keys |= event.key.is_some();
         self.has_values |= !event.value.is_null();
         if position < SEARCHED_EVENTS {
             let unused = event.extra.iter().filter(|(name, _)| !USED_EXTRAS.contains(&name.as_str()));
@@ -141,7 +143,8 @@ impl Census {
         } else if refusals == 0 && checked.clone().all(|count| count.succeeded == 0) {
             "no operation succeeded".to_owned()
         } else if profile.observers.is_empty() || observations > ignored || checks_versions {
-            self.lacks_values(profile).then(|| "no operation has a value".to_owned())?
+            let has_updates = checked.map(|count| count.succeeded).sum::<usize>() > observations;
+            (has_updates && self.lacks_values(profile)).then(|| "no operation has a value".to_owned())?
         } else if ignored > 0 {
             "every read returned null, which counts as no result unless `--null-reads empty` is given".to_owned()
         } else {
@@ -177,8 +180,10 @@ impl Census {
             notes.push("if the keys had values before the history began, `--unknown-initial` says so".to_owned());
         }
 
-        if !self.unused_fields.is_empty() {
-            notes.push(format!("fields that were not used: {}", self.unused_fields().join(", ")));
+        let mut unused = self.unused_fields();
+        unused.extend((self.has_keys && !profile.uses_keys).then(|| "key".to_owned()));
+        if !unused.is_empty() {
+            notes.push(format!("fields that were not used: {}", unused.join(", ")));
         }
         notes
     }

@@ -19,6 +19,8 @@ pub(crate) struct Profile {
     pub(crate) order: OrderUse,
     /// True if a history without any value cannot be wrong.
     pub(crate) needs_values: bool,
+    /// False if it takes all operations for those of one object, whatever their keys.
+    pub(crate) uses_keys: bool,
     /// True if a counterexample has all operations on whose order it rests.
     pub(crate) shows_all: bool,
     /// True if the objects are registers, whose operations also have the names of a key-value store.
@@ -77,6 +79,7 @@ impl Profile {
             assumptions: &[],
             order: OrderUse::RealTime,
             needs_values: true,
+            uses_keys: true,
             shows_all: false,
             has_registers: false,
         }
@@ -100,6 +103,10 @@ impl Profile {
 
     pub(crate) const fn without_values(self) -> Profile {
         Profile { needs_values: false, ..self }
+    }
+
+    pub(crate) const fn without_keys(self) -> Profile {
+        Profile { uses_keys: false, ..self }
     }
 
     pub(crate) const fn showing_all(self) -> Profile {
@@ -148,7 +155,10 @@ impl Checker {
             Checker::Level(_) => of_level(OrderUse::Clients),
             Checker::Transactions(promise) => of_transactions(promise),
             Checker::Recipe(recipe) => recipe.profile(),
-            Checker::Durability => Profile::of(&[]).using(OrderUse::Both),
+            Checker::Durability => {
+                let names = &["read", "read-local", "write", "cas", "add", "insert", "txn", "increment"];
+                Profile { others: Others::AllHarmless, ..Profile::of(names).using(OrderUse::Both) }
+            }
         }
     }
 }

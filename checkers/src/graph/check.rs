@@ -20,7 +20,7 @@ impl HistoryGraph<'_> {
     #[must_use]
     pub fn judge<M: Model + 'static>(&self, model: M, limits: &Limits) -> Judgement {
         if !self.has_intervals {
-            return self.search(Objects::new(model), limits);
+            return self.search(Objects::new(model, self.graph.node_count()), limits);
         }
 
         let (history, positions) = self.history();

@@ -56,8 +56,12 @@ impl Durability {
         match Shape::guess(history.operations()) {
             Some(shape) => {
                 let last_fault = history.events().iter().rfind(|event| event.process == Process::Nemesis);
-                Durability { since: last_fault.map_or(0, |event| event.index), ..Durability::of(shape) }
-                    .diagnose(history)
+                let since = last_fault.map_or(0, |event| event.index);
+                let diagnosis = Durability { since, ..Durability::of(shape) }.diagnose(history);
+
+                // A value that nobody wrote would pass for a newer one.
+                let invented = (diagnosis.anomaly.is_none()).then(|| super::written_values(shape, history));
+                invented.filter(|invented| invented.anomaly.is_some()).unwrap_or(diagnosis)
             }
             None => Diagnosis::unknown("expected `write`, `cas`, `add`, `insert`, `txn` or `increment`, found none"),
         }

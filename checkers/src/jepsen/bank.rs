@@ -76,7 +76,8 @@ pub(super) fn judge<'h, const HAS_OVERDRAFT: bool, const HAS_FRESH_READS: bool>(
     let by_sum = reads.iter().find_map(|read| initial.violation(read).or_else(|| read.violation(reference?)));
 
     let violation = by_sum.or_else(|| {
-        let transfers = transfers?;
+        // A history of reads alone may have left its transfers out.
+        let transfers = transfers.filter(|_| operations.iter().any(|operation| operation.f() == "transfer"))?;
         let stale = |(account, changes): (&String, &Vec<SumChange>)| {
             inconsistent_account(account, changes, &reads, initial.bounds(account, overdraft))
         };

@@ -26,14 +26,15 @@ struct SnapshotRead<'h> {
 }
 
 pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'h>, String> {
-    let mut written = BTreeSet::new();
+    let mut written = BTreeMap::new();
     let mut groups: BTreeMap<Vec<String>, Vec<SnapshotRead<'h>>> = BTreeMap::new();
     for operation in operations {
         let event = operation.completion.filter(|_| operation.outcome() == Outcome::Ok).unwrap_or(operation.invoke);
         let steps = steps(operation, &event.value)?;
         match steps.as_slice() {
-            [("w", key, _)] => {
-                if !written.insert(key.to_string()) {
+            [("w", key, value)] => {
+                let value = Some(*value).filter(|_| operation.outcome() != Outcome::Fail);
+                if written.insert(key.to_string(), value).is_some() {
                     let events = operation.events();
                     return Err(format!("{events}: key {key} is written a second time; here each key has one write"));
                 }
@@ -65,7 +66,12 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
         }
     }
 
-    Ok(WorkloadResult { checked, violation: fork_across_groups(&groups), undecided: None })
+    // A history of reads alone is not expected to explain them.
+    let undecided = groups.values().flatten().filter(|_| !written.is_empty()).find_map(|read| {
+        let (key, value) = read.seen.iter().find(|(key, value)| written.get(*key) != Some(&Some(**value)))?;
+        Some(format!("{}: key {key} is {value}, which no write can have left", read.operation.events()))
+    });
+    Ok(WorkloadResult { checked, violation: fork_across_groups(&groups), undecided })
 }
 
 /// Detects a fork among reads of different keys.

@@ -273,7 +273,11 @@ pub fn check(history: &History, level: Level, limits: &Limits) -> Verdict {
 /// Checks one level by its own rule. Stronger levels are checked only if that leaves the verdict unknown.
 #[must_use]
 pub fn check_with(rules: &RegisterRules, history: &History, level: Level, limits: &Limits) -> Verdict {
-    Diagnosis::of(history, |history| diagnose_level(rules, history, level, limits)).verdict
+    let check = |history: &PairedHistory<'_>| match RegisterRecord::read(history, rules) {
+        Ok(record) => Diagnosis::unnamed(check_level(rules, history, &record, level, limits)),
+        Err(reason) => Diagnosis::unknown(reason),
+    };
+    Diagnosis::of(history, check).verdict
 }
 
 /// Checks all levels. The anomaly is called after the strongest level that is broken: `not sequential`.
@@ -293,25 +297,40 @@ pub(crate) fn diagnose_level(
     level: Level,
     limits: &Limits,
 ) -> Diagnosis {
-    Diagnosis::unnamed(check_level(rules, history, level, limits))
-}
-
-fn check_level(rules: &RegisterRules, history: &PairedHistory<'_>, level: Level, limits: &Limits) -> Verdict {
     let record = match RegisterRecord::read(history, rules) {
         Ok(record) => record,
-        Err(reason) => return Verdict::Unknown { reason },
+        Err(reason) => return Diagnosis::unknown(reason),
     };
 
+    // The weaker levels only compare what was read, and so do not notice a value that nobody wrote.
+    match check_level(rules, history, &record, level, limits) {
+        Verdict::Valid => record.unwritten_read().map_or_else(Diagnosis::valid, |read| {
+            let read = record.describe(read);
+            Diagnosis::unknown(format!(
+                "{read}, which nobody wrote; if it was there before, `--unknown-initial` says so"
+            ))
+        }),
+        verdict => Diagnosis::unnamed(verdict),
+    }
+}
+
+fn check_level(
+    rules: &RegisterRules,
+    history: &PairedHistory<'_>,
+    record: &RegisterRecord<'_>,
+    level: Level,
+    limits: &Limits,
+) -> Verdict {
     let since = Instant::now();
     let verdict = match level {
-        Level::Linearizable => return linearizable(history.history(), &record, rules, limits),
+        Level::Linearizable => return linearizable(history.history(), record, rules, limits),
         Level::Sequential => {
             // A linearization may be found faster.
             let half = Limits { time: limits.time / 2, ..*limits };
-            sequential(&record, &GuaranteeVerdicts::of(&record), &half)
+            sequential(record, &GuaranteeVerdicts::of(record), &half)
         }
-        Level::Convergent => convergence::judge(&record),
-        guarantee => GuaranteeVerdicts::of(&record).verdict(guarantee),
+        Level::Convergent => convergence::judge(record),
+        guarantee => GuaranteeVerdicts::of(record).verdict(guarantee),
     };
 
     match verdict {

@@ -1,6 +1,6 @@
 //! The history in the form that all levels use: the operations on registers that happened or may have.
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::history::{Operation, Outcome, Process};
 use crate::models::{Data, Datum, FailedCas, NullReads, RegisterRules, argument};
@@ -154,6 +154,16 @@ impl<'h> RegisterRecord<'h> {
             ("read" | "write" | "cas", ..) | (_, Outcome::Fail, _) => None,
             (f, ..) if super::PASSED_OVER.contains(&f) => None,
             _ => return Err(crate::jepsen::unexpected(operation, "`read`, `write` or `cas`")),
+        })
+    }
+
+    /// Finds a call that has found a value which is neither the initial one nor written by any call.
+    pub(super) fn unwritten_read(&self) -> Option<usize> {
+        let written: FxHashSet<_> =
+            self.calls.iter().filter_map(|call| Some((call.key, call.access.produces()?))).collect();
+        self.calls.iter().position(|call| {
+            let found = call.access.observes().filter(|value| call.happened && *value != self.initial);
+            found.is_some_and(|value| !written.contains(&(call.key, value)))
         })
     }
 

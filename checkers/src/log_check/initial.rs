@@ -16,20 +16,28 @@ struct KeyValues {
     written: FxHashSet<Datum>,
     /// The values that were found, each with the earliest start of an operation that found it.
     found: FxHashMap<Datum, i64>,
+    /// Those of them that an operation has found for certain.
+    proven: FxHashSet<Datum>,
     /// The earliest end of a write that has succeeded.
     overwritten: Option<i64>,
 }
 
-pub(super) fn add_writes(log: &mut OperationLog, criterion: &Criterion, assumptions: &Assumptions, skew: i64) {
+/// Gives a log the writes that it needs with this skew, if its initial values are unknown.
+pub(super) fn set_writes(log: &mut OperationLog, criterion: &Criterion, assumptions: &Assumptions, skew: i64) {
+    if !assumptions.has_unknown_initial {
+        return;
+    }
+    log.remove_earlier_writes();
+
     let mut data = Data::default();
     let null = data.intern(&serde_json::Value::Null);
 
     let mut keys: Vec<(String, KeyValues)> = collect(log, criterion, assumptions, &mut data).into_iter().collect();
     keys.sort_by(|(one, _), (other, _)| one.cmp(other));
 
-    for (key, KeyValues { written, found, overwritten }) in keys {
+    for (key, KeyValues { written, found, proven, overwritten }) in keys {
         // A value that nobody wrote can only be the first. Otherwise it is any that was found before it was overwritten.
-        let mut values: Vec<Datum> = found.keys().copied().filter(|value| !written.contains(value)).collect();
+        let mut values: Vec<Datum> = proven.difference(&written).copied().collect();
         if values.is_empty() {
             let is_early = |start: i64| overwritten.is_none_or(|end| start <= end.saturating_add(skew));
             values = found.iter().filter(|(_, start)| is_early(**start)).map(|(value, _)| *value).collect();
@@ -75,9 +83,7 @@ fn collect(
 
         // A compare-and-set of unknown outcome may have found its value, but does not prove that it was there.
         if let Some(value) = model.observes(&step) {
-            if !has_succeeded && !values.found.contains_key(&value) {
-                values.written.insert(value);
-            }
+            values.proven.extend(has_succeeded.then_some(value));
             let earliest = values.found.entry(value).or_insert(i64::MAX);
             *earliest = log.op(op).start.min(*earliest);
         }

@@ -77,8 +77,8 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     assumptions.is_jepsen |= log.is_jepsen();
     if assumptions.has_unknown_initial {
         assumptions.initial = Some(serde_json::Value::Null);
-        initial::add_writes(&mut log, &criterion, &assumptions, skew);
     }
+    initial::set_writes(&mut log, &criterion, &assumptions, skew);
 
     let bounds = Bounds::from_now(&request.request.limits);
     let trial = Trial { log: &log, criterion: &criterion, assumptions: &assumptions, verifies: request.verifies };
@@ -92,7 +92,9 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     let explanation =
         (is_invalid && uses_clocks && (request.finds_skew || log.operation_count() <= MAX_UNASKED)).then(|| {
             let bounds = if request.finds_skew { bounds } else { bounds.within(UNASKED_TIME) };
-            skew::explain(Trial { verifies: false, ..trial }, skew, bounds)
+            let explanation = skew::explain(&mut log, &criterion, &assumptions, skew, bounds);
+            initial::set_writes(&mut log, &criterion, &assumptions, skew);
+            explanation
         });
 
     let judgement = &mut outcome.judgement;

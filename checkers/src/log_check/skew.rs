@@ -5,8 +5,11 @@
 use std::fmt;
 use std::time::Duration;
 
+use super::initial;
 use super::trial::Trial;
+use crate::gate::{Assumptions, Criterion};
 use crate::graph::{ANY_SKEW, Bounds};
+use crate::history::log::OperationLog;
 use crate::verdict::Verdict;
 
 /// The result of the search. Skews are in nanoseconds.
@@ -20,9 +23,14 @@ pub(super) enum SkewExplanation {
     Between(i64, Option<i64>),
 }
 
-pub(super) fn explain(trial: Trial<'_>, given: i64, bounds: Bounds) -> SkewExplanation {
+pub(super) fn explain(
+    log: &mut OperationLog,
+    criterion: &Criterion,
+    assumptions: &Assumptions,
+    given: i64,
+    bounds: Bounds,
+) -> SkewExplanation {
     // The order changes only where the skew equals the difference of two times.
-    let log = trial.log;
     let times = || log.ops().take(log.operation_count()).flat_map(|op| [log.op(op).start, log.op(op).end]);
     let first = times().min().unwrap_or(0);
     let step = times().fold(0, |step, time| gcd(step, time - first)).max(1);
@@ -32,10 +40,17 @@ pub(super) fn explain(trial: Trial<'_>, given: i64, bounds: Bounds) -> SkewExpla
     let mut valid = None;
     while invalid < most && valid != Some(invalid + 1) {
         let steps = valid.map_or((2 * invalid + 1).min(most), |valid| invalid.midpoint(valid));
-        let outcome = (!bounds.remaining().time.is_zero()).then(|| trial.run(steps * step, bounds.share(0.5)));
-        match outcome.map(|outcome| (outcome.judgement.verdict, outcome.evidence.shown)) {
-            Some((Verdict::Valid, _)) => valid = Some(steps),
-            Some((Verdict::Invalid { .. }, _)) => invalid = steps,
+        let verdict = (!bounds.remaining().time.is_zero()).then(|| {
+            initial::set_writes(log, criterion, assumptions, steps * step);
+            Trial { log, criterion, assumptions, verifies: false }
+                .run(steps * step, bounds.share(0.5))
+                .judgement
+                .verdict
+        });
+
+        match verdict {
+            Some(Verdict::Valid) => valid = Some(steps),
+            Some(Verdict::Invalid { .. }) => invalid = steps,
             _ => return SkewExplanation::Between((invalid * step).max(given), valid.map(|valid| valid * step)),
         }
     }

@@ -161,10 +161,13 @@ impl Trial<'_> {
     /// Lets the model read all operations. None if the criterion is not linearizability, or the model cannot read one.
     fn prepare<'o>(&self, order: &'o HappenedBefore) -> Option<Prepared<'o>> {
         let parameters = self.assumptions.parameters();
+        let count = self.log.ops().len();
         let (mut objects, knows_versions) = match self.criterion {
-            Criterion::Checker(Checker::Linearizable(model)) => (model.objects(&parameters), false),
-            Criterion::Checker(Checker::Level(Level::Linearizable)) => (Named::CasRegister.objects(&parameters), true),
-            Criterion::Program(model) => (Objects::new(model.clone()), false),
+            Criterion::Checker(Checker::Linearizable(model)) => (model.objects(&parameters, count), false),
+            Criterion::Checker(Checker::Level(Level::Linearizable)) => {
+                (Named::CasRegister.objects(&parameters, count), true)
+            }
+            Criterion::Program(model) => (Objects::new(model.clone(), count), false),
             Criterion::Checker(_) => return None,
         };
 

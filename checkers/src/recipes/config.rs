@@ -22,7 +22,8 @@ use crate::history::{History, Operation, Outcome, Process};
 use crate::jepsen::unexpected;
 use crate::verdict::Witness;
 
-pub(super) const PROFILE: Profile = Profile::of(&["publish", "cached", "compare"]).using(OrderUse::Durations);
+pub(super) const PROFILE: Profile =
+    Profile::of(&["publish", "cached", "compare"]).using(OrderUse::Durations).without_keys();
 
 /// The longest calm time for which a copy may be out of date.
 const MAX_LAG: Duration = Duration::from_secs(5);

@@ -20,7 +20,8 @@ use crate::history::{History, Operation};
 use crate::jepsen::unexpected;
 use crate::verdict::Witness;
 
-pub(super) const PROFILE: Profile = Profile::of(&["acquire", "prove", "reenter", "exit", "release", "crash"]);
+pub(super) const PROFILE: Profile =
+    Profile::of(&["acquire", "prove", "reenter", "exit", "release", "crash"]).without_keys();
 
 #[derive(Deserialize)]
 struct HoldRequest {

@@ -27,7 +27,9 @@ use crate::jepsen::unexpected;
 use crate::verdict::Witness;
 
 pub(super) const PROFILE: Profile =
-    Profile::of(&["register", "prove", "deregister", "crash", "lookup", "view", "route"]).using(OrderUse::Durations);
+    Profile::of(&["register", "prove", "deregister", "crash", "lookup", "view", "route"])
+        .using(OrderUse::Durations)
+        .without_keys();
 
 /// Returns the time after which a crashed provider must be gone: the timeout, a tick, and a second for the way to the
 /// client. Clients are not told the tick, but by default a session of ZooKeeper lasts at least two, and etcd looks for

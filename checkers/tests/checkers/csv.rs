@@ -121,11 +121,12 @@ fn rows_of_whole_operations_become_events() {
     let expected = [
         "0 0 0 invoke write",
         "1 5 2 invoke write",
-        "2 20 1 invoke read",
-        "3 20 0 ok write",
-        "4 20 0 invoke read",
-        "5 20 0 ok read",
-        "6 30 1 ok read",
+        "2 5 2 info write",
+        "3 20 1 invoke read",
+        "4 20 0 ok write",
+        "5 20 0 invoke read",
+        "6 20 0 ok read",
+        "7 30 1 ok read",
     ];
 
     assert_eq!(events, expected);
@@ -173,7 +174,7 @@ fn damage_is_named_by_line_and_column() {
         (
             &format!("{schema}{row}1,1,-1,ok,write,,1,,,\n"),
             1,
-            "line 4, column 3 (process): expected an integer from 0 or `nemesis`, found `-1`",
+            "line 4, column 3 (process): expected an integer from 0, a name or `nemesis`, found `-1`",
         ),
         (
             &format!("{schema}{row}1,1,0,okay,write,,1,,,\n"),

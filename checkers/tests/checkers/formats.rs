@@ -123,7 +123,7 @@ fn events_are_picked_from_a_file_of_spans() {
     let file = "process,type,f,value,start,end\n1,ok,read,1,20,30\n0,ok,write,1,0,20\n2,info,write,2,5,\n";
     let tape = recording(file.as_bytes(), None);
     let all = played(&tape).0;
-    assert_eq!(all.events.len(), 5);
+    assert_eq!(all.events.len(), 6);
     assert_eq!(tape.pick(&[1, 4, 9]).expect("the file is intact"), all.pick(&[1, 4]).expect("the file is intact"));
 }
 
@@ -263,12 +263,12 @@ fn damage_of_edn_is_named_by_line_and_column() {
         (
             format!("{event}{{:process 1.5, :type :ok}}"),
             1,
-            "line 3, column 11: process: expected an integer from 0 or `nemesis`, found `1.5`: it has a fraction",
+            "line 3, column 11: process: expected an integer from 0, a name or `nemesis`, found `1.5`: it has a fraction",
         ),
         (
             format!("{event}{{:process -1, :type :ok}}"),
             1,
-            "line 3, column 11: process: expected an integer from 0 or `nemesis`, found `-1`",
+            "line 3, column 11: process: expected an integer from 0, a name or `nemesis`, found `-1`",
         ),
         (format!("{event} {{:process 1}}"), 1, "line 3, column 2: the event has no `type`"),
         (

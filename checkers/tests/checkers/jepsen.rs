@@ -181,7 +181,7 @@ fn several_registers_are_read_and_written_at_once() {
     assert_valid("multi-register", &format!("{before}\n{write}"));
     assert_eq!(judge("multi-register", &format!("{write}\n{before}")).name(), "invalid");
 
-    let half = r#"1 txn [["read","x",null],["read","y",null]] [["read","x",1],["read","y",null]]"#;
+    let half = r#"1 txn [["read","x",null],["read","y",null]] [["read","x",1],["read","y",0]]"#;
     assert_eq!(judge("multi-register", &format!("{write}\n{half}")).name(), "invalid");
 
     // Knossos' own generator writes few values again and again, 0 among them.
@@ -214,7 +214,11 @@ const SENT: &str = r#"0 send [["send",7,"a"]] [["send",7,[0,"a"]]]
 
 #[test]
 fn a_log_is_polled_as_it_was_sent() {
-    assert_valid("kafka", &format!(r#"{SENT} 1 poll [["poll"]] [["poll",{{"7":[[0,"a"],[1,"b"]]}}]]"#));
+    assert_unknown(
+        "kafka",
+        "reached no consumer",
+        &format!(r#"{SENT} 1 poll [["poll"]] [["poll",{{"7":[[0,"a"],[1,"b"]]}}]]"#),
+    );
     assert_valid(
         "kafka",
         &format!(
@@ -255,7 +259,7 @@ fn each_anomaly_of_a_log_has_its_name() {
             r#"1 poll [["poll"]] [["poll",{"7":[[0,"a"],[1,"b"]]}]]
             1 poll [["poll"]] [["poll",{"7":[[0,"a"]]}]]"#,
         ),
-        ("nonmonotonic-send", r#"1 send [["send",7,"d"]] [["send",7,[2,"d"]]]"#),
+        ("nonmonotonic-send", r#"0 send [["send",7,"d"]] [["send",7,[2,"d"]]]"#),
     ] {
         assert_invalid("kafka", name, &format!("{SENT}{calls}"));
     }

@@ -40,7 +40,7 @@ fn the_initial_value_is_configurable() {
 fn reads_of_null_can_be_ignored() {
     let ignoring_null = RegisterRules { null_reads: NullReads::TellNothing, ..RegisterRules::default() };
     for (rows, by_default, when_ignored) in [
-        ("0,invoke,write,1; 0,ok,write,1; 0,invoke,read,; 0,ok,read,null", "invalid", "valid"),
+        ("0,invoke,write,1; 0,ok,write,1; 0,invoke,read,; 0,ok,read,null", "invalid", "unknown"),
         ("0,invoke,write,1; 0,ok,write,1; 0,invoke,read,; 0,ok,read,2", "invalid", "invalid"),
     ] {
         assert_eq!(verdict(&RegisterRules::default(), rows), by_default, "{rows}");
@@ -52,12 +52,12 @@ fn reads_of_null_can_be_ignored() {
 fn a_failed_compare_and_set_may_have_found_another_value() {
     let strict = RegisterRules { failed_cas: FailedCas::FoundAnother, ..RegisterRules::default() };
     for (rows, by_default, found) in [
-        ("0,invoke,cas,\"[null,1]\"; 0,fail,cas,\"[null,1]\"", "valid", "invalid"),
-        ("0,invoke,cas,\"[1,2]\"; 0,fail,cas,\"[1,2]\"", "valid", "valid"),
-        ("0,invoke,write,1; 0,ok,write,1; 0,invoke,cas,\"[1,2]\"; 0,fail,cas,\"[1,2]\"", "valid", "invalid"),
+        ("0,invoke,cas,\"[null,1]\"; 0,fail,cas,\"[null,1]\"", "unknown", "invalid"),
+        ("0,invoke,cas,\"[1,2]\"; 0,fail,cas,\"[1,2]\"", "unknown", "valid"),
+        ("0,invoke,write,1; 0,ok,write,1; 0,invoke,cas,\"[1,2]\"; 0,fail,cas,\"[1,2]\"", "unknown", "invalid"),
         (
             "1,invoke,write,2; 0,invoke,write,1; 0,ok,write,1; 0,invoke,cas,\"[1,3]\"; 0,fail,cas,\"[1,3]\"",
-            "valid",
+            "unknown",
             "valid",
         ),
         (

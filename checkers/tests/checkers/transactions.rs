@@ -93,7 +93,7 @@ const ANOMALIES: &[(&str, &str, &str)] = &[
         "read-uncommitted read-committed repeatable-read snapshot-isolation serializable strong-session-serializable",
     ),
     ("list-append.intermediate-read.invalid", "G1b 1, G-single 1", "read-uncommitted"),
-    ("list-append.internal-own-append.invalid", "internal 1", "read-uncommitted read-committed"),
+    ("list-append.internal-own-append.invalid", "internal 1", "read-uncommitted"),
     ("list-append.internal-reads.invalid", "internal 1, G-single 1", "read-uncommitted read-committed"),
     (
         "list-append.long-fork.invalid",
@@ -163,7 +163,7 @@ const ANOMALIES: &[(&str, &str, &str)] = &[
     ("rw-register.g2-item.invalid", "G2-item 1", "read-uncommitted read-committed snapshot-isolation"),
     ("rw-register.garbage-read.invalid", "garbage-read 1", ""),
     ("rw-register.intermediate-read.invalid", "G1b 1", "read-uncommitted"),
-    ("rw-register.internal.invalid", "internal 1, G1c-realtime 1", "read-uncommitted read-committed"),
+    ("rw-register.internal.invalid", "internal 1, G1c-realtime 1", "read-uncommitted"),
     ("rw-register.lost-update.invalid", "lost-update 1, G-single 1", "read-uncommitted read-committed"),
     ("rw-register.read-before-write.invalid", "future-read 1", "read-uncommitted"),
 ];

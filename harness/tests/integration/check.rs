@@ -411,3 +411,56 @@ fn an_interrupted_check_reports_its_progress() -> std::io::Result<()> {
     assert!(String::from_utf8_lossy(&output.stderr).contains("interrupted without a verdict after"), "{output:?}");
     Ok(())
 }
+
+/// Simulates a run that asks for less than linearizability, and returns its folder.
+fn run_with_local_reads(store: &TempDir) -> PathBuf {
+    let mut sim = Command::new(env!("CARGO_BIN_EXE_grudge"));
+    sim.args(["sim", "zab", "--workload", "register-eventual", "--time", "5s", "--seed", "1", "--faults", "partition"]);
+    let output = sim.arg("--store").arg(store.path()).output().expect("the binary was built");
+    assert_eq!(code(&output), 0, "{}", text(&output.stdout));
+    store.path().join("sim-zab-register-eventual/latest")
+}
+
+#[test]
+fn a_run_is_checked_by_its_own_checks() {
+    let store = TempDir::new().expect("a temporary folder");
+    let run = run_with_local_reads(&store).display().to_string();
+
+    let own = check(&[&run]);
+    assert_eq!(code(&own), 0, "{}", text(&own.stdout));
+    assert!(text(&own.stdout).contains("convergent: valid"), "{}", text(&own.stdout));
+
+    let inferred = check(&[&format!("{run}/history.csv")]);
+    assert_eq!(code(&inferred), 1);
+    assert!(text(&inferred.stdout).contains("the run's own checks"), "{}", text(&inferred.stdout));
+}
+
+#[test]
+fn the_exports_of_a_run_are_judged_as_its_history() {
+    let store = TempDir::new().expect("a temporary folder");
+    let run = run_with_local_reads(&store);
+
+    for (format, file) in [("parquet", "history.parquet"), ("otlp", "history.otlp.jsonl")] {
+        let export = Command::new(env!("CARGO_BIN_EXE_grudge")).arg("export").arg(&run).args(["--to", format]).output();
+        assert_eq!(code(&export.expect("the binary was built")), 0);
+
+        let file = run.join(file).display().to_string();
+        let codes = ["register", "convergent"].map(|model| code(&check(&[&file, "--model", model])));
+        assert_eq!(codes, [1, 0], "{format}");
+    }
+}
+
+#[test]
+fn a_proposed_mapping_reads_its_file() {
+    let log = b"ts_start,latency_ms,op_method,url,http_status,payload,reply\n\
+                2026-01-01T00:00:00Z,5,PUT,/a,200,[x,done\n2026-01-01T00:00:01Z,5,GET,/a,404,,\n";
+    let refusal = text(&check_piped(&["-"], log).stderr);
+    let (_, proposal) = refusal.split_once("\n\n").unwrap_or_else(|| panic!("no proposal: {refusal}"));
+
+    let folder = TempDir::new().expect("a temporary folder");
+    let mapping = folder.path().join("mapping.toml");
+    std::fs::write(&mapping, proposal).expect("the folder can be written");
+
+    let output = check_piped(&["-", "--mapping", &mapping.display().to_string()], log);
+    assert_eq!(code(&output), 1, "{refusal}{}", text(&output.stderr));
+}

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 pub(crate) use objects::Objects;
-use objects::{INITIAL_STATE, Role};
+use objects::Role;
 
 use super::{HappenedBefore, NEVER, OpId};
 use crate::linearizability::Limits;
@@ -87,7 +87,8 @@ impl<'o> GraphSearch<'o> {
     pub(crate) fn quick(&mut self, bounds: Bounds) -> Found {
         let Some(initial) = self.objects.register_value() else { return Found::Nothing };
         match guided::search(self.order, &self.objects, initial, bounds.share(0.8).deadline) {
-            Ok(order) if self.is_legal(&order) => return self.without_ineffective(order),
+            // The order is replayed, so that `valid` does not rest on the reasoning of the guided search.
+            Ok(order) if self.objects.is_legal(&order) => return self.without_ineffective(order),
             Ok(_) => return Found::Nothing,
             Err(suspects) => self.suspects = suspects,
         }
@@ -140,15 +141,6 @@ impl<'o> GraphSearch<'o> {
     fn without_ineffective(&self, mut order: Vec<OpId>) -> Found {
         order.retain(|op| self.objects.call(*op).role != Role::Never);
         Found::Order(order)
-    }
-
-    /// Replays an order, so that `valid` does not rest on the reasoning of the guided search.
-    fn is_legal(&mut self, order: &[OpId]) -> bool {
-        let mut states = vec![INITIAL_STATE; self.objects.key_count()];
-        order.iter().all(|op| {
-            let state = &mut states[self.objects.call(*op).key as usize];
-            self.objects.step(*state, *op).map(|next| *state = next).is_some()
-        })
     }
 
     /// Returns a counterexample if a part of the history, which has all that its operations need, has no legal order.

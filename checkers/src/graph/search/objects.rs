@@ -37,6 +37,7 @@ trait Steps {
     fn read(&mut self, operation: &Operation<'_>, key: u32) -> Result<Call, String>;
     fn register_value(&self) -> Option<Datum>;
     fn step(&mut self, state: StateId, op: OpId) -> Option<StateId>;
+    fn is_legal(&self, order: &[OpId], calls: &[Call], keys: usize) -> bool;
     fn state_bytes(&self) -> usize;
     fn forget_states(&mut self);
     fn describe(&self, op: OpId) -> Option<String>;
@@ -50,11 +51,12 @@ pub(crate) struct Objects {
 }
 
 impl Objects {
-    pub(crate) fn new<M: Model + 'static>(model: M) -> Objects {
+    /// Creates them with room for this number of operations.
+    pub(crate) fn new<M: Model + 'static>(model: M, capacity: usize) -> Objects {
         let mut data = Data::default();
         let states = IndexSet::from_iter([model.init(&mut data)]);
-        let steps = Box::new(ModelSteps { model, data, ops: Vec::new(), states, bytes: 0 });
-        Objects { steps, calls: Vec::new(), keys: FxHashMap::default() }
+        let steps = Box::new(ModelSteps { model, data, ops: Vec::with_capacity(capacity), states, bytes: 0 });
+        Objects { steps, calls: Vec::with_capacity(capacity), keys: FxHashMap::default() }
     }
 
     /// Adds the next operation.
@@ -86,6 +88,11 @@ impl Objects {
     /// Returns the state after an operation, if that is legal.
     pub(super) fn step(&mut self, state: StateId, op: OpId) -> Option<StateId> {
         self.steps.step(state, op)
+    }
+
+    /// Replays an order.
+    pub(super) fn is_legal(&self, order: &[OpId]) -> bool {
+        self.steps.is_legal(order, &self.calls, self.key_count())
     }
 
     /// Returns the memory of the states that steps have led to.
@@ -149,6 +156,15 @@ impl<M: Model> Steps for ModelSteps<M> {
         let (number, is_new) = self.states.insert_full(next);
         self.bytes += if is_new { bytes } else { 0 };
         Some(number as StateId)
+    }
+
+    fn is_legal(&self, order: &[OpId], calls: &[Call], keys: usize) -> bool {
+        let mut states = vec![self.states[0].clone(); keys];
+        order.iter().all(|op| {
+            let Some(step) = &self.ops[*op as usize] else { return true };
+            let state = &mut states[calls[*op as usize].key as usize];
+            self.model.step(state, step).map(|next| *state = next).is_some()
+        })
     }
 
     fn state_bytes(&self) -> usize {

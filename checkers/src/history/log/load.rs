@@ -92,7 +92,9 @@ impl OperationLog {
     fn join(files: Vec<ReadFile>, reading: &LogReading) -> Result<OperationLog, LogError> {
         let mut log = OperationLog::default();
         let mut totals = Totals::default();
-        log.store.ops.reserve_exact(files.iter().map(|file| file.contents.store.ops.len()).sum());
+        if files.len() > 1 {
+            log.store.ops.reserve_exact(files.iter().map(|file| file.contents.store.ops.len()).sum());
+        }
 
         for (number, ReadFile { name, contents, error }) in files.into_iter().enumerate() {
             match error.map(|error| LogError::Row { file: number, name: name.clone(), error }) {

@@ -195,6 +195,10 @@ impl OperationLog {
         }
     }
 
+    pub(crate) fn remove_earlier_writes(&mut self) {
+        self.store.truncate(self.operation_count());
+    }
+
     /// Adds a write that took effect before all operations of the files. Its value is given as JSON.
     pub(crate) fn add_earlier_write(&mut self, key: &str, value: &str) {
         let mut details = Vec::new();

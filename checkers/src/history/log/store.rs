@@ -82,6 +82,12 @@ impl Store {
 
     /// Appends the operations of another file, given the new numbers of its clients.
     pub(super) fn append(&mut self, other: Store, clients: &[u32]) {
+        // A single file is not copied.
+        if self.ops.capacity() == 0 && (0..).zip(clients).all(|(old, new)| old == *new) {
+            *self = other;
+            return;
+        }
+
         let names = self.names.absorb(&other.names);
         let keys = self.keys.absorb(&other.keys);
         let clocks = self.clocks.absorb(&other.clocks);
@@ -96,6 +102,12 @@ impl Store {
             key: renumbered(op.key, &keys),
             ..op
         }));
+    }
+
+    /// Removes the operations from this one on.
+    pub(super) fn truncate(&mut self, count: usize) {
+        self.ops.truncate(count);
+        self.details.truncate(self.ops.last().map_or(0, |last| last.details_end));
     }
 
     fn details(&self, op: OpId) -> &[u8] {

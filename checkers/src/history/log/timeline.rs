@@ -198,18 +198,30 @@ fn sorted(
     skew: i64,
     is_late: &dyn Fn(OpId) -> bool,
 ) -> Vec<Moment> {
-    let mut calls = Vec::new();
-    let mut returns = Vec::new();
-    for op in ops {
-        calls.push((log.op(op).start, if is_late(op) { Moment::LateCall(op) } else { Moment::Call(op) }));
-        returns.push((log.op(op).end.saturating_add(skew), Moment::Return(op)));
-    }
+    let mut calls: Vec<OpId> = ops.collect();
+    let mut returns = calls.clone();
+    let mut faults: Vec<u32> = (0..log.nemesis.len() as u32).collect();
+
+    let call = |op: &OpId| (log.op(*op).start, if is_late(*op) { Moment::LateCall(*op) } else { Moment::Call(*op) });
+    let ret = |op: &OpId| (log.op(*op).end.saturating_add(skew), Moment::Return(*op));
+    let fault = |number: &u32| (log.nemesis[*number as usize].time as i64, Moment::Nemesis(*number));
 
     // Each file is mostly in order, and the stable sort merges such runs in linear time.
-    calls.append(&mut returns);
-    calls.extend((0..).zip(&log.nemesis).map(|(number, event)| (event.time as i64, Moment::Nemesis(number))));
-    calls.sort();
-    calls.into_iter().map(|(_, moment)| moment).collect()
+    calls.sort_by_key(call);
+    returns.sort_by_key(ret);
+    faults.sort_by_key(fault);
+
+    let mut moments = Vec::with_capacity(2 * calls.len() + faults.len());
+    let of_clients = merged(calls.iter().map(call), returns.iter().map(ret));
+    moments.extend(merged(of_clients, faults.iter().map(fault)).map(|(_, moment)| moment));
+    moments
+}
+
+fn merged<T: Ord>(one: impl Iterator<Item = T>, other: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
+    let (mut one, mut other) = (one.peekable(), other.peekable());
+    std::iter::from_fn(move || {
+        one.next_if(|next| other.peek().is_none_or(|rival| next <= rival)).or_else(|| other.next())
+    })
 }
 
 /// Moves the events of operations forward to before the calls that they precede.

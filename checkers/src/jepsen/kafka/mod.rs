@@ -27,7 +27,7 @@ mod unseen;
 
 use self::log::Logs;
 use super::WorkloadResult;
-use crate::gate::{OrderUse, Profile};
+use crate::gate::{Assumptions, OrderUse, Profile};
 use crate::history::Operation;
 
 pub(super) const PROFILE: Profile = Profile::of(&["send", "poll", "txn", "assign", "subscribe"])
@@ -44,13 +44,17 @@ pub(super) enum SendOrder {
     RealTime,
 }
 
-pub(super) fn judge<'h>(operations: &[Operation<'h>], send_order: SendOrder) -> Result<WorkloadResult<'h>, String> {
+pub(super) fn judge<'h>(
+    operations: &[Operation<'h>],
+    assumptions: &Assumptions,
+    send_order: SendOrder,
+) -> Result<WorkloadResult<'h>, String> {
     let logs = Logs::new(operations)?;
     let violation = logs
         .misplaced()
         .or_else(|| order::lost(&logs))
         .or_else(|| order::precommitted(&logs))
-        .or_else(|| order::polls(&logs))
+        .or_else(|| order::polls(&logs, !assumptions.is_jepsen))
         .or_else(|| order::sends(&logs, send_order))
         .or_else(|| unseen::violation(&logs));
     Ok(WorkloadResult { checked: logs.polled(), violation, undecided: unseen::doubt(&logs) })

@@ -54,6 +54,8 @@ struct LastPoll<'a, 'h> {
     place: usize,
     message: &'a Message<'h>,
     operation: Operation<'h>,
+    /// True if the partition was assigned again since.
+    is_reassigned: bool,
 }
 
 /// Returns true if an event of the operation has this field, and it is neither false nor an empty list.
@@ -62,8 +64,9 @@ fn has_field(operation: &Operation<'_>, name: &str) -> bool {
     texts.any(|text| !matches!(text, "false" | "[]"))
 }
 
-/// Finds a polled message that is not the next one after the process's last poll.
-pub(super) fn polls<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>> {
+/// Finds a polled message that is not the next one after the process's last poll. If a consumer `may_rewind`, an
+/// assignment may also take it back to the beginning of a log, as in the workload `log`.
+pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadViolation<'h>> {
     // Offsets may have gaps, so polls are compared by their places in the log.
     let places: FxHashMap<(&str, i64), usize> = logs
         .logs
@@ -81,6 +84,7 @@ pub(super) fn polls<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>> {
         if let Some(kept) = batch.assigned() {
             let seeks = has_field(&operation, "seek-to-beginning?");
             last.retain(|key, _| !seeks && kept.contains(*key));
+            last.values_mut().for_each(|poll| poll.is_reassigned = true);
         }
 
         if operation.outcome() != Outcome::Ok {
@@ -102,13 +106,14 @@ pub(super) fn polls<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>> {
                 let Some(offset) = message.offset else { continue };
                 let key = message.key.as_str();
                 let place = places[&(key, offset)];
-                let Some(LastPoll { place: before, message: other, operation: first }) =
-                    last.insert(key, LastPoll { place, message, operation })
+                let Some(LastPoll { place: before, message: other, operation: first, is_reassigned }) =
+                    last.insert(key, LastPoll { place, message, operation, is_reassigned: false })
                 else {
                     continue;
                 };
                 let (anomaly, how) = match place {
                     _ if place == before + 1 => continue,
+                    0 if is_reassigned && may_rewind => continue,
                     _ if place > before => ("poll-skip", "what lies between them was skipped"),
                     _ => ("nonmonotonic-poll", "the log was not read forward"),
                 };

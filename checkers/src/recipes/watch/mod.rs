@@ -23,7 +23,8 @@ use crate::history::{History, Operation, Outcome};
 use crate::jepsen::unexpected;
 use guarantee::{BrokenGuarantees, WatchedWrite};
 
-pub(super) const PROFILE: Profile = Profile::of(&["write", "watch", "compact"]).using(OrderUse::Durations);
+pub(super) const PROFILE: Profile =
+    Profile::of(&["write", "watch", "compact"]).using(OrderUse::Durations).without_keys();
 
 pub(super) fn check<'h>(history: &History, operations: &[Operation<'h>]) -> Result<RecipeResult, String> {
     let mut writes = Vec::new();

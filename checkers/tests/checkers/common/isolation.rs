@@ -69,9 +69,9 @@ struct Txn {
     has_committed: bool,
     reads: Vec<Read>,
     writes: BTreeMap<usize, Vec<u64>>,
-    /// True if its reads agree with its own earlier reads and writes.
+    /// True if its reads agree with its own earlier reads.
     is_consistent: bool,
-    /// True if it read a value that it wrote only later, or a list with a duplicate element.
+    /// True if it missed its own write, or read a value that it wrote only later or a list with a duplicate element.
     is_impossible: bool,
 }
 
@@ -149,7 +149,7 @@ fn txn(operation: &Operation<'_>, keys: &mut BTreeMap<String, usize>) -> Txn {
         } else if !is_list && !own.is_empty() && found.last() == own.last() {
             continue;
         } else if !own.is_empty() {
-            txn.is_consistent = false;
+            txn.is_impossible = true;
         }
 
         if !is_list && found.last().is_some_and(|last| own.contains(last)) {

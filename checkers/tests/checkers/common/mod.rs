@@ -6,5 +6,6 @@ pub mod contended;
 pub mod fuzz;
 pub mod isolation;
 pub mod linearizable;
+pub mod logs;
 pub mod random;
 pub mod simulated;

@@ -247,7 +247,7 @@ impl Object for Log {
         }
 
         let place = self.places.entry(self.process).or_default();
-        let from = std::mem::replace(place, self.messages.len().min(*place + rng.random_range(0..3)));
+        let from = std::mem::replace(place, self.messages.len().min(*place + rng.random_range(1..3)));
         Some(json!([["poll", { "p": self.messages[from..*place] }]]).into())
     }
 

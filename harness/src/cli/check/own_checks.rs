@@ -25,16 +25,19 @@ pub(super) fn check(folder: &Path, args: &CheckArgs) -> Result<CheckedHistory, F
     let history = history_file::read(&run.history()).map_err(unreadable)?;
 
     let workload = results.spec.workload_over(results.spec.system.system()?.client_binding())?;
-    let checks = check_all(workload.checks, &history);
+    let checks = workload.checks.into_iter().map(|check| check.repeating(&results.judgements));
+    let mut checks = check_all(checks.collect(), &history);
     let calls = history.events.iter().filter(|event| event.kind == Kind::Invoke && event.process != Process::Nemesis);
 
-    // Crashes, logs and the agreement of replicas are not in the history.
-    let others = results.judgements.iter().filter(|record| checks.iter().all(|check| check.checker != record.checker));
-    let others: Vec<String> = others.map(|record| format!("{} ({})", record.checker, record.verdict.name())).collect();
-    let note =
-        format!("these checks of the run need more than its history, and were not repeated: {}", others.join(", "));
+    // Crashes, logs, and the moment at which the last phase began are not in the history.
+    let mut recorded = results.judgements;
+    recorded.retain(|record| checks.iter().all(|check| check.checker != record.checker));
+    let names: Vec<&str> = recorded.iter().map(|record| record.checker.as_str()).collect();
+    let note = (!names.is_empty())
+        .then(|| format!("these need more than the history, and are as the run recorded them: {}", names.join(", ")));
 
-    let checked = CheckedHistory::of_run(name, calls.count(), checks, Some(note).filter(|_| !others.is_empty()));
+    checks.extend(recorded);
+    let checked = CheckedHistory::of_run(name, calls.count(), checks, note);
     if let Some(folder) = &args.draw {
         let drawings = Drawings::new(folder, "history.csv")?;
         drawings.plots(&history)?;

@@ -1,0 +1,154 @@
+//! Logs of real services: mappings, several files, and counterexamples in their words.
+
+use grudge_checkers::history::{Format, csv};
+use grudge_checkers::log_check::{self, JudgedLog};
+use grudge_checkers::verdict::Verdict;
+use serde_json::{Value, json};
+
+use crate::common::logs::{judge, read, request};
+
+const HEADER: &str = "process,type,f,value,start,end\n";
+
+fn said(judged: &JudgedLog) -> String {
+    let judgement = &judged.judged.judgement;
+    format!(
+        "{}: {}\n{}",
+        judgement.verdict.name(),
+        judgement.verdict.reason().unwrap_or(""),
+        judgement.notes.join("\n")
+    )
+}
+
+/// Returns the verdict with its reason and notes, or the refusal.
+fn mapped(texts: &[&str], mapping: Value, skew: u64) -> String {
+    let log = read(texts, mapping).map_err(|error| error.to_string());
+    let judged = log.and_then(|log| log_check::judge(log, &request(None, skew)).map_err(|error| error.to_string()));
+    judged.map_or_else(|problem| format!("refused: {problem}"), |judged| said(&judged))
+}
+
+#[track_caller]
+fn assert_says(said: &str, verdict: &str, part: &str) {
+    assert!(said.starts_with(verdict) && said.contains(part), "{said}");
+}
+
+fn of_rows(rows: &str, model: Option<&str>, skew: u64) -> String {
+    said(&judge(&[&format!("{HEADER}{rows}")], &request(model, skew)))
+}
+
+#[test]
+fn a_counterexample_names_clients_and_lines() {
+    let files = [format!("{HEADER}ann,ok,write,1,0,10\n"), format!("{HEADER}\nbob,ok,read,,40,50\n")];
+    let said = said(&judge(&[&files[0], &files[1]], &request(None, 0)));
+    assert_says(&said, "invalid", "bob read null (line 3 of 2.log), although ann wrote 1 (line 2 of 1.log)");
+    assert_says(&said, "invalid", "could differ by 30ns");
+}
+
+#[test]
+fn clients_of_two_files_are_the_same_only_on_request() {
+    let files = [format!("{HEADER}7,ok,write,1,0,10\n"), format!("{HEADER}7,ok,read,,20,30\n")];
+    let with = |shared: bool| mapped(&[&files[0], &files[1]], json!({ "shared-clients": shared }), 50);
+    assert_says(&with(false), "valid", "");
+    assert_says(&with(true), "invalid", "no difference of the clocks");
+}
+
+#[test]
+fn keys_that_are_each_valid_may_contradict_each_other() {
+    let file = "process,type,f,key,value,start,end\na,ok,write,x,1,0,1\na,ok,read,y,,2,3\nb,ok,write,y,1,0,1\nb,ok,read,x,,2,3\n";
+    assert_says(&said(&judge(&[file], &request(None, 50))), "invalid", "no difference of the clocks");
+}
+
+#[test]
+fn a_cause_orders_through_rows_that_are_left_out() {
+    let file = r#"{"id":"w","type":"ok","f":"write","value":1,"start":10,"end":20}
+                  {"id":"m","f":"message","parent":{"id":"w"}}
+                  {"type":"ok","f":"read","start":15,"end":25,"parent":{"id":"m"}}"#;
+    let mapping = json!({ "columns": { "after": "parent.id" }, "operations": { "message": "ignore" } });
+    assert_says(&mapped(&[file], mapping, 0), "invalid", "line 1 came before line 3, as its cause");
+}
+
+#[test]
+fn a_cause_against_the_clocks_is_unknown() {
+    let file = "id,after,type,f,value,start,end\n1,,ok,write,1,30,40\n2,1,ok,read,1,10,20\n";
+    assert_says(&mapped(&[file], json!({}), 0), "unknown", "--clock-skew");
+    assert_says(&mapped(&[file], json!({}), 10), "valid", "");
+}
+
+#[test]
+fn statuses_and_durations_are_mapped() {
+    let file = "at,took_ms,verb,code,sent,got\n\
+                2026-01-01T10:00:00Z,1.5,PUT,204,[a,\n2026-01-01T10:00:01Z,2,PUT,503,b,\n\
+                2026-01-01T10:00:02Z,2,DELETE,404,,not found\n";
+    let columns = json!({ "start": "at", "duration": "took_ms", "f": "verb", "type": "code", "argument": "sent", "result": "got" });
+    let outcomes = json!({ "2xx": "ok", "404": "absent", "*": "info" });
+    let mapping = json!({ "values": "text", "columns": columns, "operations": { "PUT": "write", "DELETE": "delete" }, "outcomes": outcomes });
+    assert_says(&mapped(&[file], mapping, 0), "invalid", "a client read null (line 4), although a client wrote \"[a\"");
+}
+
+#[test]
+fn what_has_no_effect_is_refused_or_named() {
+    let file = "type,f,value,start,end,colour\nok,write,4,1,2,red\nok,read,4,3,4,red\n";
+    assert_says(&mapped(&[file], json!({ "columns": { "key": "color" } }), 0), "refused", "no column `color`");
+
+    let named = mapped(&[file], json!({ "operations": { "GET": "read" } }), 0);
+    assert_says(&named, "valid", "no row has: GET\nfields that were not used: colour");
+}
+
+#[test]
+fn a_fraction_in_a_later_row_makes_all_times_seconds() {
+    assert_says(&of_rows("0,ok,write,1,5,6\n1,ok,read,,6.5,7\n", None, 0), "invalid", "differ by 500ms");
+}
+
+#[test]
+fn times_in_doubt_are_refused() {
+    let refusal = |rows: &str, skew| mapped(&[&format!("{HEADER}{rows}")], json!({}), skew);
+    assert_says(&refusal("0,ok,write,1,23:59:58,23:59:59\n1,ok,read,1,00:00:01,00:00:02\n", 0), "refused", "midnight");
+    assert_says(&refusal("0,ok,read,,1772359200000,1772359200004\n", 50), "refused", "--time-unit");
+}
+
+#[test]
+fn a_damaged_log_is_unknown() {
+    assert_says(&of_rows("0,ok,read,1,5,6\n1,ok,wri", None, 0), "unknown", "line 3");
+}
+
+#[test]
+fn another_checker_is_unknown_only_between_its_two_orders() {
+    let rows = |client: &str| {
+        format!("a,ok,add,1,0,10\n{client},ok,read,[],20,30\nc,ok,add,2,0,1\nc,ok,read,\"[1,2]\",90,91\n")
+    };
+    assert_says(&of_rows(&rows("b"), Some("set"), 5), "invalid", "stale");
+    assert_says(&of_rows(&rows("a"), Some("set"), 50), "invalid", "stale");
+    assert_says(&of_rows(&rows("b"), Some("set"), 50), "unknown", "the times do not prove");
+}
+
+#[test]
+fn spans_are_read_with_their_attributes() {
+    let span = |name: &str, value: u64, start: u64| {
+        let attributes = [json!({ "key": "db.value", "value": { "intValue": value.to_string() } })];
+        json!({ "name": name, "startTimeUnixNano": start.to_string(), "endTimeUnixNano": (start + 1).to_string(), "attributes": attributes })
+    };
+    let file = json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": [span("write", 1, 1), span("read", 2, 5)] }] }] });
+    assert_says(
+        &mapped(&[&file.to_string()], json!({ "columns": { "value": "db.value" } }), 0),
+        "invalid",
+        "read 2 (span 2)",
+    );
+}
+
+#[test]
+fn a_converted_log_keeps_operations_that_touch_concurrent() {
+    let file = format!("{HEADER}0,ok,write,1,0,5\n0,ok,read,1,5,9\n1,ok,read,,0,5\n1,ok,read,,5,9\n");
+    let mut converted = Vec::new();
+    read(&[&file], json!({})).expect("it is a log").convert(&mut converted, Format::Csv).expect("it is written");
+
+    assert_eq!(csv::read(&converted[..]).0.events.len(), 8);
+    let again = judge(&[std::str::from_utf8(&converted).expect("it is text")], &request(None, 0));
+    assert_eq!(again.judged.judgement.verdict, Verdict::Valid);
+}
+
+#[test]
+fn the_graph_has_the_edges_and_the_order_that_was_found() {
+    let file = format!("{HEADER}a,ok,read,1,0,1\na,ok,read,1,2,3\nb,ok,write,1,4,5\n");
+    let graph = judge(&[&file], &request(None, 10)).graph_json();
+    assert_eq!(graph["edges"], json!([{ "from": 0, "to": 1, "relation": "real time" }]));
+    assert_eq!(graph["orders"], json!([[2, 0, 1]]));
+}
