@@ -1,5 +1,6 @@
 //! What a user knows about a system, and its history does not say.
 
+use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use crate::model::{FailedCas, NullReads, Parameters, RegisterRules};
@@ -24,6 +25,8 @@ pub struct Assumptions {
     pub has_one_version_counter: bool,
     /// True if Jepsen wrote the history. Its registers then hold 0 at first, and a read of `nil` has no result.
     pub is_jepsen: bool,
+    /// The first value of each key, where it is known. Reads of it are taken for reads of [`Assumptions::initial`].
+    pub(crate) first_values: FxHashMap<String, Value>,
 }
 
 /// An assumption that only some checkers use.

@@ -6,14 +6,13 @@ use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::{Assumptions, Criterion, Profile};
-use crate::checker::Checker;
 use crate::history::{Event, Kind, Process, ReadError, Tape};
 
 /// The rewriting for one checker.
 pub(crate) struct Canonical<'a> {
     tape: &'a dyn Tape,
     profile: Profile,
-    has_transactions: bool,
+    assumptions: &'a Assumptions,
     /// The initial value of the registers of transactions, unless it is `null`.
     initial: Option<&'a Value>,
     /// Set once a transaction has written that value, which makes its readers ambiguous.
@@ -30,10 +29,9 @@ pub(crate) struct Rewriter<'c, 'a> {
 
 impl<'a> Canonical<'a> {
     pub(crate) fn new(tape: &'a dyn Tape, criterion: &Criterion, assumptions: &'a Assumptions) -> Canonical<'a> {
-        let has_transactions = matches!(criterion, Criterion::Checker(Checker::Transactions(_)));
-        let initial = assumptions.initial.as_ref().filter(|initial| has_transactions && !initial.is_null());
         let profile = criterion.profile();
-        Canonical { tape, profile, has_transactions, initial, has_written_initial: Cell::new(false) }
+        let initial = assumptions.initial.as_ref().filter(|initial| profile.has_steps && !initial.is_null());
+        Canonical { tape, profile, assumptions, initial, has_written_initial: Cell::new(false) }
     }
 
     pub(crate) fn rewriter(&self) -> Rewriter<'_, 'a> {
@@ -46,30 +44,44 @@ impl<'a> Canonical<'a> {
         Some(format!("a transaction writes the initial value {initial}, so its readers cannot be told apart"))
     }
 
-    fn is_misnamed(&self, event: &Event) -> bool {
+    fn may_differ(&self, event: &Event) -> bool {
         let is_alias = self.profile.has_registers && matches!(event.f.as_str(), "get" | "put" | "delete");
         let has_capitals = || !self.profile.operations.is_empty() && event.f.bytes().any(|it| it.is_ascii_uppercase());
-        (is_alias || has_capitals()) && event.process != Process::Nemesis
+        (is_alias || has_capitals() || !self.assumptions.first_values.is_empty()) && event.process != Process::Nemesis
     }
 
     /// Gives an operation the name by which the checker knows it.
     pub(crate) fn rename(&self, event: &mut Event) {
-        if !self.is_misnamed(event) {
+        if !self.may_differ(event) {
             return;
         }
 
         event.f.make_ascii_lowercase();
-        let name = match event.f.as_str() {
-            _ if !self.profile.has_registers => return,
-            "get" => "read",
-            "put" => "write",
+        if self.profile.has_registers {
+            self.rewrite_access(event);
+        }
+    }
+
+    fn rewrite_access(&self, event: &mut Event) {
+        match event.f.as_str() {
+            "get" => "read".clone_into(&mut event.f),
+            "put" => "write".clone_into(&mut event.f),
             "delete" => {
+                "write".clone_into(&mut event.f);
                 event.value = Value::Null;
-                "write"
             }
-            _ => return,
+            _ => {}
+        }
+
+        let Some(first) = self.assumptions.first_values.get(event.key.as_deref().unwrap_or_default()) else { return };
+        let found = match (event.f.as_str(), event.kind) {
+            ("read", Kind::Ok) => Some(&mut event.value),
+            ("cas", _) => event.value.get_mut(0),
+            _ => None,
         };
-        name.clone_into(&mut event.f);
+        if let Some(found) = found.filter(|found| *found == first) {
+            *found = self.assumptions.initial.clone().unwrap_or_default();
+        }
     }
 
     /// Gives the objects of each key names of their own, and lets `null` stand for the initial value.
@@ -99,10 +111,10 @@ impl Rewriter<'_, '_> {
     /// Returns the next event in its canonical form.
     pub(crate) fn apply<'e>(&'e mut self, event: &'e Event) -> &'e Event {
         let canonical = self.canonical;
-        if canonical.has_transactions {
+        if canonical.profile.has_steps {
             return self.transaction(event);
         }
-        if !canonical.is_misnamed(event) {
+        if !canonical.may_differ(event) {
             return event;
         }
 

@@ -38,6 +38,10 @@ pub(crate) struct Census {
     has_versions: bool,
     /// True if a read or a compare-and-set has found 0.
     has_found_zero: bool,
+    /// True if a step of a transaction has read something.
+    has_reading_step: bool,
+    /// The steps `read` of Knossos' transactions whose result was not recorded.
+    unrecorded_steps: usize,
     times: TimeWatch,
 }
 
@@ -65,8 +69,20 @@ impl Census {
             Kind::Ok => {
                 count.succeeded += 1;
                 count.empty += usize::from(event.value.is_null());
+                self.count_steps(event);
                 self.has_versions |= event.version.is_some();
                 self.has_found_zero |= event.value == 0 && event.f == "read" || event.value[0] == 0 && event.f == "cas";
+            }
+        }
+    }
+
+    fn count_steps(&mut self, event: &Event) {
+        for step in event.value.as_array().into_iter().flatten() {
+            match step[0].as_str() {
+                Some("read") if step[2].is_null() => self.unrecorded_steps += 1,
+                Some("r" | "read") => self.has_reading_step = true,
+                Some(_) => {}
+                None => return,
             }
         }
     }
@@ -142,6 +158,8 @@ impl Census {
             "the history has no operations".to_owned()
         } else if refusals == 0 && checked.clone().all(|count| count.succeeded == 0) {
             "no operation succeeded".to_owned()
+        } else if profile.has_steps && !self.has_reading_step && self.unrecorded_steps == 0 && !self.has_versions {
+            "no transaction has read anything".to_owned()
         } else if profile.observers.is_empty() || observations > ignored || checks_versions {
             let has_updates = checked.map(|count| count.succeeded).sum::<usize>() > observations;
             (has_updates && self.lacks_values(profile)).then(|| "no operation has a value".to_owned())?
@@ -170,6 +188,15 @@ impl Census {
         if ignored > 0 {
             notes
                 .push(format!("left out: {ignored} `read` that returned null; `--null-reads empty` checks those, too"));
+        }
+
+        if profile.has_steps && self.unrecorded_steps > 0 {
+            notes.push(format!("left out: {} `read` without a result", self.unrecorded_steps));
+        }
+
+        let has_failed_cas = self.counts.iter().any(|count| count.name == "cas" && count.failed > 0);
+        if assumptions.failed_cas == FailedCas::FoundAnother && profile.has_registers && !has_failed_cas {
+            notes.push("no `cas` has failed, so `--failed-cas` had no effect".to_owned());
         }
 
         let has_default_initial = profile.has_registers && assumptions.initial.is_none();

@@ -10,6 +10,7 @@ mod assumptions;
 mod canonical;
 mod census;
 mod profile;
+mod shortcut;
 mod time_jump;
 mod versions;
 
@@ -73,6 +74,9 @@ pub enum Refusal {
     /// No checker was named, and the history is damaged before one could be inferred.
     #[error(transparent)]
     Unreadable(ReadError),
+    /// The same for a log.
+    #[error("{0}")]
+    DamagedLog(String),
     /// No checker was named, and none fits the operations with these names.
     #[error("cannot infer a model from the operations ({})", if .0.is_empty() { "there are none".to_owned() } else { .0.join(", ") })]
     NoModel(Vec<String>),
@@ -183,7 +187,8 @@ pub(crate) struct Pass {
 impl Pass {
     /// Runs a checker on a whole history.
     pub(crate) fn whole(criterion: Criterion, tape: &dyn Tape, assumptions: &Assumptions, limits: &Limits) -> Pass {
-        let pass = Pass::run(criterion, tape, assumptions, limits, &mut |_| true);
+        let by_shortcut = shortcut::by_linearizability(&criterion, tape, assumptions, limits);
+        let pass = by_shortcut.or_else(|| Pass::run(criterion, tape, assumptions, limits, &mut |_| true));
         pass.expect("nothing ends this pass early")
     }
 

@@ -23,6 +23,8 @@ pub(crate) struct Profile {
     pub(crate) uses_keys: bool,
     /// True if a counterexample has all operations on whose order it rests.
     pub(crate) shows_all: bool,
+    /// True if the values are the steps of transactions.
+    pub(crate) has_steps: bool,
     /// True if the objects are registers, whose operations also have the names of a key-value store.
     pub(crate) has_registers: bool,
 }
@@ -81,6 +83,7 @@ impl Profile {
             needs_values: true,
             uses_keys: true,
             shows_all: false,
+            has_steps: false,
             has_registers: false,
         }
     }
@@ -142,9 +145,10 @@ impl Checker {
                 let profile = Profile::of(&["acquire", "prove", "work", "release"]).observed_by(&["acquire"]);
                 profile.using(OrderUse::Both).without_values().showing_all()
             }
-            Checker::Session => {
-                Profile { others: Others::AllHarmless, ..Profile::of(&["read", "write"]).using(OrderUse::Clients) }
-            }
+            Checker::Session => Profile {
+                others: Others::AllHarmless,
+                ..Profile::of(&["read", "write"]).using(OrderUse::Clients).showing_all()
+            },
             Checker::Pairs => Profile::of(&["write", "read"]).observed_by(&["read"]).using(OrderUse::Nothing),
             Checker::Counter => Profile::OF_COUNTERS,
             Checker::Ids => Profile::of(&["generate"]).using(OrderUse::Nothing),
@@ -198,5 +202,5 @@ fn of_transactions(promise: Promise) -> Profile {
     };
 
     let assumptions: &[Assumption] = if promise.kind == Kind::RwRegister { &[Assumption::Initial] } else { &[] };
-    Profile::of(&[]).using(order).assuming(assumptions).showing_all()
+    Profile { has_steps: true, ..Profile::of(&[]).using(order).assuming(assumptions).showing_all() }
 }

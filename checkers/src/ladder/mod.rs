@@ -169,7 +169,7 @@ impl Ladder {
     }
 
     /// Gives all levels the same verdict.
-    fn uniform(verdict: &Verdict) -> Ladder {
+    pub(crate) fn uniform(verdict: &Verdict) -> Ladder {
         let rung = |level| Rung { level, verdict: verdict.clone() };
         Ladder { rungs: Level::ALL.into_iter().map(rung).collect() }
     }

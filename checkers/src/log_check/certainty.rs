@@ -1,24 +1,35 @@
 //! Tells whether a violation that one possible order of the events shows would show in all of them.
 
 use crate::gate::{OrderUse, Profile};
-use crate::graph::{HappenedBefore, OpId};
+use crate::graph::{HappenedBefore, NEVER, OpId};
+use crate::history::log::{OperationLog, Timeline};
 use crate::verdict::Verdict;
 
-/// Returns true if the order is certain wherever the counterexample may depend on it.
-pub(super) fn holds(order: &HappenedBefore, shown: &[OpId], profile: &Profile) -> bool {
+/// Returns true if all that a timeline claims is known, wherever its counterexample may depend on that.
+pub(super) fn holds(
+    log: &OperationLog,
+    order: &HappenedBefore,
+    timeline: &Timeline<'_>,
+    shown: &[OpId],
+    profile: &Profile,
+) -> bool {
     if profile.order == OrderUse::Durations && order.skew > 0 && !order.has_one_clock(shown.iter().copied()) {
         return false;
     }
 
-    // Operations that touch, and those that edges move, may have been put into an order that nothing shows.
-    let is_moved = |op: OpId| !order.sources(op).is_empty();
+    let mut calls = vec![usize::MAX; order.ops().len()];
+    let mut returns = calls.clone();
+    for (position, op) in
+        (0..timeline.len()).filter_map(|position| Some((position, timeline.op_at(position)? as usize)))
+    {
+        calls[op] = calls[op].min(position);
+        returns[op] = position;
+    }
+
     let is_certain = |first: OpId, second: OpId| {
-        let (end, start) = (order.interval(first).end, order.interval(second).start);
-        let may_be_ordered = end < start || is_moved(second) && end <= start.saturating_add(order.skew);
-        first == second
-            || !may_be_ordered
-            || order.relation(first, second).is_some()
-            || order.relation(second, first).is_some()
+        let is_claimed = returns[first as usize] < calls[second as usize] && order.interval(first).end != NEVER;
+        let matters = profile.order != OrderUse::Clients || log.op(first).client == log.op(second).client;
+        !is_claimed || !matters || order.relation(first, second).is_some()
     };
 
     let is_settled = |op: OpId| shown.iter().all(|own| is_certain(*own, op) && is_certain(op, *own));
@@ -31,5 +42,5 @@ pub(super) fn doubt(verdict: &Verdict, has_whole_clients: bool) -> String {
         true => "it rests on an order that the times do not prove",
         false => "a client has several calls pending at once, and this model needs one at a time",
     };
-    format!("the times as they are written show a violation, but {cause}: {}", verdict.reason().unwrap_or_default())
+    format!("one possible order of the calls shows a violation, but {cause}: {}", verdict.reason().unwrap_or_default())
 }

@@ -1,18 +1,24 @@
 //! Registers that had values before the history began.
 //!
-//! Each value that a register may have held gets a write before all operations. These writes are concurrent, so that
-//! any one of the values may be the one that was left.
+//! For linearizability, each value that a register may have held gets a write before all operations. These writes are
+//! concurrent, so that any one of the values may be the one that was left.
+//!
+//! The weaker levels ignore real time, and could put such a write anywhere. For them, a value that was read and never
+//! written is taken for the initial one, and a violation stands only on keys that have such a value.
 
 use rustc_hash::{FxHashMap, FxHashSet};
+use serde_json::Value;
 
-use crate::gate::{Assumptions, Canonical, Criterion};
+use crate::gate::{Assumptions, Canonical, Criterion, OrderUse};
 use crate::history::log::OperationLog;
 use crate::history::{Event, History, Kind, Operation};
 use crate::model::{CasRegister, Data, Datum, Meaning, Model};
+use crate::verdict::Verdict;
 
 /// What the operations on one key show about its first value.
 #[derive(Default)]
 struct KeyValues {
+    operations: usize,
     written: FxHashSet<Datum>,
     /// The values that were found, each with the earliest start of an operation that found it.
     found: FxHashMap<Datum, i64>,
@@ -22,20 +28,65 @@ struct KeyValues {
     overwritten: Option<i64>,
 }
 
+/// What the weaker levels call the first value of any key.
+const INITIAL: &str = "what the key held at first";
+
+/// Sets the initial values that the log proves. Returns false if no read could contradict any initial values.
+pub(super) fn assume(log: &OperationLog, criterion: &Criterion, assumptions: &mut Assumptions) -> bool {
+    assumptions.initial = Some(Value::Null);
+    let mut data = Data::default();
+    let keys = collect(log, criterion, assumptions, &mut data);
+    let can_be_wrong = keys.values().any(|values| values.operations > 1 && !values.proven.is_empty());
+
+    if criterion.profile().order != OrderUse::RealTime {
+        assumptions.initial = Some(INITIAL.into());
+        for (key, KeyValues { written, found, proven, .. }) in keys {
+            let first = proven.difference(&written).min_by_key(|value| (found[value], **value));
+            let first = first.and_then(|value| serde_json::from_str(&data.text(*value)).ok());
+            assumptions.first_values.extend(first.map(|first| (key, first)));
+        }
+    }
+    can_be_wrong
+}
+
+/// Returns the reason why a verdict does not stand with unknown initial values.
+pub(super) fn doubt(
+    verdict: &Verdict,
+    criterion: &Criterion,
+    assumptions: &Assumptions,
+    can_be_wrong: bool,
+) -> Option<String> {
+    let is_known = |event: &Event| assumptions.first_values.contains_key(event.key.as_deref().unwrap_or_default());
+    match verdict {
+        Verdict::Valid if !can_be_wrong => {
+            Some("each read may have found the initial value of its key, so there was nothing to check".to_owned())
+        }
+        Verdict::Invalid { witness }
+            if criterion.profile().order != OrderUse::RealTime && !witness.events.iter().all(is_known) =>
+        {
+            Some(format!(
+                "this is a violation unless a value that was read was also there at first: {}",
+                witness.reason
+            ))
+        }
+        _ => None,
+    }
+}
+
 /// Gives a log the writes that it needs with this skew, if its initial values are unknown.
 pub(super) fn set_writes(log: &mut OperationLog, criterion: &Criterion, assumptions: &Assumptions, skew: i64) {
-    if !assumptions.has_unknown_initial {
+    if !assumptions.has_unknown_initial || criterion.profile().order != OrderUse::RealTime {
         return;
     }
     log.remove_earlier_writes();
 
     let mut data = Data::default();
-    let null = data.intern(&serde_json::Value::Null);
+    let null = data.intern(&Value::Null);
 
     let mut keys: Vec<(String, KeyValues)> = collect(log, criterion, assumptions, &mut data).into_iter().collect();
     keys.sort_by(|(one, _), (other, _)| one.cmp(other));
 
-    for (key, KeyValues { written, found, proven, overwritten }) in keys {
+    for (key, KeyValues { written, found, proven, overwritten, .. }) in keys {
         // A value that nobody wrote can only be the first. Otherwise it is any that was found before it was overwritten.
         let mut values: Vec<Datum> = proven.difference(&written).copied().collect();
         if values.is_empty() {
@@ -76,6 +127,7 @@ fn collect(
 
         let has_succeeded = completion.kind == Kind::Ok;
         let values = keys.entry(operation.key().unwrap_or_default().to_owned()).or_default();
+        values.operations += 1;
         if let Some(value) = model.produces(&step) {
             values.written.insert(value);
             values.overwritten = values.overwritten.into_iter().chain(has_succeeded.then_some(log.op(op).end)).min();

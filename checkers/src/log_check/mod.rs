@@ -75,9 +75,7 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
 
     let mut assumptions = request.request.assumptions.clone();
     assumptions.is_jepsen |= log.is_jepsen();
-    if assumptions.has_unknown_initial {
-        assumptions.initial = Some(serde_json::Value::Null);
-    }
+    let can_be_wrong = assumptions.has_unknown_initial.then(|| initial::assume(&log, &criterion, &mut assumptions));
     initial::set_writes(&mut log, &criterion, &assumptions, skew);
 
     let bounds = Bounds::from_now(&request.request.limits);
@@ -85,6 +83,11 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     let mut outcome = trial.run(skew, bounds);
     if outcome.lacks_values && !log.unused_columns().is_empty() {
         return Err(Refusal::NoValues(log.unused_columns().to_vec()));
+    }
+
+    let verdict = &outcome.judgement.verdict;
+    if let Some(reason) = can_be_wrong.and_then(|can| initial::doubt(verdict, &criterion, &assumptions, can)) {
+        outcome = trial.undecided(reason);
     }
 
     let is_invalid = matches!(outcome.judgement.verdict, Verdict::Invalid { .. });
@@ -99,10 +102,12 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
 
     let judgement = &mut outcome.judgement;
     judgement.operations = judgement.operations.min(log.operation_count());
-    judgement
-        .notes
-        .extend(explanation.iter().filter(|it| request.finds_skew || it.is_telling(skew)).map(ToString::to_string));
-    judgement.notes.extend(notes(&log, request));
+    let told = explanation.filter(|explanation| request.finds_skew || explanation.is_telling(skew));
+    judgement.notes.extend(told.map(|explanation| explanation.to_string()));
+    judgement.notes.extend(notes(&log, told.is_some() || uses_clocks && skew > 0));
+    if !uses_clocks && (skew > 0 || request.finds_skew) {
+        judgement.notes.push(format!("`{}` does not compare the times of different clients", criterion.name()));
+    }
 
     Ok(JudgedLog {
         judged: Judged { criterion, judgement: outcome.judgement, time_jump: None },
@@ -139,7 +144,9 @@ fn guess(log: &OperationLog, prefers_registers: bool) -> Result<Checker, Refusal
     }
 
     let names = guess.names();
-    match guess.checker().ok_or_else(|| Refusal::NoModel(names.clone()))? {
+    let refusal =
+        || log.damage().map_or_else(|| Refusal::NoModel(names.clone()), |it| Refusal::DamagedLog(it.to_string()));
+    match guess.checker().ok_or_else(refusal)? {
         Checker::Linearizable(Named::Kv) if prefers_registers && !names.iter().any(|name| name == "append") => {
             Ok(Checker::Linearizable(Named::Register))
         }
@@ -148,12 +155,12 @@ fn guess(log: &OperationLog, prefers_registers: bool) -> Result<Checker, Refusal
 }
 
 /// Names what has had no effect, and what was assumed.
-fn notes(log: &OperationLog, request: &LogRequest) -> Vec<String> {
+fn notes(log: &OperationLog, has_skew: bool) -> Vec<String> {
     let mut notes = log.notes().to_vec();
     if !log.unused_columns().is_empty() {
         notes.push(format!("fields that were not used: {}", log.unused_columns().join(", ")));
     }
-    if let Some(unit) = log.assumed_unit().filter(|_| !request.clock_skew.is_zero() || request.finds_skew) {
+    if let Some(unit) = log.assumed_unit().filter(|_| has_skew) {
         notes.push(format!("the times were taken for {unit}; `--time-unit` names another unit"));
     }
     notes

@@ -58,7 +58,7 @@ impl Trial<'_> {
     pub(super) fn run(&self, skew: i64, bounds: Bounds) -> Outcome {
         let log = self.log;
         if let Some(damage) = log.damage() {
-            let reason = "its rows have no order, so any of the missing ones might explain a violation";
+            let reason = "a log is not checked in part, since any missing row might explain a violation";
             return self.undecided(format!("the history is malformed ({damage}); {reason}"));
         }
 
@@ -80,7 +80,12 @@ impl Trial<'_> {
         let has_intervals = !order.has_edges() && (order.skew == 0 || !order.has_shared_clocks());
         match self.criterion.profile().order {
             OrderUse::RealTime if has_intervals => self.on_loose(&order, bounds),
-            OrderUse::Nothing | OrderUse::Clients => self.on_timeline(&self.tight(&order), bounds),
+            OrderUse::Nothing => self.on_timeline(&self.tight(&order), bounds),
+            OrderUse::Clients if order.skew == 0 && !log.has_causes() => self.on_timeline(&self.tight(&order), bounds),
+            OrderUse::Clients => {
+                let tight = self.tight(&order);
+                self.if_certain(self.on_timeline(&tight, bounds), &tight, &order)
+            }
             _ => self.on_partial_order(&order, bounds),
         }
     }
@@ -100,7 +105,6 @@ impl Trial<'_> {
         let tight = self.tight(order);
         let is_faithful = ignores_clients || !tight.splits_clients();
         let upper = self.on_timeline(&tight, bounds.share(share));
-        drop(tight);
 
         let is_exact = order.skew == 0 && !order.has_edges() && is_faithful;
         if is_exact || upper.is_valid() && (is_faithful || prepared.is_none()) {
@@ -114,9 +118,20 @@ impl Trial<'_> {
 
         match prepared {
             Some(mut prepared) => self.conclude(prepared.search.thorough(bounds), &prepared, order, bounds),
-            None if !upper.is_invalid() => upper,
-            None if is_faithful && certainty::holds(order, &upper.evidence.shown, &self.criterion.profile()) => upper,
-            None => self.undecided(certainty::doubt(&upper.judgement.verdict, is_faithful)),
+            None if upper.is_invalid() && !is_faithful => {
+                self.undecided(certainty::doubt(&upper.judgement.verdict, false))
+            }
+            None => self.if_certain(upper, &tight, order),
+        }
+    }
+
+    /// Withdraws a violation that rests on an order which its timeline has made up.
+    fn if_certain(&self, outcome: Outcome, timeline: &Timeline<'_>, order: &HappenedBefore) -> Outcome {
+        let is_certain =
+            || certainty::holds(self.log, order, timeline, &outcome.evidence.shown, &self.criterion.profile());
+        match outcome.is_invalid() && !is_certain() {
+            true => self.undecided(certainty::doubt(&outcome.judgement.verdict, true)),
+            false => outcome,
         }
     }
 
@@ -149,7 +164,7 @@ impl Trial<'_> {
         Some(checker.verify(&self.assumptions.parameters(), tape, judgement))
     }
 
-    fn undecided(&self, reason: String) -> Outcome {
+    pub(super) fn undecided(&self, reason: String) -> Outcome {
         Outcome {
             judgement: unknown(reason, self.log),
             evidence: Evidence::default(),

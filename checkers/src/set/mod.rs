@@ -26,10 +26,12 @@ mod eventual;
 mod latency;
 mod report;
 
+use rustc_hash::FxHashSet;
+
 use crate::diagnosis::Diagnosis;
-use crate::history::History;
+use crate::history::{History, Operation, Outcome};
 use crate::paired::PairedHistory;
-use crate::verdict::Verdict;
+use crate::verdict::{Verdict, Witness};
 use report::SetAnalysis;
 
 pub(crate) use eventual::check_convergence;
@@ -89,13 +91,28 @@ pub(crate) fn diagnose_with_times(history: &PairedHistory<'_>, local: LocalReads
 /// Checks a set as Jepsen's *set-full* does by default: stale elements are counted, and are no violation.
 pub(crate) fn diagnose_allowing_stale(history: &PairedHistory<'_>) -> Diagnosis {
     // Lost elements and phantoms are reported before stale ones.
-    match report::of(history, LocalReads::MayBeStale) {
-        Ok(SetAnalysis { report, anomaly: Some(report::STALE), latencies, .. }) => {
-            let count = format!("stale elements: {}; the model `set` forbids them", report.counts.stale);
-            Diagnosis::valid().with_notes([vec![count], latencies.lines()].concat())
-        }
-        _ => diagnose_with_times(history, LocalReads::MayBeStale),
+    let (counts, latencies) = match report::of(history, LocalReads::MayBeStale) {
+        Ok(SetAnalysis { report, anomaly: None | Some(report::STALE), latencies, .. }) => (report.counts, latencies),
+        _ => return diagnose_with_times(history, LocalReads::MayBeStale),
+    };
+
+    if let Some(witness) = history.operations().iter().find_map(duplicate) {
+        return Diagnosis::invalid(Some("duplicate"), witness);
     }
+    if counts.ok + counts.stale == 0 {
+        return Diagnosis::unknown("no read has shown an element, so there was nothing to check");
+    }
+
+    let stale = (counts.stale > 0).then(|| format!("stale elements: {}; the model `set` forbids them", counts.stale));
+    Diagnosis::valid().with_notes(stale.into_iter().chain(latencies.lines()).collect())
+}
+
+/// Finds an element that a read shows twice.
+fn duplicate(read: &Operation<'_>) -> Option<Witness> {
+    let completion = read.completion.filter(|_| !is_addition(read.f()) && read.outcome() == Outcome::Ok)?;
+    let mut seen = FxHashSet::default();
+    let element = completion.value.as_array()?.iter().find(|element| !seen.insert(*element))?;
+    Some(Witness::of(read.key(), format!("duplicate: the read of {} shows {element} twice", read.events()), [*read]))
 }
 
 /// The same as [`check`], with the number of elements per outcome.

@@ -128,7 +128,7 @@ fn a_read_of_knossos_without_a_result_is_left_out() {
         &edn(&[(0, "txn", "[[:write :x 1]]", "ok"), (1, "txn", "[[:read :x nil]]", "ok")]),
         None,
         "valid",
-        "",
+        "left out: 1 `read`",
     );
 }
 
@@ -265,4 +265,14 @@ fn a_weaker_level_of_many_lists_needs_no_search() {
     let limits = grudge_checkers::linearizability::Limits { memory: 0, ..Default::default() };
     let recording = Recording::new(|| Ok(file.as_bytes()), None).expect("the file can be read");
     assert_eq!(checker.judge(&recording, &limits).verdict.name(), "valid");
+}
+
+#[test]
+fn transactions_that_only_write_are_unknown() {
+    assert_judged(&edn(&[(0, "txn", "[[:append 1 5]]", "ok")]), None, "unknown", "has read anything");
+}
+
+#[test]
+fn set_full_forbids_duplicates() {
+    assert_judged(&edn(&[(0, "add", "1", "ok"), (1, "read", "nil", "ok [1 1]")]), Some("set-full"), "invalid", "twice");
 }

@@ -152,3 +152,57 @@ fn the_graph_has_the_edges_and_the_order_that_was_found() {
     assert_eq!(graph["edges"], json!([{ "from": 0, "to": 1, "relation": "real time" }]));
     assert_eq!(graph["orders"], json!([[2, 0, 1]]));
 }
+
+#[test]
+fn an_order_that_only_a_cause_has_suggested_proves_nothing() {
+    let file =
+        "id,after,process,type,f,value,start,end\n1,,a,ok,add,1,33,37\n2,,b,ok,read,[1],36,38\n3,2,c,ok,add,2,30,31\n";
+    let verdict = judge(&[file], &request(Some("set"), 10)).judged.judgement.verdict;
+    assert_ne!(verdict.name(), "invalid", "{verdict}");
+}
+
+#[test]
+fn a_client_on_two_clocks_has_no_order_within_the_skew() {
+    let file = "process,clock,type,f,value,start,end\na,x,ok,write,1,0,10\na,y,ok,read,,20,30\n";
+    let verdicts =
+        [5, 50].map(|skew| judge(&[file], &request(Some("sequential"), skew)).judged.judgement.verdict.name());
+    assert_eq!(verdicts, ["invalid", "unknown"]);
+}
+
+#[test]
+fn an_unknown_initial_value_is_the_oldest_at_every_level() {
+    let mut request = request(Some("read-your-writes"), 0);
+    request.request.assumptions.has_unknown_initial = true;
+
+    let verdict =
+        |last| said(&judge(&[&format!("{HEADER}a,ok,read,7,0,1\na,ok,write,1,2,3\na,ok,read,{last},4,5\n")], &request));
+    assert_says(&verdict(7), "invalid", "held at first");
+    assert_says(&verdict(1), "valid", "");
+}
+
+#[test]
+fn calls_and_completions_are_paired_across_files_in_any_order() {
+    let calls = "time,id,type,f,value\n30,b,invoke,read,\n10,a,invoke,write,1\n";
+    let answers = "time,id,type,f,value\n40,b,ok,,\n20,a,ok,,\n";
+    assert_says(&mapped(&[answers, calls], json!({}), 0), "invalid", "read null (line 2 of 2.log)");
+    assert_says(&said(&judge(&[answers], &request(Some("register"), 0))), "unknown", "in none of the files");
+}
+
+#[test]
+fn a_file_without_the_keys_of_the_others_is_refused() {
+    let keyed = "type,f,key,value,start,end\nok,write,a,1,0,1\n";
+    assert_says(
+        &mapped(&[keyed, "type,f,value,start,end\nok,read,,2,3\n"], json!({}), 0),
+        "refused",
+        "2.log have none",
+    );
+}
+
+#[test]
+fn only_reads_and_deletions_can_find_nothing() {
+    let with = |f: &str| {
+        mapped(&[&format!("{HEADER}0,ok,PUT,1,0,1\n0,404,{f},,2,3\n")], json!({ "outcomes": { "404": "absent" } }), 0)
+    };
+    assert_says(&with("DELETE"), "invalid", "");
+    assert_says(&with("PUT"), "unknown", "outcome of its own");
+}

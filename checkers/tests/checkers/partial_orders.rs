@@ -178,8 +178,11 @@ impl Log {
     /// Returns for each operation the others that come before it, as the manual defines that.
     fn before(&self, skew: u64) -> Vec<Vec<bool>> {
         let ops = &self.ops;
-        let certain =
-            |client| ops.iter().enumerate().filter(move |(_, op)| op.client == client && op.outcome != "info");
+        let certain = |client| {
+            ops.iter()
+                .enumerate()
+                .filter(move |(_, op)| op.client == client && (op.outcome != "info" || op.start < op.end))
+        };
         let overlaps = |client| {
             certain(client).any(|(at, a)| certain(client).any(|(by, b)| at != by && a.start < b.end && b.start < a.end))
         };

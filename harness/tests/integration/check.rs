@@ -464,3 +464,11 @@ fn a_proposed_mapping_reads_its_file() {
     let output = check_piped(&["-", "--mapping", &mapping.display().to_string()], log);
     assert_eq!(code(&output), 1, "{refusal}{}", text(&output.stderr));
 }
+
+#[test]
+fn a_checker_that_keeps_the_whole_history_is_held_to_the_memory() {
+    let history = "process,type,f,value\n".to_owned() + &"0,invoke,add,1\n0,ok,add,1\n".repeat(300_000);
+    let output = check_piped(&["-", "--model", "counter", "--memory", "70MB"], history.as_bytes());
+    assert_eq!(code(&output), 2);
+    assert!(text(&output.stdout).contains("out of memory"), "{}", text(&output.stdout));
+}

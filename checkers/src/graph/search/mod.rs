@@ -199,9 +199,25 @@ impl<'o> GraphSearch<'o> {
 
         self.is_shown_whole = part.len() <= MAX_SHOWN;
         let mut shown = if self.is_shown_whole { part } else { dead_end };
+        shown.extend(self.late_sources(&shown));
         shown.sort_unstable();
         shown.dedup();
         shown
+    }
+
+    /// Returns a write for each read of a register whose value none of these operations writes. It comes after the read,
+    /// and so is not needed for the contradiction, but a reader would look for it.
+    fn late_sources(&self, shown: &[OpId]) -> Vec<OpId> {
+        let writes = |write: OpId, read: OpId| {
+            let (write, read) = (self.objects.call(write), self.objects.call(read));
+            write.key == read.key && write.produces.is_some() && write.produces == read.observes
+        };
+
+        let initial = self.objects.register_value();
+        let unexplained =
+            shown.iter().filter(|read| initial.is_some() && self.objects.call(**read).observes != initial);
+        let unexplained = unexplained.filter(|read| !shown.iter().any(|write| writes(*write, **read)));
+        unexplained.filter_map(|read| self.order.ops().find(|write| writes(*write, *read))).collect()
     }
 
     /// Returns true if every legal order of a part stays legal without this operation.

@@ -82,11 +82,11 @@ pub(super) fn place(columns: &Columns, name: &str) -> Option<usize> {
     columns.get_index_of(name).or_else(|| columns.iter().position(is_same))
 }
 
-/// Returns the names that a field has in Grudge's exports and in spans.
+/// Returns the names that a field has with a unit, in Grudge's exports, and in spans.
 fn other_names(field: Field, kind: TableKind) -> &'static [&'static str] {
     match (field, kind) {
-        (Field::Start, _) => &["start_ns", "startTimeUnixNano"],
-        (Field::End, _) => &["end_ns", "endTimeUnixNano"],
+        (Field::Start, _) => &["start_ns", "start_us", "start_ms", "start_s", "startTimeUnixNano"],
+        (Field::End, _) => &["end_ns", "end_us", "end_ms", "end_s", "endTimeUnixNano"],
         (Field::Type, TableKind::Spans) => &["outcome", "status"],
         (Field::Type, _) => &["outcome"],
         (Field::F, TableKind::Spans) => &["name"],

@@ -66,6 +66,11 @@ impl Causes {
         self.references.extend(references);
     }
 
+    /// Gives the operations their new numbers.
+    pub(super) fn renumber(&mut self, new: &[OpId]) {
+        self.rows.iter_mut().for_each(|row| row.op = renumbered(row.op, new));
+    }
+
     /// Returns the edges. Rows without an operation get the numbers from `first_free` on.
     ///
     /// # Errors

@@ -23,9 +23,11 @@ pub(super) enum Detail {
     ExtraText,
     /// The line of the completion, if that has a row of its own.
     EndLine,
+    /// The id that pairs a call with its completion.
+    Bond,
 }
 
-const DETAILS: [Detail; 10] = [
+const DETAILS: [Detail; 11] = [
     Detail::Argument,
     Detail::Result,
     Detail::Value,
@@ -36,6 +38,7 @@ const DETAILS: [Detail; 10] = [
     Detail::ExtraName,
     Detail::ExtraText,
     Detail::EndLine,
+    Detail::Bond,
 ];
 
 /// Appends a text behind its kind and its length.

@@ -11,6 +11,7 @@ use super::binding::place;
 use super::causes::Causes;
 use super::file_reader::{FileContents, FileReader};
 use super::mapping::{ANY, Mapping, TimeUnit};
+use super::store::{NONE, Part};
 use super::table::{self, Columns, Extent, LogFile};
 use super::times::TimeForms;
 use super::{Client, FileInfo, LogReading, OperationLog, Timeline};
@@ -53,17 +54,23 @@ impl OperationLog {
     /// # Errors
     /// A file is no log, or does not fit the mapping or the other files.
     pub fn read(files: &[&dyn LogFile], reading: &LogReading) -> Result<OperationLog, LogError> {
-        let read: Vec<ReadFile> = files.par_iter().map(|file| read_file(*file, reading)).collect();
+        // Files are joined as they are read, so that the next ones use their memory again.
+        let mut suggested_unit = None;
+        let batches = files.chunks(rayon::current_num_threads());
+        let read = batches.flat_map(|batch| batch.par_iter().map(|file| read_file(*file, reading)).collect::<Vec<_>>());
+        let read = read.take_while(|file| {
+            suggested_unit = file.contents.times.suggested_unit;
+            suggested_unit.is_none()
+        });
+        let joined = OperationLog::join(read, files.len(), reading);
 
         // A time with a fraction shows that the times before it were no nanoseconds either.
-        if let Some(unit) = read.iter().find_map(|file| file.contents.times.suggested_unit) {
-            drop(read);
-            let mapping = Mapping { time_unit: Some(unit), ..reading.mapping.clone() };
-            let log = OperationLog::read(files, &LogReading { mapping, ..reading.clone() })?;
-            return Ok(OperationLog { assumed_unit: Some(unit), ..log });
-        }
+        let Some(unit) = suggested_unit else { return joined };
+        drop(joined);
 
-        OperationLog::join(read, reading)
+        let mapping = Mapping { time_unit: Some(unit), ..reading.mapping.clone() };
+        let log = OperationLog::read(files, &LogReading { mapping, ..reading.clone() })?;
+        Ok(OperationLog { assumed_unit: Some(unit), ..log })
     }
 
     /// Reads the rest of a table with a row for each operation, and returns its events up to the first error.
@@ -73,7 +80,7 @@ impl OperationLog {
         let error = table::read_csv(rows, &mut |row| reader.push(row).map(ControlFlow::Continue)).err();
 
         let file = ReadFile { name: String::new(), contents: reader.finish(), error: None };
-        match OperationLog::join(vec![file], &reading) {
+        match OperationLog::join([file].into_iter(), 1, &reading) {
             Ok(log) => (log.events(), error),
             Err(problem) => (Vec::new(), error.or(Some(ReadError::new(1, None, problem.to_string())))),
         }
@@ -89,14 +96,20 @@ impl OperationLog {
         events
     }
 
-    fn join(files: Vec<ReadFile>, reading: &LogReading) -> Result<OperationLog, LogError> {
+    fn join(
+        files: impl Iterator<Item = ReadFile>,
+        count: usize,
+        reading: &LogReading,
+    ) -> Result<OperationLog, LogError> {
         let mut log = OperationLog::default();
         let mut totals = Totals::default();
-        if files.len() > 1 {
-            log.store.ops.reserve_exact(files.iter().map(|file| file.contents.store.ops.len()).sum());
-        }
 
-        for (number, ReadFile { name, contents, error }) in files.into_iter().enumerate() {
+        for (number, ReadFile { name, contents, error }) in files.enumerate() {
+            // Files are mostly of similar lengths, and memory that is reserved and not used costs nothing.
+            if number == 0 && count > 1 {
+                let _ = log.store.ops.try_reserve_exact(2 * count * contents.store.ops.len());
+            }
+
             match error.map(|error| LogError::Row { file: number, name: name.clone(), error }) {
                 Some(error) if contents.store.ops.is_empty() => return Err(error),
                 damage => log.damage = log.damage.or(damage),
@@ -106,6 +119,13 @@ impl OperationLog {
 
         if log.damage.is_none() {
             totals.check(&log, &reading.mapping).map_err(LogError::Whole)?;
+        }
+
+        if log.damage.is_none() && log.store.ops.iter().any(|op| op.part != Part::Whole) {
+            match log.join_halves() {
+                Ok(numbers) => totals.causes.renumber(&numbers),
+                Err(error) => log.damage = Some(error),
+            }
         }
 
         // The numbers behind those of the operations are left for the writes of unknown initial values.
@@ -132,6 +152,14 @@ impl OperationLog {
                 self.clients.push(Client { name: name.to_owned(), file: is_namesake.then_some(file), number: 0 });
             }
             clients.push(if is_namesake { next } else { first });
+        }
+
+        // Records may leave out what they do not have, but a whole file without a member is suspicious.
+        let lacking = mapping.columns.values().filter(|column| place(&contents.columns, column).is_none());
+        if contents.store.ops.iter().any(|op| matches!(op.part, Part::Whole | Part::Call)) {
+            totals.lacking.extend(lacking.map(|column| format!("no row of {name} has the member `{column}`")));
+            let has_keys = contents.store.ops.iter().any(|op| op.key != NONE);
+            if has_keys { &mut totals.keyed_file } else { &mut totals.keyless_file }.get_or_insert(name.clone());
         }
 
         let first_op = self.ops().end;
@@ -190,6 +218,11 @@ struct Totals {
     causes: Causes,
     times: TimeForms,
     has_keys: bool,
+    /// A file whose operations have keys, and one in which none has.
+    keyed_file: Option<String>,
+    keyless_file: Option<String>,
+    /// A sentence for each member of the mapping that one of the files lacks.
+    lacking: Vec<String>,
     columns: Columns,
     unused_columns: BTreeSet<String>,
     used_operations: BTreeSet<String>,
@@ -202,6 +235,10 @@ impl Totals {
         if let Some(name) = missing.filter(|_| !self.columns.is_empty()) {
             let found: Vec<&str> = self.columns.iter().map(String::as_str).collect();
             return Err(format!("no row has the member `{name}`; the members are: {}", found.join(", ")));
+        }
+
+        if let (Some(keyed), Some(keyless)) = (&self.keyed_file, &self.keyless_file) {
+            return Err(format!("the operations of {keyed} have keys, and those of {keyless} have none"));
         }
 
         let TimeForms { has_dates, has_times_of_day, has_bare_numbers, .. } = self.times;
@@ -229,6 +266,6 @@ impl Totals {
             (!unused.is_empty()).then(|| format!("operations of the mapping that no row has: {}", unused.join(", "))),
             (dangling > 0).then(|| format!("causes that are in none of the files, and were left out: {dangling}")),
         ];
-        notes.into_iter().flatten().collect()
+        notes.into_iter().flatten().chain(self.lacking.iter().cloned()).collect()
     }
 }

@@ -5,6 +5,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::history::Kind;
+
 /// The key of [`Mapping::operations`] and [`Mapping::outcomes`] that stands for all values without a key of their own.
 pub(super) const ANY: &str = "*";
 /// The name of the operation of rows that are left out.
@@ -117,6 +119,17 @@ pub enum Status {
     Absent,
 }
 
+impl Status {
+    pub(super) fn kind(self) -> Kind {
+        match self {
+            Status::Invoke => Kind::Invoke,
+            Status::Ok | Status::Absent => Kind::Ok,
+            Status::Fail => Kind::Fail,
+            Status::Info => Kind::Info,
+        }
+    }
+}
+
 /// The way in which arguments and results are written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -183,6 +196,19 @@ impl Mapping {
             Some(((own_pattern.is_none(), wildcards), *meaning))
         });
         entries.min_by_key(|(rank, _)| *rank).map(|(_, meaning)| meaning)
+    }
+}
+
+/// Returns the name that an operation has if it has found nothing under its key.
+pub(super) fn name_if_absent(name: &str) -> Result<&str, String> {
+    let is = |names: &[&str]| names.iter().any(|known| known.eq_ignore_ascii_case(name));
+    match name {
+        // A deletion of nothing has only seen that the key is empty.
+        _ if is(&["delete"]) => Ok("read"),
+        _ if is(&["read", "get", "read-local", "dequeue", "pop", "poll"]) => Ok(name),
+        _ => Err(format!(
+            "`absent` fits reads and deletions, but no `{name}`; give that an outcome of its own, as in \"PUT 404\" = \"fail\""
+        )),
     }
 }
 

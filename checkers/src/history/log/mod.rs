@@ -7,11 +7,13 @@ mod binding;
 mod causes;
 mod details;
 mod file_reader;
+mod halves;
 mod load;
 mod mapping;
 mod order;
 mod otlp;
 mod proposal;
+mod row;
 mod store;
 mod survey;
 mod table;
@@ -30,7 +32,7 @@ pub(crate) use timeline::Timeline;
 
 use self::causes::ResolvedCauses;
 use self::details::{Detail, pack};
-use self::store::{LoggedOp, Store};
+use self::store::{LoggedOp, Part, Store};
 use self::table::TableKind;
 use self::timeline::Converted;
 use super::independent::extract_key;
@@ -207,7 +209,18 @@ impl OperationLog {
         let f = self.store.names.number("write");
         let key = self.store.keys.number(key);
         let (start, end, outcome) = (BEFORE_ALL, BEFORE_ALL, Kind::Ok);
-        let op = LoggedOp { start, end, details_end: 0, client: NONE, clock: NONE, f, key, line: 0, outcome };
+        let op = LoggedOp {
+            start,
+            end,
+            details_end: 0,
+            client: NONE,
+            clock: NONE,
+            f,
+            key,
+            line: 0,
+            outcome,
+            part: Part::Whole,
+        };
         self.store.push(op, &details);
     }
 
@@ -216,10 +229,15 @@ impl OperationLog {
         Some(file.map_or_else(|| name.clone(), |file| format!("{name} of {}", self.files[file].name)))
     }
 
+    fn file_of(&self, op: OpId) -> usize {
+        self.files.partition_point(|file| file.ops.end <= op)
+    }
+
     /// Returns the rows of an operation: its own, or those of its call and its completion.
     pub(crate) fn rows(&self, op: OpId) -> Vec<RowPlace> {
-        let file = self.files.partition_point(|file| file.ops.end <= op);
-        let lines = [u64::from(self.op(op).line)].into_iter().chain(self.store.end_line(op));
+        let file = self.file_of(op);
+        let end_line = self.store.detail(op, Detail::EndLine).and_then(|line| line.parse().ok());
+        let lines = [u64::from(self.op(op).line)].into_iter().chain(end_line);
         lines.filter(|_| file < self.files.len()).map(|line| RowPlace { file, line }).collect()
     }
 

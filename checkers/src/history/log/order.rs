@@ -29,17 +29,21 @@ impl OperationLog {
     /// but a client that never has two calls at once is taken to have none then, either.
     fn touching(&self) -> Vec<Edge> {
         let mut by_client = vec![Vec::new(); self.clients.len()];
-        for op in self.ops().filter(|op| self.op(*op).client != NONE && self.op(*op).outcome != Kind::Info) {
+        for op in self.ops().filter(|op| self.op(*op).client != NONE) {
             by_client[self.op(op).client as usize].push(op);
         }
 
         let times = |op: OpId| (self.op(op).start, self.op(op).end);
         let mut edges = Vec::new();
         for mut ops in by_client {
+            // The end of an operation without an answer is when its client gave up, if the log has that.
+            ops.retain(|op| self.op(*op).outcome != Kind::Info || self.op(*op).start < self.op(*op).end);
             ops.sort_by_key(|op| times(*op));
             if ops.windows(2).any(|pair| self.op(pair[0]).end > self.op(pair[1]).start) {
                 continue;
             }
+
+            ops.retain(|op| self.op(*op).outcome != Kind::Info);
 
             // Operations that took no time at the same moment have no order among them.
             let groups: Vec<&[OpId]> = ops.chunk_by(|one, other| times(*one) == times(*other)).collect();

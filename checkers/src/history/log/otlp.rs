@@ -28,7 +28,7 @@ pub(super) fn spans(traces: &Map<String, Value>) -> impl Iterator<Item = Map<Str
 }
 
 fn record(span: &Value, resource: &Value) -> Map<String, Value> {
-    let mut record: Map<String, Value> = pairs(&resource["attributes"]).chain(pairs(&span["attributes"])).collect();
+    let mut record: Map<String, Value> = pairs(&resource["attributes"]).collect();
     record.extend(MEMBERS.map(|name| (name.to_owned(), span[name].clone())));
 
     // The protocol writes enums as numbers, and some programs write their names.
@@ -42,6 +42,9 @@ fn record(span: &Value, resource: &Value) -> Map<String, Value> {
 
     let links: Vec<Value> = items(&span["links"]).map(|link| link["spanId"].clone()).collect();
     record.extend((!links.is_empty()).then(|| ("links".to_owned(), links.into())));
+
+    // A mapping that names `status` means the attribute, if there is one.
+    record.extend(pairs(&span["attributes"]));
     record
 }
 

@@ -16,7 +16,10 @@ const MAX_ENTRIES: usize = 12;
 /// Parts of the names that columns usually have, the most telling first. Each column goes to the first field that fits.
 const NAMES: [(Field, &[&str]); 11] = [
     (Field::Duration, &["duration", "latency", "elapsed", "took", "responsetime", "requesttime"]),
-    (Field::End, &["endtime", "endedat", "finish", "completed", "returned"]),
+    (
+        Field::End,
+        &["endtime", "ended", "endat", "endms", "endts", "timeend", "stop", "finish", "completed", "returned"],
+    ),
     (Field::Start, &["start", "begin", "began", "timestamp", "time", "date"]),
     (Field::Type, &["statuscode", "status", "outcome", "code"]),
     (Field::F, &["method", "operation", "command", "action", "verb", "function"]),

@@ -61,6 +61,17 @@ pub(crate) struct LoggedOp {
     pub(crate) key: u32,
     pub(super) line: u32,
     pub(super) outcome: Kind,
+    pub(super) part: Part,
+}
+
+/// The part of an operation that a row has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Part {
+    Whole,
+    Call,
+    Completion,
+    /// A completion that has found nothing under its key.
+    Absence,
 }
 
 /// The operations of a log.
@@ -110,14 +121,18 @@ impl Store {
         self.details.truncate(self.ops.last().map_or(0, |last| last.details_end));
     }
 
-    fn details(&self, op: OpId) -> &[u8] {
+    /// Removes all operations, and returns them without their names.
+    pub(super) fn take_ops(&mut self) -> Store {
+        Store { ops: std::mem::take(&mut self.ops), details: std::mem::take(&mut self.details), ..Store::default() }
+    }
+
+    pub(super) fn details(&self, op: OpId) -> &[u8] {
         let begin = op.checked_sub(1).map_or(0, |previous| self.ops[previous as usize].details_end);
         &self.details[begin..self.ops[op as usize].details_end]
     }
 
-    /// Returns the line of the completion, if that has a row of its own.
-    pub(super) fn end_line(&self, op: OpId) -> Option<u64> {
-        details::unpack(self.details(op)).find(|(detail, _)| *detail == Detail::EndLine)?.1.parse().ok()
+    pub(super) fn detail(&self, op: OpId, wanted: Detail) -> Option<&str> {
+        details::unpack(self.details(op)).find(|(detail, _)| *detail == wanted).map(|(_, text)| text)
     }
 
     /// Makes an event the call or the completion of an operation, apart from its index and process.

@@ -13,6 +13,7 @@ use jiff::SignedDuration;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::watchdog::Watchdog;
 use super::{bytes, program};
 use crate::cli::{heading, stored_path};
 use crate::console::exit::Failure;
@@ -53,18 +54,19 @@ pub(in crate::cli) struct CheckArgs {
     /// state before it, and answers with the state after it; --initial is the first state
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["model", "verify"])]
     model_program: Option<String>,
-    /// Time limit of the search for a linearization, for each history; beyond it the verdict is `unknown`
+    /// Time limit for each history, once it is read; beyond it the verdict is `unknown`
     #[arg(long, value_name = "T", value_parser = spec::parse_duration, default_value = "60s")]
     pub(super) limit: SignedDuration,
-    /// Memory limit of the search, for each history, as in 500MB or 2GiB
-    #[arg(long, value_name = "SIZE", value_parser = bytes::parse_size, default_value = "2GiB")]
-    memory: usize,
+    /// Memory limit for each history, as in 500MB or 2GiB; beyond it the verdict is `unknown` [default: 2GiB for
+    /// searches, and none for the history itself]
+    #[arg(long, value_name = "SIZE", value_parser = bytes::parse_size)]
+    memory: Option<usize>,
 
     /// Initial value of a register, a counter or a bank, as JSON [default: null; for Jepsen's EDN histories 0]
     #[arg(long, value_name = "VALUE", value_parser = parse_json, help_heading = MODEL)]
     initial: Option<Value>,
     /// The history begins after its registers were first written, so each may have held any value
-    #[arg(long, conflicts_with = "initial", help_heading = MODEL)]
+    #[arg(long, conflicts_with_all = ["initial", "to"], help_heading = MODEL)]
     unknown_initial: bool,
     /// How to use a failed compare-and-set: ignore it (drop), or conclude that the value was another one (observe)
     #[arg(long, value_name = "HOW", value_enum, default_value = "drop", help_heading = MODEL)]
@@ -78,10 +80,10 @@ pub(in crate::cli) struct CheckArgs {
     #[arg(long, value_name = "HOW", value_enum, help_heading = MODEL)]
     null_reads: Option<NullReadsArg>,
     /// Sum of all balances of a bank [default: the sum that most reads found]
-    #[arg(long, value_name = "N", allow_negative_numbers = true, help_heading = MODEL)]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, conflicts_with = "to", help_heading = MODEL)]
     total: Option<i64>,
     /// The versions of all keys come from one counter, as zxids and revisions do
-    #[arg(long, help_heading = MODEL)]
+    #[arg(long, conflicts_with = "to", help_heading = MODEL)]
     one_version_counter: bool,
 
     /// A TOML file that says what the columns and values of a log mean
@@ -173,6 +175,16 @@ impl CheckArgs {
         !(self.model.is_some() || self.model_program.is_some() || has_assumptions || has_rules || has_input)
     }
 
+    /// Returns a watchdog for its limits. A model of the user has to be ended in an orderly way, and keeps them itself.
+    pub(super) fn watchdog(&self) -> Option<Watchdog> {
+        self.model_program.is_none().then(|| Watchdog::new(self.memory, spec::to_std(self.limit)))
+    }
+
+    /// Returns the title of the model, if one is named.
+    pub(super) fn title(&self) -> Option<String> {
+        self.model.map(Checker::title)
+    }
+
     pub(super) fn reading(&self) -> Reading {
         let renamed = self.map.iter().map(|mapped| (mapped.column.clone(), mapped.field.to_string())).collect();
         Reading { renamed, keyed: self.independent }
@@ -180,7 +192,7 @@ impl CheckArgs {
 
     /// Returns the question about one history, and starts the user's model if there is one.
     pub(super) fn request(&self, is_jepsen: bool) -> Result<Request, Failure> {
-        let limits = Limits { time: spec::to_std(self.limit), memory: self.memory };
+        let limits = Limits { time: spec::to_std(self.limit), memory: self.memory.unwrap_or(Limits::default().memory) };
         let program = |command: &String| program::model(command, self.initial.clone().unwrap_or_default(), limits.time);
         let program = self.model_program.as_ref().map(program).transpose()?;
 

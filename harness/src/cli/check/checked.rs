@@ -74,7 +74,7 @@ impl CheckedHistory {
         CheckedHistory { checks, notes: note.into_iter().collect(), ..bare }
     }
 
-    fn bare(file: String, checker: String, verdict: Verdict, operations: usize) -> CheckedHistory {
+    pub(super) fn bare(file: String, checker: String, verdict: Verdict, operations: usize) -> CheckedHistory {
         CheckedHistory {
             file,
             checker,

@@ -11,15 +11,15 @@ use super::{Task, draw, own_checks};
 use crate::console::exit::Failure;
 
 pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
-    let Task { args, reading, inputs, status } = task;
+    let Task { args, reading, inputs, .. } = task;
     let input = &inputs[0];
-    let open = || input.open().map(|read| ShownRead::new(read, *status, args.limit));
+    let open = || input.open().map(|read| ShownRead::new(read, task));
     let recording = Recording::with(open, input.format(), args.reading())
         .map_err(|error| task.misfit(0, &format!("{}: {error}", input.name())))?;
 
     let run = input.run_folder().filter(|_| args.is_plain());
     let request = args.request(recording.is_jepsen())?;
-    let mut judged = match (gate::judge(&recording, &request), &run) {
+    let mut judged = match (task.timed(|| gate::judge(&recording, &request)), &run) {
         (Ok(judged), _) => judged,
         (Err(Refusal::NoModel(_)), Some(run)) => return own_checks::check(run, args),
         (Err(refusal), _) => return Err(task.refused(&refusal)),

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::Context;
-use grudge_checkers::history::log::{LogError, LogFile, LogReading, OperationLog, RowPlace, written_rows};
+use grudge_checkers::history::log::{LogError, LogFile, LogReading, OperationLog, RowPlace, ValueForm, written_rows};
 use grudge_checkers::log_check::{self, JudgedLog, LogRequest};
 use grudge_checkers::verdict::Verdict;
+use serde_json::Value;
 
 use super::checked::CheckedHistory;
 use super::{Task, draw};
@@ -36,12 +37,20 @@ pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
 
     let mut request = LogRequest::default();
     request.request = args.request(false)?;
+    if let (Some(initial @ (Value::Number(_) | Value::Bool(_))), ValueForm::Text) =
+        (&mut request.request.assumptions.initial, task.reading.mapping.values)
+    {
+        *initial = initial.to_string().into();
+    }
     request.clock_skew = args.clock_skew.map(spec::to_std).unwrap_or_default();
     request.finds_skew = args.find_skew;
     request.verifies = args.verify;
 
     let unsplit = task.unsplit_note(log.is_keyed());
-    let mut judged = log_check::judge(log, &request).map_err(|refusal| task.refused(&refusal))?;
+
+    // A verification has no limit of time.
+    let judge = || log_check::judge(log, &request);
+    let mut judged = if args.verify { judge() } else { task.timed(judge) }.map_err(|refusal| task.refused(&refusal))?;
     judged.judged.judgement.notes.extend(unsplit);
 
     graph.map(|graph| graph.write(&judged)).transpose()?;

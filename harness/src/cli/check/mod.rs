@@ -13,6 +13,7 @@ use rayon::prelude::*;
 
 pub(super) use self::args::CheckArgs;
 use self::checked::CheckedHistory;
+use self::watchdog::Watchdog;
 use super::history_input::{HistoryInput, is_standard_input};
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
@@ -32,6 +33,7 @@ mod mapping;
 mod own_checks;
 mod program;
 mod progress;
+mod watchdog;
 
 /// The files of one history, with what was asked about them.
 struct Task<'a> {
@@ -40,6 +42,8 @@ struct Task<'a> {
     inputs: Vec<HistoryInput>,
     /// The line that shows the progress, if this is the only history.
     status: Option<&'a StatusLine>,
+    /// Present if this is the only history, since it ends the program.
+    watchdog: Option<Watchdog>,
 }
 
 pub(super) fn run(args: &CheckArgs) -> Result<Exit, Failure> {
@@ -72,15 +76,7 @@ pub(super) fn run(args: &CheckArgs) -> Result<Exit, Failure> {
         }
     }
 
-    let text = if args.json {
-        serde_json::to_string_pretty(&judged).context("cannot write the results as JSON")? + "\n"
-    } else {
-        judged.iter().map(CheckedHistory::to_text).collect::<String>() + &checked::summary(&judged)
-    };
-
-    if !judged.is_empty() {
-        terminal::print(&text);
-    }
+    print(&judged, args)?;
 
     let mut worst = judged.into_iter().fold(Verdict::Valid, |worst, checked| worst.worst(checked.verdict));
     if left > 0 {
@@ -94,6 +90,19 @@ pub(super) fn run(args: &CheckArgs) -> Result<Exit, Failure> {
     let Some(last) = failures.next_back() else { return Ok(Exit::from(&worst)) };
     failures.for_each(|failure| terminal::print_error(&failure.to_string()));
     Err(last)
+}
+
+fn print(judged: &[CheckedHistory], args: &CheckArgs) -> anyhow::Result<()> {
+    let text = if args.json {
+        serde_json::to_string_pretty(judged).context("cannot write the results as JSON")? + "\n"
+    } else {
+        judged.iter().map(CheckedHistory::to_text).collect::<String>() + &checked::summary(judged)
+    };
+
+    if !judged.is_empty() {
+        terminal::print(&text);
+    }
+    Ok(())
 }
 
 /// Checks all histories in parallel. Those that have not begun at Ctrl-C have no result.
@@ -128,7 +137,8 @@ impl<'a> Task<'a> {
     ) -> Result<Task<'a>, Failure> {
         let input =
             |file: &PathBuf| if store::is_run(file) { HistoryInput::of_run(file) } else { HistoryInput::new(file) };
-        Ok(Task { args, reading, inputs: files.iter().map(input).collect::<Result<_, _>>()?, status })
+        let watchdog = status.and_then(|_| args.watchdog());
+        Ok(Task { args, reading, inputs: files.iter().map(input).collect::<Result<_, _>>()?, status, watchdog })
     }
 
     /// Returns the name of the history in results.
@@ -146,7 +156,31 @@ impl<'a> Task<'a> {
     }
 
     fn check(&self) -> Result<CheckedHistory, Failure> {
-        if self.is_log() { logs::check(self) } else { events::check(self) }
+        let begun = Instant::now();
+        let check = || if self.is_log() { logs::check(self) } else { events::check(self) };
+        match &self.watchdog {
+            Some(watchdog) => watchdog.guard(check, |reason| self.give_up(reason, begun)),
+            None => check(),
+        }
+    }
+
+    /// Prints that the verdict is unknown, and ends the program, since a checker cannot be stopped.
+    fn give_up(&self, reason: String, begun: Instant) {
+        self.status.map(StatusLine::finish);
+        self.inputs.iter().for_each(HistoryInput::remove_copy);
+
+        let title = self.args.title().unwrap_or_else(|| "the inferred model".to_owned());
+        let checked = CheckedHistory::bare(self.name(), title, Verdict::Unknown { reason }, 0);
+        let _ = print(&[checked.after(begun.elapsed())], self.args);
+        std::process::exit(Exit::Unknown as i32);
+    }
+
+    /// Runs the check proper, whose time counts from the last of its reading.
+    fn timed<T>(&self, check: impl FnOnce() -> T) -> T {
+        self.watchdog.iter().for_each(Watchdog::restart_clock);
+        let result = check();
+        self.watchdog.iter().for_each(Watchdog::stop_clock);
+        result
     }
 
     /// Returns the error for a file that is not understood, with a mapping that may fit it.
@@ -166,7 +200,9 @@ impl<'a> Task<'a> {
                 let names = Checker::all().map(Checker::name).collect::<Vec<_>>().join(", ");
                 self.misfit(0, &format!("{problem}; name one with --model: {names}"))
             }
-            Refusal::Unreadable(_) | Refusal::NoValues(_) | Refusal::NoClients(_) => self.misfit(0, &problem),
+            Refusal::Unreadable(_) | Refusal::DamagedLog(_) | Refusal::NoValues(_) | Refusal::NoClients(_) => {
+                self.misfit(0, &problem)
+            }
             _ => Failure::BadArguments(problem),
         }
     }

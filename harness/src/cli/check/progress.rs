@@ -4,8 +4,8 @@ use std::io::{self, Read};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 
-use jiff::SignedDuration;
-
+use super::Task;
+use super::watchdog::Watchdog;
 use crate::console::exit::Exit;
 use crate::console::interrupt;
 use crate::console::status::{StatusLine, TICK};
@@ -41,14 +41,13 @@ pub(super) fn until_interrupted<T>(status: &StatusLine, check: impl FnOnce() -> 
 /// An input that shows how much of it was read.
 pub(super) struct ShownRead<'a, R> {
     input: R,
-    status: Option<&'a StatusLine>,
-    limit: SignedDuration,
+    task: &'a Task<'a>,
     bytes: usize,
 }
 
 impl<'a, R> ShownRead<'a, R> {
-    pub(super) fn new(input: R, status: Option<&'a StatusLine>, limit: SignedDuration) -> Self {
-        ShownRead { input, status, limit, bytes: 0 }
+    pub(super) fn new(input: R, task: &'a Task<'a>) -> Self {
+        ShownRead { input, task, bytes: 0 }
     }
 }
 
@@ -56,10 +55,11 @@ impl<R: Read> Read for ShownRead<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.input.read(buffer)?;
         self.bytes += read;
+        self.task.watchdog.iter().for_each(Watchdog::note_reading);
 
-        if let Some(status) = self.status {
+        if let Some(status) = self.task.status {
             let next = if read == 0 {
-                format!("; checking, with a search of at most {:#}", self.limit)
+                format!("; checking, with a search of at most {:#}", self.task.args.limit)
             } else {
                 String::new()
             };

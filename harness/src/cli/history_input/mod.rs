@@ -113,6 +113,13 @@ impl HistoryInput {
         (self.path.ends_with("history.csv") && crate::store::is_run(folder)).then(|| folder.to_owned())
     }
 
+    /// Removes the temporary copy of a pipe, for a program that ends without dropping it.
+    pub(super) fn remove_copy(&self) {
+        if let Some(copy) = &self.spooled {
+            let _ = fs::remove_file(copy.path());
+        }
+    }
+
     pub(super) fn is_parquet(&self) -> bool {
         let mut magic = [0; 4];
         File::open(&self.path).and_then(|mut file| file.read_exact(&mut magic)).is_ok() && magic == *b"PAR1"

@@ -1,0 +1,115 @@
+//! The values and further fields of a row, packed as [details](crate::history::log::details).
+
+use std::borrow::Cow;
+
+use serde_json::Value;
+
+use super::MappedRow;
+use crate::history::log::details::{Detail, pack, pack_extra};
+use crate::history::log::mapping::{Field, ValueForm};
+use crate::history::log::table::ValueCell;
+use crate::history::{ReadError, csv, rules, spelling, text};
+
+impl MappedRow<'_> {
+    pub(in crate::history::log) fn pack_values(&self, details: &mut Vec<u8>, name: &str) -> Result<(), ReadError> {
+        let argument = self.value_column(Field::Argument);
+        let result = self.value_column(Field::Result);
+
+        if let (Some(expected), Some(new), true) =
+            (self.binding.get(Field::Expected), argument, name.eq_ignore_ascii_case("cas"))
+        {
+            let pair = Value::Array(vec![self.parsed(expected)?, self.parsed(new)?]);
+            pack(details, Detail::Value, &pair.to_string());
+            return Ok(());
+        }
+
+        // What a service answers to a write is no value of the object.
+        let is_write =
+            argument.is_some() && ["write", "put", "cas"].iter().any(|known| known.eq_ignore_ascii_case(name));
+        if argument == result || is_write && self.binding.get(Field::Value).is_none() {
+            return self.pack_value(details, argument, Detail::Value);
+        }
+        self.pack_value(details, argument, Detail::Argument)?;
+        self.pack_value(details, result, Detail::Result)
+    }
+
+    pub(in crate::history::log) fn pack_value(
+        &self,
+        details: &mut Vec<u8>,
+        at: Option<usize>,
+        detail: Detail,
+    ) -> Result<(), ReadError> {
+        let Some(at) = at else { return Ok(()) };
+        match (self.row.value(at), self.reading.mapping.values) {
+            (ValueCell::Untyped("") | ValueCell::Typed(Value::Null), _) => {}
+            (ValueCell::Typed(value), ValueForm::Json) => pack(details, detail, &value.to_string()),
+            (ValueCell::Untyped(written), ValueForm::Json) => {
+                // Only what begins like a list, a map or a string can fail to be read.
+                if written.trim_start().starts_with(['[', '{', '"']) {
+                    self.parsed(at)?;
+                }
+                pack(details, detail, written);
+            }
+            (cell, ValueForm::Text) => {
+                let written = if let ValueCell::Untyped(written) = cell {
+                    csv::unguard(written).into()
+                } else {
+                    self.row.text(at)
+                };
+                pack(details, Detail::PlainText, "");
+                pack(details, detail, &written);
+            }
+        }
+        Ok(())
+    }
+
+    pub(in crate::history::log) fn parsed(&self, at: usize) -> Result<Value, ReadError> {
+        let mut value = Value::Null;
+        match (self.row.value(at), self.reading.mapping.values) {
+            (_, ValueForm::Text) => value = Some(self.row.text(at)).filter(|text| !text.is_empty()).into(),
+            (ValueCell::Typed(typed), _) => value.clone_from(typed),
+            (ValueCell::Untyped(written), _) => {
+                text::refill_value(&mut value, written).map_err(|problem| self.row.error(Some(at), problem))?;
+            }
+        }
+        Ok(value)
+    }
+
+    /// Packs the fields beside the values.
+    pub(in crate::history::log) fn pack_others(&self, details: &mut Vec<u8>) -> Result<(), ReadError> {
+        for (field, detail) in [(Field::Node, Detail::Node), (Field::Error, Detail::Error)] {
+            let written = self.text(field);
+            if !written.is_empty() {
+                pack(details, detail, &written);
+            }
+        }
+
+        let version = self.text(Field::Version);
+        if !version.is_empty() {
+            let number = version
+                .parse::<i64>()
+                .ok()
+                .or_else(|| spelling::whole(&version, self.row.separator()).ok()?.try_into().ok());
+            let problem =
+                || self.row.error(self.binding.get(Field::Version), format!("expected an integer, found `{version}`"));
+            pack(details, Detail::Version, &number.ok_or_else(problem)?.to_string());
+        }
+
+        let keeps_all = self.reading.keeps_all_columns;
+        let kept: &[Field] = if keeps_all {
+            &[Field::User, Field::Snapshot, Field::Clock, Field::Id, Field::After]
+        } else {
+            &[Field::User, Field::Snapshot]
+        };
+        let fields = kept.iter().filter_map(|field| Some((self.binding.get(*field)?, Cow::Owned(field.to_string()))));
+        let others = self.binding.extras.iter().chain(self.binding.unused.iter().filter(|_| keeps_all));
+
+        for (at, name) in fields.chain(others.map(|at| (*at, Cow::Borrowed(self.row.columns[*at].as_str())))) {
+            let written = self.row.text(at);
+            if !written.is_empty() && !rules::is_declaration(&name) {
+                pack_extra(details, &name, &written);
+            }
+        }
+        Ok(())
+    }
+}

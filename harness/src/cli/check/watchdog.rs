@@ -1,0 +1,91 @@
+//! Holds the check of a single history to `--memory` and `--limit`, whichever checker runs.
+//!
+//! Searches watch both limits themselves, and end with a better reason. This ends the program if anything else goes on
+//! beyond them: a checker that keeps the whole history, or an algorithm that is slow on it.
+
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Mutex, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The time between two looks at the limits.
+const INTERVAL: Duration = Duration::from_millis(5);
+/// The time after the limit in which a search reports what it has found.
+const GRACE: Duration = Duration::from_millis(600);
+/// A lower limit is left to the searches, since the program needs that much without any history.
+const MIN_BYTES: u64 = 64_000_000;
+
+pub(super) struct Watchdog {
+    memory: Option<usize>,
+    time: Duration,
+    /// The moment since which the time counts. Reading the history does not count.
+    since: Mutex<Option<Instant>>,
+}
+
+impl Watchdog {
+    pub(super) fn new(memory: Option<usize>, time: Duration) -> Watchdog {
+        Watchdog { memory, time, since: Mutex::new(None) }
+    }
+
+    /// Lets the time count from now on.
+    pub(super) fn restart_clock(&self) {
+        *self.since.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    /// Lets the time count anew if it counts at all, because more of the history was read.
+    pub(super) fn note_reading(&self) {
+        let mut since = self.since.lock().unwrap_or_else(PoisonError::into_inner);
+        *since = since.map(|_| Instant::now());
+    }
+
+    /// Lets the time count no longer, once there is a verdict.
+    pub(super) fn stop_clock(&self) {
+        *self.since.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+
+    /// Runs a check. If that exceeds a limit, `give_up` gets the reason, and has to end the program.
+    pub(super) fn guard<T>(&self, check: impl FnOnce() -> T, give_up: impl FnOnce(String) + Send) -> T {
+        thread::scope(|scope| {
+            // The sender is dropped when the check ends, which ends the watching thread.
+            let (_running, ended) = mpsc::channel::<()>();
+
+            // Without the thread, the searches still keep the limits.
+            let _ = thread::Builder::new().spawn_scoped(scope, move || {
+                while ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                    if let Some(reason) = self.exceeded() {
+                        return give_up(reason);
+                    }
+                }
+            });
+            check()
+        })
+    }
+
+    fn exceeded(&self) -> Option<String> {
+        let since = *self.since.lock().unwrap_or_else(PoisonError::into_inner);
+        if since.is_some_and(|since| since.elapsed() > self.time.saturating_add(GRACE)) {
+            return Some(format!("out of time ({:?}); a larger --limit may decide it", self.time));
+        }
+
+        let memory = self.memory?;
+        let most = (memory as u64).saturating_add(memory as u64 / 10).max(MIN_BYTES);
+        let status = procfs::process::Process::myself().and_then(|process| process.statm()).ok()?;
+        let is_exceeded = status.resident * procfs::page_size() > most;
+        is_exceeded.then(|| format!("out of memory ({memory} bytes); a larger --memory may decide it"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_check_that_goes_on_beyond_its_time_is_given_up() {
+        let watchdog = Watchdog::new(None, Duration::ZERO);
+        watchdog.restart_clock();
+
+        let (given_up, reasons) = mpsc::channel();
+        let reason = watchdog.guard(|| reasons.recv(), move |reason| given_up.send(reason).expect("the check waits"));
+        assert!(reason.is_ok_and(|reason| reason.starts_with("out of time")));
+    }
+}
