@@ -5,7 +5,7 @@ use std::str::FromStr;
 use crate::diagnosis::Diagnosis;
 use crate::gate::{Assumptions, Canonical, Criterion, Pass};
 use crate::history::{Event, History, Tape};
-use crate::integrity::Durability;
+use crate::integrity::{Durability, Shape, unless_invented};
 use crate::jepsen::Workload;
 use crate::judgement::{Checking, Judgement};
 use crate::ladder::{self, Level};
@@ -213,7 +213,9 @@ impl Checker {
             Checker::Lease => without_limits(lease::diagnose),
             Checker::Holders => Method::Whole(Box::new(|history, limits| holders::diagnose(history, limits.time))),
             Checker::Session => without_limits(session::diagnose),
-            Checker::Pairs => without_limits(pairs::diagnose),
+            Checker::Pairs => {
+                without_limits(|history| unless_invented(pairs::diagnose(history), Shape::Pairs, history))
+            }
             Checker::Counter => without_limits(move |history| counter::diagnose_assuming(history, &assumptions)),
             Checker::Ids => without_limits(ids::diagnose),
             Checker::Workload(workload) => {

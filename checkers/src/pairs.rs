@@ -11,7 +11,6 @@
 
 use std::collections::BTreeSet;
 
-use rustc_hash::FxHashSet;
 use serde_json::Value;
 
 use crate::diagnosis::Diagnosis;
@@ -19,7 +18,7 @@ use crate::history::{History, Operation, Outcome, by_key};
 use crate::paired::PairedHistory;
 use crate::verdict::{Verdict, Witness};
 
-/// Checks that no read is fractured, or shows a value that was never written.
+/// Checks that no read is fractured.
 ///
 /// A history that cannot be read, or that has no successful read, is `unknown`.
 #[must_use]
@@ -32,7 +31,6 @@ pub fn check(history: &History) -> Verdict {
 pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
     match first_fractured(history.operations()) {
         Ok(PairReads::Fractured(witness)) => Diagnosis::invalid(Some("fractured read"), witness),
-        Ok(PairReads::Phantom(witness)) => Diagnosis::invalid(Some("phantom"), witness),
         Ok(PairReads::Atomic { reads: 0 }) => Diagnosis::unknown("no read succeeded, so there was nothing to check"),
         Ok(PairReads::Atomic { .. }) => Diagnosis::valid(),
         Err(reason) => Diagnosis::unknown(reason),
@@ -41,17 +39,12 @@ pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
 
 enum PairReads {
     Fractured(Witness),
-    Phantom(Witness),
     Atomic { reads: usize },
 }
 
 fn first_fractured(operations: &[Operation<'_>]) -> Result<PairReads, String> {
     let mut reads = 0;
-    let mut phantom = None;
     for (key, operations) in by_key(operations.to_vec()) {
-        let writes = operations.iter().filter(|it| it.f() == "write" && it.outcome() != Outcome::Fail);
-        let written: FxHashSet<&Value> = writes.map(|write| &write.invoke.value).collect();
-
         for operation in operations.iter().filter(|operation| operation.f() == "read") {
             let Some(completion) = operation.completion.filter(|_| operation.outcome() == Outcome::Ok) else {
                 continue;
@@ -66,19 +59,16 @@ fn first_fractured(operations: &[Operation<'_>]) -> Result<PairReads, String> {
             reads += 1;
 
             // Equal lists are the common case, and need no sets.
-            if let Some((value, half)) = (first != second).then(|| odd_one(first, second)).flatten() {
-                return Ok(PairReads::Fractured(witness(key, &operations, operation, value, half)));
+            if first == second {
+                continue;
             }
-
-            if let Some(value) = first.iter().find(|value| phantom.is_none() && !written.contains(value)) {
-                let reason =
-                    format!("phantom: the read of {} shows {value}, which no write can have left", operation.events());
-                phantom = Some(Witness::of(key, reason, [*operation]));
+            if let Some((value, half)) = odd_one(first, second) {
+                return Ok(PairReads::Fractured(witness(key, &operations, operation, value, half)));
             }
         }
     }
 
-    Ok(phantom.map_or(PairReads::Atomic { reads }, PairReads::Phantom))
+    Ok(PairReads::Atomic { reads })
 }
 
 /// Finds a value that only one of the lists has, and the name of that list. Equal lists in another order have none.

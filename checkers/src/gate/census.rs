@@ -146,8 +146,12 @@ impl Census {
         let checked = self.counts.iter().filter(|count| profile.checks(&count.name));
         let observers = checked.clone().filter(|count| profile.observers.contains(&count.name.as_str()));
 
-        let refusals = observers.clone().filter(|count| count.name == "cas").map(|count| count.failed);
-        let refusals = if assumptions.failed_cas == FailedCas::FoundAnother { refusals.sum() } else { 0 };
+        // A compare-and-set that has failed is an answer if it proves something, or if the clients never read.
+        let refusals = observers.clone().filter(|count| count.name == "cas").map(|count| count.failed).sum();
+        let has_succeeded = checked.clone().any(|count| count.succeeded > 0);
+        let is_without_reads = has_succeeded && observers.clone().all(|count| count.name != "read");
+        let refusals = if assumptions.failed_cas == FailedCas::FoundAnother || is_without_reads { refusals } else { 0 };
+
         let observations = observers.map(|count| count.succeeded).sum::<usize>() + refusals;
         let ignored = self.ignored_reads(profile, assumptions);
 
@@ -156,7 +160,7 @@ impl Census {
 
         let reason = if self.counts.is_empty() {
             "the history has no operations".to_owned()
-        } else if refusals == 0 && checked.clone().all(|count| count.succeeded == 0) {
+        } else if refusals == 0 && !has_succeeded {
             "no operation succeeded".to_owned()
         } else if profile.has_steps && !self.has_reading_step && self.unrecorded_steps == 0 && !self.has_versions {
             "no transaction has read anything".to_owned()

@@ -58,10 +58,7 @@ impl Durability {
                 let last_fault = history.events().iter().rfind(|event| event.process == Process::Nemesis);
                 let since = last_fault.map_or(0, |event| event.index);
                 let diagnosis = Durability { since, ..Durability::of(shape) }.diagnose(history);
-
-                // A value that nobody wrote would pass for a newer one.
-                let invented = (diagnosis.anomaly.is_none()).then(|| super::written_values(shape, history));
-                invented.filter(|invented| invented.anomaly.is_some()).unwrap_or(diagnosis)
+                super::unless_invented(diagnosis, shape, history)
             }
             None => Diagnosis::unknown("expected `write`, `cas`, `add`, `insert`, `txn` or `increment`, found none"),
         }

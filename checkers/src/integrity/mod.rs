@@ -15,7 +15,18 @@ mod unique;
 mod versions;
 mod written;
 
+use crate::diagnosis::Diagnosis;
+use crate::paired::PairedHistory;
+use crate::verdict::Verdict;
+
 pub use access::{Found, Key, Shape, Update, Written};
 pub use durability::Durability;
 pub use versions::{VersionScope, versions};
 pub use written::written_values;
+
+/// Replaces a `valid` diagnosis if a read shows a value that nobody wrote. Checks that only compare what was read do
+/// not notice one.
+pub(crate) fn unless_invented(diagnosis: Diagnosis, shape: Shape, history: &PairedHistory<'_>) -> Diagnosis {
+    let invented = matches!(diagnosis.verdict, Verdict::Valid).then(|| written_values(shape, history));
+    invented.filter(|invented| invented.anomaly.is_some()).unwrap_or(diagnosis)
+}

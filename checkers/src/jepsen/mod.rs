@@ -18,7 +18,7 @@ mod unordered_queue;
 
 use serde_json::Value;
 
-use self::kafka::SendOrder;
+use self::kafka::LogRules;
 use crate::diagnosis::{Diagnosis, ViolationName};
 use crate::gate::{Assumptions, OrderUse, Profile};
 use crate::history::{History, Operation, by_key};
@@ -63,12 +63,13 @@ const ALL: &[WorkloadEntry] = &[
         profile: Profile { shows_all: false, ..Profile::OF_SETS.using(OrderUse::Both) },
         check: Method::Whole(eventual_set::judge),
     },
-    entry("kafka", "log", kafka::PROFILE, |all, given| kafka::judge(all, given, SendOrder::OfEachProcess)),
+    entry("kafka", "log", kafka::PROFILE, |all, given| kafka::judge(all, given, LogRules::Jepsen)),
     entry("atomic-commit", "atomic commit", atomic_commit::PROFILE, |all, _| atomic_commit::judge(all)),
     entry("monotonic", "monotonic counters", monotonic::PROFILE, |all, _| monotonic::judge(all)),
     entry("bank+fresh-reads", "bank", bank::PROFILE, bank::judge::<false, true>),
     entry("bank-overdraft+fresh-reads", "bank", bank::PROFILE, bank::judge::<true, true>),
-    entry("kafka+ordered-sends", "log", kafka::PROFILE, |all, given| kafka::judge(all, given, SendOrder::RealTime)),
+    entry("kafka+ordered-sends", "log", kafka::PROFILE, |all, given| kafka::judge(all, given, LogRules::OrderedSends)),
+    entry("log", "log", kafka::PROFILE, |all, given| kafka::judge(all, given, LogRules::OwnWorkload)),
     WorkloadEntry {
         name: "set-full",
         title: "set-full with stale reads",

@@ -214,7 +214,7 @@ fn damage_is_named_by_line_and_column() {
         (
             "process,type,f,value,start,end\n0,ok,read,1,5,\n",
             0,
-            "line 2, column 6 (end): expected a whole number of nanoseconds, found nothing, and the outcome is `ok`",
+            "line 2, column 6 (end): expected the end of the operation, found nothing; only `info` may lack one",
         ),
     ];
 

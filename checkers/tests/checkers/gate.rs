@@ -210,7 +210,7 @@ fn a_bank_is_held_to_its_stated_total() {
 fn accounts_do_not_vanish_or_appear() {
     assert_judged(&edn(&[TRANSFER, (0, "read", "nil", "ok {}")]), None, "invalid", "no money");
     assert_judged(
-        &edn(&[BALANCES, (0, "read", "nil", "ok {0 7, 4 3}")]),
+        &edn(&[BALANCES, TRANSFER, (0, "read", "nil", "ok {0 7, 4 3}")]),
         Some("bank"),
         "invalid",
         "no transfer names it",

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use grudge_checkers::checker::Checker;
+use grudge_checkers::gate::{self, Criterion, Request};
 use grudge_checkers::history::{History, csv};
-use grudge_checkers::linearizability::Limits;
 use grudge_checkers::model::Parameters;
 use grudge_checkers::set::LocalReads;
 use grudge_checkers::verdict::Verdict;
@@ -18,7 +18,10 @@ fn judge(checker: &str, history: &History) -> Verdict {
         "lease-outlived" => lease::outlived(history, Duration::from_secs(1)),
         name => {
             let checker: Checker = name.parse().expect("a checker");
-            let judgement = checker.judge(history, &Limits::default());
+            let mut request = Request { criterion: Some(Criterion::Checker(checker)), ..Request::default() };
+            request.assumptions.has_one_version_counter = matches!(checker, Checker::Ladder | Checker::Level(_));
+
+            let judgement = gate::judge(history, &request).expect("the request fits the checker").judgement;
             let verified = checker.verify(&Parameters::default(), history, &judgement);
             verified.unwrap_or_else(|error| panic!("{error}: {}", judgement.verdict));
             judgement.verdict

@@ -74,13 +74,13 @@ fn a_bank_keeps_its_money() {
 
     let gone = r#"1 transfer {"from":"a","to":"b","amount":5} null
         0 read null {"a":95,"b":0}"#;
-    assert_invalid("bank", "found 0 in account `b`", gone);
-    assert_valid("bank", &gone.replace("read", "read-local"));
+    assert_invalid("bank+fresh-reads", "found 0 in account `b`", gone);
+    assert_valid("bank+fresh-reads", &gone.replace("read", "read-local"));
 
     let late = r#"0 read null {"a":10,"b":10}
         1 transfer {"from":"a","to":"b","amount":5} null
         0 read null {"a":10,"b":10}"#;
-    assert_invalid("bank", "does not fit the transfers and the read of events 0 and 1", late);
+    assert_invalid("bank+fresh-reads", "does not fit the transfers and the read of events 0 and 1", late);
     assert_invalid("bank-overdraft", "balance null", r#"0 read null {"a":10,"b":null}"#);
     assert_unknown("bank", "nothing to check", r#"1 transfer {"from":"a","to":"b","amount":4} null"#);
 }

@@ -54,10 +54,10 @@ fn a_failed_compare_and_set_may_have_found_another_value() {
     for (rows, by_default, found) in [
         ("0,invoke,cas,\"[null,1]\"; 0,fail,cas,\"[null,1]\"", "unknown", "invalid"),
         ("0,invoke,cas,\"[1,2]\"; 0,fail,cas,\"[1,2]\"", "unknown", "valid"),
-        ("0,invoke,write,1; 0,ok,write,1; 0,invoke,cas,\"[1,2]\"; 0,fail,cas,\"[1,2]\"", "unknown", "invalid"),
+        ("0,invoke,write,1; 0,ok,write,1; 0,invoke,cas,\"[1,2]\"; 0,fail,cas,\"[1,2]\"", "valid", "invalid"),
         (
             "1,invoke,write,2; 0,invoke,write,1; 0,ok,write,1; 0,invoke,cas,\"[1,3]\"; 0,fail,cas,\"[1,3]\"",
-            "unknown",
+            "valid",
             "valid",
         ),
         (

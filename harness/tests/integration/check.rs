@@ -141,7 +141,8 @@ fn a_failed_compare_and_set_can_be_an_observation() {
     let file = write_file(
         &folder,
         "cas.csv",
-        "process,type,f,value\n0,invoke,write,1\n0,ok,write,1\n0,invoke,cas,\"[1,2]\"\n0,fail,cas,\"[1,2]\"\n",
+        "process,type,f,value\n0,invoke,write,1\n0,ok,write,1\n0,invoke,cas,\"[1,2]\"\n0,fail,cas,\"[1,2]\"\n\
+         0,invoke,read,\n0,ok,read,1\n",
     );
 
     assert_eq!(code(&check(&[path(&file)])), 0);
@@ -281,7 +282,7 @@ fn a_converted_jepsen_history_keeps_its_conventions() {
         let to = folder.path().join(name);
         assert_eq!(code(&check(&[path(&edn), "--to", path(&to)])), 0, "{name}");
 
-        for (rules, expected) in [(&[][..], 0), (&["--null-reads", "ignore"], 0), (&["--null-reads", "empty"], 1)] {
+        for (rules, expected) in [(&[][..], 2), (&["--null-reads", "ignore"], 2), (&["--null-reads", "empty"], 1)] {
             for file in [&edn, &to] {
                 assert_eq!(code(&check(&[&[path(file)], rules].concat())), expected, "{name} {rules:?}");
             }
@@ -415,7 +416,7 @@ fn an_interrupted_check_reports_its_progress() -> std::io::Result<()> {
 /// Simulates a run that asks for less than linearizability, and returns its folder.
 fn run_with_local_reads(store: &TempDir) -> PathBuf {
     let mut sim = Command::new(env!("CARGO_BIN_EXE_grudge"));
-    sim.args(["sim", "zab", "--workload", "register-eventual", "--time", "5s", "--seed", "1", "--faults", "partition"]);
+    sim.args(["sim", "zab", "--workload", "register-eventual", "--time", "8s", "--seed", "1", "--faults", "partition"]);
     let output = sim.arg("--store").arg(store.path()).output().expect("the binary was built");
     assert_eq!(code(&output), 0, "{}", text(&output.stdout));
     store.path().join("sim-zab-register-eventual/latest")

@@ -60,7 +60,7 @@ fn build(setup: &Setup<'_>) -> Behaviour {
     let behaviour = Behaviour {
         main: options.timed(main.boxed()),
         liveness: FinalPolls::new(logs, options).patient(RETRY_PAUSE).boxed(),
-        checks: vec![Check::named("kafka+ordered-sends")],
+        checks: vec![Check::named("log")],
     };
 
     // The final polls wait for stale nodes themselves.

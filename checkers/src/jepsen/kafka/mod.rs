@@ -35,19 +35,22 @@ pub(super) const PROFILE: Profile = Profile::of(&["send", "poll", "txn", "assign
     .using(OrderUse::Both)
     .showing_all();
 
-/// The sends whose offsets have to follow their order.
+/// The rules that a log is held to.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum SendOrder {
-    /// Those of one process, as in Jepsen.
-    OfEachProcess,
-    /// Those of all processes.
-    RealTime,
+pub(super) enum LogRules {
+    /// Those of Jepsen, by which only the sends of one process have an order.
+    Jepsen,
+    /// Also an order of the sends of all processes.
+    OrderedSends,
+    /// Those of Grudge's workload `log`: ordered sends, of which the last need not be polled. Its clients prove by a
+    /// send that they have recovered, and its check of durability finds messages that are missing at the end.
+    OwnWorkload,
 }
 
 pub(super) fn judge<'h>(
     operations: &[Operation<'h>],
     assumptions: &Assumptions,
-    send_order: SendOrder,
+    rules: LogRules,
 ) -> Result<WorkloadResult<'h>, String> {
     let logs = Logs::new(operations)?;
     let violation = logs
@@ -55,7 +58,15 @@ pub(super) fn judge<'h>(
         .or_else(|| order::lost(&logs))
         .or_else(|| order::precommitted(&logs))
         .or_else(|| order::polls(&logs, !assumptions.is_jepsen))
-        .or_else(|| order::sends(&logs, send_order))
-        .or_else(|| unseen::violation(&logs));
-    Ok(WorkloadResult { checked: logs.polled(), violation, undecided: unseen::doubt(&logs) })
+        .or_else(|| order::sends(&logs, rules != LogRules::Jepsen));
+
+    let result = WorkloadResult { checked: logs.polled(), violation, undecided: None };
+    Ok(match rules {
+        LogRules::OwnWorkload => result,
+        _ => WorkloadResult {
+            violation: result.violation.or_else(|| unseen::violation(&logs)),
+            undecided: unseen::doubt(&logs),
+            ..result
+        },
+    })
 }

@@ -4,7 +4,6 @@
 use rustc_hash::FxHashMap;
 
 use super::super::WorkloadViolation;
-use super::SendOrder;
 use super::log::{Logs, Message};
 use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Outcome, Process};
@@ -146,12 +145,12 @@ struct Sent<'a, 'h> {
 }
 
 /// Finds a message with a smaller offset than one that was acknowledged before it was sent.
-pub(super) fn sends<'h>(logs: &Logs<'h>, order: SendOrder) -> Option<WorkloadViolation<'h>> {
+pub(super) fn sends<'h>(logs: &Logs<'h>, across_processes: bool) -> Option<WorkloadViolation<'h>> {
     let mut by_key: FxHashMap<(&str, Option<Process>), Vec<Sent<'_, 'h>>> = FxHashMap::default();
     for batch in logs.batches.iter().filter(|batch| batch.operation.outcome() == Outcome::Ok) {
         for message in &batch.sent {
             let sent = message.offset.map(|offset| Sent { message, offset, operation: batch.operation });
-            let sender = (order == SendOrder::OfEachProcess).then(|| batch.operation.process());
+            let sender = (!across_processes).then(|| batch.operation.process());
             by_key.entry((&message.key, sender)).or_default().extend(sent);
         }
     }

@@ -47,7 +47,7 @@ pub(super) const SAMPLES: &[(&str, &str)] = &[
     ("adya-g2", "0 insert [1,null] [1,null]; <!1|1|1> insert [null,2] [null,2]"),
     ("causal-register", "0 read-init null 0; 0 write 1 1; 0 read null <1|0|9>"),
     (
-        "kafka kafka+ordered-sends",
+        "kafka kafka+ordered-sends log",
         r#"0 send [["send",1,$1]] [["send",1,[0,$1]]]; 0 send [["send",1,$2]] [["send",1,[1,$2]]]; 1 poll [["poll"]] [["poll",{"1":<[[0,$1],[1,$2]]|[[1,$2]]|[[0,$1],[1,$2],[2,$9]]>}]]"#,
     ),
     ("monotonic", r#"0 increment 3 {"3":1}; 1 increment 3 {"3":2}; 2 increment 3 <{"3":3}|{"3":2}|{"3":0}>"#),

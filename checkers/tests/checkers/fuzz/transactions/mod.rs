@@ -47,7 +47,7 @@ fn agrees_with_every_order(objects: Kind) {
             let judgement = judge(&history, Promise::of(objects, level));
             let context = || format!("{level}: {}\n{}", judgement.verdict, text(&history));
             match &judgement.verdict {
-                Verdict::Unknown { reason } => assert!(reason.contains("no transaction succeeded"), "{}", context()),
+                Verdict::Unknown { reason } => assert!(reason.contains("nothing to check"), "{}", context()),
                 verdict => assert_eq!(*verdict == Verdict::Valid, is_kept, "{}", context()),
             }
 
