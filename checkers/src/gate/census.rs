@@ -71,7 +71,7 @@ impl Census {
                 count.empty += usize::from(event.value.is_null());
                 self.count_steps(event);
                 self.has_versions |= event.version.is_some();
-                self.has_found_zero |= event.value == 0 && event.f == "read" || event.value[0] == 0 && event.f == "cas";
+                self.has_found_zero |= event.f == "read" && event.value == 0 || event.f == "cas" && event.value[0] == 0;
             }
         }
     }
@@ -88,13 +88,13 @@ impl Census {
     }
 
     fn count_of(&mut self, name: &str) -> &mut NameCount {
-        let find = |name: &str| self.counts.iter().position(|count| count.name == name);
-        let name = if self.counts.len() < MAX_NAMES || find(name).is_some() { name } else { FURTHER_NAMES };
+        let known = self.counts.iter().position(|count| count.name == name);
+        let place = known.unwrap_or(self.counts.len().min(MAX_NAMES));
 
-        let place = find(name).unwrap_or_else(|| {
+        if place == self.counts.len() {
+            let name = if place < MAX_NAMES { name } else { FURTHER_NAMES };
             self.counts.push(NameCount { name: name.to_owned(), ..NameCount::default() });
-            self.counts.len() - 1
-        });
+        }
         &mut self.counts[place]
     }
 

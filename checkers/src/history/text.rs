@@ -36,13 +36,12 @@ pub(super) fn kind(text: &str) -> Result<Kind, String> {
 
 /// Sets a string, and reuses its memory.
 pub(super) fn refill(place: &mut String, text: &str) {
-    if place != text {
-        place.clear();
-        place.push_str(text);
-    }
+    place.clear();
+    place.push_str(text);
 }
 
 /// As [`refill`]; an empty text becomes `None`.
+#[inline]
 pub(super) fn refill_optional(place: &mut Option<String>, text: &str) {
     match place {
         _ if text.is_empty() => *place = None,

@@ -64,7 +64,12 @@ impl RowParser {
     }
 
     fn time(&self, row: &Row<'_>, at: Option<usize>) -> Result<Option<u64>, ReadError> {
-        match at.map(|at| row.get(at)) {
+        let written = at.map(|at| row.get(at));
+        if let Some(nanoseconds) = written.and_then(text::natural) {
+            return Ok(Some(nanoseconds));
+        }
+
+        match written {
             Some(text) if text.contains(':') => match spelling::moment(text) {
                 Some(moment) => Ok(Some(moment)),
                 None => Err(row.error(at, format!("expected {TIME} such as 2026-03-01T10:00:00.5Z, found `{text}`"))),

@@ -149,11 +149,14 @@ impl<R: Read> Rows<R> {
         let Rows { record, columns, .. } = self;
         let bytes = record.as_slice();
 
+        // Nearly all rows are printable ASCII, which one pass without branches shows.
+        let is_plain = bytes.iter().fold(true, |is_plain, byte| is_plain & (b' '..=b'~').contains(byte));
+
         // A quoted field may span several lines.
-        let line = self.last_line - count_newlines(bytes);
+        let line = if is_plain { self.last_line } else { self.last_line - count_newlines(bytes) };
 
         // The fields are checked one by one, since the next field may complete a truncated character.
-        let is_text = bytes.is_ascii() || record.iter().all(|field| std::str::from_utf8(field).is_ok());
+        let is_text = is_plain || record.iter().all(|field| std::str::from_utf8(field).is_ok());
         match std::str::from_utf8(bytes) {
             Ok(text) if is_text => {
                 Ok(Row { text, record, columns, line, is_exact: self.is_own_format, is_spaced: self.layout.is_spaced })
@@ -172,6 +175,7 @@ impl<'r> Row<'r> {
         self.line
     }
 
+    #[inline]
     fn written(&self, at: usize) -> &'r str {
         self.record.range(at).map_or("", |field| &self.text[field])
     }
@@ -182,10 +186,11 @@ impl<'r> Row<'r> {
     }
 
     /// Returns a field, without blanks around it that mean nothing.
+    #[inline]
     pub(in crate::history) fn get(&self, at: usize) -> &'r str {
         let field = self.written(at);
         let is_padded = matches!(field.as_bytes(), [b' ' | b'\t', ..] | [.., b' ' | b'\t']);
-        if is_padded && !self.is_exact { field.trim() } else { field }
+        if is_padded && !self.is_exact { trimmed(field) } else { field }
     }
 
     /// Creates an error in this row, in the column at this place.
@@ -224,6 +229,12 @@ impl<'r> Row<'r> {
             Tail::InQuotes => error(expected, expected - 1, "the row has no closing quote: it is truncated".to_owned()),
         }
     }
+}
+
+/// Is kept out of line, so that reading a field without blanks is short enough to be inlined.
+#[cold]
+fn trimmed(field: &str) -> &str {
+    field.trim()
 }
 
 fn column(columns: &[String], at: usize) -> Column {

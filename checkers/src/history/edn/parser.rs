@@ -237,6 +237,7 @@ impl<'b> EdnParser<'b> {
     }
 
     /// Parses a natural number of digits only, if there is one.
+    #[inline]
     pub(super) fn natural(&mut self) -> Result<Option<u64>, EdnError> {
         self.skip()?;
         let mut at = self.at;
@@ -280,6 +281,12 @@ impl<'b> EdnParser<'b> {
             match self.skip()? {
                 Some(byte) if byte == close => break,
                 None => return self.truncated(),
+
+                // Long lists consist of plain numbers, which need not go through `value`.
+                Some(b'0'..=b'9') => match self.natural()? {
+                    Some(number) => items.push(Value::from(number)),
+                    None => items.push(self.number()?),
+                },
                 _ => items.push(self.value()?),
             }
         }
