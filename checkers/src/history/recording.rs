@@ -36,6 +36,41 @@ struct Conventions {
     written: BTreeMap<usize, Value>,
 }
 
+impl Conventions {
+    fn apply(&self, event: &mut Event, position: usize) {
+        if self.is_keyed {
+            extract_key(event);
+        }
+
+        if event.kind == Kind::Invoke
+            && let Some(value) = self.written.get(&position)
+        {
+            event.value.clone_from(value);
+        }
+    }
+
+    fn play(
+        &self,
+        mut reader: AnyReader<'_>,
+        each: &mut dyn FnMut(&Event) -> ControlFlow<()>,
+    ) -> Result<(), ReadError> {
+        let mut event = Event::empty();
+        let mut position = 0;
+        while reader.refill(&mut event)? {
+            self.apply(&mut event, position);
+            if each(&event).is_break() {
+                break;
+            }
+            position += 1;
+        }
+
+        Ok(())
+    }
+}
+
+/// A reader of any source. Since it is not generic, the parsers are compiled once, with the optimizations of this crate.
+type AnyReader<'a> = Reader<Box<dyn Read + 'a>>;
+
 impl<R: Read, F: Fn() -> io::Result<R>> Recording<F> {
     /// Opens the file and detects its format. EDN that our own writer did not write is read to its end, to find out if
     /// all values are pairs of key and value, and which values its calls have written.
@@ -99,36 +134,16 @@ impl<R: Read, F: Fn() -> io::Result<R>> Recording<F> {
     /// # Errors
     /// The read error, after all events before it were passed on.
     pub fn play_while(&self, each: &mut dyn FnMut(&Event) -> ControlFlow<()>) -> Result<(), ReadError> {
-        let mut reader = self.begin()?;
-        let mut event = Event::empty();
-        let mut position = 0;
-        while reader.refill(&mut event)? {
-            self.apply_conventions(&mut event, position);
-            if each(&event).is_break() {
-                break;
-            }
-            position += 1;
-        }
-
-        Ok(())
+        self.conventions.play(self.begin()?, each)
     }
 
-    fn begin(&self) -> Result<Reader<R>, ReadError> {
+    fn begin<'a>(&self) -> Result<AnyReader<'a>, ReadError>
+    where
+        R: 'a,
+    {
         match self.foreign.as_ref().and_then(foreign::Reader::again) {
             Some(reader) => Ok(Reader::Foreign(reader)),
             None => begin(&self.open, Some(self.format), &self.reading),
-        }
-    }
-
-    fn apply_conventions(&self, event: &mut Event, position: usize) {
-        if self.conventions.is_keyed {
-            extract_key(event);
-        }
-
-        if event.kind == Kind::Invoke
-            && let Some(value) = self.conventions.written.get(&position)
-        {
-            event.value.clone_from(value);
         }
     }
 
@@ -175,7 +190,7 @@ impl<R: Read, F: Fn() -> io::Result<R>> Tape for Recording<F> {
                 break;
             }
 
-            self.apply_conventions(&mut event, position);
+            self.conventions.apply(&mut event, position);
             picked.push(event);
             passed = position + 1;
         }
@@ -185,17 +200,17 @@ impl<R: Read, F: Fn() -> io::Result<R>> Tape for Recording<F> {
     }
 }
 
-fn begin<R: Read>(
+fn begin<'a, R: Read + 'a>(
     open: &impl Fn() -> io::Result<R>,
     format: Option<Format>,
     reading: &Reading,
-) -> Result<Reader<R>, ReadError> {
+) -> Result<AnyReader<'a>, ReadError> {
     let source = open().map_err(|error| ReadError::source(1, error))?;
-    Reader::with(source, format, reading)
+    Reader::with(Box::new(source), format, reading)
 }
 
 /// Reads until each renamed field was found. Damage is ignored here, and reported when the history is checked.
-fn check_renamed<R: Read>(mut reader: Reader<R>) -> Result<(), ReadError> {
+fn check_renamed(mut reader: AnyReader<'_>) -> Result<(), ReadError> {
     let mut event = Event::empty();
     while let Some(name) = reader.unseen_name() {
         let problem = format!("the file has no field `{name}` that could be renamed");
@@ -209,7 +224,7 @@ fn check_renamed<R: Read>(mut reader: Reader<R>) -> Result<(), ReadError> {
 }
 
 /// Reads as many events as are needed for the conventions. Errors are ignored here, and reported when it is checked.
-fn detect<R: Read>(mut reader: Reader<R>, reading: &Reading) -> Conventions {
+fn detect(mut reader: AnyReader<'_>, reading: &Reading) -> Conventions {
     let is_edn = reader.format() == Format::Edn;
     let mut independent = Independent::default();
     let mut plain = WrittenValues::default();
