@@ -155,7 +155,11 @@ impl Told {
     /// Checks whether the history is linearizable by this model; `unknown` if a step could not be computed.
     #[must_use]
     pub fn judge(&self, tape: &dyn Tape, limits: &Limits) -> Judgement {
-        let judgement = judge_all(linearizability::begin(self.clone(), limits), tape);
+        self.confirm(judge_all(linearizability::begin(self.clone(), limits), tape))
+    }
+
+    /// Withdraws a judgement if a step could not be computed.
+    pub(crate) fn confirm(&self, judgement: Judgement) -> Judgement {
         match self.take_error() {
             Some(reason) => Judgement::bare(Verdict::Unknown { reason }, judgement.operations),
             None => judgement,

@@ -133,11 +133,7 @@ impl Criterion {
 
     /// Withdraws a judgement if the user's model has failed to compute a step.
     pub(crate) fn confirm(&self, judgement: Judgement) -> Judgement {
-        let error = if let Criterion::Program(model) = self { model.take_error() } else { None };
-        match error {
-            Some(reason) => Judgement::bare(Verdict::Unknown { reason }, judgement.operations),
-            None => judgement,
-        }
+        if let Criterion::Program(model) = self { model.confirm(judgement) } else { judgement }
     }
 }
 

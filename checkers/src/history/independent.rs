@@ -12,7 +12,8 @@ use super::{Event, Kind, Process};
 /// Values are taken for such pairs only if no other meaning is possible: each event of a client has a pair that begins
 /// with a name or a number, except completions without a result; a call and its completion have the same key; and at
 /// least one call reads a key, `[key nil]`, replaces its value, `[key [old new]]`, inserts a row into one of two
-/// tables, `[key [row nil]]`, or runs a transaction, `[key [step …]]`. If a single value is of another kind, all values stay as they are.
+/// tables, `[key [row nil]]`, or runs a transaction, `[key [step …]]`. If a single value is of another kind, all
+/// values stay as they are.
 #[derive(Debug, Default)]
 pub(super) struct Independent {
     open: FxHashMap<Process, Value>,

@@ -212,15 +212,18 @@ fn begin<'a, R: Read + 'a>(
 /// Reads until each renamed field was found. Damage is ignored here, and reported when the history is checked.
 fn check_renamed(mut reader: AnyReader<'_>) -> Result<(), ReadError> {
     let mut event = Event::empty();
-    while let Some(name) = reader.unseen_name() {
-        let problem = format!("the file has no field `{name}` that could be renamed");
+    while reader.unseen_name().is_some() {
         match reader.refill(&mut event) {
             Ok(true) => {}
-            Ok(false) => return Err(ReadError::new(1, None, problem)),
-            Err(_) => break,
+            Ok(false) => break,
+            Err(_) => return Ok(()),
         }
     }
-    Ok(())
+
+    match reader.unseen_name() {
+        Some(name) => Err(ReadError::new(1, None, format!("the file has no field `{name}` that could be renamed"))),
+        None => Ok(()),
+    }
 }
 
 /// Reads as many events as are needed for the conventions. Errors are ignored here, and reported when it is checked.

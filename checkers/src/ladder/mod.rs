@@ -8,8 +8,8 @@
 //!
 //! Registers start empty unless [`RegisterRules`] say otherwise; each key is one register. Operations that failed did
 //! not happen; those of unknown outcome may have happened, at any time after their call. An operation of another
-//! name, except a client's `hop` to another node, leaves the verdict unknown. A *session* is a process, and one operation comes before another in it if it succeeded and returned
-//! before the other was called.
+//! name, except a client's `hop` to another node, leaves the verdict unknown. A *session* is a process, and one
+//! operation comes before another in it if it succeeded and returned before the other was called.
 //!
 //! # The levels
 //!

@@ -24,12 +24,7 @@ impl RowParser {
         // The index is the first field of most files, so that the error for a row that is no event names it.
         let index = self.number(row, self.fields.index, "a whole number from 0")?;
         event.time = self.time(row, self.fields.time)?.unwrap_or(0);
-        self.read_common(row, event)?;
-        Ok(index)
-    }
 
-    /// Reads all of an event but its index and time.
-    fn read_common(&mut self, row: &Row<'_>, event: &mut Event) -> Result<(), ReadError> {
         let RowParser { fields, clients, separator } = self;
         let error = |at: usize, problem| row.error(Some(at), problem);
         let text_of = |at: Option<usize>| at.map_or("", |at| unguard(row.get(at)));
@@ -60,7 +55,7 @@ impl RowParser {
         // The nemesis may write anything there, such as the release that it installs.
         let version = self.number(row, self.fields.version, "an integer");
         event.version = if process == Process::Nemesis { version.unwrap_or_default() } else { version? };
-        Ok(())
+        Ok(index)
     }
 
     fn time(&self, row: &Row<'_>, at: Option<usize>) -> Result<Option<u64>, ReadError> {

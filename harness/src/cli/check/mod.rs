@@ -34,6 +34,7 @@ mod own_checks;
 mod program;
 mod progress;
 mod watchdog;
+mod watching;
 
 /// The files of one history, with what was asked about them.
 struct Task<'a> {
@@ -185,7 +186,7 @@ impl<'a> Task<'a> {
 
     /// Returns the error for a file that is not understood, with a mapping that may fit it.
     fn misfit(&self, file: usize, problem: &str) -> Failure {
-        let proposal = self.survey(file).proposal(&self.reading.mapping).filter(|_| self.args.mapping.is_none());
+        let proposal = self.args.mapping.is_none().then(|| self.survey(file).proposal(&self.reading.mapping)).flatten();
         let advice = proposal.map(|toml| {
             let toml = toml.lines().map(escaped).collect::<Vec<_>>().join("\n");
             format!("\nThis mapping may fit. Correct it, save it, and name the file with --mapping:\n\n{toml}")

@@ -1,11 +1,10 @@
 //! The progress of a single check, as far as its reading shows it.
 
 use std::io::{self, Read};
-use std::sync::mpsc::{self, RecvTimeoutError};
-use std::thread;
 
 use super::Task;
 use super::watchdog::Watchdog;
+use super::watching::watched;
 use crate::console::exit::Exit;
 use crate::console::interrupt;
 use crate::console::status::{StatusLine, TICK};
@@ -13,28 +12,18 @@ use crate::report::terminal;
 
 /// Runs a check. A checker cannot be stopped, so Ctrl-C prints how far it has come and ends the program.
 pub(super) fn until_interrupted<T>(status: &StatusLine, check: impl FnOnce() -> T) -> T {
-    let exit_if_interrupted = || {
-        if interrupt::requested() {
-            terminal::print_error(&format!("interrupted without a verdict after {}", status.finish()));
-            std::process::exit(Exit::Unknown as i32);
-        }
+    let exit = |()| {
+        terminal::print_error(&format!("interrupted without a verdict after {}", status.finish()));
+        std::process::exit(Exit::Unknown as i32);
     };
 
-    let checked = thread::scope(|scope| {
-        // The sender is dropped when the check ends, which ends the watching thread.
-        let (_running, ended) = mpsc::channel::<()>();
-
-        // Without the thread, a second Ctrl-C ends the program.
-        let _ = thread::Builder::new().spawn_scoped(scope, move || {
-            while ended.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout) {
-                exit_if_interrupted();
-            }
-        });
-        check()
-    });
+    // Unwatched, a second Ctrl-C ends the program.
+    let checked = watched(check, TICK, || interrupt::requested().then_some(()), exit);
 
     // Ctrl-C also ends the writer of a pipe, so this may be the verdict of only a part of the history.
-    exit_if_interrupted();
+    if interrupt::requested() {
+        exit(());
+    }
     checked
 }
 

@@ -3,10 +3,10 @@
 //! Searches watch both limits themselves, and end with a better reason. This ends the program if anything else goes on
 //! beyond them: a checker that keeps the whole history, or an algorithm that is slow on it.
 
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Mutex, PoisonError};
-use std::thread;
 use std::time::{Duration, Instant};
+
+use super::watching::watched;
 
 /// The time between two looks at the limits.
 const INTERVAL: Duration = Duration::from_millis(5);
@@ -45,20 +45,8 @@ impl Watchdog {
 
     /// Runs a check. If that exceeds a limit, `give_up` gets the reason, and has to end the program.
     pub(super) fn guard<T>(&self, check: impl FnOnce() -> T, give_up: impl FnOnce(String) + Send) -> T {
-        thread::scope(|scope| {
-            // The sender is dropped when the check ends, which ends the watching thread.
-            let (_running, ended) = mpsc::channel::<()>();
-
-            // Without the thread, the searches still keep the limits.
-            let _ = thread::Builder::new().spawn_scoped(scope, move || {
-                while ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                    if let Some(reason) = self.exceeded() {
-                        return give_up(reason);
-                    }
-                }
-            });
-            check()
-        })
+        // Unwatched, the searches still keep the limits.
+        watched(check, INTERVAL, || self.exceeded(), give_up)
     }
 
     fn exceeded(&self) -> Option<String> {
@@ -77,6 +65,8 @@ impl Watchdog {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::mpsc;
+
     use super::*;
 
     #[test]
