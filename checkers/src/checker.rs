@@ -154,6 +154,9 @@ impl Checker {
     }
 
     /// The same with other parameters than the defaults.
+    ///
+    /// Reads that the parameters exempt are counted in a note, and the history may be `valid` without any other read.
+    /// [`gate::judge`](crate::gate::judge) calls such a history `unknown`.
     pub fn judge_with(self, parameters: &Parameters, tape: &dyn Tape, limits: &Limits) -> Judgement {
         Pass::whole(Criterion::Checker(self), tape, &parameters.into(), limits).in_order_of_time().judgement
     }

@@ -27,6 +27,8 @@ pub struct Assumptions {
     pub is_jepsen: bool,
     /// The first value of each key, where it is known. Reads of it are taken for reads of [`Assumptions::initial`].
     pub(crate) first_values: FxHashMap<String, Value>,
+    /// True if the rules came as [`Parameters`]. Those define the model, so a read that they allow counts as checked.
+    pub(crate) are_parameters: bool,
 }
 
 /// An assumption that only some checkers use.
@@ -116,6 +118,7 @@ impl From<&Parameters> for Assumptions {
             null_reads: Some(registers.null_reads),
             failed_cas: registers.failed_cas,
             permits: Some(*permits),
+            are_parameters: true,
             ..Assumptions::default()
         }
     }

@@ -153,7 +153,7 @@ impl Census {
         let refusals = if assumptions.failed_cas == FailedCas::FoundAnother || is_without_reads { refusals } else { 0 };
 
         let observations = observers.map(|count| count.succeeded).sum::<usize>() + refusals;
-        let ignored = self.ignored_reads(profile, assumptions);
+        let ignored = if assumptions.are_parameters { 0 } else { self.ignored_reads(profile, assumptions) };
 
         // For the consistency levels, the version that a write has got is an answer that can be wrong.
         let checks_versions = self.has_versions && profile.assumptions.contains(&Assumption::OneVersionCounter);

@@ -40,7 +40,7 @@ fn the_initial_value_is_configurable() {
 fn reads_of_null_can_be_ignored() {
     let ignoring_null = RegisterRules { null_reads: NullReads::TellNothing, ..RegisterRules::default() };
     for (rows, by_default, when_ignored) in [
-        ("0,invoke,write,1; 0,ok,write,1; 0,invoke,read,; 0,ok,read,null", "invalid", "unknown"),
+        ("0,invoke,write,1; 0,ok,write,1; 0,invoke,read,; 0,ok,read,null", "invalid", "valid"),
         ("0,invoke,write,1; 0,ok,write,1; 0,invoke,read,; 0,ok,read,2", "invalid", "invalid"),
     ] {
         assert_eq!(verdict(&RegisterRules::default(), rows), by_default, "{rows}");
