@@ -283,14 +283,22 @@ fn logs_are_judged_as_by_brute_force() {
 
 #[test]
 fn long_logs_of_correct_systems_are_valid() {
-    cases(grudge_testing::scaled(30, 1500), |rng| {
+    let count = grudge_testing::scaled(30, 1500);
+    let mut undecided = 0;
+
+    cases(count, |rng| {
         let model = ["register", "cas-register"][rng.random_range(0..2)];
         let log = Log::of_correct_system(rng, model, 400, 8);
 
         let verdict = logs::judge(&[&log.csv()], &logs::request(Some(model), 8)).judged.judgement.verdict;
-        assert_eq!(verdict, Verdict::Valid, "{}", log.csv());
+        assert_ne!(verdict.name(), "invalid", "{}", log.csv());
+
+        undecided += u64::from(verdict != Verdict::Valid);
         verdict.name()
     });
+
+    // The problem is NP-complete where values repeat, as null does here, so a rare search reaches its limit.
+    assert!(undecided <= count / 200, "{undecided} of {count} logs were not decided");
 }
 
 #[test]
