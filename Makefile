@@ -116,6 +116,7 @@ test: export PROPTEST_RNG_SEED ?= 1
 test-long: export GRUDGE_LONG := 1
 test-long: export CARGO_PROFILE_TEST_DEBUG_ASSERTIONS := true
 test-long: RUN := --profile long --run-ignored all
+test-long: $(if $(GRUDGE_REQUIRE),test-long-setup)
 test test-long: nextest $(if $(GRUDGE_REQUIRE),test-setup)
 	@rm -f "$$GRUDGE_SKIPPED"
 	trap 'sort -u "$$GRUDGE_SKIPPED" 2>/dev/null || true' EXIT; cargo nextest run $(TESTS) $(RUN)
@@ -163,11 +164,26 @@ test-setup: nextest iptables python
 # Not every Debian has it.
 	@.ci/need vagrant vagrant || echo "no vagrant: the Vagrantfile stays untested" >&2
 
+.PHONY: test-long-setup kazoo-source
+test-long-setup: kazoo-source
+	@.ci/need javac default-jdk-headless
+	@.ci/need "test -e /usr/share/java/curator-recipes.jar" libcurator-recipes-java
+	@.ci/need "test -e /usr/share/java/curator-x-discovery.jar" libcurator-discovery-java
+
+# kazoo's own tests come with its source. They need older libraries than ours, so they have their own environment.
+KAZOO := kazoo==2.11.0
+kazoo-source: python
+	@test -e target/kazoo/source || { python3 -m venv target/kazoo && cd target/kazoo \
+	  && bin/pip install --quiet $(KAZOO) pytest pytest-timeout objgraph gevent eventlet pure-sasl pyjks 'pyOpenSSL<26' \
+	  && bin/pip download --quiet --no-deps --no-binary kazoo $(KAZOO) \
+	  && tar xf kazoo-*.tar.gz && mv kazoo-*/ source; }
+
 # With the profile of the tests, the lints use the macros and build scripts that were compiled for those.
 lint: fmt clippy alone doc ruff mypy
 
 ruff: python
-	target/python/bin/ruff check --no-cache harness/benches/explore.py harness/tests/integration/zoo nodes/systems/programs
+	target/python/bin/ruff check --no-cache harness/benches/explore.py harness/tests/integration/zoo nodes/systems/programs \
+	  harness/tests/integration/zookeeper
 
 # The programs that are part of the binary.
 mypy: python

@@ -151,6 +151,8 @@ const BY_NAMES: &[(&[&str], &str)] = &[
     (&["publish", "cached", "compare"], "config"),
     (&["register", "prove", "deregister", "crash", "lookup", "view", "route"], "registry"),
     (&["write", "watch", "compact"], "watch"),
+    (&["create", "add-child", "remove-child", "touch", "exists"], "sweep"),
+    (&["write", "count-events"], "persistent-watch"),
 ];
 
 impl Guess {

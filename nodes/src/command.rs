@@ -3,6 +3,10 @@
 //! The process exits with 0 on SIGTERM or SIGINT, and with [`BROKEN`] when its replica breaks an invariant. An error
 //! before it serves clients says how to correct it.
 
+mod line;
+mod process;
+mod zoo;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::net::SocketAddr;
@@ -12,17 +16,19 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail, ensure};
 use tokio::net::TcpListener;
-use tokio::signal::unix::{SignalKind, signal};
+
+pub use line::NodeLine;
+use process::Process;
+pub use zoo::ZooFileArgs;
+use zoo::{Key, Property, ServiceSettings, ZooServer};
 
 use crate::frontends::etcd;
-use crate::frontends::zookeeper;
 use crate::kind::{ReplicaKind, ReplicaVisitor};
 use crate::protocols::zab;
 use crate::replica::bugs::Bug;
 use crate::replica::replicated_log::ReplicatedLog;
 use crate::replica::{NodeId, Replica};
-use crate::runtime::driver::{self, Driver, Handle, StopReason};
-use crate::runtime::tasks;
+use crate::runtime::driver::{self, Handle, StopReason};
 use crate::service::{self, Launcher, ServiceConfig};
 use crate::storage::snapshot::PIECE_BYTES;
 use crate::stores::kv;
@@ -53,7 +59,10 @@ impl FromStr for MemberAddress {
 
 const EXAMPLE: &str = "\
 Example, a cluster of one node for etcdctl:
-  grudge node raft --id 1 --data /tmp/n1 --peer 1=127.0.0.1:2380 --client 127.0.0.1:2379";
+  grudge node raft --id 1 --data /tmp/n1 --peer 1=127.0.0.1:2380 --client 127.0.0.1:2379
+
+Example, a ZooKeeper server (see docs/zookeeper.md):
+  grudge node zab zoo.cfg";
 
 /// The arguments of `grudge node`.
 #[derive(Clone, Debug, clap::Args)]
@@ -102,12 +111,26 @@ pub struct NodeArgs {
     /// A file with a secret that all members share; peers that do not know it are refused
     #[arg(long, value_name = "FILE")]
     pub peer_secret_file: Option<PathBuf>,
-    /// A setting of the protocol, such as w=3 for a quorum (see docs/protocols.md); can be repeated
-    #[arg(long = "set", value_name = "NAME=VALUE", value_parser = parse_setting)]
+    /// A setting of the protocol, such as w=3 for a quorum (see docs/protocols.md), or for zab a key of zoo.cfg; can be
+    /// repeated
+    #[arg(long = "set", short = 'D', value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub settings: Vec<(String, String)>,
+    /// For zab, the number of members that vote; those with higher numbers are observers [default: all]
+    #[arg(long, value_name = "COUNT", value_parser = parse_voters)]
+    pub voters: Option<u64>,
+    /// For zab, join a cluster that exists: with an empty data directory, do not vote before a leader has sent its log
+    #[arg(long)]
+    pub join: bool,
     /// Name of the cluster; connections from peers of another cluster are refused
     #[arg(long, default_value = "grudge")]
     pub cluster: String,
+}
+
+fn parse_voters(text: &str) -> Result<u64, &'static str> {
+    match text {
+        "all" => Ok(u64::MAX),
+        _ => text.parse().ok().filter(|count| *count > 0).ok_or("expected a number from 1 on, or `all`"),
+    }
 }
 
 fn parse_setting(text: &str) -> Result<(String, String), &'static str> {
@@ -121,8 +144,27 @@ fn parse_setting(text: &str) -> Result<(String, String), &'static str> {
 /// # Errors
 /// If the replica cannot start, or its disk fails.
 pub fn run(args: &NodeArgs) -> anyhow::Result<()> {
+    run_process(|runtime| args.protocol.visit(NodeProcess { args, id: args.check()?, runtime }))
+}
+
+impl NodeLine {
+    /// Runs the replica, as [`run`] does.
+    ///
+    /// # Errors
+    /// If the replica cannot start, or its disk fails.
+    pub fn run(&self) -> anyhow::Result<()> {
+        match self {
+            NodeLine::Options(args) => run(args),
+            NodeLine::ZooFile(args) => run_process(|runtime| {
+                check_bugs(&args.bugs, ReplicaKind::Zab)?;
+                runtime.block_on(args.server(wall_ms()?)?.run())
+            }),
+        }
+    }
+}
+
+fn run_process(serve: impl FnOnce(&tokio::runtime::Runtime) -> anyhow::Result<StopReason>) -> anyhow::Result<()> {
     log_to_stderr();
-    let id = args.check()?;
 
     // The allocator asks for huge pages, with which each barely used region takes 2 MB. A refusal only costs memory.
     let _ = nix::sys::prctl::set_thp_disable(true);
@@ -130,7 +172,7 @@ pub fn run(args: &NodeArgs) -> anyhow::Result<()> {
 
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start the runtime")?;
-    let stop = args.protocol.visit(NodeProcess { args, id, runtime: &runtime })?;
+    let stop = serve(&runtime)?;
 
     // Front ends may still wait for clients.
     runtime.shutdown_background();
@@ -162,14 +204,13 @@ impl ReplicaVisitor for NodeProcess<'_> {
 
     fn zookeeper(self) -> Self::Output {
         let NodeProcess { args, id, runtime } = self;
-        runtime.block_on(replica::<znode::ZkReplica, _, _>(
-            args,
-            id,
-            args.znode_config(wall_ms()?),
-            |handle, listener| async {
-                zookeeper::serve(listener, handle).await.context("the ZooKeeper front end failed")
-            },
-        ))
+        let settings = args.zab_settings()?;
+        let segments = settings.data_log_dir.clone().unwrap_or_else(|| args.data.clone());
+
+        // The replica tells the driver of its peers, since they may change.
+        let process = Process { segments, peers: BTreeMap::new(), ..args.process(id) };
+        let config = args.znode_config(wall_ms()?);
+        runtime.block_on(ZooServer { process, config, settings, client: Some(args.client) }.run())
     }
 
     fn http(self, launcher: Launcher) -> Self::Output {
@@ -180,49 +221,22 @@ impl ReplicaVisitor for NodeProcess<'_> {
     }
 }
 
-/// Starts the driver and a front end, and waits until one of them ends.
+/// Runs a replica whose front end has one port.
 async fn replica<R, F, S>(args: &NodeArgs, id: NodeId, config: R::Config, serve: F) -> anyhow::Result<StopReason>
 where
     R: Replica,
     F: FnOnce(Handle<R>, TcpListener) -> S,
     S: Future<Output = anyhow::Result<()>> + Send + 'static,
 {
-    let mut terminate = signal(SignalKind::terminate()).context("cannot listen for SIGTERM")?;
-    let mut interrupt = signal(SignalKind::interrupt()).context("cannot listen for SIGINT")?;
+    let listener = driver::listen("clients", args.client).await?;
+    process::run(args.process(id), config, |handle| serve(handle, listener)).await
+}
 
-    let peers = args.addresses();
-    let peer_listener = driver::listen("peers", peers[&id]).await?;
-    let client_listener = driver::listen("clients", args.client).await?;
-
-    let cluster = args.cluster.clone();
-    let data = args.data.clone();
-    let events = args.events.clone();
-    let read = |path: &PathBuf| {
-        driver::PeerSecret::read(path).with_context(|| format!("cannot read the secret in {}", path.display()))
-    };
-    let secret = args.peer_secret_file.as_ref().map(read).transpose()?;
-    let options = driver::DriverOptions { cluster, id, data, listener: peer_listener, peers, secret, events };
-    let mut driver: Driver<R> = driver::start(options, config)?;
-
-    tracing::info!(node = %id, client = %args.client, seed = args.seed, bugs = ?args.bugs, "serving");
-    let mut front_end = tasks::spawn(serve(driver.handle(), client_listener));
-    let stop = tokio::select! {
-        stop = driver.stopped() => stop,
-        ended = &mut front_end => {
-            ended.context("the front end panicked")??;
-            bail!("the front end ended unexpectedly");
-        }
-        _ = terminate.recv() => driver.stop().await,
-        _ = interrupt.recv() => driver.stop().await,
-    };
-
-    front_end.abort();
-    match &stop {
-        StopReason::Asked => tracing::info!(node = %id, "stopped"),
-        other => tracing::error!(node = %id, "{other}"),
+fn check_bugs(bugs: &[Bug], kind: ReplicaKind) -> anyhow::Result<()> {
+    match bugs.iter().find(|bug| bug.protocol() != kind.name()) {
+        Some(bug) => bail!("--bug {bug:?} exists in {}, not in {}", bug.protocol(), kind.name()),
+        None => Ok(()),
     }
-
-    Ok(stop)
 }
 
 impl NodeArgs {
@@ -249,10 +263,15 @@ impl NodeArgs {
             "an address is given twice: each --peer and --client needs its own"
         );
 
-        let protocol = self.protocol.name();
-        if let Some(bug) = self.bugs.iter().find(|bug| bug.protocol() != protocol) {
-            bail!("--bug {bug:?} exists in {}, not in {protocol}", bug.protocol());
+        check_bugs(&self.bugs, self.protocol)?;
+        if self.protocol == ReplicaKind::Zab {
+            self.zab_settings()?.check_timeouts(self.znode_config(0).tick)?;
+            return Ok(id);
         }
+
+        let protocol = self.protocol.name();
+        ensure!(self.voters.is_none(), "--voters: {protocol} has no observers");
+        ensure!(!self.join, "--join: the members of {protocol} do not change");
 
         let known: Vec<&str> = self.protocol.info().settings.iter().map(|(name, _)| *name).collect();
         if let Some((name, _)) = self.settings.iter().find(|(name, _)| !known.contains(&name.as_str())) {
@@ -261,6 +280,47 @@ impl NodeArgs {
         }
 
         Ok(id)
+    }
+
+    fn process(&self, id: NodeId) -> Process {
+        tracing::info!(node = %id, client = %self.client, seed = self.seed, bugs = ?self.bugs, "starting");
+        let peers = self.addresses();
+
+        Process {
+            id,
+            cluster: self.cluster.clone(),
+            data: self.data.clone(),
+            segments: self.data.clone(),
+            listen: peers[&id],
+            peers,
+            events: self.events.clone(),
+            peer_secret_file: self.peer_secret_file.clone(),
+        }
+    }
+
+    fn zab_settings(&self) -> anyhow::Result<ServiceSettings> {
+        let mut settings = ServiceSettings::default();
+        for (name, value) in &self.settings {
+            let key = settings.apply(&Property::given("--set", name, value))?;
+            ensure!(
+                key == Key::Known,
+                "--set {name}: zab has no such setting beside its options; see docs/zookeeper.md"
+            );
+        }
+        Ok(settings)
+    }
+
+    /// Returns the members as their peers reach them.
+    fn zab_members(&self) -> zab::Members {
+        let mut addresses = self.addresses();
+        addresses.extend(self.peers.iter().map(|member| (member.id, member.address)));
+
+        let member = |((id, address), rank): ((NodeId, SocketAddr), u64)| {
+            let is_voter = self.voters.is_none_or(|voters| rank < voters);
+            let role = if is_voter { zab::MemberRole::Participant } else { zab::MemberRole::Observer };
+            (id, zab::Member { role, ..zab::Member::at(address.into()) })
+        };
+        zab::Members(addresses.into_iter().zip(0..).map(member).collect())
     }
 
     /// Returns the peer addresses of all members; for this one, `--listen` takes precedence.
@@ -330,7 +390,13 @@ impl NodeArgs {
     pub fn znode_config(&self, wall_ms: i64) -> znode::ZkConfig {
         let id = NodeId(self.id);
         let peers = self.addresses().into_keys().collect();
-        let mut zab = zab::ZabConfig { bugs: self.bugs.clone(), ..zab::ZabConfig::new(id, peers) };
+        let mut zab = zab::ZabConfig {
+            members: self.zab_members(),
+            is_joining: self.join,
+            cluster: self.cluster.clone(),
+            bugs: self.bugs.clone(),
+            ..zab::ZabConfig::new(id, peers)
+        };
         if let Some(tick) = self.tick() {
             zab.tick = tick / 5;
         }
@@ -341,7 +407,10 @@ impl NodeArgs {
         }
 
         let tick = self.tick().unwrap_or(config.tick);
-        znode::ZkConfig { tick, piece_bytes: self.snapshot_piece as usize, ..config }
+        let config = znode::ZkConfig { tick, piece_bytes: self.snapshot_piece as usize, ..config };
+
+        // `check` has reported a wrong setting.
+        self.zab_settings().unwrap_or_default().configure(config)
     }
 }
 

@@ -12,6 +12,7 @@ const THIRD_PARTY: &[&str] = &[
     "etcd",
     "etcd-3.5.1",
     "zookeeper",
+    "zookeeper-dynamic",
     "redis",
     "redis-sentinel",
     "redis-cluster",

@@ -137,6 +137,8 @@ pub struct Check {
     /// If it compares final reads: set once every worker has made them.
     has_final_reads: Option<Arc<AtomicBool>>,
     watch: Option<Watch>,
+    /// The name of an operation that another check judges, and that this one does not get.
+    passed_over: Option<&'static str>,
 }
 
 enum CheckMethod {
@@ -209,6 +211,7 @@ impl Check {
             doubts: Vec::new(),
             has_final_reads: None,
             watch: None,
+            passed_over: None,
         }
     }
 
@@ -221,6 +224,11 @@ impl Check {
     /// Makes a violation informational if it follows a fault, which may have taken writes away.
     pub(crate) fn excused_by_faults(self) -> Check {
         Check { is_excused_by_faults: true, watch: None, ..self }
+    }
+
+    /// Keeps the operations of that name from it, if it takes its events one by one.
+    pub(crate) fn passing_over(self, name: &'static str) -> Check {
+        Check { passed_over: Some(name), ..self }
     }
 
     /// Leaves its verdict unknown unless the flag is set.
@@ -308,7 +316,9 @@ pub fn check_all(checks: Vec<Check>, history: &History) -> Vec<CheckRecord> {
 pub fn check_paired(mut checks: Vec<Check>, history: &PairedHistory<'_>) -> Vec<CheckRecord> {
     for event in history.events() {
         for check in &mut checks {
-            if let CheckMethod::Streaming(checking) = &mut check.method {
+            if let CheckMethod::Streaming(checking) = &mut check.method
+                && check.passed_over != Some(&event.f)
+            {
                 checking.push(event);
             }
         }

@@ -76,7 +76,7 @@ pub(crate) const UNSYNCED: WorkloadInfo = WorkloadInfo {
 };
 
 /// Builds registers with reads that are checked for this consistency.
-fn behaviour(setup: &Setup<'_>, reads: Reads, may_be_stale: bool) -> Behaviour {
+pub(crate) fn behaviour(setup: &Setup<'_>, reads: Reads, may_be_stale: bool) -> Behaviour {
     let options = setup.options;
     // Few keys at a time, so that workers meet on them.
     let keys = options.keys.unwrap_or_else(|| (options.workers / 4).max(1));

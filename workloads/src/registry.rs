@@ -10,8 +10,8 @@ use crate::client::{ClientOption, Connect, Program, SqlIsolation, http};
 use crate::client_binding::ClientBinding;
 use crate::workload::{Behaviour, Options, Setup, Workload, WorkloadInfo};
 use crate::{
-    bank, collection, integrity, lease, lock, log, members, recipes, register, register_eventual, session,
-    set_eventual, transactions, watch,
+    bank, collection, integrity, lease, lock, log, members, persistent_watch, recipes, reconfig, register,
+    register_eventual, session, set_eventual, sweep, transactions, watch,
 };
 
 /// All workloads, in the order in which they are shown.
@@ -29,6 +29,10 @@ const WORKLOADS: &[WorkloadInfo] = &[
     session::SESSION,
     lease::LEASES,
     watch::WATCH,
+    persistent_watch::PERSISTENT_WATCH,
+    sweep::CONTAINERS,
+    sweep::TIMES_TO_LIVE,
+    reconfig::RECONFIG,
     log::LOG,
     recipes::naive_lock::NAIVE_LOCK,
     recipes::fair_lock::FAIR_LOCK,

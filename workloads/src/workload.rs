@@ -11,7 +11,7 @@ use crate::client::{ClientOptions, Connect, Program, Protocol, Reads};
 use crate::generator::{Boxed, Build, Bursts, Generator, Rhythm};
 pub use crate::integrity::MaxLoss;
 use crate::operation::Invocation;
-use crate::{lock, members, register, register_eventual};
+use crate::{lock, members, persistent_watch, reconfig, register, register_eventual, sweep};
 
 /// Choices of a user about a workload.
 #[derive(Clone, Debug, Default)]
@@ -104,6 +104,14 @@ impl WorkloadInfo {
             _ if is_one_of(&[register_eventual::EVENTUAL, members::MEMBERS]) => Demand::Eventual,
             _ => Demand::Strong,
         }
+    }
+
+    /// Returns true if it tests an optional feature, which a system of a supported protocol may well lack.
+    #[must_use]
+    pub fn is_extension(&self) -> bool {
+        let extensions =
+            [sweep::CONTAINERS, sweep::TIMES_TO_LIVE, persistent_watch::PERSISTENT_WATCH, reconfig::RECONFIG];
+        extensions.iter().any(|workload| workload.name == self.name)
     }
 
     /// Returns the time for which a kill must last to be checked, if the workload checks what nodes know of each other.

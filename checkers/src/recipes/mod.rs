@@ -10,7 +10,9 @@ mod calm;
 mod config;
 mod holds;
 mod outcome;
+mod persistent_watch;
 mod registry;
+mod sweep;
 mod watch;
 
 use crate::diagnosis::Diagnosis;
@@ -40,6 +42,13 @@ const ALL: &[RecipeEntry] = &[
     RecipeEntry { name: "config", title: "subscribers", profile: config::PROFILE, check: config::check },
     RecipeEntry { name: "registry", title: "providers", profile: registry::PROFILE, check: registry::check },
     RecipeEntry { name: "watch", title: "watch guarantees", profile: watch::PROFILE, check: watch::check },
+    RecipeEntry { name: "sweep", title: "sweeping", profile: sweep::PROFILE, check: sweep::check },
+    RecipeEntry {
+        name: "persistent-watch",
+        title: "persistent watches",
+        profile: persistent_watch::PROFILE,
+        check: persistent_watch::check,
+    },
 ];
 
 impl Recipe {

@@ -194,3 +194,36 @@ fn only_a_revision_below_a_compaction_may_be_refused() {
         expect("watch", &format!("{WRITES} {events} {steps}"), words);
     }
 }
+
+#[test]
+fn a_container_stays_until_it_has_lost_its_last_child() {
+    let used = "1 create null null; 1 add-child 1 1;";
+    expect("sweep", "1 create null null; 2 exists null false", "had never lost a child");
+    expect("sweep", "1 create null null; 1 add-child 1 !no-such-key", "had never lost a child");
+    expect("sweep", &format!("{used} 2 exists null false"), "missed a node that had a child");
+    expect("sweep", &format!("{used} 1 remove-child 1 ?; 2 exists null false"), "valid");
+}
+
+#[test]
+fn a_node_lives_for_its_time_after_each_touch() {
+    expect("sweep", "1 create 3000 null; +4; 2 exists null false", "valid");
+    expect("sweep", "1 create 3000 null; +2; 1 touch null null; +2; 2 exists null false", "to live");
+    expect("sweep", "1 create 3000 null; +2; 1 touch null ?; +2; 2 exists null false", "valid");
+}
+
+#[test]
+fn a_node_that_is_due_goes_for_good() {
+    expect("sweep", "1 create 1000 null; +20; 2 exists null true", "found a node without children");
+    expect("sweep", "1 create 1000 null; +2; 2 exists null false; 2 exists null true", "had been swept");
+}
+
+#[test]
+fn a_persistent_watch_has_one_event_for_each_change() {
+    let reading = |version: u8, events: &str| {
+        format!(r#"1 count-events null [{{"key":0,"version":{version},"events":{events}}}];"#)
+    };
+
+    for (events, words) in [("2", "valid"), ("1", "got 1 events"), ("3", "got 3 events")] {
+        expect("persistent-watch", &(reading(4, "null") + &reading(6, events) + "2 write 1 1"), words);
+    }
+}

@@ -136,7 +136,7 @@ enum Command {
     /// Measure how fast the planted bugs are found, to test grudge itself
     Hunt(hunt::HuntArgs),
     /// Run one node of a built-in replica, such as `raft` or `zab`
-    Node(Box<grudge_nodes::command::NodeArgs>),
+    Node(Box<grudge_nodes::command::NodeLine>),
     /// Print a script that completes commands and options in your shell
     Completions(completions::CompletionsArgs),
     /// Write the manual pages into a folder

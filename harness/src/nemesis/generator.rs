@@ -337,7 +337,7 @@ mod tests {
     fn every_kind_comes_up_once_a_round_and_the_leader_soon() {
         for seed in 0..20 {
             let faults: Vec<FaultSelector> = FaultKind::all(BackendKind::Simulation).map(FaultSelector::Any).collect();
-            let steps: Vec<Step> = generator(seed, &faults).take(100).collect();
+            let steps: Vec<Step> = generator(seed, &faults).take(25 * faults.len()).collect();
             let first: Vec<&Step> = steps.iter().filter(|step| matches!(step.when, Trigger::Calm(_))).collect();
             for round in first.chunks_exact(faults.len()) {
                 let kinds: BTreeSet<&str> = round.iter().map(|step| step.fault.kind().name()).collect();

@@ -135,7 +135,7 @@ impl System {
         let NodeTexts { commands, others } = self.texts_mut();
         commands.into_iter().for_each(in_command);
         others.into_iter().for_each(in_text);
-        self.each_peer.iter_mut().chain(&mut self.logs).for_each(in_text);
+        self.each_peer.iter_mut().chain(&mut self.each_observer).chain(&mut self.logs).for_each(in_text);
 
         let values = self.parameters.values_mut().flat_map(Parameter::values_mut);
         values.map(|value| &mut value.0).for_each(in_text);

@@ -133,6 +133,9 @@ pub struct System {
     /// The kinds of faults under which it keeps its promises, which are all that a search injects; all if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerates: Option<Vec<String>>,
+    /// The workloads of optional features that it has. A search uses no other such workload.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub extensions: Vec<String>,
     /// The request or command that asks a node whether it is the leader, if its protocol cannot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<Leader>,
@@ -223,6 +226,12 @@ pub struct System {
     /// The texts that `{peers}` has for each node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub each_peer: Vec<String>,
+    /// The texts that it has instead for each node after the voters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub each_observer: Vec<String>,
+    /// The number of nodes that are listed by `each-peer`, or `all`. It may be the placeholder of a parameter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub voters: Option<String>,
     /// The separator of these texts, if they form a single one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub join_peers: Option<String>,
@@ -342,6 +351,7 @@ impl System {
     /// # Errors
     /// It does not.
     pub fn check_nodes(&self, nodes: usize) -> Result<(), SystemError> {
+        self.voter_count().map_err(|cause| self.unusable(cause))?;
         if nodes > 0 && !(1..=nodes as u64).any(|id| self.serves_clients(id)) {
             return Err(self.unusable(format!("none of its first {nodes} nodes serves clients: use more --nodes")));
         }

@@ -53,14 +53,14 @@ impl NodeContext<'_> {
         values.iter().fold(text.to_owned(), |text, (placeholder, value)| substitute(&text, placeholder, value))
     }
 
-    /// Returns these texts for every node of the cluster, in the order of the nodes.
-    pub(super) fn peers(&self, each: &[String]) -> Vec<String> {
+    /// Returns the texts of every node of the cluster, in the order of the nodes. `each` gets the index of one.
+    pub(super) fn peers<'t>(&self, each: impl Fn(usize) -> &'t [String]) -> Vec<String> {
         let mut texts = Vec::new();
         for (index, ip) in self.addresses.iter().enumerate() {
             let id = (index + 1).to_string();
             let ip = ip.to_string();
             let peer = |text: &String| text.replace("{peer-id}", &id).replace("{peer-ip}", &ip);
-            texts.extend(each.iter().map(|text| self.fill(&peer(text), substitute_plain)));
+            texts.extend(each(index).iter().map(|text| self.fill(&peer(text), substitute_plain)));
         }
 
         texts

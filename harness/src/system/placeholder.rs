@@ -31,7 +31,7 @@ impl System {
         let lines = self.arguments();
         let texts = self.texts();
         let nodes = lines.clone().chain(texts.clone()).chain([&self.later]).map(|text| (text, NODE));
-        let peers = self.each_peer.iter().map(|text| (text, PEER));
+        let peers = self.each_peer.iter().chain(&self.each_observer).map(|text| (text, PEER));
         let clients = self.client.iter().map(|text| (text, &["here"][..]));
         let joining = self.membership.iter().flat_map(|members| &members.joining).map(|text| (text, &[][..]));
         let leader = self.leader.iter().flat_map(leader_query_texts);

@@ -22,9 +22,7 @@ impl System {
         for (substitute, argument) in shell::substitutes(command).zip(command) {
             match argument.as_str() {
                 "{peers}" if self.join_peers.is_none() => {
-                    line.extend(
-                        node.peers(&self.each_peer).iter().map(|text| self.fill_values(text, substitute_plain)),
-                    );
+                    line.extend(self.peers(node).iter().map(|text| self.fill_values(text, substitute_plain)));
                 }
                 "{bugs}" => {
                     for bug in node.bugs {
@@ -83,9 +81,32 @@ impl System {
         node.fill(&self.fill_peers(&text, node), substitute)
     }
 
+    /// Returns the number of nodes that are no observers.
+    ///
+    /// # Errors
+    /// A sentence, if `voters` is no such number.
+    pub(super) fn voter_count(&self) -> Result<usize, String> {
+        let voters = self.voters.as_deref().map(|text| self.fill_parameters(text, substitute_plain));
+        if voters.is_some() == self.each_observer.is_empty() {
+            return Err("`voters` and `each-observer` need each other".to_owned());
+        }
+
+        match voters.as_deref() {
+            None | Some("all") => Ok(usize::MAX),
+            Some(text) => (text.parse().ok().filter(|count| *count > 0))
+                .ok_or_else(|| format!("`voters` is {text:?}: expected a number from 1 on, or `all`")),
+        }
+    }
+
+    fn peers(&self, node: &NodeContext<'_>) -> Vec<String> {
+        // A wrong number is refused before any node starts.
+        let voters = self.voter_count().unwrap_or(usize::MAX);
+        node.peers(|index| if index < voters { &self.each_peer } else { &self.each_observer })
+    }
+
     fn fill_peers(&self, text: &str, node: &NodeContext<'_>) -> String {
         match &self.join_peers {
-            Some(between) => text.replace("{peers}", &node.peers(&self.each_peer).join(between)),
+            Some(between) => text.replace("{peers}", &self.peers(node).join(between)),
             None => text.to_owned(),
         }
     }
@@ -123,7 +144,9 @@ mod tests {
             line.join(" "),
             "/bin/grudge node zab --id 2 --data run/n2/data --listen 10.42.0.2:2888 --client 10.42.0.2:2181 --seed 7 \
              --events run/n2/events \
-             --snapshot-after 500 --snapshot-piece 524288 --peer 1=10.42.0.1:2888 --peer 2=10.42.0.2:2888 --bug zab-skip-trunc"
+             --snapshot-after 500 --snapshot-piece 524288 --voters all \
+             --set DigestAuthenticationProvider.superDigest=super:bV9KKyaTfXdzvn3wCeKGOfboRH8= \
+             --peer 1=10.42.0.1:2888 --peer 2=10.42.0.2:2888 --bug zab-skip-trunc"
         );
     }
 

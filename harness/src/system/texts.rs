@@ -46,8 +46,9 @@ impl System {
 
     /// Returns every text in which parameters and secrets are replaced.
     pub(super) fn all_texts(&self) -> Vec<String> {
+        let of_peers = self.each_peer.iter().chain(&self.each_observer).chain(&self.voters);
         let of_nodes =
-            self.arguments().chain(self.texts()).chain(self.call_texts()).chain(&self.each_peer).chain([&self.later]);
+            self.arguments().chain(self.texts()).chain(self.call_texts()).chain(of_peers).chain([&self.later]);
         let login = self.login.iter().flat_map(|login| [&login.user, &login.password]).flatten();
         let requests = self.http.iter().flat_map(|api| [Some(&api.read), Some(&api.write), api.cas.as_ref()]);
         let values = self.parameter_values().into_values().map(|value| value.0);

@@ -25,3 +25,4 @@ mod suite;
 mod vagrant;
 mod workloads;
 mod zoo;
+mod zookeeper;

@@ -77,6 +77,50 @@ fn watches_hold_under_faults() {
     simulate("watch", 0, "watch guarantees: valid");
 }
 
+/// The workloads that use what ZooKeeper has gained since version 3.5.
+const EXTENSIONS: [&str; 4] = ["container", "ttl", "persistent-watch", "reconfig"];
+
+#[test]
+fn zookeepers_extensions_hold_with_observers_and_changing_members() {
+    for workload in EXTENSIONS {
+        let test = "sim zab --set voters=3 --faults all,member --time 15s --seeds 0..3";
+        expect(&format!("{test} --workload {workload}"), 0, "3 valid");
+    }
+}
+
+#[test]
+fn zookeepers_extensions_work_over_sockets() {
+    for workload in EXTENSIONS {
+        on_cluster("zab", &format!("{workload} --nodes 4 --set voters=3"), 0, "verdict: valid");
+    }
+}
+
+#[test]
+#[ignore = "runs in `make test-long`"]
+fn zookeepers_extensions_work_on_apache_zookeeper() {
+    for workload in EXTENSIONS {
+        on_cluster("zookeeper-dynamic", &format!("{workload} --nodes 4 --set voters=3"), 0, "verdict: valid");
+    }
+}
+
+/// Replaces the leader by a new member while clients work.
+fn replace_a_member(system: &str) {
+    let Some(_turn) = is_installed(system).then(|| turn(system)).flatten() else { return };
+    let script = "script = [{ when = { acknowledged = 10 }, fault = { member = 'leader' }, hold = '1s' }]";
+    run(&format!("system = '{system}'\nnodes = 3\ntime = '6s'\nseed = 1\n{script}"), "test test.toml", 0);
+}
+
+#[test]
+fn a_member_of_zab_is_replaced() {
+    replace_a_member("zab");
+}
+
+#[test]
+#[ignore = "runs in `make test-long`"]
+fn a_member_of_apache_zookeeper_is_replaced() {
+    replace_a_member("zookeeper-dynamic");
+}
+
 #[test]
 fn serializable_transactions_hold_under_faults() {
     for workload in ["list-append", "rw-register", "lost-update", "write-skew", "long-fork", "monotonic", "bank"] {

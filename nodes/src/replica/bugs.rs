@@ -95,6 +95,18 @@ pub enum Bug {
     /// disabled, too: the server does not wait for the leader's answer about the session, which comes in order behind
     /// its commits.
     ZabStaleConnect,
+    /// The leader counts the acknowledgements of observers; a write that only they have is lost in an election
+    ///
+    /// They get proposals as followers do, and the size of a quorum is still that of the voters.
+    ZabObserverCounts,
+    /// The new members commit a reconfiguration without a quorum of the old ones, who can elect a second leader
+    ///
+    /// See Shraer, Reed, Malkhi and Junqueira, "Dynamic Reconfiguration of Primary/Backup Clusters", section 3.
+    ZabReconfigNoOldQuorum,
+    /// A container is swept before it has had a child, so that the creation of its first child fails
+    ///
+    /// ZooKeeper's `ContainerManager` guards against this by the container's `cversion`.
+    ZabContainerEarly,
     /// A proposer ignores the values that acceptors have accepted, and replaces a value that was chosen
     ///
     /// It breaks rule P2c of Lamport's "Paxos Made Simple".

@@ -189,6 +189,31 @@ pub trait Replica: Sized + Debug + Send + 'static {
     /// A reply to a client.
     type Reply: Clone + Debug + Send + 'static;
 
+    /// Set if members change while it runs. The driver then accepts peers that it was not told of, and asks for
+    /// [`Replica::take_addresses`].
+    const HAS_CHANGING_MEMBERS: bool = false;
+
+    /// Checks that a log was written for a replica with this configuration.
+    ///
+    /// # Errors
+    /// A sentence with the difference, and how to correct it.
+    fn check_identity(_config: &Self::Config, _records: &[Self::Record]) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Takes the addresses, as `host:port`, of the peers that are new or have moved since the last call.
+    fn take_addresses(&mut self) -> Vec<(NodeId, String)> {
+        Vec::new()
+    }
+
+    /// Returns the message that the driver delivers in the name of a peer that has closed its connection, if any.
+    fn hang_up() -> Option<Self::Message> {
+        None
+    }
+
+    /// Tells the replica the reading of the wall clock at `now`, as time since 1970. It is called before each tick.
+    fn read_wall_clock(&mut self, _now: Time, _wall: Time) {}
+
     /// Starts a replica from the durable writes of its earlier lives; there are none on the first start.
     fn recover(config: Self::Config, now: Time, stored: Recovered<Self::Record>) -> Self;
 

@@ -40,4 +40,12 @@ pub trait Membership: Send + Sync {
     /// # Errors
     /// It was refused, or its outcome is unknown.
     async fn add(&self, asked: &Target, peer: SocketAddr) -> Result<(), String>;
+
+    /// Asks that node to give an added member its vote, now that it runs. Some systems do that by themselves.
+    ///
+    /// # Errors
+    /// It was refused, or its outcome is unknown.
+    async fn promote(&self, _asked: &Target, _id: u64) -> Result<(), String> {
+        Ok(())
+    }
 }

@@ -57,6 +57,11 @@ pub(super) const SAMPLES: &[(&str, &str)] = &[
         "holds",
         r#"0 acquire {"hold":1,"locks":[0]} {}; 0 prove 1 1; 1 acquire {"hold":2,"locks":[0]} {}; <!0|0|0> prove 1 1; 1 prove 2 2"#,
     ),
+    ("sweep", "0 create null null; 0 add-child 1 1; 1 exists null <true|false|false>"),
+    (
+        "persistent-watch",
+        r#"1 count-events null [{"key":0,"version":0,"events":null}]; 0 write 1 1; 1 count-events null [{"key":0,"version":1,"events":<1|0|2>}]"#,
+    ),
     ("barrier", "0 raise null null; <0|!0|!0> lower null null; 1 wait null null"),
     ("double-barrier", "0 enter <2|3|4> null; &1 enter <2|3|4> null; 0 leave null null; &1 leave null null"),
     ("registry", "0 register 1 4000; 1 lookup null <[1]|[]|[1,9]>; 0 prove 1 1"),

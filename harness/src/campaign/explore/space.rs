@@ -22,7 +22,19 @@ use crate::system::{LeaderDiscovery, MEMBER_ACTION, ParameterValue, Promise, Sys
 /// Workloads that show most defects of replication, beside the system's own. They get most of the runs.
 const MAIN_WORKLOADS: [&str; 2] = ["set", "set-eventual"];
 /// Workloads that each test another part of a server. The rest mostly use those parts in other ways.
-const BASIC_WORKLOADS: [&str; 7] = ["lease", "watch", "session", "multi", "lock", "log", "list-append"];
+const BASIC_WORKLOADS: [&str; 11] = [
+    "lease",
+    "watch",
+    "session",
+    "multi",
+    "lock",
+    "log",
+    "list-append",
+    "container",
+    "ttl",
+    "persistent-watch",
+    "reconfig",
+];
 /// The sizes of clusters with their weights. Most defects need only three nodes, and show soonest with them.
 const NODES: [(usize, u32); 3] = [(3, 16), (4, 1), (5, 3)];
 
@@ -103,6 +115,13 @@ impl SearchSpace {
         let supported = system.client_binding().workloads();
         let mut broken = Vec::new();
         let mut unfit = Vec::new();
+        let mut undeclared = Vec::new();
+
+        let is_extension = |name: &String| registry::list().iter().any(|it| it.name == name && it.is_extension());
+        if let Some(unknown) = system.extensions.iter().find(|name| !is_extension(name)) {
+            let cause = format!("`extensions` has `{unknown}`, which is no workload of an optional feature");
+            return Err(system.unusable(cause).into());
+        }
 
         for info in registry::list().iter().filter(|info| supported.contains(&info.name)) {
             let is_promised = match info.demand() {
@@ -112,6 +131,9 @@ impl SearchSpace {
             };
             let spec = TestSpec { workload: info.name.to_owned(), ..base.clone() };
             match is_promised {
+                _ if info.is_extension() && !system.extensions.contains(&spec.workload) => {
+                    undeclared.push(spec.workload);
+                }
                 false => broken.push(spec.workload),
                 true if spec.workload_over(system.client_binding()).is_err() => unfit.push(spec.workload),
                 true => self.workloads.push(spec.workload),
@@ -119,6 +141,7 @@ impl SearchSpace {
         }
 
         self.leave_out(broken, "they check more than the system promises; name one with --workload");
+        self.leave_out(undeclared, "the system's file does not list them under `extensions`");
         self.leave_out(unfit, "the given options do not apply to them");
         if self.workloads.is_empty() {
             let name = &self.system.name;

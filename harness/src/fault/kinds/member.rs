@@ -2,7 +2,7 @@
 //!
 //! An operator replaces a machine in the same way. Only one node at a time: the other members decide both changes, and
 //! a new member gets the list of all members at its start. The system's file says how, by its action `member`. Systems
-//! with etcd's protocol need none, since that protocol has calls for members.
+//! with the protocol of etcd or ZooKeeper need none, since those have calls for members.
 
 use std::net::SocketAddr;
 
@@ -29,10 +29,11 @@ pub struct MemberFault(pub Targets);
 impl Definition for MemberFault {
     const ABOUT: &'static About = &About {
         must_be_named: true,
+        simulated: Some("removed"),
         ..About::new(
             "member",
-            "Remove a node from the cluster, and let it join again with an empty disk (not in simulation or on remote \
-             hosts; only systems with dynamic membership)",
+            "Remove a node from the cluster, and let it join again with an empty disk (not on remote hosts; only \
+             systems with dynamic membership)",
             (120, 120, 40),
         )
     };
@@ -98,7 +99,7 @@ impl Definition for MemberFault {
     }
 }
 
-/// A member that leaves and joins by the calls of etcd's protocol.
+/// A member that leaves and joins by the calls of its protocol.
 #[derive(Clone)]
 struct RemovedMember {
     job: Job,
@@ -165,7 +166,7 @@ impl RemovedMember {
         let requested = match (wanted, own) {
             (Listing::Absent, Some(own)) => self.control.calls.remove(&asked, own.id).await,
             (Listing::Present | Listing::Joined, None) => self.control.calls.add(&asked, self.peer).await,
-            (Listing::Joined, Some(own)) if !own.joined => Ok(()),
+            (Listing::Joined, Some(own)) if !own.joined => self.control.calls.promote(&asked, own.id).await,
             _ => return Ok(members.iter().map(|member| format!("{:x} at {}", member.id, member.peer)).collect()),
         };
         requested.map_err(|error| format!("{}: {error}", asked.node))?;

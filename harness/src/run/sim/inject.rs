@@ -3,27 +3,35 @@
 //! Faults overlap, so the end of one undoes nothing by itself. The state of a node or a link is derived from all active
 //! faults whenever one has begun or ended: see [`SimInjector::settle`] and [`SimInjector::update_links`].
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use grudge_nodes::replica::NodeId;
+use grudge_nodes::replica::{NodeId, Time};
 use grudge_nodes::runtime::sim::{Death, DirectedLink, World};
 use rand_chacha::ChaCha8Rng;
 
+use super::member::{Administrator, Progress, Replacement, Standing};
 use super::protocol::SimReplica;
 use crate::cluster::Crash;
 use crate::console::simulated::contain;
 use crate::fault::simulation::{LinkFaults, NodeFaults, simulated_packets};
 use crate::fault::targets::{ClientCandidates, ClusterView, Resolved};
-use crate::fault::{BackendKind, Evidence, Fault, FaultError, InjectedFault, NamedLink, Receipt, SimulatedEffect};
+use crate::fault::{
+    BackendKind, BegunFault, Evidence, Fault, FaultError, FaultKind, InjectedFault, NamedLink, Proof, Receipt,
+    SimulatedEffect,
+};
 use crate::nemesis::{Backend, FailpointStop, target_rng};
 
-/// A simulated cluster. Its faults take no time, so each future of its [`Backend`] is ready at the first poll.
+/// The nodes that have lost their disks, and therefore start as members that join.
+pub(super) type ReplacedNodes = Arc<Mutex<BTreeSet<NodeId>>>;
+
+/// A simulated cluster. Its faults take no time but for `member`, whose proofs are pending until the world has run.
 pub(super) struct SimCluster<P: SimReplica>(Mutex<SimInjector<P>>);
 
 impl<P: SimReplica> SimCluster<P> {
-    pub(super) fn new(world: World<P>, seed: u64) -> Self {
+    pub(super) fn new(world: World<P>, seed: u64, replaced: ReplacedNodes) -> Self {
         let names = world.ids().iter().map(NodeId::to_string).collect();
         let injector = SimInjector {
             world,
@@ -33,6 +41,9 @@ impl<P: SimReplica> SimCluster<P> {
             active: Vec::new(),
             links: LinkFaults::default(),
             failpoint: None,
+            administrator: P::administrator(),
+            replacement: None,
+            replaced,
         };
 
         SimCluster(Mutex::new(injector))
@@ -51,6 +62,20 @@ impl<P: SimReplica> Backend for SimCluster<P> {
 
     async fn stop(&self, active: InjectedFault) -> Result<Receipt, FaultError> {
         Ok(contain(|| self.lock().stop(active.id)))
+    }
+
+    async fn begin(&self, fault: &Fault, rng: &mut ChaCha8Rng) -> Result<BegunFault, FaultError> {
+        let InjectedFault { id, fault, receipt } = self.start(fault, rng).await?;
+        let proof = match self.lock().replacement_of(id) {
+            Some(replacement) => replacement.seek(Standing::Absent, receipt),
+            None => Proof::Complete(receipt),
+        };
+        Ok(BegunFault { id, fault, proof })
+    }
+
+    async fn end(&self, begun: BegunFault) -> Result<Proof, FaultError> {
+        begun.proof.receipt().await?;
+        contain(|| self.lock().end(begun.id))
     }
 
     async fn heal_all(&self) -> Result<Vec<Receipt>, FaultError> {
@@ -86,6 +111,10 @@ pub(super) struct SimInjector<P: SimReplica> {
     active: Vec<SimFault>,
     links: LinkFaults,
     failpoint: Option<SimFailpoint>,
+    administrator: Option<Box<dyn Administrator<P>>>,
+    /// The fault `member`, of which at most one is active.
+    replacement: Option<Replacement>,
+    replaced: ReplacedNodes,
 }
 
 struct SimFailpoint {
@@ -164,6 +193,9 @@ impl<P: SimReplica> SimInjector<P> {
         let receipt = self.receipt(fault.kind().about().simulated.unwrap_or_default(), &hit);
 
         self.last_id += 1;
+        if fault.kind() == FaultKind::Member {
+            self.replacement = Some(self.plan_replacement(id(hit.nodes()[0]))?);
+        }
         self.active.push(SimFault { id: self.last_id, fault: exact.clone(), hit: hit.clone() });
 
         for node in hit.nodes().iter().copied() {
@@ -175,7 +207,63 @@ impl<P: SimReplica> SimInjector<P> {
         Ok(InjectedFault { id: self.last_id, fault: exact, receipt })
     }
 
-    /// Ends the fault of this number.
+    fn plan_replacement(&mut self, node: NodeId) -> Result<Replacement, String> {
+        let administrator = self.administrator.as_mut().ok_or("this system has no dynamic membership")?;
+        administrator.observe(&self.world);
+
+        match administrator.is_last_voter(node) {
+            true => Err(format!("{node} is the only voter")),
+            false => Ok(Replacement::new(self.last_id, node)),
+        }
+    }
+
+    fn replacement_of(&mut self, number: u64) -> Option<&mut Replacement> {
+        self.replacement.as_mut().filter(|replacement| replacement.id == number)
+    }
+
+    /// Returns the latest time for the next call of [`SimInjector::change_members`].
+    pub(super) fn wake(&self) -> Time {
+        self.replacement.as_ref().and_then(|replacement| replacement.wake(self.world.now())).unwrap_or(Time::MAX)
+    }
+
+    /// Takes the next step of the fault `member`, if one is due.
+    pub(super) fn change_members(&mut self) {
+        let (Some(replacement), Some(administrator)) = (&mut self.replacement, &mut self.administrator) else { return };
+        let Replacement { id: number, node, .. } = *replacement;
+
+        match replacement.advance(&mut self.world, administrator.as_mut()) {
+            Some(Progress::Removed) => {
+                self.world.replace_disk(node);
+                self.replaced.lock().unwrap_or_else(PoisonError::into_inner).insert(node);
+                self.settle(index(node));
+            }
+            Some(Progress::Added) => self.settle(index(node)),
+            Some(Progress::Joined) => {
+                self.replacement = None;
+                self.stop(number);
+            }
+            None => {}
+        }
+    }
+
+    /// Gives up a change of members that is under way, so that its proof fails.
+    pub(super) fn abandon_change(&mut self) {
+        self.replacement = None;
+    }
+
+    /// Ends the fault of this number, or begins to.
+    fn end(&mut self, number: u64) -> Result<Proof, FaultError> {
+        let member = self.active.iter().find(|active| active.id == number && active.fault.kind() == FaultKind::Member);
+        let Some(receipt) = member.map(|member| self.receipt("joined", &member.hit)) else {
+            return Ok(Proof::Complete(self.stop(number)));
+        };
+
+        let replacement =
+            self.replacement_of(number).ok_or_else(|| FaultError::no_receipt("member", "the run is over"))?;
+        Ok(replacement.seek(Standing::Listed, receipt))
+    }
+
+    /// Ends the fault of this number at once.
     fn stop(&mut self, number: u64) -> Receipt {
         let position = self.active.iter().position(|other| other.id == number);
         let position = position.expect("the scheduler stops only active faults");
@@ -218,6 +306,8 @@ impl<P: SimReplica> SimInjector<P> {
         for active in self.active.iter().filter(|active| active.hits(node)) {
             active.fault.affect_node(&mut state);
         }
+
+        state.down |= self.replacement.as_ref().is_some_and(|it| it.node == id(node) && it.is_down);
         state
     }
 

@@ -25,6 +25,7 @@ mod conditions;
 mod digest;
 mod etcd;
 mod inject;
+mod member;
 mod memory_history;
 mod protocol;
 mod replica_check;
@@ -35,6 +36,7 @@ mod session;
 mod tests;
 mod workers;
 mod zookeeper;
+mod zookeeper_members;
 
 use std::time::{Duration, Instant};
 

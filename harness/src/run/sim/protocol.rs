@@ -15,9 +15,11 @@ use grudge_workloads::client::{ClientOptions, Program, etcd, zookeeper};
 
 use super::client_io::{ClientIo, Task};
 use super::clients::{self, TimeLimits};
+use super::member::Administrator;
 use super::roaming::RoamingSession;
 use super::session::RequestSession;
 use super::zookeeper::ZooKeeperSession;
+use super::zookeeper_members::ZooKeeperAdministrator;
 use crate::console::exit::Failure;
 use crate::fault::BackendKind;
 use crate::nemesis::LeaderDiscovery;
@@ -31,6 +33,11 @@ pub(super) trait SimReplica: Replica<Request: Send, Reply: Send> {
 
     /// The last request of a front end when a client's connection ends, if it makes one.
     fn goodbye() -> Option<Self::Request> {
+        None
+    }
+
+    /// Returns the means to change the members, if the replica has any.
+    fn administrator() -> Option<Box<dyn Administrator<Self>>> {
         None
     }
 }
@@ -77,6 +84,10 @@ impl SimReplica for znode::ZkReplica {
 
     fn goodbye() -> Option<Self::Request> {
         Some(znode::ZkRequest::Disconnected)
+    }
+
+    fn administrator() -> Option<Box<dyn Administrator<Self>>> {
+        Some(Box::<ZooKeeperAdministrator>::default())
     }
 }
 

@@ -4,7 +4,7 @@
 //! the event is passed on. The run's time begins when the cluster is ready, as on real processes.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -22,7 +22,7 @@ use grudge_workloads::workload::Workload;
 
 use super::clients::TimeLimits;
 use super::conditions::Conditions;
-use super::inject::SimCluster;
+use super::inject::{ReplacedNodes, SimCluster};
 use super::memory_history::MemoryHistory;
 use super::protocol::{SimReplica, SimWorkload};
 use super::replica_check::replicas;
@@ -31,7 +31,8 @@ use super::{Branch, SimulatedRun, Study};
 use crate::console::exit::Failure;
 use crate::console::simulated::contain;
 use crate::nemesis::{
-    Action, Decision, FaultExecutor, FaultLog, LeaderDiscovery, NemesisEvent, RunProgress, Step, Trigger, Wait,
+    Action, Decision, FaultExecutor, FaultLog, FaultTask, LeaderDiscovery, NemesisEvent, RunProgress, Step, Trigger,
+    Wait,
 };
 use crate::run::known;
 use crate::run::runner::checks::{self, CheckOptions};
@@ -68,8 +69,12 @@ pub(super) fn play<P: SimReplica>(
     };
 
     let args = node.clone();
-    let configure =
-        move |id: NodeId, _incarnation: u64, wall: Time| config(NodeArgs { id: id.0, ..args.clone() }, wall);
+    let replaced = ReplacedNodes::default();
+    let joining = Arc::clone(&replaced);
+    let configure = move |id: NodeId, _incarnation: u64, wall: Time| {
+        let join = joining.lock().unwrap_or_else(PoisonError::into_inner).contains(&id);
+        config(NodeArgs { id: id.0, join, ..args.clone() }, wall)
+    };
     let world = contain(|| World::with_wall_clocks(spec.seed, configure, SimOptions::fast(spec.nodes as u64)));
 
     let mut main = workload.main;
@@ -77,7 +82,8 @@ pub(super) fn play<P: SimReplica>(
     let mut checks = workload.checks;
     known::unwatch(&mut checks, &spec.known);
     let monitor = ViolationMonitor::new(&mut checks, spec.fail_fast);
-    let mut run: SimRun<P> = SimRun::new(spec, node.protocol, world, clients, monitor);
+    let mut run: SimRun<P> =
+        SimRun::new(spec, node.protocol, SimCluster::new(world, spec.seed, replaced), clients, monitor);
 
     if node.protocol.info().has_leader {
         run.wait_until_ready();
@@ -101,6 +107,8 @@ struct SimRun<P: SimReplica> {
     core: RunnerCore<MemoryHistory>,
     workers: Workers<P>,
     faults: FaultExecutor,
+    /// The parts of faults that wait for the world.
+    fault_tasks: Vec<FaultTask>,
     lanes: Vec<LaneEvent>,
     conditions: Conditions,
     /// All that the nodes have done, if that is kept.
@@ -128,12 +136,12 @@ impl<P: SimReplica> SimRun<P> {
     fn new(
         spec: &TestSpec,
         kind: ReplicaKind,
-        world: World<P>,
+        cluster: SimCluster<P>,
         workload: SimWorkload,
         monitor: ViolationMonitor,
     ) -> Self {
-        let ids = world.ids();
-        let cluster = Arc::new(SimCluster::new(world, spec.seed));
+        let cluster = Arc::new(cluster);
+        let ids = cluster.lock().world.ids();
         let names = cluster.lock().names.clone();
         let leaders = if kind.info().has_leader { LeaderDiscovery::Known } else { LeaderDiscovery::Unknown };
         let limits = TimeLimits { operation: spec::to_std(spec.timeout), ttl: spec::to_std(spec.ttl) };
@@ -142,6 +150,7 @@ impl<P: SimReplica> SimRun<P> {
             core: RunnerCore::new(MemoryHistory::default(), monitor, &names, spec.concurrency),
             workers: Workers::new(workload, limits, ids, &names, spec.concurrency),
             faults: FaultExecutor::new(cluster.clone(), spec.scheduler(Some(kind), leaders), spec.seed),
+            fault_tasks: Vec::new(),
             lanes: Vec::new(),
             conditions: Conditions::default(),
             activity: None,
@@ -212,6 +221,9 @@ impl<P: SimReplica> SimRun<P> {
             self.advance(until, generator)?;
         }
 
+        self.cluster.lock().abandon_change();
+        self.poll_fault_tasks(generator)?;
+
         self.await_calls(end, generator)?;
         expect_ready(self.faults.heal_all());
         Ok(())
@@ -273,7 +285,7 @@ impl<P: SimReplica> SimRun<P> {
         self.restart_if_due();
         let until = self.restart_at.map_or(until, |at| until.min(at));
         let until = self.branch.map_or(until, |branch| until.min(branch.departure()));
-        let limit = (self.start + until).min(self.workers.wake());
+        let limit = (self.start + until).min(self.workers.wake()).min(self.cluster.lock().wake());
         let notices = self.run_world(limit);
         let now = self.now();
         self.core.history_mut().set(now);
@@ -290,8 +302,29 @@ impl<P: SimReplica> SimRun<P> {
         }
 
         self.workers.tick(&mut cluster.world);
+        contain(|| cluster.change_members());
         drop(cluster);
+
+        self.poll_fault_tasks(generator)?;
         self.complete(generator).map(drop)
+    }
+
+    /// Records the parts of faults that have ended, until all that are left wait for the world.
+    fn poll_fault_tasks(&mut self, generator: &mut dyn Generator<Invocation>) -> Result<()> {
+        let mut at = 0;
+        while let Some(task) = self.fault_tasks.get_mut(at) {
+            let Some(done) = task.now_or_never() else {
+                at += 1;
+                continue;
+            };
+
+            drop(self.fault_tasks.remove(at));
+            self.has_event = true;
+
+            let log = &mut SimLog { now: self.now(), core: &mut self.core, generator };
+            self.fault_tasks.extend(expect_ready(self.faults.finish(done, log))?);
+        }
+        Ok(())
     }
 
     /// Departs from the run of the test's own seed, once the time of the branch has passed.
@@ -378,8 +411,8 @@ impl<P: SimReplica> SimRun<P> {
             return Ok(());
         }
 
-        self.has_event = false;
         loop {
+            self.has_event = false;
             match self.faults.scheduler.next(now, &self.progress) {
                 Decision::Act(action) => self.act(action, generator)?,
                 Decision::Wait(wait) => {
@@ -396,7 +429,7 @@ impl<P: SimReplica> SimRun<P> {
         }
     }
 
-    /// Performs an action of the scheduler to its end.
+    /// Performs an action of the scheduler, as far as it takes no time.
     fn act(&mut self, action: Action, generator: &mut dyn Generator<Invocation>) -> Result<()> {
         if let Action::Observe { step, condition } = action {
             // What has happened before does not count for it.
@@ -406,12 +439,9 @@ impl<P: SimReplica> SimRun<P> {
             return Ok(());
         }
 
-        let log = &mut SimLog { core: &mut self.core, generator };
-        match expect_ready(self.faults.act(action, log))? {
-            // Simulated faults leave no measurement pending.
-            Some(task) => expect_ready(self.faults.finish(expect_ready(task), log)).map(drop),
-            None => Ok(()),
-        }
+        let log = &mut SimLog { now: self.now(), core: &mut self.core, generator };
+        self.fault_tasks.extend(expect_ready(self.faults.act(action, log))?);
+        self.poll_fault_tasks(generator)
     }
 
     /// Checks the history of the finished run.
@@ -461,6 +491,7 @@ impl<P: SimReplica> SimRun<P> {
 
 /// The history of a simulated run, with the generator that sees its rows.
 struct SimLog<'a> {
+    now: Duration,
     core: &'a mut RunnerCore<MemoryHistory>,
     generator: &'a mut dyn Generator<Invocation>,
 }
@@ -471,7 +502,7 @@ impl FaultLog for SimLog<'_> {
     }
 
     fn now(&self) -> Duration {
-        unreachable!("simulated faults need no measurement, so the time of their rows is all that counts")
+        self.now
     }
 
     fn is_cut_short(&self) -> bool {
@@ -481,5 +512,5 @@ impl FaultLog for SimLog<'_> {
 
 /// Returns the output of a future that never waits.
 fn expect_ready<T>(work: impl Future<Output = T>) -> T {
-    work.now_or_never().expect("simulated faults take no time, and triggers that would were refused")
+    work.now_or_never().expect("only the tasks of faults take time")
 }

@@ -204,7 +204,10 @@ const ALL: [(&str, &[&str]); 2] = [
 /// Two or three random faults that overlap in random ways.
 fn overlapping(seed: u64) -> Vec<Step> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    let menu: Vec<FaultSelector> = FaultKind::all(BackendKind::Simulation).map(FaultSelector::Any).collect();
+
+    // A change of members ends when the others have decided it, and not after its time.
+    let kinds = FaultKind::all(BackendKind::Simulation).filter(|kind| *kind != FaultKind::Member);
+    let menu: Vec<FaultSelector> = kinds.map(FaultSelector::Any).collect();
     let drawn =
         FaultGenerator::new(seed, &menu, Some(ReplicaKind::Raft), LeaderDiscovery::Known).take(rng.random_range(2..=3));
     let mut at = rng.random_range(500..2_000);

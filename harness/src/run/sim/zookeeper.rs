@@ -10,12 +10,13 @@ use std::time::Duration;
 
 use grudge_nodes::replica::Time;
 use grudge_nodes::stores::znode::{
-    self, Acl, ChildrenAnswer, ClientOp, Connect, Create, CreateAnswer, LocalOp, NodeOp, OpResult, Password, ReadOp,
-    SessionId, SetWatches, WriteOp, ZkReplica, ZkReply, ZkRequest,
+    self, Acl, Authentication, ChildrenAnswer, ClientOp, Connect, Create, CreateAnswer, LocalOp, MemberChange, NodeOp,
+    OpResult, Password, ReadOp, Reconfig, SessionId, SetWatches, WriteOp, ZkReplica, ZkReply, ZkRequest,
 };
 use grudge_workloads::client::coordinator::Watching;
 use grudge_workloads::client::zookeeper::{
-    CreateMode, ErrorCode, MultiPart, RESUME_PAUSE, Resumed, Stat, WatchKind, ZnodeApi, ZooKeeperApi, ZooKeeperError,
+    CreateMode, ErrorCode, MultiPart, RESUME_PAUSE, Resumed, SUPER_USER, Stat, WatchKind, WatchReach, ZnodeApi,
+    ZooKeeperApi, ZooKeeperError,
 };
 use grudge_workloads::client::{ClientSession, Effect};
 
@@ -222,6 +223,25 @@ impl ZooKeeperApi for ZooKeeperSession {
         }
     }
 
+    async fn create_swept(&mut self, path: &str, ttl: Option<Duration>) -> Result<(), ZooKeeperError> {
+        let ttl_ms = ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
+        let mode = ttl_ms.map_or(znode::CreateMode::Container, znode::CreateMode::WithTtl);
+        self.request(Effect::Write, ClientOp::Write(WriteOp::Node(open_node(path, b"", mode)))).await.map(drop)
+    }
+
+    async fn add_watch(&mut self, path: &str, reach: WatchReach) -> Result<(), ZooKeeperError> {
+        let reach = match reach {
+            WatchReach::Node => znode::WatchReach::Node,
+            WatchReach::Subtree => znode::WatchReach::Subtree,
+        };
+        self.request(Effect::None, ClientOp::Local(LocalOp::AddWatch { path: path.to_owned(), reach })).await.map(drop)
+    }
+
+    async fn reconfigure(&mut self, members: &str, version: i64) -> Result<(), ZooKeeperError> {
+        self.request(Effect::None, become_super_user()).await?;
+        self.request(Effect::Write, reconfig(members, version)).await.map(drop)
+    }
+
     async fn delete(&mut self, path: &str) -> Result<(), ZooKeeperError> {
         let delete = NodeOp::Delete { path: path.to_owned(), version: ANY_VERSION };
         self.request(Effect::Write, ClientOp::Write(WriteOp::Node(delete))).await.map(drop)
@@ -349,7 +369,7 @@ async fn read(io: ClientIo<ZkReplica>, connection: ConnectionId, inbox: Arc<Mute
                         inbox.answers.insert(xid, result);
                     }
                     ZkReply::Event { path, .. } => inbox.fired.push_back(path),
-                    ZkReply::Connected { .. } | ZkReply::Expired | ZkReply::Status(_) | ZkReply::Close => {}
+                    _ => {}
                 }
             }
         }
@@ -382,11 +402,22 @@ fn create_op(path: &str, data: &[u8], mode: CreateMode) -> NodeOp {
         CreateMode::PersistentSequential => znode::CreateMode::PersistentSequential,
         CreateMode::EphemeralSequential => znode::CreateMode::EphemeralSequential,
     };
+    open_node(path, data, mode)
+}
 
+fn open_node(path: &str, data: &[u8], mode: znode::CreateMode) -> NodeOp {
     // This is ZooKeeper's open ACL, which gives all five permissions to everyone.
     let acl = vec![Acl { perms: 31, scheme: "world".to_owned(), id: "anyone".to_owned() }];
     let answer = CreateAnswer::PathAndStat;
     NodeOp::Create(Create { path: path.to_owned(), data: Some(data.to_vec()), acl, mode, answer })
+}
+
+pub(super) fn become_super_user() -> ClientOp {
+    ClientOp::Authenticate(Authentication::Credential { scheme: "digest".to_owned(), credential: SUPER_USER.into() })
+}
+
+pub(super) fn reconfig(members: &str, from_version: i64) -> ClientOp {
+    ClientOp::Reconfig(Reconfig { change: MemberChange::Replace(members.to_owned()), from_version })
 }
 
 pub(super) fn set_data(path: &str, data: &[u8], version: Option<i32>) -> ClientOp {

@@ -13,12 +13,12 @@ pub enum Malformed {
     /// A string that is not UTF-8.
     #[error("a string is not UTF-8")]
     NotUtf8,
-    /// A password whose length is not 16 bytes.
-    #[error("a password has {0} bytes, not 16")]
-    PasswordLength(usize),
     /// An operation that is not allowed in a multi.
     #[error("operation {0} is not allowed in a multi")]
     NotInMulti(i32),
+    /// A field with a value that it cannot have.
+    #[error("the field `{0}` has an impossible value")]
+    Value(&'static str),
 }
 
 /// Reads fields from the front of a message.

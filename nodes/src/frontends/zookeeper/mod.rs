@@ -1,14 +1,21 @@
 //! ZooKeeper's client protocol over TCP, in front of [`crate::stores::znode`].
 //!
-//! `jute` encodes fields, `wire` encodes messages, `four_letter` answers the plain-text commands, and `server` handles
-//! the connections.
+//! `jute` encodes fields, and `wire` messages. `server` accepts connections, `session` carries the requests of one, and
+//! `traffic` counts and limits them. `four_letter` answers the plain-text commands, and `tls` secures a second port.
 
 mod four_letter;
 pub mod jute;
+mod options;
 mod server;
+mod session;
+pub(crate) mod tls;
+mod traffic;
 pub(crate) mod wire;
 
+pub(crate) use four_letter::FourLetterCommand;
+pub(crate) use options::{AllowedCommands, FrontEndOptions};
 pub use server::serve;
+pub(crate) use server::{Listeners, SecureListener, serve_with};
 
 #[cfg(test)]
 mod tests;

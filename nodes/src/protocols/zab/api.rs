@@ -1,11 +1,15 @@
 //! The interface of the broadcast core: configuration, records, inputs and effects.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::configuration::{Configuration, Members};
+use super::identity::Identity;
+use super::member::{HostPort, Member};
 use super::message::ZabMessage;
 use crate::replica::bugs::Bug;
 use crate::replica::failpoint::Failpoint;
@@ -50,8 +54,14 @@ impl fmt::Display for Zxid {
 pub struct ZabConfig {
     /// The number of this peer.
     pub id: NodeId,
-    /// The numbers of all voting peers, including this one.
+    /// The numbers of all peers at the start, including this one.
     pub peers: Vec<NodeId>,
+    /// Their addresses and roles. A peer that is missing here votes, and the caller knows how to reach it.
+    pub members: Members,
+    /// The name of the cluster, which the log remembers.
+    pub cluster: String,
+    /// True if this peer joins an ensemble that exists, so that an empty log must not make it one of the founders.
+    pub is_joining: bool,
     /// The unit of the limits below. Two pings are sent per tick.
     pub tick: Duration,
     /// Maximum duration of discovery and synchronisation together, in ticks.
@@ -74,6 +84,9 @@ impl ZabConfig {
         ZabConfig {
             id,
             peers,
+            members: Members::default(),
+            cluster: String::new(),
+            is_joining: false,
             tick: Duration::from_millis(100),
             init_limit: 20,
             sync_limit: 6,
@@ -81,6 +94,14 @@ impl ZabConfig {
             retain: 500,
             bugs: Vec::new(),
         }
+    }
+
+    /// Returns the members at the start. They hold until the log or a leader has others.
+    #[must_use]
+    pub fn founders(&self) -> Members {
+        let member = |id| self.members.0.get(id).cloned();
+        let unlisted = || Member::at(HostPort { host: String::new(), port: 0 });
+        Members(self.peers.iter().map(|id| (*id, member(id).unwrap_or_else(unlisted))).collect())
     }
 
     pub(super) fn has(&self, bug: Bug) -> bool {
@@ -114,6 +135,17 @@ pub enum ZabRecord {
         /// The encoded state.
         state: Bytes,
     },
+    /// The member and the ensemble to which the log belongs.
+    Identity(Identity),
+    /// A proposed transaction that changes the members. Its position is the configuration's version.
+    Reconfiguration {
+        /// The configuration from here on.
+        configuration: Arc<Configuration>,
+        /// The payload, opaque to the core.
+        payload: Bytes,
+    },
+    /// The latest configuration that is known to be committed.
+    Settled(Arc<Configuration>),
 }
 
 /// An event that a peer handles.
@@ -151,7 +183,7 @@ pub enum ZabEffect {
     Deliver {
         /// The transaction's position.
         zxid: Zxid,
-        /// The proposed payload.
+        /// The proposed payload; empty for the first step of a change of members.
         payload: Bytes,
         /// True if it was in this peer's log when this incarnation began, so that an earlier incarnation may have
         /// applied it already.
@@ -193,7 +225,7 @@ pub enum ZabEffect {
 pub enum ZabStatus {
     /// No established leader is known, so clients must not be served.
     Looking,
-    /// In sync with an established leader.
+    /// In sync with an established leader, as a follower or as an observer.
     Following {
         /// The leader.
         leader: NodeId,
@@ -241,4 +273,13 @@ pub enum ZabError {
     /// The epoch's counter is exhausted; the leader steps down so that an election starts another epoch.
     #[error("the epoch has no zxid left; a new leader is elected")]
     EpochExhausted,
+    /// Too many transactions wait for the leader's disk; the leader steps down so that another can serve.
+    #[error("too many transactions wait for the disk; a new leader is elected")]
+    DiskStalled,
+    /// Members change only once at a time.
+    #[error("another change of members is in progress")]
+    ChangeInProgress,
+    /// No majority of the new voters is in sync with the leader.
+    #[error("no quorum of the new members is in sync with the leader")]
+    NoQuorumInSync,
 }

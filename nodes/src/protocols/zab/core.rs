@@ -1,12 +1,16 @@
 //! State of a peer that is independent of its role.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use super::address_book::AddressBook;
+use super::configuration::Configuration;
+use super::freshness::{self, Freshness};
 use super::log::ZabLog;
-use super::message::{Nonce, Notification, PeerState, Vote, ZabMessage};
+use super::member::HostPort;
+use super::message::{Nonce, Notification, PeerState, Txn, Vote, ZabMessage};
 use super::{ZabConfig, ZabEffect, ZabRecord, ZabStatus, Zxid};
-use crate::replica::NodeId;
 use crate::replica::bugs::Bug;
+use crate::replica::{NodeId, Time};
 
 /// The reason for which a peer leaves its role and starts an election.
 #[derive(Debug)]
@@ -31,14 +35,26 @@ pub(super) struct PeerCore {
     pub(super) durable: u64,
     delivered: Zxid,
     status: ZabStatus,
-    /// The number of the last notification from each peer. Older ones are ignored.
-    notified: BTreeMap<NodeId, Nonce>,
+    /// The number of writes at the last half tick.
+    writes_before: u64,
+    notified: Freshness,
+    pub(super) addresses: AddressBook,
+    own_address: HostPort,
     first_violation: Option<String>,
 }
 
 impl PeerCore {
     pub(super) fn new(config: ZabConfig, log: ZabLog) -> Self {
+        let founding = Configuration { members: config.founders(), ..Configuration::default() };
+        let own = founding.members.0.get(&config.id).expect("a peer is among its own peers");
+
+        let mut addresses = AddressBook::default();
+        addresses.learn(&founding);
+        log.configurations().for_each(|configuration| addresses.learn(configuration));
+
         PeerCore {
+            own_address: own.peer.clone(),
+            addresses,
             config,
             log,
             round: 0,
@@ -48,18 +64,47 @@ impl PeerCore {
             durable: 0,
             delivered: Zxid::ZERO,
             status: ZabStatus::Looking,
-            notified: BTreeMap::new(),
+            writes_before: 0,
+            notified: Freshness::default(),
             first_violation: None,
         }
     }
 
-    pub(super) fn quorum(&self) -> usize {
-        self.config.peers.len() / 2 + 1
+    /// Returns true if the peers that agree are a quorum of the latest configuration.
+    pub(super) fn is_quorum(&self, agrees: impl Fn(NodeId) -> bool) -> bool {
+        self.log.latest().is_quorum(agrees)
     }
 
-    /// Returns the other voting peers.
-    pub(super) fn others(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.config.peers.iter().copied().filter(|peer| *peer != self.config.id)
+    /// Returns true if this peer may be elected. One that is leaving may be the only one with the transaction that
+    /// removes it, so it stays a candidate until it knows that to be committed (Ongaro 2014, section 4.2.2).
+    pub(super) fn is_candidate(&self) -> bool {
+        !self.abstains() && self.log.configurations().any(|configuration| configuration.is_voter(self.config.id))
+    }
+
+    /// Returns true while a peer that joins has no leader's history. An earlier member with its number may have
+    /// acknowledged transactions, and its vote could elect a peer that lacks them.
+    pub(super) fn abstains(&self) -> bool {
+        self.config.is_joining && self.log.current_epoch == 0
+    }
+
+    /// Appends a transaction to the log in memory.
+    pub(super) fn append(&mut self, txn: Txn) {
+        if let Some(configuration) = &txn.configuration {
+            self.addresses.learn(configuration);
+        }
+        self.log.append(txn);
+    }
+
+    /// Records durably that a configuration is committed.
+    pub(super) fn settle(&mut self, configuration: Arc<Configuration>, out: &mut Vec<ZabEffect>) {
+        self.addresses.learn(&configuration);
+        self.log.settle(Arc::clone(&configuration));
+        self.persist(vec![ZabRecord::Settled(configuration)], out);
+    }
+
+    /// Returns true if a write has taken since before the last call, which is made every half tick.
+    pub(super) fn poll_stall(&mut self) -> bool {
+        self.durable < std::mem::replace(&mut self.writes_before, self.writes)
     }
 
     /// Returns a number that is unique over all incarnations of this peer. The incarnation number is durable before
@@ -113,25 +158,50 @@ impl PeerCore {
             out.push(ZabEffect::Deliver { zxid: txn.zxid, payload: txn.payload.clone(), replayed });
             self.delivered = txn.zxid;
         }
+
+        let committed = self.log.configurations().rfind(|configuration| configuration.version <= self.delivered);
+        if let Some(committed) = committed.filter(|committed| committed.version > self.log.settled().version) {
+            self.settle(Arc::clone(committed), out);
+        }
     }
 
-    /// Returns this peer's vote for itself.
+    /// Returns this peer's vote for itself. If it is no candidate, that loses against the vote of every candidate.
     pub(super) fn own_vote(&self) -> Vote {
-        Vote { epoch: self.log.current_epoch, zxid: self.log.last(), leader: self.config.id }
+        let leader = self.config.id;
+        if !self.is_candidate() {
+            return Vote { epoch: 0, zxid: Zxid::ZERO, is_voter: false, leader };
+        }
+
+        let is_voter = self.log.latest().is_voter(leader);
+        Vote { epoch: self.log.current_epoch, zxid: self.log.last(), is_voter, leader }
     }
 
     /// Sends a notification of the leader election.
-    pub(super) fn notify(&mut self, to: NodeId, standing: PeerState, vote: Vote, out: &mut Vec<ZabEffect>) {
-        let notification = Notification { nonce: self.nonce(), round: self.round, standing, vote };
+    pub(super) fn notify(
+        &mut self,
+        to: NodeId,
+        standing: PeerState,
+        vote: Vote,
+        configuration: Arc<Configuration>,
+        out: &mut Vec<ZabEffect>,
+    ) {
+        // All rounds are later than 0, so such a notification is answered but never counted.
+        let round = if self.abstains() { 0 } else { self.round };
+
+        let address = self.own_address.clone();
+        let notification = Notification { nonce: self.nonce(), round, standing, vote, configuration, address };
         out.push(ZabEffect::Send { to, message: ZabMessage::Notification(notification) });
     }
 
-    /// Returns false if a newer notification of the sender has arrived already.
-    pub(super) fn is_newest(&mut self, from: NodeId, notification: &Notification) -> bool {
-        let last = self.notified.entry(from).or_insert(Nonce { life: 0, count: 0 });
-        let is_newer = notification.nonce > *last;
-        *last = notification.nonce.max(*last);
-        is_newer
+    /// Notes the addresses in a notification. Returns false if it has been overtaken, or names a peer whose address is
+    /// unknown.
+    pub(super) fn accept(&mut self, now: Time, from: NodeId, notification: &Notification) -> bool {
+        self.addresses.learn(&notification.configuration);
+        self.addresses.note(from, &notification.address, Zxid::ZERO);
+
+        self.addresses.knows(from)
+            && self.notified.accept(now, from, notification.nonce, freshness::MEMORY)
+            && self.addresses.knows(notification.vote.leader)
     }
 
     /// Records a violation of the protocol. The first one is kept for `check`.

@@ -33,7 +33,7 @@ impl Leader {
 
                 // A quorum overlaps every quorum that has promised an earlier epoch, so the new epoch will exceed them
                 // all.
-                if self.accepted_epochs.len() >= core.quorum() {
+                if core.is_quorum(|peer| self.accepted_epochs.contains_key(&peer)) {
                     self.choose_epoch(core, now, out)?;
                 }
                 Ok(())
@@ -97,7 +97,7 @@ impl Leader {
         let theirs = (current_epoch, summary.last());
         let ours = (core.log.current_epoch, core.log.last());
         let promising = matches!(self.phase, LeaderPhase::Promise(_));
-        if counts && promising && theirs > ours {
+        if counts && promising && theirs > ours && core.log.latest().is_voter(from) {
             return step_down(format!("{from} has the later history: {theirs:?} against {ours:?}"));
         }
 
@@ -123,7 +123,7 @@ impl Leader {
     /// Ends the discovery once a quorum has promised. No earlier leader can get a proposal committed after that.
     fn count_promises(&mut self, core: &mut PeerCore, now: Time, out: &mut Vec<ZabEffect>) {
         if let LeaderPhase::Promise(epoch) = self.phase
-            && self.promises.len() >= core.quorum()
+            && core.is_quorum(|peer| self.promises.contains(&peer))
         {
             self.begin_synchronisation(core, now, epoch, out);
         }

@@ -9,12 +9,19 @@
 //! A peer that has a leader names it in its replies, so that a late joiner need not disturb the ensemble. The joiner
 //! follows a leader that a quorum names and that itself says that it leads.
 //!
+//! An observer never votes for itself, and its vote is not counted. It passes the best vote on all the same, because a
+//! change of members that it has missed may have made it a voter. For the same reason each vote is counted by its
+//! candidate's configuration. A peer that joins with an empty log casts no vote at all, and only follows a leader that
+//! the others have elected.
+//!
 //! Safety does not depend on the election: two leaders, or a wrong one, are resolved by the epochs in
 //! [discovery](super::discovery). So lost, repeated and late notifications only cost time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::ZabEffect;
+use super::configuration::Configuration;
 use super::core::PeerCore;
 use super::message::{Notification, PeerState, Vote};
 use crate::replica::{NodeId, Time};
@@ -23,12 +30,14 @@ use crate::replica::{NodeId, Time};
 pub(super) struct Election {
     /// The best vote that this peer knows in this round.
     vote: Vote,
+    /// The latest configuration of its candidate.
+    configuration: Arc<Configuration>,
     /// The votes of this round.
     ballots: BTreeMap<NodeId, Vote>,
     /// The leaders that other peers have named, by peer.
     named_leaders: BTreeMap<NodeId, NodeId>,
-    /// The peers that say that they lead, with their votes.
-    leaders: BTreeMap<NodeId, Vote>,
+    /// The peers that say that they lead, with their notifications.
+    leaders: BTreeMap<NodeId, Notification>,
     /// The end of the wait for a better vote, while a quorum agrees with this peer's.
     finalize_at: Option<Time>,
 }
@@ -39,6 +48,7 @@ impl Election {
         core.round = core.round.saturating_add(1);
         let mut election = Election {
             vote: core.own_vote(),
+            configuration: Arc::clone(core.log.latest()),
             ballots: BTreeMap::new(),
             named_leaders: BTreeMap::new(),
             leaders: BTreeMap::new(),
@@ -52,10 +62,20 @@ impl Election {
 
     /// Sends the vote to all other peers. It is repeated because notifications may be lost.
     pub(super) fn broadcast(&mut self, core: &mut PeerCore, out: &mut Vec<ZabEffect>) {
-        let others: Vec<NodeId> = core.others().collect();
+        let members = core.log.latest().everyone().chain(self.configuration.everyone()).map(|(id, _)| id);
+
+        // A peer that has been away for long may know none of today's members but those of its settings.
+        let mut others: BTreeSet<NodeId> = members.chain(core.config.peers.iter().copied()).collect();
+        others.extend(self.ballots.keys());
+        others.retain(|peer| *peer != core.config.id && core.addresses.knows(*peer));
+
         for peer in others {
-            core.notify(peer, PeerState::Looking, self.vote, out);
+            self.notify(core, peer, out);
         }
+    }
+
+    fn notify(&self, core: &mut PeerCore, to: NodeId, out: &mut Vec<ZabEffect>) {
+        core.notify(to, PeerState::Looking, self.vote, Arc::clone(&self.configuration), out);
     }
 
     /// Handles a notification of another peer.
@@ -72,17 +92,19 @@ impl Election {
         self.leaders.remove(&from);
 
         match notification.standing {
+            PeerState::Looking if core.abstains() => {}
             PeerState::Looking => self.on_vote(core, from, notification, out),
 
             PeerState::Following | PeerState::Leading => {
                 self.named_leaders.insert(from, notification.vote.leader);
-                if notification.standing == PeerState::Leading {
-                    self.leaders.insert(from, notification.vote);
-                }
 
                 // A peer that has finished this round early still counts in it.
                 if notification.round == core.round {
                     self.ballots.insert(from, notification.vote);
+                }
+
+                if notification.standing == PeerState::Leading {
+                    self.leaders.insert(from, notification);
                 }
             }
         }
@@ -94,8 +116,7 @@ impl Election {
     fn on_vote(&mut self, core: &mut PeerCore, from: NodeId, notification: Notification, out: &mut Vec<ZabEffect>) {
         // A vote of an older round does not count. The reply brings its sender into this round.
         if notification.round < core.round {
-            core.notify(from, PeerState::Looking, self.vote, out);
-            return;
+            return self.notify(core, from, out);
         }
 
         let old = (core.round, self.vote);
@@ -105,11 +126,15 @@ impl Election {
             core.round = notification.round;
             self.ballots.clear();
             self.vote = core.own_vote();
+            self.configuration = Arc::clone(core.log.latest());
         }
 
         // The greatest (epoch, zxid, id) wins, so the leader has the latest history of its quorum and need not fetch
         // any.
-        self.vote = self.vote.max(notification.vote);
+        if notification.vote > self.vote {
+            self.vote = notification.vote;
+            self.configuration = notification.configuration;
+        }
         self.ballots.insert(from, notification.vote);
 
         // The support for the old vote says nothing about the new one.
@@ -119,14 +144,14 @@ impl Election {
         }
     }
 
-    /// Returns the number of peers that have this peer's vote, itself included.
-    fn supporters(&self) -> usize {
-        1 + self.ballots.values().filter(|vote| **vote == self.vote).count()
+    /// Returns true if a peer has this peer's vote.
+    fn supports(&self, core: &PeerCore, peer: NodeId) -> bool {
+        !core.abstains() && (peer == core.config.id || self.ballots.get(&peer) == Some(&self.vote))
     }
 
     /// Begins the wait for a better vote when a quorum agrees, and cancels it when none does any more.
     fn update_deadline(&mut self, core: &PeerCore, now: Time) {
-        if self.supporters() < core.quorum() {
+        if !self.configuration.is_quorum(|peer| self.supports(core, peer)) {
             self.finalize_at = None;
         } else if self.finalize_at.is_none() {
             self.finalize_at = Some(now + core.config.finalize_wait);
@@ -137,14 +162,14 @@ impl Election {
     pub(super) fn outcome(&self, core: &PeerCore, now: Time) -> Option<Vote> {
         // A leader is joined if a quorum names it and it says itself that it leads. Without the second condition, peers
         // could keep electing one that has crashed.
-        let has_quorum =
-            |leader: &NodeId| self.named_leaders.values().filter(|named| *named == leader).count() >= core.quorum();
-        if let Some((leader, vote)) = self.leaders.iter().find(|(leader, _)| has_quorum(leader)) {
-            return Some(Vote { leader: *leader, ..*vote });
+        for (leader, Notification { vote, configuration, .. }) in &self.leaders {
+            if configuration.is_quorum(|peer| self.named_leaders.get(&peer) == Some(leader)) {
+                return Some(Vote { leader: *leader, ..*vote });
+            }
         }
 
-        // If all peers agree, no better vote can come.
-        let unanimous = self.supporters() == core.config.peers.len();
+        // If all voters agree, no better vote can come.
+        let unanimous = self.configuration.is_unanimous(|peer| self.supports(core, peer));
         let waited = self.finalize_at.is_some_and(|at| now >= at);
         (unanimous || waited).then_some(self.vote)
     }

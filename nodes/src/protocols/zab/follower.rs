@@ -1,11 +1,14 @@
-//! The follower's role: one link to one leader, through the phases in order.
+//! The role of a follower or an observer: one link to one leader, through the phases in order. The leader decides
+//! whether it sends proposals or informs of commits, so a change between the two needs no new link.
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::configuration::Configuration;
 use super::core::{PeerCore, StepDown, step_down};
 use super::link::LinkEndpoint;
 use super::message::{Frame, FrameBody, Packet, Txn, Vote};
-use super::synchronisation::MAX_BATCH_BYTES;
 use super::{ZabEffect, ZabError, ZabRecord, ZabStatus, Zxid};
 use crate::replica::bugs::Bug;
 use crate::replica::failpoint::Failpoint;
@@ -65,11 +68,18 @@ impl Follower {
             FrameBody::Packet { .. } => {}
         }
 
+        let is_fragment = frame.is_fragment();
         self.endpoint.receive(now, frame);
         self.endpoint.retransmit(now, &core.config, out);
 
         while let Some(packet) = self.endpoint.next() {
             self.on_packet(core, now, packet, out)?;
+        }
+
+        // Only a frame of this end moves the leader's window.
+        if is_fragment {
+            self.last_progress = now;
+            self.endpoint.ping(0, out);
         }
         Ok(())
     }
@@ -87,7 +97,7 @@ impl Follower {
 
             (
                 FollowerPhase::Synchronisation(_),
-                packet @ (Packet::Trunc { .. } | Packet::Snap { .. } | Packet::Diff { .. }),
+                packet @ (Packet::Settled(_) | Packet::Trunc { .. } | Packet::Snap { .. } | Packet::Diff { .. }),
             ) => self.on_history(core, now, packet, out),
 
             // A follower adopts only the history of the epoch that it has promised.
@@ -102,6 +112,16 @@ impl Follower {
             // An established leader goes on proposing while this follower joins, so proposals may come before UPTODATE.
             (FollowerPhase::Synchronised(epoch) | FollowerPhase::Broadcast(epoch), Packet::Proposal(txns)) => {
                 self.log_proposal(core, now, epoch, txns, out)
+            }
+
+            // UPTODATE will deliver these.
+            (FollowerPhase::Synchronised(_), Packet::Inform(txns)) => append(core, txns, out),
+
+            // A quorum has them on disk, so they are delivered without a wait for the own disk.
+            (FollowerPhase::Broadcast(_), Packet::Inform(txns)) => {
+                append(core, txns, out)?;
+                core.deliver(core.log.last(), out);
+                Ok(())
             }
 
             (FollowerPhase::Broadcast(_), Packet::Commit { zxid }) => {
@@ -132,11 +152,6 @@ impl Follower {
         out: &mut Vec<ZabEffect>,
     ) -> Result<(), StepDown> {
         self.last_progress = now;
-
-        // After a full packet more is to come, and only a frame of this end moves the leader's window.
-        if packet.size() >= MAX_BATCH_BYTES {
-            self.endpoint.ping(0, out);
-        }
 
         if core.config.has(Bug::ZabEpochBeforeLog) || core.config.has(Bug::ZabNewleaderAckEarly) {
             self.deferred.push(packet);
@@ -278,6 +293,9 @@ impl Follower {
         now: Time,
         out: &mut Vec<ZabEffect>,
     ) -> Result<(), StepDown> {
+        if core.poll_stall() {
+            self.endpoint.excuse(now);
+        }
         if self.endpoint.is_dead(now, &core.config) {
             return step_down("no message from the leader in time");
         }
@@ -299,6 +317,13 @@ impl Follower {
         Ok(())
     }
 
+    /// Shows the leader that this peer is alive, if it is in sync.
+    pub(super) fn ping_leader(&self, out: &mut Vec<ZabEffect>) {
+        if let FollowerPhase::Broadcast(_) = self.phase {
+            self.endpoint.ping(0, out);
+        }
+    }
+
     /// Closes the link.
     pub(super) fn close(&self, out: &mut Vec<ZabEffect>) {
         self.endpoint.close(out);
@@ -309,7 +334,16 @@ impl Follower {
 fn apply_history(core: &mut PeerCore, packet: Packet, out: &mut Vec<ZabEffect>) -> Result<(), StepDown> {
     match packet {
         Packet::Trunc { zxid } => truncate(core, zxid, out),
-        Packet::Snap { zxid, state } => install(core, zxid, state, out),
+
+        Packet::Settled(settled) => {
+            adopt(core, settled, out);
+            Ok(())
+        }
+
+        Packet::Snap { zxid, state, settled } => {
+            adopt(core, settled, out);
+            install(core, zxid, state, out)
+        }
 
         Packet::Diff { txns } => {
             // Planted bug zab-log-hole (ZOOKEEPER-4925): this peer will leave these transactions out when it
@@ -321,6 +355,14 @@ fn apply_history(core: &mut PeerCore, packet: Packet, out: &mut Vec<ZabEffect>) 
         }
 
         packet => step_down(format!("unexpected {packet:?} during synchronisation")),
+    }
+}
+
+/// Adopts the leader's committed configuration, unless this peer knows it or a later one. It may be ahead of the log:
+/// a peer that goes by it can then win no election, since a voter of each quorum has the later history.
+fn adopt(core: &mut PeerCore, settled: Arc<Configuration>, out: &mut Vec<ZabEffect>) {
+    if settled.supersedes(core.log.settled()) {
+        core.settle(settled, out);
     }
 }
 
@@ -372,13 +414,13 @@ fn append(core: &mut PeerCore, txns: Vec<Txn>, out: &mut Vec<ZabEffect>) -> Resu
     for txn in txns {
         // A history has no gaps: a transaction may depend on all that its leader proposed before it.
         let fits = core.log.is_next(txn.zxid) || core.config.has(Bug::ZabLogHole) && txn.zxid > core.log.last();
-        if !fits {
+        if !fits || txn.configuration.as_ref().is_some_and(|configuration| configuration.version != txn.zxid) {
             out_of_sequence = Some(txn.zxid);
             break;
         }
 
         records.push(ZabRecord::from(&txn));
-        core.log.append(txn);
+        core.append(txn);
     }
 
     if !records.is_empty() {

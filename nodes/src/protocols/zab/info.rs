@@ -17,6 +17,9 @@ pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
         Bug::ZabLogHole,
         Bug::ZabMultiZxid,
         Bug::ZabStaleConnect,
+        Bug::ZabObserverCounts,
+        Bug::ZabReconfigNoOldQuorum,
+        Bug::ZabContainerEarly,
     ],
     failpoints: &[
         Failpoint::ZabEpochAccepted,

@@ -4,9 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::core::{PeerCore, StepDown, step_down};
+use super::freshness::{self, Freshness};
 use super::link::{LinkEndpoint, refuse};
-use super::message::{Frame, FrameBody, Nonce, Packet, Summary, Txn, Vote};
+use super::message::{Frame, FrameBody, Packet, Summary, Txn, Vote};
 use super::{FollowerLink, ZabEffect, Zxid};
+use crate::replica::bugs::Bug;
 use crate::replica::{NodeId, Time};
 
 /// The phase of a leader.
@@ -44,8 +46,22 @@ pub(super) struct FollowerConnection {
     pub(super) endpoint: LinkEndpoint,
     pub(super) stage: FollowerStage,
     number: u64,
+    /// The last transaction that was sent to it, once its history is.
+    pub(super) sent: Zxid,
     /// The last heartbeat that the follower has answered.
     pub(super) beat: u64,
+}
+
+impl FollowerConnection {
+    /// Returns true if it has been sent the history, so that later transactions have to follow.
+    pub(super) fn has_history(&self) -> bool {
+        matches!(self.stage, FollowerStage::Synchronising(_) | FollowerStage::InSync(_))
+    }
+}
+
+/// Returns true if the leader sends proposals to this peer. All others only learn what is committed.
+pub(super) fn gets_proposals(core: &PeerCore, peer: NodeId) -> bool {
+    core.log.latest().is_voter(peer) || core.config.has(Bug::ZabObserverCounts)
 }
 
 /// A write of the leader that is not durable yet.
@@ -71,15 +87,17 @@ pub(super) struct Leader {
     pub(super) phase: LeaderPhase,
     pub(super) links: BTreeMap<NodeId, FollowerConnection>,
     /// The number of each peer's latest link. Older ones are ignored.
-    opened: BTreeMap<NodeId, Nonce>,
+    opened: Freshness,
     /// The accepted epochs from FOLLOWERINFO.
     pub(super) accepted_epochs: BTreeMap<NodeId, u32>,
     /// The peers that have promised to accept no older epoch.
     pub(super) promises: BTreeSet<NodeId>,
-    last_heard: BTreeMap<NodeId, Time>,
+    /// The time of each peer's last frame; `None` if its process has ended since.
+    last_heard: BTreeMap<NodeId, Option<Time>>,
     started: Time,
     /// The transactions that have a zxid, and wait for the end of a write to be proposed.
     pub(super) waiting: Vec<Txn>,
+    pub(super) waiting_bytes: usize,
     /// The leader's own writes in flight.
     pub(super) writing: VecDeque<PendingWrite>,
     /// The last durable transaction of the leader's own log, once its current epoch is durable.
@@ -105,12 +123,13 @@ impl Leader {
             vote,
             phase: LeaderPhase::Discovery,
             links: BTreeMap::new(),
-            opened: BTreeMap::new(),
+            opened: Freshness::default(),
             accepted_epochs: BTreeMap::new(),
             promises: BTreeSet::new(),
-            last_heard: core.others().map(|peer| (peer, now)).collect(),
+            last_heard: BTreeMap::new(),
             started: now,
             waiting: Vec::new(),
+            waiting_bytes: 0,
             writing: VecDeque::new(),
             durable: None,
             committed: core.delivered(),
@@ -152,10 +171,11 @@ impl Leader {
             FrameBody::Packet { .. } => {}
         }
 
+        let is_fragment = frame.is_fragment();
         peer.endpoint.receive(now, frame);
         peer.endpoint.retransmit(now, &core.config, out);
 
-        self.last_heard.insert(from, now);
+        self.last_heard.insert(from, Some(now));
         self.confirm(core, out);
 
         // A frame can fill a gap and release several packets. One that breaks the protocol ends only its own link.
@@ -166,6 +186,9 @@ impl Leader {
             }
         }
 
+        if is_fragment && let Some(peer) = self.links.get(&from) {
+            peer.endpoint.ping(self.beat, out);
+        }
         Ok(())
     }
 
@@ -179,16 +202,16 @@ impl Leader {
         frame: Frame,
         out: &mut Vec<ZabEffect>,
     ) -> Result<(), StepDown> {
-        // A late copy of a first frame must not replace the link that is open.
-        if self.opened.get(&from).is_some_and(|last| *last >= frame.follower) {
-            return Ok(());
-        }
-
         let FrameBody::Packet { number: 0, packet: Packet::FollowerInfo { accepted_epoch } } = &frame.body else {
             return Ok(());
         };
         let accepted_epoch = *accepted_epoch;
-        self.opened.insert(from, frame.follower);
+
+        // A late copy of a first frame must not replace the link that is open.
+        let memory = if self.links.contains_key(&from) { Time::MAX } else { freshness::MEMORY };
+        if !self.opened.accept(now, from, frame.follower, memory) {
+            return Ok(());
+        }
 
         let nonce = core.nonce();
         let mut endpoint = LinkEndpoint::to_follower(now, from, frame.follower, nonce);
@@ -199,7 +222,8 @@ impl Leader {
         // leader's number for the link.
         endpoint.ping(self.beat, out);
 
-        let connection = FollowerConnection { endpoint, stage: FollowerStage::Connected, number: nonce.count, beat: 0 };
+        let stage = FollowerStage::Connected;
+        let connection = FollowerConnection { endpoint, stage, number: nonce.count, sent: Zxid::ZERO, beat: 0 };
         self.links.insert(from, connection);
         self.on_follower_info(core, now, from, accepted_epoch, out)
     }
@@ -249,12 +273,13 @@ impl Leader {
         out: &mut Vec<ZabEffect>,
     ) -> Result<(), StepDown> {
         let timeout = core.config.tick * core.config.sync_limit;
-        let mut silence: Vec<Time> = self.last_heard.values().map(|heard| now.saturating_sub(*heard)).collect();
-        silence.sort_unstable();
+        let answers = |peer: NodeId| {
+            let last_heard = self.last_heard.get(&peer).copied().unwrap_or(Some(self.started));
+            peer == core.config.id || last_heard.is_some_and(|heard| now.saturating_sub(heard) <= timeout)
+        };
 
-        // A leader needs one follower less than a quorum, since it counts itself. Without them it can commit nothing,
-        // and the others may have a new leader.
-        if core.quorum() > 1 && silence[core.quorum() - 2] > timeout {
+        // Without a quorum it can commit nothing, and the others may have a new leader.
+        if !core.is_quorum(answers) {
             return step_down("no quorum of followers answers");
         }
 
@@ -262,6 +287,10 @@ impl Leader {
         let established = matches!(self.phase, LeaderPhase::Broadcast(_));
         if !established && now > self.started + core.config.tick * core.config.init_limit {
             return step_down("discovery and synchronisation took too long");
+        }
+
+        if core.poll_stall() {
+            self.links.values_mut().for_each(|peer| peer.endpoint.excuse(now));
         }
 
         let dead: Vec<NodeId> =
@@ -277,6 +306,19 @@ impl Leader {
         }
 
         Ok(())
+    }
+
+    /// Sends heartbeats to the followers in sync.
+    pub(super) fn ping_followers(&self, out: &mut Vec<ZabEffect>) {
+        for peer in self.links.values().filter(|peer| matches!(peer.stage, FollowerStage::InSync(_))) {
+            peer.endpoint.ping(self.beat, out);
+        }
+    }
+
+    /// Gives up a peer whose process has ended.
+    pub(super) fn on_hang_up(&mut self, from: NodeId) {
+        self.links.remove(&from);
+        self.last_heard.insert(from, None);
     }
 
     pub(super) fn drop_link(&mut self, id: NodeId, out: &mut Vec<ZabEffect>) {

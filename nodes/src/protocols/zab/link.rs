@@ -11,6 +11,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use super::fragments::{self, Reassembly};
 use super::message::{Direction, Frame, FrameBody, Nonce, Packet, ZabMessage};
 use super::{ZabConfig, ZabEffect};
 use crate::replica::{NodeId, Time};
@@ -19,8 +20,8 @@ use crate::replica::{NodeId, Time};
 const MAX_RETRANSMITTED: u64 = 64;
 /// No packet is sent while so many bytes are in flight. Heartbeats queue behind them.
 const WINDOW_BYTES: usize = 2 << 20;
-/// For each so many bytes in flight, a retransmission waits another tick.
-const BYTES_PER_TICK: usize = 1 << 20;
+/// For each so many bytes in flight, a retransmission waits another tick, up to half of the link's timeout.
+const BYTES_PER_TICK: usize = 128 << 10;
 /// A follower for which so many bytes of proposals wait is too slow. It has to join again.
 const MAX_BACKLOG_BYTES: usize = 256 << 20;
 /// Maximum number of packets that wait for a missing one.
@@ -52,6 +53,7 @@ pub(super) struct LinkEndpoint {
     received: u64,
     /// The packets that have arrived and have not been taken, by their numbers.
     out_of_order: BTreeMap<u64, Packet>,
+    reassembly: Reassembly,
     last_heard: Time,
 }
 
@@ -83,6 +85,7 @@ impl LinkEndpoint {
             repeated: 0,
             received: 0,
             out_of_order: BTreeMap::new(),
+            reassembly: Reassembly::default(),
             last_heard: now,
         }
     }
@@ -104,12 +107,17 @@ impl LinkEndpoint {
         while self.in_flight < WINDOW_BYTES
             && let Some(packet) = self.unsent.pop_front()
         {
+            self.backlog -= backlog_size(&packet);
+            if let Some(fragments) = fragments::split(&packet) {
+                fragments.rev().for_each(|fragment| self.unsent.push_front(fragment));
+                continue;
+            }
+
             if self.unacknowledged.is_empty() {
                 self.waiting_since = now;
                 self.sent_at = now;
             }
 
-            self.backlog -= backlog_size(&packet);
             self.in_flight += packet.size();
             let number = self.acknowledged + self.unacknowledged.len() as u64;
             self.unacknowledged.push_back(packet.clone());
@@ -169,9 +177,19 @@ impl LinkEndpoint {
 
     /// Takes the next packet in order, if it has arrived.
     pub(super) fn next(&mut self) -> Option<Packet> {
-        let packet = self.out_of_order.remove(&self.received)?;
-        self.received += 1;
-        Some(packet)
+        loop {
+            let packet = self.out_of_order.remove(&self.received)?;
+            self.received += 1;
+            if let Some(whole) = self.reassembly.push(packet) {
+                return Some(whole);
+            }
+        }
+    }
+
+    /// Restarts the wait for acknowledgements, because the packets may still be waiting behind this peer's own disk.
+    pub(super) fn excuse(&mut self, now: Time) {
+        self.waiting_since = now;
+        self.sent_at = now;
     }
 
     /// Retransmits packets that are considered lost: all unacknowledged ones after a tick without an acknowledgement,
@@ -180,7 +198,7 @@ impl LinkEndpoint {
     /// for which acknowledgements have made room.
     pub(super) fn retransmit(&mut self, now: Time, config: &ZabConfig, out: &mut Vec<ZabEffect>) {
         // Large packets take longer to arrive, and repeating them too early would only add to the queue.
-        let ticks = 1 + (self.in_flight / BYTES_PER_TICK) as u32;
+        let ticks = (1 + (self.in_flight / BYTES_PER_TICK) as u32).min(config.sync_limit.div_ceil(2));
         let timeout = if self.leader.is_none() { Time::ZERO } else { config.tick * ticks };
         if !self.unacknowledged.is_empty() && now >= self.sent_at + timeout {
             self.sent_at = now;
@@ -213,10 +231,10 @@ impl LinkEndpoint {
     }
 }
 
-/// Returns the bytes that a packet adds to the backlog. Only proposals count: other large packets are the log's own
+/// Returns the bytes that a packet adds to the backlog. Only new transactions count: other large packets are the log's own
 /// transactions, and take no further memory.
 fn backlog_size(packet: &Packet) -> usize {
-    if matches!(packet, Packet::Proposal(_)) { packet.size() } else { 0 }
+    if matches!(packet, Packet::Proposal(_) | Packet::Inform(_)) { packet.size() } else { 0 }
 }
 
 /// Replies to a frame of an unknown link with a close.

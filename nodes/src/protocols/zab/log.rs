@@ -4,9 +4,12 @@
 //! So the largest zxid that two logs share ends their common prefix, and a [`Summary`] is enough to find it.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::configuration::Configuration;
+use super::identity::Identity;
 use super::message::{Summary, Txn};
 use super::{ZabRecord, Zxid};
 
@@ -28,21 +31,31 @@ pub(super) struct ZabLog {
     recovered: Zxid,
     /// Transactions that are not sent to other peers. Used by the planted bug `zab-log-hole`, otherwise empty.
     missing: BTreeSet<Zxid>,
+    pub(super) identity: Option<Identity>,
+    /// The latest configuration that is known to be committed.
+    settled: Arc<Configuration>,
+    /// Set if that comes from the log or a leader, and not from the settings of this start.
+    is_settled_stored: bool,
+    /// The configurations of the transactions after it, oldest first.
+    unsettled: Vec<Arc<Configuration>>,
 }
 
 impl ZabLog {
     /// Restores the log from the records of earlier incarnations and begins the next incarnation.
-    pub(super) fn recover(records: Vec<ZabRecord>) -> Self {
-        let mut log = ZabLog::default();
+    pub(super) fn recover(founding: Configuration, records: Vec<ZabRecord>) -> Self {
+        let mut log = ZabLog { settled: Arc::new(founding), ..ZabLog::default() };
         for record in records {
             match record {
                 ZabRecord::Life(incarnation) => log.incarnation = incarnation,
                 ZabRecord::AcceptedEpoch(epoch) => log.accepted_epoch = epoch,
                 ZabRecord::CurrentEpoch(epoch) => log.current_epoch = epoch,
 
-                ZabRecord::Txn { zxid, payload } => {
-                    assert!(zxid > log.last(), "own log: {zxid} is written after {}", log.last());
-                    log.append(Txn { zxid, payload });
+                ZabRecord::Identity(identity) => log.identity = Some(identity),
+                ZabRecord::Settled(configuration) => log.settle(configuration),
+
+                ZabRecord::Txn { zxid, payload } => log.append_stored(Txn { zxid, payload, configuration: None }),
+                ZabRecord::Reconfiguration { configuration, payload } => {
+                    log.append_stored(Txn { zxid: configuration.version, payload, configuration: Some(configuration) });
                 }
 
                 ZabRecord::Truncate(zxid) => log.truncate(zxid),
@@ -55,6 +68,33 @@ impl ZabLog {
         log
     }
 
+    fn append_stored(&mut self, txn: Txn) {
+        assert!(txn.zxid > self.last(), "own log: {} is written after {}", txn.zxid, self.last());
+        self.append(txn);
+    }
+
+    /// Returns the latest configuration, committed or not, which is the one that holds.
+    pub(super) fn latest(&self) -> &Arc<Configuration> {
+        self.unsettled.last().unwrap_or(&self.settled)
+    }
+
+    /// Returns the latest configuration that is known to be committed.
+    pub(super) fn settled(&self) -> &Arc<Configuration> {
+        &self.settled
+    }
+
+    /// Returns that configuration and all later ones.
+    pub(super) fn configurations(&self) -> impl DoubleEndedIterator<Item = &Arc<Configuration>> {
+        std::iter::once(&self.settled).chain(&self.unsettled)
+    }
+
+    /// Records that a configuration is committed.
+    pub(super) fn settle(&mut self, configuration: Arc<Configuration>) {
+        self.unsettled.retain(|later| later.version > configuration.version);
+        self.settled = configuration;
+        self.is_settled_stored = true;
+    }
+
     /// Returns the records of this log, for a rewrite.
     pub(super) fn records(&self) -> Vec<ZabRecord> {
         let mut records = vec![
@@ -62,6 +102,8 @@ impl ZabLog {
             ZabRecord::AcceptedEpoch(self.accepted_epoch),
             ZabRecord::CurrentEpoch(self.current_epoch),
         ];
+        records.extend(self.identity.clone().map(ZabRecord::Identity));
+        records.extend(self.is_settled_stored.then(|| ZabRecord::Settled(Arc::clone(&self.settled))));
 
         if let Some((zxid, state)) = &self.snapshot {
             records.push(ZabRecord::Snapshot { zxid: *zxid, state: state.clone() });
@@ -107,6 +149,7 @@ impl ZabLog {
     }
 
     pub(super) fn append(&mut self, txn: Txn) {
+        self.unsettled.extend(txn.configuration.clone().filter(|new| new.version > self.settled.version));
         self.txns.push_back(txn);
     }
 
@@ -123,12 +166,14 @@ impl ZabLog {
     /// Discards all transactions after `zxid`.
     pub(super) fn truncate(&mut self, zxid: Zxid) {
         self.txns.truncate(self.index_after(zxid));
+        self.unsettled.retain(|configuration| configuration.version <= zxid);
         self.recovered = self.recovered.min(zxid);
     }
 
     /// Replaces the log by a leader's snapshot.
     pub(super) fn install(&mut self, zxid: Zxid, state: Bytes) {
         self.txns.clear();
+        self.unsettled.clear();
         self.base = zxid;
         self.snapshot = Some((zxid, state));
         self.recovered = Zxid::ZERO;
@@ -188,7 +233,7 @@ impl ZabLog {
             }
         }
 
-        Summary { base: self.base, ends }
+        Summary { base: self.base, ends, settled: Arc::clone(&self.settled) }
     }
 
     /// Returns the last transaction of the common prefix of this log and another one. `None` if this log does not reach
@@ -214,7 +259,11 @@ impl Summary {
 
 impl From<&Txn> for ZabRecord {
     fn from(txn: &Txn) -> Self {
-        ZabRecord::Txn { zxid: txn.zxid, payload: txn.payload.clone() }
+        let payload = txn.payload.clone();
+        match txn.configuration.clone() {
+            None => ZabRecord::Txn { zxid: txn.zxid, payload },
+            Some(configuration) => ZabRecord::Reconfiguration { configuration, payload },
+        }
     }
 }
 
@@ -224,7 +273,7 @@ mod tests {
 
     fn log(zxids: &[(u32, u32)]) -> ZabLog {
         let txn = |&(epoch, counter)| ZabRecord::Txn { zxid: Zxid::new(epoch, counter), payload: Bytes::new() };
-        ZabLog::recover(zxids.iter().map(txn).collect())
+        ZabLog::recover(Configuration::default(), zxids.iter().map(txn).collect())
     }
 
     #[test]
@@ -255,7 +304,7 @@ mod tests {
         assert_eq!(leader.common(&log(&[(1, 1), (1, 2)]).summary()), Some(Zxid::new(1, 2)), "it was retained");
         assert_eq!(leader.between_snapshot_and(leader.last()), 1);
 
-        let again = ZabLog::recover(leader.records());
+        let again = ZabLog::recover(Configuration::default(), leader.records());
         assert_eq!(again.last(), leader.last());
         assert_eq!(again.incarnation, leader.incarnation + 1);
         assert_eq!(again.common(&log(&[(1, 1), (1, 2)]).summary()), None, "a rewrite drops what was retained");
@@ -267,7 +316,7 @@ mod tests {
         let mut records = log(&[(1, 1), (1, 2), (1, 3)]).records();
         records.push(ZabRecord::Truncate(Zxid::new(1, 1)));
         records.push(ZabRecord::Txn { zxid: Zxid::new(2, 1), payload: Bytes::new() });
-        let log = ZabLog::recover(records);
+        let log = ZabLog::recover(Configuration::default(), records);
         assert_eq!(log.summary().ends, [Zxid::ZERO, Zxid::new(1, 1), Zxid::new(2, 1)]);
     }
 

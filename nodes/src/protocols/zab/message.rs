@@ -1,9 +1,13 @@
 //! Messages between peers.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Zxid;
+use super::configuration::Configuration;
+use super::member::HostPort;
 use crate::replica::{NodeId, variant_name};
 
 /// A number that is unique over all incarnations of a peer: the number of the incarnation, then a counter.
@@ -22,26 +26,30 @@ pub enum ZabMessage {
     Notification(Notification),
     /// A frame on the link between a follower and its leader.
     Frame(Frame),
+    /// The sender has closed its connection, as a process does when it ends. This spares the receiver its timeout.
+    HungUp,
 }
 
 impl ZabMessage {
     /// Returns the name of its kind. A frame has that of its content.
     pub(crate) fn name(&self) -> String {
         match self {
-            ZabMessage::Notification(_) => variant_name(self),
+            ZabMessage::Notification(_) | ZabMessage::HungUp => variant_name(self),
             ZabMessage::Frame(Frame { body: FrameBody::Packet { packet, .. }, .. }) => variant_name(packet),
             ZabMessage::Frame(frame) => variant_name(&frame.body),
         }
     }
 }
 
-/// A vote for a leader. Votes are ordered by epoch, then zxid, then node id.
+/// A vote for a leader. Votes are ordered by their fields: epoch, then zxid, and at last the node id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Vote {
     /// The candidate's current epoch.
     pub epoch: u32,
     /// The candidate's last logged transaction.
     pub zxid: Zxid,
+    /// True if the candidate votes in its latest configuration. One that is leaving wins only by a later history.
+    pub is_voter: bool,
     /// The candidate.
     pub leader: NodeId,
 }
@@ -58,7 +66,7 @@ pub enum PeerState {
 }
 
 /// A message of the leader election.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notification {
     /// The number of the notification, which orders those of one sender.
     pub nonce: Nonce,
@@ -68,6 +76,10 @@ pub struct Notification {
     pub standing: PeerState,
     /// The sender's vote, or the vote that it elected.
     pub vote: Vote,
+    /// The configuration by which that vote is counted. The receiver's own may be out of date.
+    pub configuration: Arc<Configuration>,
+    /// The sender's address, for a receiver that does not know it as a member.
+    pub address: HostPort,
 }
 
 /// A datagram on a link.
@@ -84,6 +96,13 @@ pub struct Frame {
     pub received: u64,
     /// The contents.
     pub body: FrameBody,
+}
+
+impl Frame {
+    /// Returns true if it has a fragment, which its receiver acknowledges at once.
+    pub(super) fn is_fragment(&self) -> bool {
+        matches!(self.body, FrameBody::Packet { packet: Packet::Fragment { .. }, .. })
+    }
 }
 
 /// The direction of a frame.
@@ -147,6 +166,8 @@ pub enum Packet {
         zxid: Zxid,
         /// The encoded state.
         state: Bytes,
+        /// The leader's committed configuration, since the snapshot may replace changes of members.
+        settled: Arc<Configuration>,
     },
     /// From the leader: transactions that the follower lacks, in order (DIFF).
     Diff {
@@ -180,14 +201,25 @@ pub enum Packet {
     },
     /// From either: a message of the state machine above (REQUEST, REVALIDATE, SYNC and the like).
     App(Bytes),
+    /// From the leader: its committed configuration, for a follower that has another.
+    Settled(Arc<Configuration>),
+    /// From the leader to a peer that does not vote: the next transactions, which are committed (INFORM).
+    Inform(Vec<Txn>),
+    /// From either: a part of the encoding of a large packet.
+    Fragment {
+        /// The part.
+        bytes: Bytes,
+        /// True if it completes the packet.
+        is_last: bool,
+    },
 }
 
 impl Packet {
     /// Returns the approximate number of bytes that it takes in a queue.
     pub(super) fn size(&self) -> usize {
         let payload = match self {
-            Packet::Snap { state: bytes, .. } | Packet::App(bytes) => bytes.len(),
-            Packet::Diff { txns } | Packet::Proposal(txns) => txns.iter().map(Txn::size).sum(),
+            Packet::Snap { state: bytes, .. } | Packet::App(bytes) | Packet::Fragment { bytes, .. } => bytes.len(),
+            Packet::Diff { txns } | Packet::Proposal(txns) | Packet::Inform(txns) => txns.iter().map(Txn::size).sum(),
             _ => 0,
         };
         size_of::<Frame>() + payload
@@ -201,6 +233,8 @@ pub struct Txn {
     pub zxid: Zxid,
     /// The payload.
     pub payload: Bytes,
+    /// The configuration from here on, if the transaction changes it.
+    pub configuration: Option<Arc<Configuration>>,
 }
 
 impl Txn {
@@ -217,4 +251,6 @@ pub struct Summary {
     pub base: Zxid,
     /// The last transaction of each epoch in the log, in order, including `base`.
     pub ends: Vec<Zxid>,
+    /// The latest configuration that is known to be committed.
+    pub settled: Arc<Configuration>,
 }

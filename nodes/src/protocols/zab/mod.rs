@@ -40,29 +40,47 @@
 //! order with proposals and commits. [`Zab::barrier`] goes beyond Apache's SYNC: a quorum confirms that the leader
 //! still leads.
 //!
+//! A majority is one of the voters. Observers, and peers that are no members yet or any more, follow the leader as well,
+//! but learn only what is committed (INFORM). [`Zab::reconfigure`] changes the members by joint consensus
+//! ([`configuration`]) instead of the protocol of Shraer, Reed, Malkhi and Junqueira (ATC 2012): that way no election
+//! depends on knowing whether a change is committed.
+//!
 //! # Not supported
 //!
-//! Observers, dynamic reconfiguration, and weighted and hierarchical quorums.
+//! Weighted and hierarchical quorums, and observers that follow a follower.
 
+mod address_book;
 mod api;
 mod broadcast;
+mod configuration;
 mod core;
 mod discovery;
 mod election;
 mod follower;
+mod fragments;
+mod freshness;
+mod identity;
 pub(crate) mod info;
 mod leader;
 mod link;
 mod log;
+mod member;
 mod message;
+mod reconfiguration;
 mod synchronisation;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
 pub use api::{FollowerLink, ZabConfig, ZabEffect, ZabError, ZabInput, ZabRecord, ZabStatus, Zxid};
+pub use configuration::{Change, Configuration, Members};
+pub use identity::{Identity, check_identity};
+pub use member::{HostPort, Member, MemberRole};
 pub use message::ZabMessage;
 
-use self::core::{PeerCore, StepDown};
+use self::core::{PeerCore, StepDown, step_down};
 use self::election::Election;
 use self::follower::Follower;
 use self::leader::Leader;
@@ -97,7 +115,8 @@ impl Zab {
     /// If the records cannot be a log of this peer.
     #[must_use]
     pub fn recover(config: ZabConfig, now: Time, records: Vec<ZabRecord>) -> Self {
-        let mut log = ZabLog::recover(records);
+        let founding = Configuration { members: config.founders(), ..Configuration::default() };
+        let mut log = ZabLog::recover(founding, records);
 
         // Planted bug zab-forget-accepted: the promise does not survive a restart.
         if config.has(Bug::ZabForgetAccepted) {
@@ -111,7 +130,7 @@ impl Zab {
     pub fn step(&mut self, now: Time, input: ZabInput, out: &mut Vec<ZabEffect>) {
         // The first step records the new incarnation before it sends anything, so that no nonce is used twice.
         if let ZabRole::Silent = self.role {
-            self.core.persist(vec![ZabRecord::Life(self.core.log.incarnation)], out);
+            self.record_start(out);
             self.role = ZabRole::Looking(Election::start(&mut self.core, now, out));
             self.next_half_tick = now + self.core.config.tick / 2;
         }
@@ -136,6 +155,25 @@ impl Zab {
         }
     }
 
+    fn record_start(&mut self, out: &mut Vec<ZabEffect>) {
+        let mut records = vec![ZabRecord::Life(self.core.log.incarnation)];
+        if self.core.log.identity.is_none() {
+            let identity = Identity::of(&self.core.config, self.is_migrated());
+            self.core.log.identity = Some(identity.clone());
+
+            // It comes first, since a torn write may keep only one record, and a life alone marks an earlier release.
+            records.insert(0, ZabRecord::Identity(identity));
+        }
+        self.core.persist(records, out);
+    }
+
+    /// Returns true if the log was begun by a release that knew no changes of members.
+    #[must_use]
+    pub fn is_migrated(&self) -> bool {
+        let log = &self.core.log;
+        log.identity.as_ref().map_or(log.incarnation > 1, |identity| identity.is_migrated)
+    }
+
     /// Returns the latest time for the next [`ZabInput::Tick`].
     #[must_use]
     pub fn wake(&self) -> Time {
@@ -154,6 +192,13 @@ impl Zab {
                 ZabRole::Looking(election) => election.broadcast(&mut self.core, out),
                 ZabRole::Following(follower) => follower.on_half_tick(&mut self.core, now, out)?,
                 ZabRole::Leading(leader) => leader.on_half_tick(&mut self.core, now, out)?,
+            }
+        }
+
+        if let ZabRole::Leading(leader) = &mut self.role {
+            leader.finish_change(&mut self.core, now, out).map_err(|error| StepDown(error.to_string()))?;
+            if leader.is_retired(&self.core) {
+                return step_down("it is no voter any more");
             }
         }
 
@@ -197,17 +242,16 @@ impl Zab {
         message: ZabMessage,
         out: &mut Vec<ZabEffect>,
     ) -> Result<(), StepDown> {
-        if from == self.core.config.id || !self.core.config.peers.contains(&from) {
-            tracing::warn!("{} ignores {from}, which is not a peer", self.core.config.id);
+        let is_known = matches!(message, ZabMessage::Notification(_)) || self.core.addresses.knows(from);
+        if from == self.core.config.id || !is_known {
+            tracing::debug!("{} ignores {from}, which is not a peer", self.core.config.id);
             return Ok(());
         }
 
         match message {
             ZabMessage::Notification(notification) => {
                 // An overtaken notification would bring back a vote that its sender has given up.
-                if self.core.is_newest(from, &notification)
-                    && self.core.config.peers.contains(&notification.vote.leader)
-                {
+                if self.core.accept(now, from, &notification) {
                     self.on_notification(now, from, notification, out);
                 }
                 Ok(())
@@ -216,6 +260,15 @@ impl Zab {
             ZabMessage::Frame(frame) => match frame.direction {
                 Direction::ToLeader => self.on_follower_frame(now, from, frame, out),
                 Direction::ToFollower => self.on_leader_frame(now, from, frame, out),
+            },
+
+            ZabMessage::HungUp => match &mut self.role {
+                ZabRole::Following(follower) if follower.vote.leader == from => step_down("the leader has hung up"),
+                ZabRole::Leading(leader) => {
+                    leader.on_hang_up(from);
+                    Ok(())
+                }
+                _ => Ok(()),
             },
         }
     }
@@ -232,7 +285,7 @@ impl Zab {
 
         // A peer that has a leader names it, so that the sender can join without another election.
         if notification.standing == PeerState::Looking {
-            self.core.notify(from, standing, vote, out);
+            self.core.notify(from, standing, vote, Arc::clone(self.core.log.latest()), out);
         }
     }
 
@@ -286,16 +339,62 @@ impl Zab {
     /// do, at this zxid.
     ///
     /// # Errors
-    /// If this peer is not an established leader, or its epoch has no zxid left.
+    /// If this peer is not an established leader, or has to step down.
     pub fn propose(&mut self, now: Time, payload: Bytes, out: &mut Vec<ZabEffect>) -> Result<Zxid, ZabError> {
         let ZabRole::Leading(leader) = &mut self.role else { return Err(ZabError::NotLeading) };
-        let result = leader.propose(&mut self.core, now, payload, out);
+        leader.propose(&mut self.core, now, payload, out).inspect_err(|error| self.on_refusal(now, *error, out))
+    }
 
-        // The counter must not overflow into the epoch. A new epoch starts it again.
-        if result == Err(ZabError::EpochExhausted) {
-            self.start_election(now, "the epoch has no zxid left", out);
+    /// Changes the members. The change's payload is delivered when the new members decide alone.
+    ///
+    /// # Errors
+    /// Those of [`Zab::check_change`] and [`Zab::propose`].
+    pub fn reconfigure(&mut self, now: Time, change: Change, out: &mut Vec<ZabEffect>) -> Result<(), ZabError> {
+        let ZabRole::Leading(leader) = &mut self.role else { return Err(ZabError::NotLeading) };
+        leader.begin_change(&mut self.core, now, change, out).inspect_err(|error| self.on_refusal(now, *error, out))
+    }
+
+    /// Checks that a change to these members could begin now.
+    ///
+    /// # Errors
+    /// If this peer is not an established leader, another change is in progress, or no majority of the new voters is in
+    /// sync.
+    pub fn check_change(&self, members: &Members) -> Result<(), ZabError> {
+        let ZabRole::Leading(leader) = &self.role else { return Err(ZabError::NotLeading) };
+        leader.check_change(&self.core, members)
+    }
+
+    /// Steps down if a transaction had to be left out, since later ones of its client must not be committed without it.
+    fn on_refusal(&mut self, now: Time, error: ZabError, out: &mut Vec<ZabEffect>) {
+        if matches!(error, ZabError::EpochExhausted | ZabError::DiskStalled) {
+            self.start_election(now, &error.to_string(), out);
         }
-        result
+    }
+
+    /// Returns the latest configuration that is known to be committed.
+    #[must_use]
+    pub fn configuration(&self) -> &Arc<Configuration> {
+        self.core.log.settled()
+    }
+
+    /// Takes the addresses of the peers that this one has learnt of, or that have moved, since the last call.
+    pub fn take_addresses(&mut self) -> BTreeMap<NodeId, HostPort> {
+        self.core.addresses.take_news()
+    }
+
+    /// Sends heartbeats that may overtake writes, since they promise nothing.
+    pub fn keep_alive(&self, out: &mut Vec<ZabEffect>) {
+        match &self.role {
+            ZabRole::Silent | ZabRole::Looking(_) => {}
+            ZabRole::Following(follower) => follower.ping_leader(out),
+            ZabRole::Leading(leader) => leader.ping_followers(out),
+        }
+    }
+
+    /// Returns the transactions of the log after its snapshot, whether or not they are committed.
+    pub fn logged(&self) -> impl Iterator<Item = (Zxid, &Bytes)> {
+        let after = self.snapshot().map_or(Zxid::ZERO, |(zxid, _)| *zxid);
+        self.core.log.after(after).map(|txn| (txn.zxid, &txn.payload))
     }
 
     /// Sends a message to the leader, in order with this follower's acknowledgements. It is lost if the link is closed.
@@ -338,7 +437,11 @@ impl Zab {
     /// up.
     #[must_use]
     pub fn leads_all(&self) -> bool {
-        matches!(self.role, ZabRole::Leading(_)) && self.followers().len() + 1 == self.core.config.peers.len()
+        let ZabRole::Leading(leader) = &self.role else { return false };
+        let in_sync = leader.followers();
+
+        let is_in_sync = |id: NodeId| id == self.core.config.id || in_sync.iter().any(|link| link.follower == id);
+        in_sync.len() == leader.links.len() && self.core.log.latest().everyone().all(|(id, _)| is_in_sync(id))
     }
 
     /// Asks a quorum to confirm that this peer still leads. [`ZabEffect::Confirmed`] with the token means that it led
@@ -362,7 +465,7 @@ impl Zab {
     pub fn snapshot_in(&self, from: NodeId, message: &ZabMessage) -> Option<(Zxid, Bytes)> {
         let ZabRole::Following(follower) = &self.role else { return None };
         let ZabMessage::Frame(frame) = message else { return None };
-        let FrameBody::Packet { number, packet: Packet::Snap { zxid, state } } = &frame.body else { return None };
+        let FrameBody::Packet { number, packet: Packet::Snap { zxid, state, .. } } = &frame.body else { return None };
 
         (follower.accepts(from, frame) && follower.endpoint.awaits(*number)).then(|| (*zxid, state.clone()))
     }

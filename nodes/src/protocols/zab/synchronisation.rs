@@ -13,11 +13,15 @@
 //! quorum of acknowledgements (including the leader itself) establishes the leader: its whole history is committed.
 //! UPTODATE tells each follower how far it may deliver. Proposals made meanwhile follow NEWLEADER on the link. Commits
 //! are sent only after UPTODATE, which covers all earlier ones.
+//!
+//! A peer that does not vote waits until the leader is established, and then gets the committed part of the history.
+
+use std::sync::Arc;
 
 use super::core::PeerCore;
-use super::leader::{FollowerStage, Leader, LeaderPhase, PendingWrite};
+use super::leader::{FollowerStage, Leader, LeaderPhase, PendingWrite, gets_proposals};
 use super::message::{Packet, Summary, Txn};
-use super::{ZabEffect, ZabRecord, ZabStatus};
+use super::{ZabEffect, ZabRecord, ZabStatus, Zxid};
 use crate::replica::bugs::Bug;
 use crate::replica::failpoint::Failpoint;
 use crate::replica::{NodeId, Time};
@@ -52,7 +56,13 @@ impl Leader {
 
         for (id, peer) in &mut self.links {
             let FollowerStage::Promised(summary) = &peer.stage else { continue };
-            let Some(packets) = synchronisation_packets(core, summary) else {
+            let through = match self.phase {
+                _ if gets_proposals(core, *id) => core.log.last(),
+                LeaderPhase::Broadcast(_) => self.committed,
+                _ => continue,
+            };
+
+            let Some(History { packets, end }) = history(core, summary, through) else {
                 tracing::error!("{id} shares no history with this leader, which has no snapshot to send");
                 unrecoverable.push(*id);
                 continue;
@@ -64,7 +74,8 @@ impl Leader {
 
             // NEWLEADER ends the history. The follower gets all later proposals behind it, so it misses none.
             peer.endpoint.send(now, Packet::NewLeader { epoch }, out);
-            peer.stage = FollowerStage::Synchronising(core.log.last());
+            peer.stage = FollowerStage::Synchronising(end);
+            peer.sent = end;
         }
 
         for id in unrecoverable {
@@ -77,9 +88,11 @@ impl Leader {
     pub(super) fn on_synchronised(&mut self, core: &mut PeerCore, now: Time, out: &mut Vec<ZabEffect>) {
         if let LeaderPhase::Synchronisation(epoch) = self.phase {
             // Before a quorum has the history, a later leader could still be elected without it.
-            let holders =
-                self.links.values().filter(|peer| matches!(peer.stage, FollowerStage::Synchronised(_))).count();
-            if holders + usize::from(self.durable.is_some()) < core.quorum() {
+            let has_history = |id: NodeId| match self.links.get(&id) {
+                Some(peer) => matches!(peer.stage, FollowerStage::Synchronised(_)),
+                None => id == core.config.id && self.durable.is_some(),
+            };
+            if !core.is_quorum(has_history) {
                 return;
             }
 
@@ -90,6 +103,7 @@ impl Leader {
             core.deliver(self.committed, out);
             core.set_status(ZabStatus::Leading { epoch }, out);
             out.push(ZabEffect::Reached(Failpoint::ZabEstablished));
+            self.synchronise(core, now, out);
         }
 
         // UPTODATE lets a follower deliver and serve clients.
@@ -107,12 +121,24 @@ impl Leader {
     }
 }
 
-/// Returns the packets that make the follower's log equal to the leader's. `None` if the leader has neither a common
-/// transaction nor a snapshot, which no correct history leads to.
-fn synchronisation_packets(core: &PeerCore, summary: &Summary) -> Option<Vec<Packet>> {
+/// The packets that bring a follower's log up to date.
+struct History {
+    packets: Vec<Packet>,
+    /// The last transaction of the follower's log after them.
+    end: Zxid,
+}
+
+/// Returns the packets that make the follower's log a prefix of the leader's that includes `through`. `None` if the
+/// leader has neither a common transaction nor a snapshot, which no correct history leads to.
+fn history(core: &PeerCore, summary: &Summary, through: Zxid) -> Option<History> {
+    let settled = Arc::clone(core.log.settled());
     let mut packets = Vec::new();
     let from = match core.log.common(summary) {
         Some(common) => {
+            if settled.supersedes(&summary.settled) {
+                packets.push(Packet::Settled(settled));
+            }
+
             // TRUNC: the leader has all committed transactions, so those that only the follower has were never
             // committed.
             if summary.last() > common && !core.config.has(Bug::ZabSkipTrunc) {
@@ -124,15 +150,16 @@ fn synchronisation_packets(core: &PeerCore, summary: &Summary) -> Option<Vec<Pac
         None => {
             // SNAP: the leader's log no longer reaches back to the follower's.
             let (zxid, state) = core.log.snapshot()?;
-            packets.push(Packet::Snap { zxid: *zxid, state: state.clone() });
+            packets.push(Packet::Snap { zxid: *zxid, state: state.clone(), settled });
             *zxid
         }
     };
 
     // DIFF: the rest of the leader's log.
-    let missed = core.log.after(from).filter(|txn| !core.log.is_missing(txn.zxid));
+    let missed =
+        core.log.after(from).take_while(|txn| txn.zxid <= through).filter(|txn| !core.log.is_missing(txn.zxid));
     packets.extend(batches(missed).map(|txns| Packet::Diff { txns }));
-    Some(packets)
+    Some(History { packets, end: through.max(from) })
 }
 
 /// Divides transactions into those of each packet.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -243,12 +243,20 @@ impl<R: Replica> ReplicaTask<R> {
 
     fn step(&mut self, replica: &mut R, input: Input<R>) -> Result<(), StopReason> {
         let now = self.started.elapsed();
+        if let Input::Tick = input {
+            replica.read_wall_clock(now, UNIX_EPOCH.elapsed().unwrap_or_default());
+        }
+
         let mut outputs = std::mem::take(&mut self.outputs);
         catch_panic(|| {
             replica.step(now, input, &mut outputs);
             replica.check()
         })?
         .map_err(StopReason::Broken)?;
+
+        if R::HAS_CHANGING_MEMBERS {
+            replica.take_addresses().into_iter().for_each(|(peer, address)| self.peers.learn(peer, address));
+        }
 
         self.push(outputs.drain(..));
         self.outputs = outputs;

@@ -13,7 +13,7 @@ use crate::replica::encoding;
 const MAX_FRAME_BYTES: usize = 64 << 20;
 /// Maximum length of the first frame, whose sender is not known yet.
 const MAX_HANDSHAKE_BYTES: usize = 4 << 10;
-const MAGIC: [u8; 8] = *b"grudge/3";
+const MAGIC: [u8; 8] = *b"grudge/4";
 
 /// The first frame of a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -29,7 +29,7 @@ mod secret;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
@@ -82,6 +82,14 @@ pub enum StartError {
     /// The log cannot be used.
     #[error(transparent)]
     Log(#[from] WalError),
+    /// The log was written for another member or cluster.
+    #[error("the data directory {data} is not this node's: {difference}")]
+    Identity {
+        /// The directory.
+        data: PathBuf,
+        /// The difference, and how to correct it.
+        difference: String,
+    },
     /// The event file cannot be written.
     #[error(transparent)]
     Events(#[from] EventsError),
@@ -134,7 +142,23 @@ pub async fn listen(whom: &'static str, address: SocketAddr) -> Result<TcpListen
 /// # Errors
 /// See [`StartError`].
 pub fn start<R: Replica>(options: DriverOptions, config: R::Config) -> Result<Driver<R>, StartError> {
-    let (wal, recovered) = Wal::<R::Record>::open(&options.data)?;
+    let segments = options.data.clone();
+    start_with_log_in(&segments, options, config)
+}
+
+/// Starts a replica as [`start`] does, with the segments of its log in a directory of their own.
+///
+/// # Errors
+/// See [`StartError`].
+pub fn start_with_log_in<R: Replica>(
+    segments: &Path,
+    options: DriverOptions,
+    config: R::Config,
+) -> Result<Driver<R>, StartError> {
+    let (wal, recovered) = Wal::<R::Record>::open_apart(&options.data, segments)?;
+    R::check_identity(&config, &recovered.records)
+        .map_err(|difference| StartError::Identity { data: options.data.clone(), difference })?;
+
     let id = options.id;
     tracing::info!(node = %id, records = recovered.records.len(), torn_bytes = recovered.torn, "recovered the log");
 

@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -28,7 +27,7 @@ use super::frame::{self, Handshake, bad};
 use super::{DriverOptions, PeerSecret};
 use crate::replica::{NodeId, Replica};
 use crate::runtime::limits::PEER_QUEUE;
-use crate::runtime::tasks::spawn_in;
+use crate::runtime::tasks::{self, spawn_in};
 
 /// Time without an acknowledgement after which a connection is closed.
 const ACK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -45,6 +44,11 @@ const WRITE_SIZE: usize = 64 << 10;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of connections beyond one for each peer; further ones wait.
 const MAX_EXTRA_CONNECTIONS: usize = 64;
+/// The number of peers for which there is room if members change.
+const MAX_CHANGING_MEMBERS: usize = 64;
+/// A peer whose address was learnt may have left for good. If nothing has been sent to it for so long, attempts to
+/// connect pause until the next message.
+const MAX_IDLE_TIME: Duration = Duration::from_secs(10);
 
 /// The network tasks, which end when this is dropped.
 #[derive(Debug)]
@@ -59,18 +63,49 @@ impl PeerTasks {
     }
 }
 
-/// The queues to the peers.
+/// The queues to the peers. Their tasks end when this is dropped.
 #[derive(Debug)]
 pub(super) struct PeerQueues<M> {
-    queues: BTreeMap<NodeId, mpsc::Sender<(Instant, M)>>,
+    queues: BTreeMap<NodeId, PeerQueue<M>>,
+    /// The handshake, but for its receiver.
+    hello: Handshake,
+    secret: Option<PeerSecret>,
 }
 
-impl<M> PeerQueues<M> {
+#[derive(Debug)]
+struct PeerQueue<M> {
+    sender: mpsc::Sender<(Instant, M)>,
+    task: AbortHandle,
+}
+
+impl<M> Drop for PeerQueue<M> {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl<M: Serialize + Send + 'static> PeerQueues<M> {
+    /// Connects to a peer that is new or has moved.
+    pub(super) fn learn(&mut self, to: NodeId, address: String) {
+        self.open(to, address, MAX_IDLE_TIME);
+    }
+
+    fn open(&mut self, to: NodeId, address: String, max_idle_time: Duration) {
+        if to == self.hello.from {
+            return;
+        }
+
+        let (sender, queue) = mpsc::channel(PEER_QUEUE);
+        let hello = Handshake { to, ..self.hello.clone() };
+        let task = tasks::spawn(send_to_peer(hello, self.secret.clone(), address, max_idle_time, queue));
+        self.queues.insert(to, PeerQueue { sender, task: task.abort_handle() });
+    }
+
     /// Queues a message, or drops it if the queue is full.
     pub(super) fn send(&self, to: NodeId, message: M) {
         match self.queues.get(&to) {
             Some(queue) => {
-                if queue.try_send((Instant::now(), message)).is_err() {
+                if queue.sender.try_send((Instant::now(), message)).is_err() {
                     tracing::debug!(peer = %to, "queue full, message dropped");
                 }
             }
@@ -80,7 +115,7 @@ impl<M> PeerQueues<M> {
 
     /// Returns true if all queues are empty.
     pub(super) fn is_drained(&self) -> bool {
-        self.queues.values().all(|queue| queue.capacity() == queue.max_capacity())
+        self.queues.values().all(|queue| queue.sender.capacity() == queue.sender.max_capacity())
     }
 }
 
@@ -90,23 +125,13 @@ pub(super) fn start<R: Replica>(
     messages: mpsc::Sender<(NodeId, R::Message)>,
 ) -> (PeerTasks, PeerQueues<R::Message>) {
     let boot = RandomState::new().hash_one(0);
-    let mut tasks = JoinSet::new();
-    let mut queues = BTreeMap::new();
-    for (&to, &address) in options.peers.iter().filter(|&(&to, _)| to != options.id) {
-        let (queue_in, queue) = mpsc::channel(PEER_QUEUE);
-        queues.insert(to, queue_in);
-        spawn_in(
-            &mut tasks,
-            send_to_peer(
-                Handshake::new(options.cluster.clone(), options.id, to, boot),
-                options.secret.clone(),
-                address,
-                queue,
-            ),
-        );
+    let hello = Handshake::new(options.cluster.clone(), options.id, options.id, boot);
+    let mut queues = PeerQueues { queues: BTreeMap::new(), hello, secret: options.secret.clone() };
+    for (to, address) in &options.peers {
+        queues.open(*to, address.to_string(), Duration::MAX);
     }
 
-    let known = queues.keys().copied().collect();
+    let known = (!R::HAS_CHANGING_MEMBERS).then(|| queues.queues.keys().copied().collect());
     let state = Arc::new(PeerListener {
         cluster: options.cluster,
         id: options.id,
@@ -115,21 +140,29 @@ pub(super) fn start<R: Replica>(
         connections_by_peer: Mutex::default(),
     });
 
-    spawn_in(&mut tasks, accept_peers(state, options.listener, messages));
-    (PeerTasks { tasks }, PeerQueues { queues })
+    let mut tasks = JoinSet::new();
+    spawn_in(&mut tasks, accept_peers(state, options.listener, messages, R::hang_up));
+    (PeerTasks { tasks }, queues)
 }
 
 /// Sends all messages for one peer, with a new connection whenever one is lost. Never returns.
 async fn send_to_peer<M: Serialize>(
     hello: Handshake,
     secret: Option<PeerSecret>,
-    address: SocketAddr,
+    address: String,
+    max_idle_time: Duration,
     mut queue: mpsc::Receiver<(Instant, M)>,
 ) -> Infallible {
     loop {
-        let mut stream = tokio::select! {
-            stream = connect(address) => stream,
-            never = expire(&mut queue) => match never {},
+        let connected = tokio::select! {
+            stream = connect(&address) => Some(stream),
+            () = expire(&mut queue, max_idle_time) => None,
+        };
+
+        let Some(mut stream) = connected else {
+            // This message is lost, as any may be.
+            queue.recv().await;
+            continue;
         };
 
         tracing::debug!(peer = %hello.to, %address, "connected");
@@ -143,11 +176,14 @@ async fn send_to_peer<M: Serialize>(
     }
 }
 
-/// Drops the messages that have waited too long for a connection. Never returns.
-async fn expire<M>(queue: &mut mpsc::Receiver<(Instant, M)>) -> Infallible {
-    loop {
+/// Drops the messages that have waited too long for a connection, until none has come for `max_idle_time`.
+async fn expire<M>(queue: &mut mpsc::Receiver<(Instant, M)>, max_idle_time: Duration) {
+    let mut idle_time = Duration::ZERO;
+    while idle_time < max_idle_time {
         // The messages that are queued now will be too old after the sleep.
         let old = queue.len();
+        idle_time = if old == 0 { idle_time + MAX_MESSAGE_AGE } else { Duration::ZERO };
+
         sleep(MAX_MESSAGE_AGE).await;
         (0..old).for_each(|_| drop(queue.try_recv()));
     }
@@ -164,8 +200,8 @@ async fn greet(stream: &mut TcpStream, hello: &Handshake, secret: Option<&PeerSe
     timeout(CONNECT_TIMEOUT, secret.prove(stream, hello)).await?
 }
 
-/// Connects to an address, and retries until it succeeds.
-async fn connect(address: SocketAddr) -> TcpStream {
+/// Connects to `host:port`, and retries until it succeeds. A name is resolved anew for each attempt.
+async fn connect(address: &str) -> TcpStream {
     let mut attempts = FuturesUnordered::new();
     let mut begin = interval(RETRY_INTERVAL);
 
@@ -232,7 +268,8 @@ fn tune(stream: &TcpStream) -> io::Result<()> {
 struct PeerListener {
     cluster: String,
     id: NodeId,
-    known: Vec<NodeId>,
+    /// The peers that may connect; all, if members change.
+    known: Option<Vec<NodeId>>,
     secret: Option<PeerSecret>,
     /// Each peer's latest life and the task of its connection. A new connection ends the previous one.
     connections_by_peer: Mutex<BTreeMap<NodeId, PeerConnection>>,
@@ -250,11 +287,12 @@ async fn accept_peers<M>(
     state: Arc<PeerListener>,
     listener: TcpListener,
     messages: mpsc::Sender<(NodeId, M)>,
+    hang_up: fn() -> Option<M>,
 ) -> Infallible
 where
     M: DeserializeOwned + Send + 'static,
 {
-    let max_connections = state.known.len() + MAX_EXTRA_CONNECTIONS;
+    let max_connections = state.known.as_ref().map_or(MAX_CHANGING_MEMBERS, Vec::len) + MAX_EXTRA_CONNECTIONS;
     let mut connections = JoinSet::new();
 
     loop {
@@ -266,7 +304,7 @@ where
                     let (abort_handle_in, abort_handle) = tokio::sync::oneshot::channel();
                     let handle = spawn_in(&mut connections, async move {
                         let Ok(abort_handle) = abort_handle.await else { return };
-                        match read_frames(&state, stream, abort_handle, messages).await {
+                        match read_frames(&state, stream, abort_handle, messages, hang_up).await {
                             Ok(()) => {}
                             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                                 tracing::warn!(%address, %error, "connection from a peer dropped");
@@ -293,11 +331,12 @@ async fn read_frames<M: DeserializeOwned>(
     mut stream: TcpStream,
     abort_handle: AbortHandle,
     messages: mpsc::Sender<(NodeId, M)>,
+    hang_up: fn() -> Option<M>,
 ) -> io::Result<()> {
     let hello = timeout(HANDSHAKE_TIMEOUT, Handshake::read(&mut stream)).await;
     let Some(hello) = hello.map_err(|_| bad("it sent no handshake in time".to_owned()))?? else { return Ok(()) };
     hello.check(&state.cluster, state.id).map_err(bad)?;
-    if !state.known.contains(&hello.from) {
+    if state.known.as_ref().is_some_and(|known| !known.contains(&hello.from)) {
         return Err(bad(format!("node {} is not a member: add its address with --peer", hello.from)));
     }
 
@@ -308,11 +347,11 @@ async fn read_frames<M: DeserializeOwned>(
     }
 
     // Only a peer that has passed all checks may replace its earlier connection.
-    let before = state
-        .connections_by_peer
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .insert(hello.from, PeerConnection { boot: hello.boot, task: abort_handle });
+    let before = {
+        let mut connections = state.connections_by_peer.lock().unwrap_or_else(PoisonError::into_inner);
+        connections.retain(|id, connection| *id == hello.from || !connection.task.is_finished());
+        connections.insert(hello.from, PeerConnection { boot: hello.boot, task: abort_handle })
+    };
 
     match before {
         Some(PeerConnection { boot, task: older }) => {
@@ -329,6 +368,11 @@ async fn read_frames<M: DeserializeOwned>(
         }
     }
 
+    // Only an orderly end counts. A connection that its sender has given up during a partition is reset instead.
+    if let Some(message) = hang_up() {
+        // The core may have stopped.
+        let _ = messages.send((hello.from, message)).await;
+    }
     Ok(())
 }
 
@@ -343,7 +387,7 @@ mod tests {
         let address = probe.local_addr().expect("it is bound");
         drop(probe);
 
-        let connecting = tokio::spawn(connect(address));
+        let connecting = tokio::spawn(async move { connect(&address.to_string()).await });
         sleep(RETRY_INTERVAL).await;
 
         // One thread runs all tasks of this test, so this blocks all of them, as SIGSTOP would.

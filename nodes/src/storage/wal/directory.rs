@@ -14,17 +14,30 @@ pub(super) const NEW_LOG: &str = "wal.new";
 pub(super) const SNAPSHOT: &str = "snapshot";
 pub(super) const NEW_SNAPSHOT: &str = "snapshot.new";
 const LOCK: &str = "lock";
+/// A file that tells that the segments are in another directory.
+const LOG_ELSEWHERE: &str = "log-elsewhere";
 
 /// A data directory.
 #[derive(Clone, Debug)]
 pub(super) struct Directory {
     pub files: Arc<dyn FileSystem>,
     pub path: PathBuf,
+    /// The directory of the segments, which may be on a disk of their own.
+    pub segments: PathBuf,
 }
 
 impl Directory {
+    /// Describes a directory that has both snapshots and segments.
+    pub(super) fn new(files: Arc<dyn FileSystem>, path: &Path) -> Directory {
+        Directory { files, path: path.to_owned(), segments: path.to_owned() }
+    }
+
     pub(super) fn file(&self, name: &str) -> PathBuf {
-        self.path.join(name)
+        self.home_of(name).join(name)
+    }
+
+    fn home_of(&self, name: &str) -> &Path {
+        if name.starts_with(LOG) { &self.segments } else { &self.path }
     }
 
     /// Returns the path of the file of this kind at a position of the log.
@@ -32,12 +45,14 @@ impl Directory {
         self.file(&format!("{kind}-{position:016x}"))
     }
 
-    fn list(&self) -> Result<Vec<PathBuf>, WalError> {
-        self.files.list(&self.path).map_err(io_error("list", &self.path))
+    /// Lists the directory in which files of this name are.
+    fn list(&self, name: &str) -> Result<Vec<PathBuf>, WalError> {
+        let home = self.home_of(name);
+        self.files.list(home).map_err(io_error("list", home))
     }
 
     pub(super) fn has(&self, name: &str) -> Result<bool, WalError> {
-        Ok(self.list()?.contains(&self.file(name)))
+        Ok(self.list(name)?.contains(&self.file(name)))
     }
 
     /// Lists the positions of the files of this kind, in ascending order.
@@ -50,7 +65,7 @@ impl Directory {
             (*path == self.file_at(kind, position)).then_some(position)
         };
 
-        let mut positions: Vec<_> = self.list()?.iter().filter_map(position).collect();
+        let mut positions: Vec<_> = self.list(kind)?.iter().filter_map(position).collect();
         positions.sort_unstable();
         Ok(positions)
     }
@@ -87,8 +102,56 @@ impl Directory {
 
     /// Makes the names of the files durable.
     pub(super) fn sync(&self) -> Result<(), WalError> {
+        if self.segments != self.path {
+            self.files.sync_directory(&self.segments).map_err(io_error("fsync", &self.segments))?;
+        }
         self.files.sync_directory(&self.path).map_err(io_error("fsync", &self.path))
     }
+
+    /// Refuses to begin a new log while the data directory shows that there is one in another place.
+    pub(super) fn check_log_is_here(&self) -> Result<(), WalError> {
+        let has_log = |dir: &Path| dir.join(LOG).exists() || dir.join(NEW_LOG).exists();
+        if has_log(&self.segments) {
+            return Ok(());
+        }
+
+        let last_place = match std::fs::read_to_string(self.file(LOG_ELSEWHERE)) {
+            _ if has_log(&self.path) => self.path.clone(),
+            Ok(place) => place.into(),
+            Err(_) => return Ok(()),
+        };
+        Err(WalError::Elsewhere { expected: self.segments.clone(), last_place })
+    }
+
+    /// Notes in the data directory that the segments are in another.
+    pub(super) fn note_log_elsewhere(&self) -> Result<(), WalError> {
+        let note = self.file(LOG_ELSEWHERE);
+        let place = self.segments.as_os_str().as_encoded_bytes();
+        if std::fs::read(&note).is_ok_and(|noted| noted == place) {
+            return Ok(());
+        }
+
+        let write = |mut file: File| file.write_all(place).and_then(|()| file.sync_all());
+        File::create(&note).and_then(write).map_err(io_error("write to", &note))?;
+        self.sync()
+    }
+}
+
+/// The bytes in the files of a log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DiskUse {
+    pub(crate) snapshots: u64,
+    pub(crate) segments: u64,
+}
+
+/// Adds up the files of a log. Those that cannot be read count as empty.
+pub(crate) fn disk_use(dir: &Path, segments: &Path) -> DiskUse {
+    let bytes = |dir: &Path, kind: &str| {
+        let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+        let files = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(kind));
+        files.filter_map(|file| file.metadata().ok()).map(|metadata| metadata.len()).sum()
+    };
+    DiskUse { snapshots: bytes(dir, SNAPSHOT), segments: bytes(segments, LOG) }
 }
 
 /// Locks the directory for this process. The kernel releases the lock when the process ends, in whatever way.

@@ -36,6 +36,14 @@ pub enum WalError {
         /// The kind of damage.
         what: String,
     },
+    /// The segments are not in the directory that was named for them.
+    #[error("{expected} has no log, which was last in {last_place}: name that directory, or move the files `wal*`")]
+    Elsewhere {
+        /// The directory that was named.
+        expected: PathBuf,
+        /// The directory of the last start.
+        last_place: PathBuf,
+    },
     /// A record that cannot be encoded or is too long.
     #[error("a record cannot be written: {0}")]
     Record(String),

@@ -42,6 +42,7 @@ use serde::de::DeserializeOwned;
 pub use crate::replica::Recovered;
 use crate::storage::snapshot::Checkpoint;
 use directory::{Directory, LOG, NEW_LOG, NEW_SNAPSHOT, SNAPSHOT};
+pub(crate) use directory::{DiskUse, disk_use};
 pub use error::WalError;
 use error::{corrupt, io_error};
 use file_system::RealFiles;
@@ -69,7 +70,7 @@ pub struct Wal<T> {
     writer: Option<Box<dyn Job>>,
     /// Set after a failed write or fsync, which is final.
     broken: bool,
-    _lock: Option<File>,
+    _locks: Vec<File>,
     _records: PhantomData<fn(T)>,
 }
 
@@ -79,17 +80,43 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Wal<T> {
     /// # Errors
     /// See [`WalError`].
     pub fn open(dir: &Path) -> Result<(Self, Recovered<T>), WalError> {
-        std::fs::create_dir_all(dir).map_err(io_error("create the directory", dir))?;
-        let lock = directory::lock(dir)?;
+        Wal::open_apart(dir, dir)
+    }
 
-        let (mut wal, recovered) = Wal::open_in(Arc::new(RealFiles), dir)?;
-        wal._lock = Some(lock);
+    /// Opens the log as [`open`](Wal::open) does, with its snapshots in `dir` and its segments in `segments`.
+    ///
+    /// # Errors
+    /// See [`WalError`].
+    pub fn open_apart(dir: &Path, segments: &Path) -> Result<(Self, Recovered<T>), WalError> {
+        let create = |dir| {
+            let created = std::fs::create_dir_all(dir).and_then(|()| std::fs::canonicalize(dir));
+            created.map_err(io_error("create the directory", dir))
+        };
+        let is_apart = create(dir)? != create(segments)?;
+
+        let mut dir = Directory::new(Arc::new(RealFiles), dir);
+        let mut locks = vec![directory::lock(&dir.path)?];
+        if is_apart {
+            dir.segments = segments.to_owned();
+            locks.push(directory::lock(segments)?);
+        }
+
+        dir.check_log_is_here()?;
+        let (mut wal, recovered) = Wal::open_directory(dir)?;
+        if is_apart {
+            wal.dir.note_log_elsewhere()?;
+        }
+
+        wal._locks = locks;
         Ok((wal, recovered))
     }
 
     /// Opens the log in a directory of any file system. The directory must exist, and have no other user.
     pub(crate) fn open_in(files: Arc<dyn FileSystem>, dir: &Path) -> Result<(Self, Recovered<T>), WalError> {
-        let dir = Directory { files, path: dir.to_owned() };
+        Wal::open_directory(Directory::new(files, dir))
+    }
+
+    fn open_directory(dir: Directory) -> Result<(Self, Recovered<T>), WalError> {
         let mut segments = dir.positions(LOG)?;
         let snapshots = dir.positions(SNAPSHOT)?;
 
@@ -116,7 +143,7 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Wal<T> {
         // Files that never got their final name hold nothing that was acknowledged.
         [NEW_LOG, NEW_SNAPSHOT].iter().try_for_each(|name| dir.remove(&dir.file(name)))?;
 
-        let wal = Wal { dir, active, writer: None, broken: false, _lock: None, _records: PhantomData };
+        let wal = Wal { dir, active, writer: None, broken: false, _locks: Vec::new(), _records: PhantomData };
         Ok((wal, Recovered { torn, ..recovered }))
     }
 

@@ -3,10 +3,13 @@
 //! Writes are forwarded to the leader at once and wait here for their results. A read after a write waits for it, and
 //! so sees its effect. Requests after a sync are not even forwarded before the sync is answered: otherwise a write
 //! could be answered after the sync with a smaller zxid, and the client would underestimate the last zxid it has seen.
+//! The same holds after a change of members, which takes two transactions.
 
 use std::collections::VecDeque;
 
+use super::access::Caller;
 use super::op::{ClientOp, LocalOp, ZkReply};
+use super::sasl::Challenge;
 use super::session::SessionId;
 
 /// The progress of a connection towards an open session.
@@ -25,6 +28,8 @@ pub(crate) enum ConnectionPhase {
 pub(crate) enum PendingRequest {
     /// Forwarded to the leader; waits until it is applied here.
     Write { ticket: u64, xid: i32 },
+    /// Waits until the new members decide alone.
+    Reconfig { ticket: u64, xid: i32 },
     /// Waits until a quorum confirms the leader.
     Sync { ticket: u64, xid: i32, path: String },
     /// Confirmed by a quorum; answered in its turn.
@@ -33,6 +38,8 @@ pub(crate) enum PendingRequest {
     Local { xid: i32, op: LocalOp },
     /// Completed, with its reply.
     Done(ZkReply),
+    /// Completed, with the reply after which the connection is closed.
+    Last(ZkReply),
 }
 
 /// A client connection.
@@ -43,11 +50,20 @@ pub(crate) struct ZkConnection {
     pub(crate) queue: VecDeque<PendingRequest>,
     /// Requests that arrived after a sync or before the session was open: not yet forwarded.
     pub(crate) held: VecDeque<(i32, ClientOp)>,
+    pub(super) caller: Caller,
+    /// The challenge of SASL that the client has to answer next.
+    pub(super) challenge: Option<Challenge>,
 }
 
 impl ZkConnection {
-    pub(crate) fn new() -> ZkConnection {
-        ZkConnection { phase: ConnectionPhase::New, queue: VecDeque::new(), held: VecDeque::new() }
+    pub(crate) fn new(caller: Caller) -> ZkConnection {
+        ZkConnection {
+            phase: ConnectionPhase::New,
+            queue: VecDeque::new(),
+            held: VecDeque::new(),
+            caller,
+            challenge: None,
+        }
     }
 
     /// Returns the tickets of its requests at the leader and in the log.
@@ -66,20 +82,15 @@ impl ZkConnection {
 
     /// Removes the first request if it can be answered now.
     pub(crate) fn pop_ready(&mut self) -> Option<PendingRequest> {
-        match self.queue.front()? {
-            PendingRequest::Write { .. } | PendingRequest::Sync { .. } => None,
-            PendingRequest::Synced { .. } | PendingRequest::Local { .. } | PendingRequest::Done(_) => {
-                self.queue.pop_front()
-            }
-        }
+        if self.queue.front()?.ticket().is_some() { None } else { self.queue.pop_front() }
     }
 
     /// Returns the session, if it is open and the next request may be forwarded.
     pub(crate) fn forwarding_session(&self) -> Option<SessionId> {
-        // Nothing is queued after a sync, so only the last request can be one.
-        let syncing = matches!(self.queue.back(), Some(PendingRequest::Sync { .. } | PendingRequest::Synced { .. }));
+        // Nothing is queued after a request that holds later ones back, so only the last can be one.
+        let is_held = self.queue.back().is_some_and(PendingRequest::holds_back);
         match self.phase {
-            ConnectionPhase::Open(session) if !syncing => Some(session),
+            ConnectionPhase::Open(session) if !is_held => Some(session),
             ConnectionPhase::New | ConnectionPhase::Opening { .. } | ConnectionPhase::Open(_) => None,
         }
     }
@@ -88,8 +99,14 @@ impl ZkConnection {
 impl PendingRequest {
     fn ticket(&self) -> Option<u64> {
         match self {
-            PendingRequest::Write { ticket, .. } | PendingRequest::Sync { ticket, .. } => Some(*ticket),
-            PendingRequest::Synced { .. } | PendingRequest::Local { .. } | PendingRequest::Done(_) => None,
+            PendingRequest::Write { ticket, .. }
+            | PendingRequest::Reconfig { ticket, .. }
+            | PendingRequest::Sync { ticket, .. } => Some(*ticket),
+            _ => None,
         }
+    }
+
+    fn holds_back(&self) -> bool {
+        !matches!(self, PendingRequest::Write { .. } | PendingRequest::Local { .. } | PendingRequest::Done(_))
     }
 }

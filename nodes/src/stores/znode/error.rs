@@ -32,7 +32,7 @@ pub enum ErrorCode {
     /// The session has ended.
     #[error("session expired")]
     SessionExpired,
-    /// An access control list without entries.
+    /// An access control list without entries, or with one that names nobody.
     #[error("invalid ACL")]
     InvalidAcl,
     /// The session was resumed over another connection.
@@ -41,6 +41,27 @@ pub enum ErrorCode {
     /// The watch does not exist.
     #[error("no watcher")]
     NoWatcher,
+    /// The body of the request cannot be decoded.
+    #[error("marshalling error")]
+    Marshalling,
+    /// The access control list does not permit it.
+    #[error("not authorized")]
+    NoAuth,
+    /// The credentials are wrong, or of an unknown scheme.
+    #[error("authentication failed")]
+    AuthFailed,
+    /// A server in read-only mode takes no writes.
+    #[error("not a read-only call")]
+    NotReadOnly,
+    /// No majority of the new voters is in sync with the leader.
+    #[error("no quorum of the new configuration is in sync")]
+    NewConfigNoQuorum,
+    /// Another change of members has not ended.
+    #[error("a reconfiguration is in progress")]
+    ReconfigInProgress,
+    /// The leader's settings allow no change of members.
+    #[error("reconfiguration is disabled")]
+    ReconfigDisabled,
 }
 
 impl ErrorCode {
@@ -60,6 +81,13 @@ impl ErrorCode {
             ErrorCode::InvalidAcl => -114,
             ErrorCode::SessionMoved => -118,
             ErrorCode::NoWatcher => -121,
+            ErrorCode::Marshalling => -5,
+            ErrorCode::NoAuth => -102,
+            ErrorCode::AuthFailed => -115,
+            ErrorCode::NotReadOnly => -119,
+            ErrorCode::NewConfigNoQuorum => -13,
+            ErrorCode::ReconfigInProgress => -14,
+            ErrorCode::ReconfigDisabled => -123,
         }
     }
 }

@@ -1,5 +1,5 @@
-//! The duties of the leader beside the broadcast: it assigns sessions to connections, ends expired ones, and confirms
-//! that it still leads.
+//! The duties of the leader beside the broadcast: it assigns sessions to connections, ends expired ones, sweeps
+//! nodes whose time is over, and confirms that it still leads.
 //!
 //! [`LeaderState`] ends with the leadership. A new leader gives every session its full timeout and learns the owners of
 //! sessions from the connections, all of which are made anew under it.
@@ -9,21 +9,46 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::op::WriteOp;
+use super::access::Caller;
+use super::op::{Reconfig, WriteOp};
+use super::replica::ZkConfig;
 use super::session::{Password, SessionId, SessionTracker};
-use super::txn::{RequestOrigin, SessionTxn, ZkState};
+use super::txn::{RequestOrigin, SessionTxn, ZkState, is_due};
 use crate::protocols::zab::FollowerLink;
+use crate::replica::bugs::Bug;
 use crate::replica::{ClientId, Time};
+
+/// The most nodes whose sweep is proposed and not applied yet.
+const MAX_SWEEPS_IN_FLIGHT: usize = 10_000;
+
+/// The client from which a write comes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Writer {
+    pub(crate) origin: RequestOrigin,
+    pub(crate) client: ClientId,
+    pub(crate) session: SessionId,
+    pub(crate) caller: Caller,
+}
+
+impl Writer {
+    /// Returns the transaction of its write. That carries the leader's time, so that all servers store the same.
+    pub(crate) fn txn(self, time_ms: i64, write: WriteOp) -> SessionTxn {
+        let caller = matches!(write, WriteOp::Node(_) | WriteOp::Multi(_)).then_some(self.caller);
+        SessionTxn { origin: Some(self.origin), session: self.session, time_ms, write, caller }
+    }
+}
 
 /// A request of a server to its leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum LeaderRequest {
     /// Broadcast a write.
-    Write { origin: RequestOrigin, client: ClientId, session: SessionId, write: WriteOp },
+    Write(Writer, WriteOp),
+    /// Change the members.
+    Reconfig(Writer, Reconfig),
     /// Reply when a quorum has confirmed the leadership.
     Sync { ticket: u64 },
     /// Resume a session over a connection of this server.
-    Resume { ticket: u64, client: ClientId, session: SessionId, password: Password },
+    Resume { writer: Writer, password: Password, timeout_ms: u32 },
     /// Renew the timeouts of these sessions: their clients are alive.
     Touch(Vec<SessionId>),
 }
@@ -50,6 +75,7 @@ pub(crate) enum RequestingServer {
 #[derive(Debug)]
 pub(crate) enum LeaderAction {
     Propose(SessionTxn),
+    Reconfigure(Writer, Reconfig),
     Barrier(u64),
     Reply(RequestingServer, LeaderReply),
 }
@@ -78,6 +104,9 @@ pub(crate) struct LeaderState {
     /// The syncs that wait for a quorum, by the token of their barrier.
     barriers: BTreeMap<u64, PendingSync>,
     next_barrier: u64,
+    next_sweep: Time,
+    /// The nodes whose sweep has been proposed.
+    sweeping: BTreeSet<String>,
 }
 
 impl LeaderState {
@@ -94,6 +123,8 @@ impl LeaderState {
             ending: BTreeSet::new(),
             barriers: BTreeMap::new(),
             next_barrier: first_barrier,
+            next_sweep: now,
+            sweeping: BTreeSet::new(),
         }
     }
 
@@ -102,9 +133,10 @@ impl LeaderState {
         self.next_barrier
     }
 
-    /// Returns the earliest time at which a session may expire.
-    pub(crate) fn next_expiry(&self) -> Option<Time> {
-        self.tracker.next()
+    /// Returns the earliest time at which a session may expire, or a node be swept.
+    pub(crate) fn wake(&self, state: &ZkState) -> Option<Time> {
+        let sweep = state.tree.nodes.sweepable().next().map(|_| self.next_sweep);
+        self.tracker.next().into_iter().chain(sweep).min()
     }
 
     /// Handles the request of a server.
@@ -118,26 +150,20 @@ impl LeaderState {
         actions: &mut Vec<LeaderAction>,
     ) {
         match request {
-            LeaderRequest::Write { origin, client, session, write } => {
-                self.tracker.touch(now, session);
-
-                // A write that was delayed on the session's former connection must not follow those of the new one,
-                // which would break the client's FIFO order.
-                let sender = SessionOwner { server, client };
-                let owner = *self.owners.entry(session).or_insert(sender);
-                if owner != sender {
-                    actions.push(LeaderAction::Reply(server, LeaderReply::Refused { ticket: origin.ticket }));
-                    return;
-                }
-
-                if write == WriteOp::CloseSession {
-                    self.ending.insert(session);
-                }
-
-                // The transaction carries the leader's time, so that all servers store the same.
-                let txn = SessionTxn { origin: Some(origin), session, time_ms: clock_ms, write };
-                actions.push(LeaderAction::Propose(txn));
+            LeaderRequest::Write(writer, _) | LeaderRequest::Reconfig(writer, _)
+                if !self.claim(now, server, &writer) =>
+            {
+                actions.push(LeaderAction::Reply(server, LeaderReply::Refused { ticket: writer.origin.ticket }));
             }
+
+            LeaderRequest::Write(writer, write) => {
+                if write == WriteOp::CloseSession {
+                    self.ending.insert(writer.session);
+                }
+                actions.push(LeaderAction::Propose(writer.txn(clock_ms, write)));
+            }
+
+            LeaderRequest::Reconfig(writer, request) => actions.push(LeaderAction::Reconfigure(writer, request)),
 
             // This server may be deposed without knowing it, so a sync waits until a quorum has confirmed it.
             LeaderRequest::Sync { ticket } => {
@@ -147,15 +173,36 @@ impl LeaderState {
                 actions.push(LeaderAction::Barrier(token));
             }
 
-            LeaderRequest::Resume { ticket, client, session, password } => {
-                let owner = SessionOwner { server, client };
-                let granted = self.resume(now, state, session, &password, owner, actions);
-                let reply = if granted { LeaderReply::Granted { ticket } } else { LeaderReply::Refused { ticket } };
-                actions.push(LeaderAction::Reply(server, reply));
+            LeaderRequest::Resume { writer, password, timeout_ms } => {
+                let ticket = writer.origin.ticket;
+                let owner = SessionOwner { server, client: writer.client };
+
+                let action = if !self.resume(now, state, writer.session, &password, owner, actions) {
+                    LeaderAction::Reply(server, LeaderReply::Refused { ticket })
+                } else if state.sessions[&writer.session].timeout_ms == timeout_ms {
+                    LeaderAction::Reply(server, LeaderReply::Granted { ticket })
+                } else {
+                    // The next leader has to know the new timeout, too.
+                    LeaderAction::Propose(writer.txn(clock_ms, WriteOp::SetTimeout(timeout_ms)))
+                };
+                actions.push(action);
             }
 
             LeaderRequest::Touch(sessions) => sessions.into_iter().for_each(|session| self.tracker.touch(now, session)),
         }
+    }
+
+    /// Renews the timeout of a session.
+    pub(crate) fn touch(&mut self, now: Time, session: SessionId) {
+        self.tracker.touch(now, session);
+    }
+
+    /// Returns true if the session is open on the writer's connection. A write that was delayed on a former connection
+    /// must not follow those of the new one, which would break the client's FIFO order.
+    fn claim(&mut self, now: Time, server: RequestingServer, writer: &Writer) -> bool {
+        self.tracker.touch(now, writer.session);
+        let sender = SessionOwner { server, client: writer.client };
+        *self.owners.entry(writer.session).or_insert(sender) == sender
     }
 
     /// Moves a session to a new connection. Returns false if the session is gone or the password is wrong.
@@ -190,10 +237,41 @@ impl LeaderState {
         for session in self.tracker.expire(now) {
             // The client may have asked for the end already.
             if self.ending.insert(session) {
-                let txn = SessionTxn { origin: None, session, time_ms: clock_ms, write: WriteOp::CloseSession };
-                actions.push(LeaderAction::Propose(txn));
+                actions.push(own_proposal(session, clock_ms, WriteOp::CloseSession));
             }
         }
+    }
+
+    /// Proposes the deletion of the containers and the nodes with a time to live that are due, if it is time to look.
+    pub(crate) fn sweep(
+        &mut self,
+        now: Time,
+        clock_ms: i64,
+        state: &ZkState,
+        config: &ZkConfig,
+        actions: &mut Vec<LeaderAction>,
+    ) {
+        if now < self.next_sweep {
+            return;
+        }
+        self.next_sweep = now + config.options.sweep_interval;
+
+        let includes_unused = config.zab.bugs.contains(&Bug::ZabContainerEarly);
+        let due = (state.tree.nodes.sweepable())
+            .take_while(|(due_after, _)| includes_unused || is_due(*due_after, clock_ms, false))
+            .filter(|(due_after, _)| is_due(*due_after, clock_ms, includes_unused));
+
+        for (_, path) in due.take(MAX_SWEEPS_IN_FLIGHT.saturating_sub(self.sweeping.len())) {
+            if self.sweeping.insert(path.to_owned()) {
+                let sweep = WriteOp::Sweep { path: path.to_owned(), includes_unused };
+                actions.push(own_proposal(SessionId(0), clock_ms, sweep));
+            }
+        }
+    }
+
+    /// Notes that a sweep has been applied, with or without effect.
+    pub(crate) fn swept(&mut self, path: &str) {
+        self.sweeping.remove(path);
     }
 
     /// Answers a sync: a quorum has confirmed that this server led when the barrier was requested.
@@ -203,7 +281,7 @@ impl LeaderState {
         }
     }
 
-    /// Starts the timeout of a session that a transaction has opened.
+    /// Starts the timeout of a session that a transaction has opened, or given another timeout.
     pub(crate) fn session_opened(&mut self, now: Time, session: SessionId, timeout: Duration) {
         self.tracker.track(now, session, timeout);
     }
@@ -214,4 +292,9 @@ impl LeaderState {
         self.owners.remove(&session);
         self.ending.remove(&session);
     }
+}
+
+/// Returns the proposal of a write that no client has asked for.
+fn own_proposal(session: SessionId, time_ms: i64, write: WriteOp) -> LeaderAction {
+    LeaderAction::Propose(SessionTxn { origin: None, session, time_ms, write, caller: None })
 }

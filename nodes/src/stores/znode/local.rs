@@ -1,11 +1,20 @@
 //! Requests that a server answers alone: reads of its own tree, and watches.
 
+use bytes::Bytes;
+
+use super::access::{Caller, Permission};
 use super::error::ErrorCode;
-use super::op::{ChildrenAnswer, EventKind, LocalOp, OpResult, ReadOp, SetWatches, WatchKind, ZkReply};
+use super::nodes::Znode;
+use super::op::{ChildrenAnswer, EventKind, LocalOp, OpResult, ReadOp, SetWatches, WatchKind, WatchReach, ZkReply};
+use super::path;
 use super::service::{ServiceEffect, ZkService};
 use super::session::SessionId;
+use super::tree::{self, Stat, Tree};
 use super::watch::WatchTarget;
 use crate::replica::ClientId;
+
+/// The most bytes of data and names in the answer to a multi-read.
+const MAX_MULTI_READ_BYTES: usize = 16 << 20;
 
 impl ZkService {
     /// Answers from the local state.
@@ -31,9 +40,17 @@ impl ZkService {
                 (zxid, found)
             }
             LocalOp::Ping => (zxid, Ok(OpResult::Done)),
-            LocalOp::Auth => (0, Ok(OpResult::Done)),
-            // ZooKeeper rejects unknown operations before a processor sets the zxid of the answer.
-            LocalOp::Refused(ErrorCode::Unimplemented) => (-1, Err(ErrorCode::Unimplemented)),
+            LocalOp::MultiRead(reads) => (zxid, self.read_all(client, session, &reads)),
+            LocalOp::AddWatch { path, reach } => {
+                let target = match reach {
+                    WatchReach::Node => WatchTarget::Persistent,
+                    WatchReach::Subtree => WatchTarget::Recursive,
+                };
+                self.watches.arm(client, &path, target);
+                (zxid, Ok(OpResult::WatchAdded))
+            }
+            LocalOp::WhoAmI => (zxid, Ok(OpResult::Identities(self.connections[&client].caller.names()))),
+            LocalOp::Unknown => (zxid, Err(ErrorCode::Unimplemented)),
             LocalOp::Refused(error) => (zxid, Err(error)),
         };
         ZkReply::Answer { xid, zxid, result }
@@ -43,19 +60,54 @@ impl ZkService {
         if self.watches.is_armed(client, path, kind) { Ok(OpResult::Done) } else { Err(ErrorCode::NoWatcher) }
     }
 
+    fn read_all(&mut self, client: ClientId, session: SessionId, reads: &[ReadOp]) -> Result<OpResult, ErrorCode> {
+        let mut results = Vec::new();
+        let mut bytes = 0;
+
+        for read in reads {
+            let result = self.read(client, session, read);
+            bytes += match &result {
+                Ok(OpResult::Data(data, _)) => data.as_ref().map_or(0, Bytes::len),
+                Ok(OpResult::Names(names)) => names.iter().map(|name| size_of::<String>() + name.len()).sum(),
+                _ => 0,
+            };
+
+            if bytes > MAX_MULTI_READ_BYTES {
+                return Err(ErrorCode::BadArguments);
+            }
+            results.push(result);
+        }
+        Ok(OpResult::MultiRead(results))
+    }
+
+    /// Returns a node's data and stat. Until the first change of members, no transaction has listed them.
+    fn contents(&self, path: &str, node: &Znode) -> (Option<Bytes>, Stat) {
+        match &self.founders {
+            Some(listing) if node.mzxid == 0 && path == path::CONFIG => {
+                (Some(listing.clone()), Stat { data_length: listing.len() as i32, ..node.stat() })
+            }
+            _ => (node.data.clone(), node.stat()),
+        }
+    }
+
     fn read(&mut self, client: ClientId, session: SessionId, read: &ReadOp) -> Result<OpResult, ErrorCode> {
         let tree = &self.state.tree;
+        let caller = &self.connections[&client].caller;
+
         match read {
+            // As in ZooKeeper 3.8.0, this needs no permission.
             ReadOp::Exists { path, watch } => {
-                // This is the only watch that can be armed on a missing node; it fires when the node is created.
+                // This is the only watch of a read that can be armed on a missing node; it fires when that is created.
                 if *watch {
                     self.watches.arm(client, path, WatchTarget::Data);
                 }
-                tree.stat(path).map(OpResult::Stat).ok_or(ErrorCode::NoNode)
+
+                let node = tree.nodes.get(or_root(path)).ok_or(ErrorCode::NoNode)?;
+                Ok(OpResult::Stat(self.contents(path, node).1))
             }
 
             ReadOp::GetData { path, watch } => {
-                let (data, stat) = tree.data(path).ok_or(ErrorCode::NoNode)?;
+                let (data, stat) = self.contents(path, readable(tree, caller, path)?);
                 if *watch {
                     self.watches.arm(client, path, WatchTarget::Data);
                 }
@@ -63,7 +115,8 @@ impl ZkService {
             }
 
             ReadOp::GetChildren { path, watch, answer } => {
-                let (names, stat) = tree.children(path).ok_or(ErrorCode::NoNode)?;
+                readable(tree, caller, path)?;
+                let (names, stat) = tree.children(or_root(path)).ok_or(ErrorCode::NoNode)?;
                 if *watch {
                     self.watches.arm(client, path, WatchTarget::Children);
                 }
@@ -75,8 +128,8 @@ impl ZkService {
             }
 
             ReadOp::GetAcl { path } => {
-                let (acl, stat) = tree.acl(path).ok_or(ErrorCode::NoNode)?;
-                Ok(OpResult::Acl(acl.to_vec(), stat))
+                let (acl, stat) = tree.acl(or_root(path)).ok_or(ErrorCode::NoNode)?;
+                Ok(OpResult::Acl(caller.view(acl)?, stat))
             }
 
             ReadOp::GetEphemerals { prefix } => {
@@ -85,7 +138,8 @@ impl ZkService {
             }
 
             ReadOp::CountDescendants { path } => {
-                let count = tree.descendants(path).ok_or(ErrorCode::NoNode)?;
+                readable(tree, caller, path)?;
+                let count = tree.descendants(or_root(path)).ok_or(ErrorCode::NoNode)?;
                 Ok(OpResult::Count(i32::try_from(count).unwrap_or(i32::MAX)))
             }
         }
@@ -123,5 +177,20 @@ impl ZkService {
                 Some(_) => self.watches.arm(client, path, WatchTarget::Children),
             }
         }
+
+        // As in ZooKeeper, persistent watches are not told of the changes that they have missed.
+        watches.persistent.iter().for_each(|path| self.watches.arm(client, path, WatchTarget::Persistent));
+        watches.recursive.iter().for_each(|path| self.watches.arm(client, path, WatchTarget::Recursive));
     }
+}
+
+/// Returns the root for the empty path, which is its second name in ZooKeeper.
+fn or_root(path: &str) -> &str {
+    if path.is_empty() { "/" } else { path }
+}
+
+fn readable<'a>(tree: &'a Tree, caller: &Caller, path: &str) -> Result<&'a Znode, ErrorCode> {
+    let node = tree.nodes.get(or_root(path)).ok_or(ErrorCode::NoNode)?;
+    caller.require(Permission::Read, tree::list_of(path, node))?;
+    Ok(node)
 }

@@ -16,6 +16,23 @@ use crate::storage::snapshot::{SharedMap, SnapshotState, entries_from};
 /// The approximate memory of a node, without its path and data.
 const NODE_OVERHEAD: usize = 160;
 
+/// The event that ends a node, unless it is deleted before. The first two are encoded as an optional session, which
+/// earlier formats have in this place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Lifetime {
+    Persistent,
+    Ephemeral(SessionId),
+    Container,
+    /// Milliseconds after the last change of its data.
+    Ttl(u64),
+}
+
+impl Lifetime {
+    pub(super) fn owner(self) -> Option<SessionId> {
+        if let Lifetime::Ephemeral(session) = self { Some(session) } else { None }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Znode {
     pub data: Option<Bytes>,
@@ -27,7 +44,7 @@ pub(crate) struct Znode {
     pub mtime: i64,
     pub version: i32,
     pub aversion: i32,
-    pub owner: Option<SessionId>,
+    pub lifetime: Lifetime,
     /// Number of children ever created: the number of the next sequential child.
     pub creates: i32,
     #[serde(skip)]
@@ -35,10 +52,10 @@ pub(crate) struct Znode {
 }
 
 impl Znode {
-    pub(super) fn new(zxid: i64, time: i64, data: Option<Bytes>, acl: &[Acl], owner: Option<SessionId>) -> Znode {
+    pub(super) fn new(zxid: i64, time: i64, data: Option<Bytes>, acl: Arc<[Acl]>, lifetime: Lifetime) -> Znode {
         Znode {
             data,
-            acl: acl.into(),
+            acl,
             czxid: zxid,
             mzxid: zxid,
             pzxid: zxid,
@@ -46,7 +63,7 @@ impl Znode {
             mtime: time,
             version: 0,
             aversion: 0,
-            owner,
+            lifetime,
             creates: 0,
             children: 0,
         }
@@ -62,10 +79,22 @@ impl Znode {
             // Creations plus deletions, where the deletions are the creations less the present children.
             cversion: self.creates.wrapping_mul(2).wrapping_sub(self.children),
             aversion: self.aversion,
-            ephemeral_owner: self.owner.map_or(0, |SessionId(id)| id),
+            ephemeral_owner: self.lifetime.owner().map_or(0, |SessionId(id)| id),
             data_length: i32::try_from(self.data.as_ref().map_or(0, Bytes::len)).unwrap_or(i32::MAX),
             num_children: self.children,
             pzxid: self.pzxid,
+        }
+    }
+
+    /// Returns the time after which the node is swept, as it is now. A container that has had no child yet is never
+    /// due, or it could vanish before its creator has used it.
+    pub(super) fn due_after(&self) -> Option<i64> {
+        match self.lifetime {
+            Lifetime::Persistent | Lifetime::Ephemeral(_) => None,
+            _ if self.children > 0 => None,
+            Lifetime::Container if self.creates == 0 => Some(i64::MAX),
+            Lifetime::Container => Some(i64::MIN),
+            Lifetime::Ttl(millis) => Some(self.mtime.saturating_add_unsigned(millis)),
         }
     }
 
@@ -82,6 +111,8 @@ pub(crate) struct Znodes {
     levels: Vec<SharedMap<StrView, Arc<Znode>>>,
     /// The paths of each session's ephemeral nodes.
     ephemerals: BTreeMap<SessionId, BTreeSet<StrView>>,
+    /// The paths of the nodes that wait to be swept, by [`Znode::due_after`].
+    sweepable: BTreeSet<(i64, StrView)>,
     bytes: usize,
 }
 
@@ -102,6 +133,11 @@ impl Znodes {
         &self.ephemerals
     }
 
+    /// Returns the nodes that wait to be swept with their times, the earliest first.
+    pub(super) fn sweepable(&self) -> impl Iterator<Item = (i64, &str)> {
+        self.sweepable.iter().map(|(due_after, path)| (*due_after, &**path))
+    }
+
     /// Returns the paths of a node's descendants, relative to it, down to `generations` levels below it.
     pub(super) fn below(&self, path: &str, generations: usize) -> impl Iterator<Item = &str> {
         let prefix: StrView = path::join(path, "").into();
@@ -116,14 +152,28 @@ impl Znodes {
         self.try_update(path, change).expect("the caller has seen the node")
     }
 
-    /// Changes a node, other than in its owner; `None` if it does not exist.
+    /// Changes a node, other than in its lifetime; `None` if it does not exist.
     pub(super) fn try_update<T>(&mut self, path: &str, change: impl FnOnce(&mut Znode) -> T) -> Option<T> {
         // The node is copied only if a snapshot shares it.
         let node = Arc::make_mut(self.levels.get_mut(depth(path))?.get_mut_cow(path)?);
         self.bytes -= node.size(path);
+        let was_due_after = node.due_after();
+
         let result = change(node);
         self.bytes += node.size(path);
+
+        let is_due_after = node.due_after();
+        self.reschedule(path, was_due_after, is_due_after);
         Some(result)
+    }
+
+    fn reschedule(&mut self, path: &str, old: Option<i64>, new: Option<i64>) {
+        if let Some(old) = old {
+            self.sweepable.remove(&(old, path.into()));
+        }
+        if let Some(new) = new {
+            self.sweepable.insert((new, path.into()));
+        }
     }
 
     /// Adds a node without children below a parent that exists.
@@ -138,10 +188,11 @@ impl Znodes {
             });
         }
 
-        if let Some(session) = node.owner {
+        if let Some(session) = node.lifetime.owner() {
             self.ephemerals.entry(session).or_default().insert(path.clone());
         }
 
+        self.reschedule(&path, None, node.due_after());
         self.bytes += node.size(&path);
         let depth = depth(&path);
         self.levels.resize_with(self.levels.len().max(depth + 1), SharedMap::new);
@@ -155,12 +206,13 @@ impl Znodes {
         // An empty last level is dropped, so that equal trees compare equal whatever their past.
         self.levels.pop_if(|level| level.len() == 0);
         self.bytes -= node.size(path);
+        self.reschedule(path, node.due_after(), None);
 
         if let Some((parent, _)) = path::split(path) {
             self.update(parent, |parent| parent.children -= 1);
         }
 
-        if let Some(session) = node.owner
+        if let Some(session) = node.lifetime.owner()
             && let Some(owned) = self.ephemerals.get_mut(&session)
             && owned.remove(path)
             && owned.is_empty()
@@ -212,7 +264,7 @@ impl SnapshotState for Znodes {
         let parent = path::split(&path).map_or(Some(&*node), |(parent, _)| self.get(parent))?;
 
         // Neither the root, which stands for its own parent here, nor any other parent is ephemeral.
-        if parent.owner.is_some() || self.get(&path).is_some() {
+        if parent.lifetime.owner().is_some() || self.get(&path).is_some() {
             return None;
         }
 

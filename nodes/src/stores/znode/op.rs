@@ -1,11 +1,15 @@
 //! Requests and replies of the client protocol as types, without their encoding.
 
+use std::net::IpAddr;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::error::ErrorCode;
 use super::session::{Password, SessionId};
+use super::status::{Details, ServerStatus, Topic};
 use super::tree::{Acl, Stat};
+use crate::protocols::zab::Members;
 
 /// Lifetime of a created node, and whether the server completes its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +22,12 @@ pub enum CreateMode {
     PersistentSequential,
     /// As `Ephemeral`, with the parent's create count appended to the name.
     EphemeralSequential,
+    /// Is swept some time after its last child was deleted.
+    Container,
+    /// Is swept when it has no children, and its data has not been set for so many milliseconds.
+    WithTtl(u64),
+    /// As `WithTtl`, with the parent's create count appended to the name.
+    SequentialWithTtl(u64),
 }
 
 impl CreateMode {
@@ -30,7 +40,10 @@ impl CreateMode {
     /// Returns true if the parent's create count is appended to the name.
     #[must_use]
     pub fn is_sequential(self) -> bool {
-        matches!(self, CreateMode::PersistentSequential | CreateMode::EphemeralSequential)
+        matches!(
+            self,
+            CreateMode::PersistentSequential | CreateMode::EphemeralSequential | CreateMode::SequentialWithTtl(_)
+        )
     }
 }
 
@@ -115,6 +128,56 @@ pub enum WriteOp {
     },
     /// End the session and delete its ephemeral nodes.
     CloseSession,
+    /// Give the session the timeout, in milliseconds, with which it was resumed.
+    SetTimeout(u32),
+    /// Of the leader: delete a container or a node with a time to live, if it is still due.
+    Sweep {
+        /// Path of the node.
+        path: String,
+        /// Set if a container is due even before its first child: the planted bug `zab-container-early`.
+        includes_unused: bool,
+    },
+    /// Of the leader: these are the members from now on.
+    Reconfigured(Members),
+    /// Of the leader: a request has failed with this error.
+    Failed(ErrorCode),
+}
+
+impl WriteOp {
+    /// Returns true if it creates a node with a time to live.
+    pub(super) fn has_ttl(&self) -> bool {
+        let has_ttl = |op: &NodeOp| {
+            matches!(op, NodeOp::Create(Create { mode: CreateMode::WithTtl(_) | CreateMode::SequentialWithTtl(_), .. }))
+        };
+        match self {
+            WriteOp::Node(op) => has_ttl(op),
+            WriteOp::Multi(ops) => ops.iter().any(has_ttl),
+            _ => false,
+        }
+    }
+}
+
+/// A request to change the members.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reconfig {
+    /// The change.
+    pub change: MemberChange,
+    /// The version that the configuration must have; −1 means any.
+    pub from_version: i64,
+}
+
+/// A change of members. Its lists are separated by commas, and describe a server as `server.N=HOST:PORT:PORT…`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MemberChange {
+    /// These servers are the members.
+    Replace(String),
+    /// The other members stay as they are.
+    Amend {
+        /// The servers that join, or get another role.
+        joining: String,
+        /// The numbers of those that leave.
+        leaving: String,
+    },
 }
 
 /// A read that any server answers from its own tree.
@@ -180,6 +243,10 @@ pub struct SetWatches {
     pub exist: Vec<String>,
     /// Watches left by get-children.
     pub child: Vec<String>,
+    /// Persistent watches of single nodes.
+    pub persistent: Vec<String>,
+    /// Persistent watches of whole subtrees.
+    pub recursive: Vec<String>,
 }
 
 /// One request on a connected session.
@@ -194,6 +261,33 @@ pub enum ClientOp {
     },
     /// A request that this server answers alone.
     Local(LocalOp),
+    /// A step of authentication, which holds for the later requests of this connection.
+    Authenticate(Authentication),
+    /// A change of members.
+    Reconfig(Reconfig),
+}
+
+/// A step by which a client proves who it is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Authentication {
+    /// A credential (`addauth`).
+    Credential {
+        /// Its scheme, such as `digest`.
+        scheme: String,
+        /// The credential, such as `user:password`.
+        credential: Vec<u8>,
+    },
+    /// The client's next token of SASL.
+    Sasl(Vec<u8>),
+}
+
+/// The nodes that a persistent watch covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WatchReach {
+    /// One node, and the list of its children.
+    Node,
+    /// A node and all nodes below it.
+    Subtree,
 }
 
 /// A request that a server answers alone.
@@ -219,9 +313,20 @@ pub enum LocalOp {
     },
     /// Keep the session alive.
     Ping,
-    /// Credentials; always accepted, since access is not controlled.
-    Auth,
-    /// A well-formed request that is not supported: an unknown operation or invalid flags.
+    /// Read several nodes at one point of the log. Each read succeeds or fails by itself.
+    MultiRead(Vec<ReadOp>),
+    /// Arm a watch that stays armed after its events.
+    AddWatch {
+        /// Path of the node, which need not exist.
+        path: String,
+        /// The nodes that it covers.
+        reach: WatchReach,
+    },
+    /// List the identities of this connection.
+    WhoAmI,
+    /// An operation that the server does not know. It is refused, and ends the connection.
+    Unknown,
+    /// A request that is malformed, or has invalid flags.
     Refused(ErrorCode),
 }
 
@@ -232,7 +337,7 @@ pub enum WatchKind {
     Children,
     /// Watches of exists and get-data.
     Data,
-    /// All.
+    /// All, including persistent ones.
     Any,
 }
 
@@ -252,6 +357,21 @@ pub enum ZkRequest {
     Status,
     /// The connection is closed; its session lives on.
     Disconnected,
+    /// The first request on a connection, with what the front end knows of the client.
+    ConnectFrom(Connect, Box<ClientOrigin>),
+    /// Request for details of this server. Answered at once, even without a session.
+    Details(Topic),
+}
+
+/// The facts about a client that its connection shows.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClientOrigin {
+    /// Its address.
+    pub address: Option<IpAddr>,
+    /// The subject of its verified certificate.
+    pub subject: Option<String>,
+    /// True if it accepts a server in read-only mode.
+    pub accepts_read_only: bool,
 }
 
 /// The first request on a connection: opens or resumes a session.
@@ -270,6 +390,15 @@ pub struct Connect {
 pub enum ZkReply {
     /// The session is opened or resumed over this connection.
     Connected {
+        /// Its number.
+        session: SessionId,
+        /// Needed to resume it over another connection.
+        password: Password,
+        /// The negotiated timeout, milliseconds.
+        timeout_ms: u32,
+    },
+    /// A server in read-only mode has opened or resumed the session.
+    ConnectedReadOnly {
         /// Its number.
         session: SessionId,
         /// Needed to resume it over another connection.
@@ -297,6 +426,8 @@ pub enum ZkReply {
     },
     /// The status of this server.
     Status(Box<ServerStatus>),
+    /// Details of this server.
+    Details(Box<Details>),
     /// The server closes the connection.
     Close,
 }
@@ -330,6 +461,14 @@ pub enum OpResult {
     Multi(Vec<OpResult>),
     /// A multi that failed: `None` for the operations before the one that failed.
     MultiFailed(Vec<Option<ErrorCode>>),
+    /// The result of each read of a multi-read.
+    MultiRead(Vec<Result<OpResult, ErrorCode>>),
+    /// A persistent watch is armed.
+    WatchAdded,
+    /// The server's next token of SASL.
+    Token(Option<Vec<u8>>),
+    /// The schemes of a connection's identities, each with the user's name.
+    Identities(Vec<(&'static str, String)>),
 }
 
 /// The change that fired a watch.
@@ -343,42 +482,4 @@ pub enum EventKind {
     DataChanged,
     /// A child was created or deleted.
     ChildrenChanged,
-}
-
-/// The role of a server, as `srvr` reports it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ServerMode {
-    /// Without an established leader: serves no clients.
-    Looking,
-    /// Follows an established leader.
-    Follower,
-    /// Leads.
-    Leader,
-    /// The only server of the cluster.
-    Standalone,
-}
-
-/// The status of a server, for the four-letter commands.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ServerStatus {
-    /// Its role.
-    pub mode: ServerMode,
-    /// The last zxid it has applied.
-    pub zxid: i64,
-    /// Nodes in its tree.
-    pub nodes: usize,
-    /// Ephemeral nodes in its tree.
-    pub ephemerals: usize,
-    /// Watches that are armed here.
-    pub watches: usize,
-    /// Sessions of the whole cluster.
-    pub sessions: usize,
-    /// Client connections to this server.
-    pub connections: usize,
-    /// Their requests that wait for an answer.
-    pub outstanding: usize,
-    /// The server's number.
-    pub server: u64,
-    /// The length of a tick, milliseconds.
-    pub tick_ms: u64,
 }

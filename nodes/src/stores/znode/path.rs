@@ -2,6 +2,11 @@
 
 use super::error::ErrorCode;
 
+/// The node that lists the members.
+pub(crate) const CONFIG: &str = "/zookeeper/config";
+/// The nodes of a new cluster, which no client can delete.
+pub(crate) const RESERVED: [&str; 4] = ["/", "/zookeeper", CONFIG, "/zookeeper/quota"];
+
 /// Splits a path into the parent's path and the node's own name. Returns `None` for the root.
 pub(crate) fn split(path: &str) -> Option<(&str, &str)> {
     let (parent, name) = path.rsplit_once('/')?;

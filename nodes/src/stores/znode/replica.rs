@@ -6,7 +6,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::op::{ZkReply, ZkRequest};
+use super::options::ZkOptions;
 use super::service::{ServiceEffect, ZkService};
+use super::session::negotiate;
 use super::txn::ZkState;
 use crate::protocols::zab::{self, Zab};
 use crate::replica::encoding::digest;
@@ -30,6 +32,8 @@ pub struct ZkConfig {
     pub snap_count: u32,
     /// The size of the pieces of a snapshot in bytes.
     pub piece_bytes: usize,
+    /// The options of the service.
+    pub options: ZkOptions,
 }
 
 impl ZkConfig {
@@ -43,7 +47,17 @@ impl ZkConfig {
             seed,
             snap_count: u32::MAX,
             piece_bytes: PIECE_BYTES,
+            options: ZkOptions::default(),
         }
+    }
+
+    /// Returns the timeout in milliseconds that a session gets if it asks for this one.
+    #[must_use]
+    pub fn session_timeout(&self, requested_ms: i32) -> u32 {
+        let millis = |limit: Duration| u32::try_from(limit.as_millis()).unwrap_or(u32::MAX);
+        let min = self.options.min_session_timeout.map_or_else(|| negotiate(0, self.tick), millis);
+        let max = self.options.max_session_timeout.map_or_else(|| negotiate(i32::MAX, self.tick), millis);
+        u32::try_from(requested_ms).unwrap_or(0).max(min).min(max)
     }
 
     /// Takes a snapshot after at most this many transactions. A tenth of them stay in memory, so a peer that is further
@@ -84,6 +98,18 @@ impl ZkReplica {
         self.service.state().digest()
     }
 
+    /// Returns the latest configuration that this server knows to be committed.
+    #[must_use]
+    pub fn configuration(&self) -> &zab::Configuration {
+        self.zab.configuration()
+    }
+
+    /// Returns true if it is an established leader, or in sync with one.
+    #[must_use]
+    pub fn is_serving(&self) -> bool {
+        self.zab.status() != zab::ZabStatus::Looking
+    }
+
     #[cfg(test)]
     pub(super) fn zxid(&self) -> i64 {
         self.service.state().zxid
@@ -96,6 +122,22 @@ impl ZkReplica {
 
     fn is_fetching(&self) -> bool {
         self.snapshots.wake().is_some()
+    }
+
+    /// Lets `/zookeeper/config` list the founders. In a data directory of an earlier release it stays as it was, empty.
+    fn publish_founders(&mut self) {
+        let zab::Configuration { version, members, .. } = &**self.zab.configuration();
+        let is_published = !self.zab.is_migrated() && !self.service.config.zab.members.0.is_empty();
+        self.service.founders = is_published.then(|| members.listing(*version).into());
+    }
+
+    /// Gives read-only mode something to read, if the broadcast has delivered nothing since the start.
+    fn prepare_read_only(&mut self, now: Time) {
+        if self.service.is_read_only(now) && !self.service.is_preview && self.zab.delivered() == zab::Zxid::ZERO {
+            let snapshot = self.zab.snapshot().and_then(|(zxid, _)| self.snapshots.state_at(zxid.0));
+            self.service.preview(&self.zab, snapshot);
+            self.publish_founders();
+        }
     }
 
     /// Routes a message of a peer, and returns what is to be sent or passed to the broadcast.
@@ -172,6 +214,16 @@ impl ZkReplica {
         let refused = match effect {
             ServiceEffect::Reply { client, reply } => return out.push(Output::Reply { client, reply }),
             ServiceEffect::Propose(payload) => self.zab.propose(now, payload, from_zab).err(),
+            ServiceEffect::Reconfigure(writer, request) => {
+                match self.service.plan_change(now, &self.zab, *writer, &request) {
+                    Ok(change) => self.zab.reconfigure(now, change, from_zab).err(),
+                    Err(refusal) => self.zab.propose(now, refusal, from_zab).err(),
+                }
+            }
+            ServiceEffect::ReportStatus(client) => {
+                let reply = ZkReply::Status(Box::new(self.service.status(now, &self.zab)));
+                return out.push(Output::Reply { client, reply });
+            }
             ServiceEffect::Barrier(token) => self.zab.barrier(token, from_zab).err(),
             ServiceEffect::SendToLeader(app) => self.zab.tell_leader(now, app, from_zab).err(),
             ServiceEffect::SendToFollower(link, app) => self.zab.tell_follower(now, link, app, from_zab).err(),
@@ -215,6 +267,7 @@ impl ZkReplica {
 
             zab::ZabEffect::Status(status) => {
                 out.push(Output::Event(status.into()));
+                self.publish_founders();
                 self.service.change_role(now, status, from_service);
             }
         }
@@ -227,6 +280,37 @@ impl Replica for ZkReplica {
     type Message = ZkMessage;
     type Request = ZkRequest;
     type Reply = ZkReply;
+
+    const HAS_CHANGING_MEMBERS: bool = true;
+
+    fn check_identity(config: &ZkConfig, records: &[zab::ZabRecord]) -> Result<(), String> {
+        zab::check_identity(&config.zab, records)
+    }
+
+    fn take_addresses(&mut self) -> Vec<(NodeId, String)> {
+        // A peer without a host is one whose address only the driver was told.
+        let addresses = self.zab.take_addresses().into_iter().filter(|(_, address)| !address.host.is_empty());
+        addresses.map(|(peer, address)| (peer, address.to_string())).collect()
+    }
+
+    fn read_wall_clock(&mut self, now: Time, wall: Time) {
+        self.service.read_wall_clock(now, wall);
+    }
+
+    fn hang_up() -> Option<ZkMessage> {
+        Some(ZkMessage::Zab(zab::ZabMessage::HungUp))
+    }
+
+    fn keep_alive(&self) -> Vec<(NodeId, ZkMessage)> {
+        let mut effects = Vec::new();
+        self.zab.keep_alive(&mut effects);
+
+        let message = |effect| match effect {
+            zab::ZabEffect::Send { to, message } => Some((to, ZkMessage::Zab(message))),
+            _ => None,
+        };
+        effects.into_iter().filter_map(message).collect()
+    }
 
     fn message_name(&self, message: &ZkMessage) -> String {
         match message {
@@ -260,7 +344,10 @@ impl Replica for ZkReplica {
                 self.service.tick(now, &mut from_service);
             }
             Input::Message { from, message } => transfer = self.on_message(now, from, message),
-            Input::Request { client, request } => self.service.request(now, client, request, &mut from_service),
+            Input::Request { client, request } => {
+                self.prepare_read_only(now);
+                self.service.request(now, client, request, &mut from_service);
+            }
             Input::Persisted(n) => self.zab.step(now, zab::ZabInput::Persisted(n), &mut from_zab),
         }
 

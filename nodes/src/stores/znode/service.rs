@@ -8,7 +8,7 @@
 //! - A `sync` is answered when a quorum has confirmed, after the request, that the leader still led, and all that was
 //!   committed before is applied here. (Apache's leader answers without a quorum.) So a read after it is linearizable;
 //!   a plain read is not.
-//! - Without an established leader no client is served: all connections are closed.
+//! - Without an established leader all connections are closed, and only [read-only mode](super::read_only) opens any.
 //!
 //! # Tickets
 //!
@@ -18,7 +18,7 @@
 //!
 //! # Not supported
 //!
-//! Access control, quotas, containers and nodes with a time to live, persistent watches, local sessions, observers.
+//! Quotas and local sessions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,15 +26,17 @@ use bytes::Bytes;
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::access::{Caller, Permission, Scheme};
 use super::connection::{ConnectionPhase, PendingRequest, ZkConnection};
 use super::error::ErrorCode;
-use super::leader::{LeaderAction, LeaderReply, LeaderRequest, LeaderState, RequestingServer};
-use super::op::{ClientOp, Connect, OpResult, ServerMode, ServerStatus, WriteOp, ZkReply, ZkRequest};
+use super::leader::{LeaderAction, LeaderReply, LeaderRequest, LeaderState, RequestingServer, Writer};
+use super::op::{ClientOp, ClientOrigin, Connect, LocalOp, OpResult, Reconfig, WriteOp, ZkReply, ZkRequest};
+use super::reconfig;
 use super::replica::ZkConfig;
-use super::session::{Password, SessionId, negotiate};
-use super::txn::{Replay, RequestOrigin, SessionTxn, ZkState};
+use super::session::{Password, SessionId};
+use super::txn::{Replay, RequestOrigin, SessionTxn, TreeChange, ZkState};
 use super::watch::Watches;
-use crate::protocols::zab::{self, FollowerLink};
+use crate::protocols::zab::{self, FollowerLink, Zab};
 use crate::replica::ReplicaEvent;
 use crate::replica::bugs::Bug;
 use crate::replica::encoding::encode;
@@ -43,13 +45,15 @@ use crate::storage::log_growth::LogGrowth;
 use crate::storage::snapshot::SnapshotState;
 
 /// The size of a log that is replaced, however few transactions it has; more if the state is large.
-const LARGE_LOG: usize = 4 << 20;
+const LARGE_LOG: usize = 16 << 20;
 
 /// An effect for [`ZkReplica`](super::ZkReplica) to perform.
 #[derive(Debug)]
 pub(crate) enum ServiceEffect {
     Reply { client: ClientId, reply: ZkReply },
     Propose(Bytes),
+    Reconfigure(Box<Writer>, Reconfig),
+    ReportStatus(ClientId),
     Barrier(u64),
     SendToLeader(Bytes),
     SendToFollower(FollowerLink, Bytes),
@@ -57,8 +61,8 @@ pub(crate) enum ServiceEffect {
 
 /// The role of a server in the broadcast.
 #[derive(Debug)]
-enum ServerRole {
-    Looking,
+pub(super) enum ServerRole {
+    Looking { since: Time },
     Following,
     Leading(Box<LeaderState>),
 }
@@ -66,18 +70,24 @@ enum ServerRole {
 /// The service of one server.
 #[derive(Debug)]
 pub(crate) struct ZkService {
-    config: ZkConfig,
+    pub(super) config: ZkConfig,
     /// The wall-clock time of this start, which tells it from the earlier ones of this server.
     incarnation: u64,
+    /// The wall-clock time at time zero of the replica, by the latest reading, in milliseconds since 1970.
+    wall_ms: i64,
     rng: ChaCha8Rng,
     pub(super) state: ZkState,
-    role: ServerRole,
-    connections: BTreeMap<ClientId, ZkConnection>,
+    /// Set while the state is only a preview for read-only mode.
+    pub(super) is_preview: bool,
+    /// The listing of the members with which the ensemble was founded, if it is published.
+    pub(super) founders: Option<Bytes>,
+    pub(super) role: ServerRole,
+    pub(super) connections: BTreeMap<ClientId, ZkConnection>,
     /// The connection of each session that is open on this server.
     attached: BTreeMap<SessionId, ClientId>,
     pub(super) watches: Watches,
     /// The connection that waits for each ticket.
-    tickets: BTreeMap<u64, ClientId>,
+    pub(super) tickets: BTreeMap<u64, ClientId>,
     next_ticket: u64,
     next_session: i64,
     next_barrier: u64,
@@ -107,9 +117,12 @@ impl ZkService {
 
         ZkService {
             incarnation: started_ms as u64,
+            wall_ms: config.wall_ms,
             rng,
             state: ZkState::default(),
-            role: ServerRole::Looking,
+            is_preview: false,
+            founders: None,
+            role: ServerRole::Looking { since: now },
             connections: BTreeMap::new(),
             attached: BTreeMap::new(),
             watches: Watches::default(),
@@ -130,9 +143,9 @@ impl ZkService {
     /// Returns the latest time for the next tick.
     pub(crate) fn wake(&self) -> Time {
         match &self.role {
-            ServerRole::Looking => Time::MAX,
+            ServerRole::Looking { .. } => Time::MAX,
             ServerRole::Following => self.report_at,
-            ServerRole::Leading(leader) => leader.next_expiry().unwrap_or(Time::MAX),
+            ServerRole::Leading(leader) => leader.wake(&self.state).unwrap_or(Time::MAX),
         }
     }
 
@@ -149,11 +162,11 @@ impl ZkService {
         }
     }
 
-    /// Expires sessions at the leader, and reports active ones at a follower.
+    /// Expires sessions and sweeps nodes at the leader, and reports active sessions at a follower.
     pub(crate) fn tick(&mut self, now: Time, out: &mut Vec<ServiceEffect>) {
         let clock = self.clock(now);
         match &mut self.role {
-            ServerRole::Looking => {}
+            ServerRole::Looking { .. } => {}
 
             // Only the leader expires sessions, so it has to hear of the clients of its followers.
             ServerRole::Following if now >= self.report_at => {
@@ -166,6 +179,7 @@ impl ZkService {
             ServerRole::Leading(leader) => {
                 let mut actions = Vec::new();
                 leader.expire(now, clock, &mut actions);
+                leader.sweep(now, clock, &self.state, &self.config, &mut actions);
                 self.perform(now, actions, out);
             }
         }
@@ -179,6 +193,7 @@ impl ZkService {
             self.close(client, out);
         }
 
+        self.end_preview();
         self.active_sessions.clear();
         self.report_at = Time::MAX;
 
@@ -188,7 +203,7 @@ impl ZkService {
         }
 
         self.role = match status {
-            zab::ZabStatus::Looking => ServerRole::Looking,
+            zab::ZabStatus::Looking => ServerRole::Looking { since: now },
             zab::ZabStatus::Following { .. } => ServerRole::Following,
             zab::ZabStatus::Leading { .. } => {
                 let leader = LeaderState::new(now, self.config.tick, self.next_barrier, &self.state);
@@ -200,13 +215,32 @@ impl ZkService {
     /// Handles a request of a client.
     pub(crate) fn request(&mut self, now: Time, client: ClientId, request: ZkRequest, out: &mut Vec<ServiceEffect>) {
         match request {
-            ZkRequest::Status => {
-                let reply = ZkReply::Status(Box::new(self.status()));
+            ZkRequest::Status => out.push(ServiceEffect::ReportStatus(client)),
+            ZkRequest::Details(topic) => {
+                let reply = ZkReply::Details(Box::new(self.details(topic)));
                 out.push(ServiceEffect::Reply { client, reply });
             }
             ZkRequest::Disconnected => self.forget(client),
-            ZkRequest::Connect(connect) => self.connect(now, client, &connect, out),
+            ZkRequest::Connect(connect) => self.connect(now, client, &connect, ClientOrigin::default(), out),
+            ZkRequest::ConnectFrom(connect, origin) => self.connect(now, client, &connect, *origin, out),
             ZkRequest::Op { xid, op } => self.op(now, client, xid, op, out),
+        }
+    }
+
+    /// Returns the change that a request asks for; or, if it is refused, the transaction that tells its client so.
+    pub(crate) fn plan_change(
+        &self,
+        now: Time,
+        zab: &Zab,
+        writer: Writer,
+        request: &Reconfig,
+    ) -> Result<zab::Change, Bytes> {
+        let members = reconfig::plan(request, &writer.caller, zab, &self.state.tree, &self.config.options);
+        let payload = |write| writer.txn(self.clock(now), write).encode();
+
+        match members {
+            Ok(members) => Ok(zab::Change { payload: payload(WriteOp::Reconfigured(members.clone())), members }),
+            Err(error) => Err(payload(WriteOp::Failed(error))),
         }
     }
 
@@ -250,6 +284,7 @@ impl ZkService {
             return;
         };
 
+        self.end_preview();
         self.state = ZkState { zxid, ..state.clone() };
         self.growth = LogGrowth::after(state.size());
         state.tree.owners().for_each(|owner| self.check_owner(owner));
@@ -265,8 +300,15 @@ impl ZkService {
         replayed: bool,
         out: &mut Vec<ServiceEffect>,
     ) {
+        self.end_preview();
         self.until_snapshot = self.until_snapshot.saturating_sub(1);
         self.growth.add(payload);
+
+        // The first step of a change of members is of no concern to clients.
+        if payload.is_empty() {
+            self.state.zxid = zxid;
+            return;
+        }
 
         let txn = match SessionTxn::decode(payload) {
             Ok(txn) => txn,
@@ -285,14 +327,10 @@ impl ZkService {
         self.half_applied = half_applied.filter(|_| matches!(applied.result, Ok(OpResult::Multi(_))));
 
         // Watch events go out before any reply that shows the change, including the reply to the writer.
-        for change in &applied.changes {
-            for (client, kind, path) in self.watches.fire(change) {
-                out.push(ServiceEffect::Reply { client, reply: ZkReply::Event { kind, path } });
-            }
-        }
+        applied.changes.iter().for_each(|change| self.fire_watches(change, out));
 
         self.check_owner(txn.session);
-        self.track_session(now, &txn);
+        self.track(now, &txn);
 
         // Only the incarnation that received the write answers it: tickets start anew after a restart.
         if let Some(RequestOrigin { node, life, ticket }) = txn.origin
@@ -306,6 +344,18 @@ impl ZkService {
             && let Some(client) = self.attached.get(&txn.session).copied()
         {
             self.close(client, out);
+        }
+    }
+
+    fn fire_watches(&mut self, change: &TreeChange, out: &mut Vec<ServiceEffect>) {
+        let may_see = |client: ClientId, path: &str| {
+            // A parent that the same transaction has deleted is judged by its child.
+            let of_parent = self.state.tree.list_of(path).filter(|_| path != change.path);
+            self.connections[&client].caller.may(Permission::Read, of_parent.unwrap_or(&change.acl))
+        };
+
+        for (client, kind, path) in self.watches.fire(change, may_see) {
+            out.push(ServiceEffect::Reply { client, reply: ZkReply::Event { kind, path } });
         }
     }
 
@@ -337,23 +387,35 @@ impl ZkService {
         &self.state
     }
 
-    /// At the leader, starts or stops the timeout of a session that a transaction has opened or ended.
-    fn track_session(&mut self, now: Time, txn: &SessionTxn) {
+    /// At the leader, notes the effect of a transaction on the timeouts of sessions and on sweeps.
+    fn track(&mut self, now: Time, txn: &SessionTxn) {
         let ServerRole::Leading(leader) = &mut self.role else { return };
         match &txn.write {
-            WriteOp::OpenSession { .. } => {
+            WriteOp::OpenSession { .. } | WriteOp::SetTimeout(_) => {
                 if let Some(session) = self.state.sessions.get(&txn.session) {
                     leader.session_opened(now, txn.session, session.timeout());
                 }
             }
             WriteOp::CloseSession => leader.session_ended(txn.session),
-            WriteOp::Node(_) | WriteOp::Multi(_) => {}
+            WriteOp::Sweep { path, .. } => leader.swept(path),
+            WriteOp::Node(_) | WriteOp::Multi(_) | WriteOp::Reconfigured(_) | WriteOp::Failed(_) => {}
         }
     }
 
     /// Handles the first request of a connection, which asks the leader to open or resume a session.
-    fn connect(&mut self, now: Time, client: ClientId, connect: &Connect, out: &mut Vec<ServiceEffect>) {
-        let serving = !matches!(self.role, ServerRole::Looking);
+    fn connect(
+        &mut self,
+        now: Time,
+        client: ClientId,
+        connect: &Connect,
+        origin: ClientOrigin,
+        out: &mut Vec<ServiceEffect>,
+    ) {
+        let serving = match self.role {
+            ServerRole::Looking { .. } => origin.accepts_read_only && self.is_read_only(now),
+            ServerRole::Following => true,
+            ServerRole::Leading(_) => self.config.options.leader_serves || self.config.zab.peers.len() == 1,
+        };
 
         // A server that is behind the client would show it an older state.
         let stale_connect = self.config.zab.bugs.contains(&Bug::ZabStaleConnect);
@@ -362,24 +424,28 @@ impl ZkService {
             return self.close(client, out);
         }
 
-        self.connections.insert(client, ZkConnection::new());
-        let ticket = self.ticket(client);
+        let mut caller = Caller::default();
+        caller.address = origin.address;
+        caller.is_super = self.config.options.skips_acl;
+        if origin.subject.is_some_and(|subject| caller.identify(Scheme::X509, subject).is_err()) {
+            return self.close(client, out);
+        }
+
+        self.connections.insert(client, ZkConnection::new(caller));
+        if let ServerRole::Looking { .. } = self.role {
+            return self.open_read_only(client, connect, out);
+        }
+
+        let (session, password) = connect.resume.unwrap_or_else(|| self.draw_session());
+        let timeout_ms = self.config.session_timeout(connect.timeout_ms);
+        let writer = self.writer(client, session);
+        let ticket = writer.origin.ticket;
 
         // Only the leader can tell whether a session is alive, since this server may not have applied its end. A new
         // session is a write, so that all servers learn of it.
-        let (session, request) = match connect.resume {
-            Some((session, password)) => (session, LeaderRequest::Resume { ticket, client, session, password }),
-            None => {
-                let session = SessionId(self.next_session);
-                self.next_session = self.next_session.wrapping_add(1);
-
-                let mut password: Password = [0; 16];
-                self.rng.fill_bytes(&mut password);
-
-                let timeout_ms = negotiate(connect.timeout_ms, self.config.tick);
-                let write = WriteOp::OpenSession { password, timeout_ms };
-                (session, LeaderRequest::Write { origin: self.origin(ticket), client, session, write })
-            }
+        let request = match connect.resume {
+            Some(_) => LeaderRequest::Resume { writer, password, timeout_ms },
+            None => LeaderRequest::Write(writer, WriteOp::OpenSession { password, timeout_ms }),
         };
 
         if let Some(connection) = self.connections.get_mut(&client) {
@@ -391,6 +457,16 @@ impl ZkService {
             self.granted(now, ticket, out);
         }
         self.send_to_leader(now, request, out);
+    }
+
+    /// Returns the number and the password of a new session.
+    pub(super) fn draw_session(&mut self) -> (SessionId, Password) {
+        let session = SessionId(self.next_session);
+        self.next_session = self.next_session.wrapping_add(1);
+
+        let mut password: Password = [0; 16];
+        self.rng.fill_bytes(&mut password);
+        (session, password)
     }
 
     /// Accepts an operation of a client.
@@ -413,19 +489,7 @@ impl ZkService {
             && let Some(session) = connection.forwarding_session()
             && let Some((xid, op)) = connection.held.pop_front()
         {
-            let (pending, request) = match op {
-                ClientOp::Write(write) => {
-                    let ticket = self.ticket(client);
-                    let request = LeaderRequest::Write { origin: self.origin(ticket), client, session, write };
-                    (PendingRequest::Write { ticket, xid }, Some(request))
-                }
-                ClientOp::Sync { path } => {
-                    let ticket = self.ticket(client);
-                    (PendingRequest::Sync { ticket, xid, path }, Some(LeaderRequest::Sync { ticket }))
-                }
-                ClientOp::Local(op) => (PendingRequest::Local { xid, op }, None),
-            };
-
+            let (pending, request) = self.prepare(client, session, xid, op);
             if let Some(connection) = self.connections.get_mut(&client) {
                 // The request is queued first, because a server that leads may answer it as soon as it is sent.
                 connection.queue.push_back(pending);
@@ -438,27 +502,73 @@ impl ZkService {
         }
     }
 
+    /// Returns the entry of an operation in its connection's queue, and its request to the leader if it needs one.
+    fn prepare(
+        &mut self,
+        client: ClientId,
+        session: SessionId,
+        xid: i32,
+        op: ClientOp,
+    ) -> (PendingRequest, Option<LeaderRequest>) {
+        let is_read_only = matches!(self.role, ServerRole::Looking { .. });
+        let refused = |error| (PendingRequest::Local { xid, op: LocalOp::Refused(error) }, None);
+
+        match op {
+            ClientOp::Local(LocalOp::Unknown) => {
+                // ZooKeeper rejects unknown operations before a processor sets the zxid of the answer.
+                (PendingRequest::Last(ZkReply::Answer { xid, zxid: -1, result: Err(ErrorCode::Unimplemented) }), None)
+            }
+            ClientOp::Local(op) => (PendingRequest::Local { xid, op }, None),
+
+            ClientOp::Authenticate(step) => {
+                let connection = self.connections.get_mut(&client).expect("the request was taken from it");
+                let result = connection.authenticate(step, &self.config.options, || self.rng.random());
+                let pending = if result.is_ok() { PendingRequest::Done } else { PendingRequest::Last };
+                (pending(ZkReply::Answer { xid, zxid: 0, result }), None)
+            }
+
+            ClientOp::Write(WriteOp::CloseSession) if is_read_only => {
+                (PendingRequest::Last(ZkReply::Answer { xid, zxid: self.state.zxid, result: Ok(OpResult::Done) }), None)
+            }
+            _ if is_read_only => refused(ErrorCode::NotReadOnly),
+
+            ClientOp::Write(write) if !self.config.options.allows_ttl && write.has_ttl() => {
+                refused(ErrorCode::Unimplemented)
+            }
+            ClientOp::Write(write) => {
+                let writer = self.writer(client, session);
+                (PendingRequest::Write { ticket: writer.origin.ticket, xid }, Some(LeaderRequest::Write(writer, write)))
+            }
+
+            ClientOp::Reconfig(request) => {
+                let writer = self.writer(client, session);
+                let pending = PendingRequest::Reconfig { ticket: writer.origin.ticket, xid };
+                (pending, Some(LeaderRequest::Reconfig(writer, request)))
+            }
+
+            ClientOp::Sync { path } => {
+                let ticket = self.ticket(client);
+                (PendingRequest::Sync { ticket, xid, path }, Some(LeaderRequest::Sync { ticket }))
+            }
+        }
+    }
+
     /// Renews the timeout of a session at the leader: its client is alive.
     fn touch_session(&mut self, now: Time, session: SessionId) {
         match &mut self.role {
-            ServerRole::Looking => {}
+            ServerRole::Looking { .. } => {}
             ServerRole::Following => {
                 // Reports are batched. Half a tick is well within the shortest timeout, which is two ticks.
                 self.active_sessions.insert(session);
                 self.report_at = self.report_at.min(now + self.config.tick / 2);
             }
-            ServerRole::Leading(_) => {
-                let touch = LeaderRequest::Touch(vec![session]);
-
-                // A touch has no effects to collect.
-                self.handle_leader_request(now, RequestingServer::Leader, touch, &mut Vec::new());
-            }
+            ServerRole::Leading(leader) => leader.touch(now, session),
         }
     }
 
     fn send_to_leader(&mut self, now: Time, request: LeaderRequest, out: &mut Vec<ServiceEffect>) {
         match self.role {
-            ServerRole::Looking => {}
+            ServerRole::Looking { .. } => {}
             ServerRole::Following => out.push(ServiceEffect::SendToLeader(encode(&request))),
             ServerRole::Leading(_) => self.handle_leader_request(now, RequestingServer::Leader, request, out),
         }
@@ -485,6 +595,9 @@ impl ZkService {
         for action in actions {
             match action {
                 LeaderAction::Propose(txn) => out.push(ServiceEffect::Propose(txn.encode())),
+                LeaderAction::Reconfigure(writer, request) => {
+                    out.push(ServiceEffect::Reconfigure(Box::new(writer), request))
+                }
                 LeaderAction::Barrier(token) => out.push(ServiceEffect::Barrier(token)),
                 LeaderAction::Reply(RequestingServer::Leader, reply) => self.handle_leader_reply(now, reply, out),
                 LeaderAction::Reply(RequestingServer::Follower(link), reply) => {
@@ -550,8 +663,8 @@ impl ZkService {
     ) {
         let Some(client) = self.tickets.remove(&ticket) else { return };
 
-        // The write that opens a session stands for the connect request, and is not in the queue.
-        if let WriteOp::OpenSession { .. } = write {
+        // These writes stand for the connect request, and are not in the queue.
+        if let WriteOp::OpenSession { .. } | WriteOp::SetTimeout(_) = write {
             return match result {
                 Ok(_) => self.open(now, client, out),
                 Err(_) => self.close(client, out),
@@ -559,7 +672,7 @@ impl ZkService {
         }
 
         if let Some(pending) = self.connections.get_mut(&client).and_then(|connection| connection.find(ticket))
-            && let PendingRequest::Write { xid, .. } = pending
+            && let PendingRequest::Write { xid, .. } | PendingRequest::Reconfig { xid, .. } = pending
         {
             *pending = PendingRequest::Done(ZkReply::Answer { xid: *xid, zxid, result });
             self.drain(client, out);
@@ -599,20 +712,24 @@ impl ZkService {
         {
             let reply = match pending {
                 PendingRequest::Done(reply) => reply,
+                PendingRequest::Last(reply) => {
+                    out.push(ServiceEffect::Reply { client, reply });
+                    return self.close(client, out);
+                }
                 PendingRequest::Synced { xid, path } => {
                     ZkReply::Answer { xid, zxid: self.state.zxid, result: Ok(OpResult::Path(path)) }
                 }
 
                 // A read runs only now, in its turn, so that it sees the client's earlier writes.
                 PendingRequest::Local { xid, op } => self.answer(client, session, xid, op, out),
-                PendingRequest::Write { .. } | PendingRequest::Sync { .. } => return,
+                PendingRequest::Write { .. } | PendingRequest::Reconfig { .. } | PendingRequest::Sync { .. } => return,
             };
             out.push(ServiceEffect::Reply { client, reply });
         }
     }
 
     /// Closes a connection.
-    fn close(&mut self, client: ClientId, out: &mut Vec<ServiceEffect>) {
+    pub(super) fn close(&mut self, client: ClientId, out: &mut Vec<ServiceEffect>) {
         self.forget(client);
         out.push(ServiceEffect::Reply { client, reply: ZkReply::Close });
     }
@@ -641,35 +758,21 @@ impl ZkService {
         ticket
     }
 
-    fn origin(&self, ticket: u64) -> RequestOrigin {
-        RequestOrigin { node: self.config.zab.id, life: self.incarnation, ticket }
+    /// Issues a ticket for a write of this client.
+    fn writer(&mut self, client: ClientId, session: SessionId) -> Writer {
+        let origin = RequestOrigin { node: self.config.zab.id, life: self.incarnation, ticket: self.ticket(client) };
+        Writer { origin, client, session, caller: self.connections[&client].caller.clone() }
+    }
+
+    /// Follows the machine's wall clock, by which all servers have to agree on the age of a node.
+    pub(crate) fn read_wall_clock(&mut self, now: Time, wall: Time) {
+        let millis = |time: Time| i64::try_from(time.as_millis()).unwrap_or(i64::MAX);
+        self.wall_ms = millis(wall) - millis(now);
     }
 
     /// Returns the wall-clock time of this server, in milliseconds since 1970.
     fn clock(&self, now: Time) -> i64 {
-        self.config.wall_ms.saturating_add(i64::try_from(now.as_millis()).unwrap_or(i64::MAX))
-    }
-
-    fn status(&self) -> ServerStatus {
-        let mode = match self.role {
-            ServerRole::Looking => ServerMode::Looking,
-            _ if self.config.zab.peers.len() == 1 => ServerMode::Standalone,
-            ServerRole::Following => ServerMode::Follower,
-            ServerRole::Leading(_) => ServerMode::Leader,
-        };
-
-        ServerStatus {
-            mode,
-            zxid: self.state.zxid,
-            nodes: self.state.tree.len(),
-            ephemerals: self.state.tree.ephemeral_count(),
-            watches: self.watches.len(),
-            sessions: self.state.sessions.len(),
-            connections: self.connections.len(),
-            outstanding: self.tickets.len(),
-            server: self.config.zab.id.0,
-            tick_ms: u64::try_from(self.config.tick.as_millis()).unwrap_or(u64::MAX),
-        }
+        self.wall_ms.saturating_add(i64::try_from(now.as_millis()).unwrap_or(i64::MAX))
     }
 }
 

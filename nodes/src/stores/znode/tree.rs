@@ -1,18 +1,20 @@
 //! The tree of znodes.
 //!
 //! A deterministic value: the same changes with the same zxids and times give the same tree, bit by bit, on every
-//! server. A change that fails with an [`ErrorCode`] has no effect. Access control lists are stored, not enforced.
+//! server. A change that fails with an [`ErrorCode`] has no effect. Access control lists are only stored here;
+//! [`admission`](super::admission) enforces them.
 
 use std::collections::BTreeSet;
 use std::mem::replace;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::access::{Caller, Permission};
 use super::error::ErrorCode;
-use super::nodes::{Znode, Znodes};
-use super::op::Create;
+use super::nodes::{Lifetime, Znode, Znodes};
+use super::op::{Create, CreateMode};
 use super::path;
 use super::session::SessionId;
 
@@ -62,6 +64,9 @@ impl Acl {
     }
 }
 
+/// The list of `/zookeeper/config` until one is set: everybody may read it, and only the super user change it.
+static CONFIG_ACL: LazyLock<Arc<[Acl]>> = LazyLock::new(|| [Acl { perms: 1, ..Acl::open().remove(0) }].into());
+
 /// Increments a counter, and returns its former value.
 fn increment(counter: &mut i32) -> i32 {
     replace(counter, counter.wrapping_add(1))
@@ -70,6 +75,12 @@ fn increment(counter: &mut i32) -> i32 {
 /// Checks the version of a node. An expected version of -1 matches any.
 fn check_version(expected: i32, actual: i32) -> Result<(), ErrorCode> {
     if expected == -1 || expected == actual { Ok(()) } else { Err(ErrorCode::BadVersion) }
+}
+
+/// Returns the access control list that holds for a node. That of the configuration is not stored, so that a tree from
+/// an earlier release's snapshot equals one from its log.
+pub(super) fn list_of<'a>(path: &str, node: &'a Znode) -> &'a Arc<[Acl]> {
+    if node.aversion == 0 && path == path::CONFIG { &CONFIG_ACL } else { &node.acl }
 }
 
 /// The fields of a node before a change. They are moved here, so a multi costs the same below a node of any size.
@@ -89,6 +100,13 @@ pub struct Tree {
     undo: Option<Vec<(String, Undo)>>,
 }
 
+/// The zxid of a change, and its time in milliseconds.
+#[derive(Clone, Copy)]
+pub(super) struct Moment {
+    pub(super) zxid: i64,
+    pub(super) time: i64,
+}
+
 impl Default for Tree {
     fn default() -> Tree {
         Tree::new()
@@ -100,8 +118,8 @@ impl Tree {
     #[must_use]
     pub fn new() -> Tree {
         let mut nodes = Znodes::default();
-        for path in ["/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"] {
-            nodes.add(path.into(), Znode::new(0, 0, None, &Acl::open(), None));
+        for path in path::RESERVED {
+            nodes.add(path.into(), Znode::new(0, 0, None, Acl::open().into(), Lifetime::Persistent));
         }
         Tree::of(nodes)
     }
@@ -121,12 +139,24 @@ impl Tree {
         session: SessionId,
         create: &Create,
     ) -> Result<(String, Stat), ErrorCode> {
+        self.create_with(zxid, time, session, create, create.acl.as_slice().into())
+    }
+
+    /// Creates a node with another list than the one in the request.
+    pub(super) fn create_with(
+        &mut self,
+        zxid: i64,
+        time: i64,
+        session: SessionId,
+        create: &Create,
+        acl: Arc<[Acl]>,
+    ) -> Result<(String, Stat), ErrorCode> {
         let sequential = create.mode.is_sequential();
 
         // The number completes the name of a sequential node, so `/a/` is a valid path here.
         let probe = if sequential { format!("{}0", create.path) } else { create.path.clone() };
         path::validate(&probe)?;
-        if create.acl.is_empty() {
+        if acl.is_empty() {
             return Err(ErrorCode::InvalidAcl);
         }
 
@@ -143,7 +173,7 @@ impl Tree {
         }
 
         // An ephemeral node must stay deletable when its session ends.
-        if parent.owner.is_some() {
+        if parent.lifetime.owner().is_some() {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
 
@@ -152,8 +182,13 @@ impl Tree {
             pzxid: replace(&mut parent.pzxid, zxid),
         });
 
-        let owner = create.mode.is_ephemeral().then_some(session);
-        let node = Znode::new(zxid, time, create.data.clone().map(Bytes::from), &create.acl, owner);
+        let lifetime = match create.mode {
+            CreateMode::Persistent | CreateMode::PersistentSequential => Lifetime::Persistent,
+            CreateMode::Ephemeral | CreateMode::EphemeralSequential => Lifetime::Ephemeral(session),
+            CreateMode::Container => Lifetime::Container,
+            CreateMode::WithTtl(millis) | CreateMode::SequentialWithTtl(millis) => Lifetime::Ttl(millis),
+        };
+        let node = Znode::new(zxid, time, create.data.clone().map(Bytes::from), acl, lifetime);
         let stat = node.stat();
         self.nodes.add(full_path.as_str().into(), node);
         self.remember(&full_path, Undo::Node(None));
@@ -195,8 +230,24 @@ impl Tree {
         data: Option<Vec<u8>>,
         version: i32,
     ) -> Result<Stat, ErrorCode> {
+        self.set_data_as(None, Moment { zxid, time }, path, data, version).map(|(stat, _)| stat)
+    }
+
+    /// Replaces the data of a node if its list lets the caller write, and returns that list, too. This is the most
+    /// frequent write, so it searches the node only once.
+    pub(super) fn set_data_as(
+        &mut self,
+        caller: Option<&Caller>,
+        Moment { zxid, time }: Moment,
+        path: &str,
+        data: Option<Vec<u8>>,
+        version: i32,
+    ) -> Result<(Stat, Arc<[Acl]>), ErrorCode> {
         path::validate(path)?;
         let changed = self.nodes.try_update(path, |node| {
+            let acl = Arc::clone(list_of(path, node));
+            caller.map_or(Ok(()), |caller| caller.require(Permission::Write, &acl))?;
+
             check_version(version, node.version)?;
             let before = Undo::Data {
                 data: replace(&mut node.data, data.map(Bytes::from)),
@@ -204,12 +255,12 @@ impl Tree {
                 mzxid: replace(&mut node.mzxid, zxid),
                 mtime: replace(&mut node.mtime, time),
             };
-            Ok((before, node.stat()))
+            Ok((before, node.stat(), acl))
         });
 
-        let (before, stat) = changed.ok_or(ErrorCode::NoNode)??;
+        let (before, stat, acl) = changed.ok_or(ErrorCode::NoNode)??;
         self.remember(path, before);
-        Ok(stat)
+        Ok((stat, acl))
     }
 
     /// Replaces a node's access control list.
@@ -286,7 +337,12 @@ impl Tree {
     /// Returns a node's access control list and stat.
     #[must_use]
     pub fn acl(&self, path: &str) -> Option<(&[Acl], Stat)> {
-        self.nodes.get(path).map(|node| (&*node.acl, node.stat()))
+        Some((self.list_of(path)?, self.stat(path)?))
+    }
+
+    /// Returns the access control list that holds for a node.
+    pub(super) fn list_of(&self, path: &str) -> Option<&Arc<[Acl]>> {
+        self.nodes.get(path).map(|node| list_of(path, node))
     }
 
     /// Returns the paths of a session's ephemeral nodes, sorted.
@@ -365,7 +421,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::stores::znode::op::{CreateAnswer, CreateMode};
+    use crate::stores::znode::op::CreateAnswer;
 
     /// Tries changes, each given as its kind and its path.
     fn try_all(tree: &mut Tree, zxid: i64, changes: &[(u8, String)]) {
@@ -380,7 +436,9 @@ mod tests {
             };
 
             let _refused = match kind {
-                0 | 1 => tree.create(zxid, zxid, SessionId(1), &create(CreateMode::Persistent)).err(),
+                0 => tree.create(zxid, zxid, SessionId(1), &create(CreateMode::Persistent)).err(),
+                1 => tree.create(zxid, zxid, SessionId(1), &create(CreateMode::Container)).err(),
+                6 => tree.create(zxid, zxid, SessionId(1), &create(CreateMode::WithTtl(5))).err(),
                 2 => tree.create(zxid, zxid, SessionId(zxid), &create(CreateMode::Ephemeral)).err(),
                 3 => tree.delete(zxid, path, -1).err(),
                 4 => tree.set_data(zxid, zxid, path, data, -1).err(),
@@ -391,7 +449,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_failed_multi_changes_nothing(changes in prop::collection::vec((0..6_u8, "(/[ab]){1,2}"), 40)) {
+        fn a_failed_multi_changes_nothing(changes in prop::collection::vec((0..7_u8, "(/[ab]){1,2}"), 40)) {
             let mut tree = Tree::new();
             try_all(&mut tree, 1, &changes[..20]);
             let before = tree.clone();

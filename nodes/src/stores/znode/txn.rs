@@ -4,15 +4,20 @@
 //! the same results, errors included; so a write that fails has a zxid, too, as in ZooKeeper.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::access::Caller;
+use super::admission::admit;
 use super::error::ErrorCode;
 use super::nodes::{Znodes, ZnodesHead};
 use super::op::{CreateAnswer, EventKind, NodeOp, OpResult, WriteOp};
+use super::path;
 use super::session::{Session, SessionId};
-use super::tree::Tree;
+use super::tree::{Acl, Moment, Tree};
+use crate::protocols::zab::{Members, Zxid};
 use crate::replica::NodeId;
 use crate::replica::encoding::{digest, encode};
 use crate::storage::snapshot::{SnapshotState, encode_head};
@@ -29,21 +34,26 @@ pub(crate) struct RequestOrigin {
 /// A write in the log, with its session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SessionTxn {
-    /// None if the leader itself ends a session that has expired.
+    /// None if the leader itself ends a session that has expired, or sweeps a node.
     pub(crate) origin: Option<RequestOrigin>,
     pub(crate) session: SessionId,
     /// The leader's clock, milliseconds since 1970.
     pub(crate) time_ms: i64,
     pub(crate) write: WriteOp,
+    /// The client, for a change of nodes. It follows the other fields, which are all that earlier formats have.
+    #[serde(skip)]
+    pub(crate) caller: Option<Caller>,
 }
 
 impl SessionTxn {
     pub(crate) fn encode(&self) -> Bytes {
-        encode(self)
+        self.caller.as_ref().map_or_else(|| encode(self), |caller| encode(&(self, caller)))
     }
 
     pub(crate) fn decode(payload: &[u8]) -> Result<SessionTxn, postcard::Error> {
-        postcard::from_bytes(payload)
+        let (txn, rest) = postcard::take_from_bytes(payload)?;
+        let caller = if rest.is_empty() { None } else { Some(postcard::from_bytes(rest)?) };
+        Ok(SessionTxn { caller, ..txn })
     }
 }
 
@@ -69,6 +79,8 @@ pub(crate) struct TxnOutcome {
 pub(crate) struct TreeChange {
     pub(crate) kind: EventKind,
     pub(crate) path: String,
+    /// The node's list, which decides whose persistent watches fire.
+    pub(crate) acl: Arc<[Acl]>,
 }
 
 /// The replicated state: the tree and the sessions.
@@ -121,6 +133,12 @@ impl ZkState {
                 self.open(txn.session, Session { password: *password, timeout_ms: *timeout_ms })
             }
 
+            WriteOp::Sweep { path, includes_unused } => {
+                self.sweep(zxid, txn.time_ms, path, *includes_unused, &mut changes)
+            }
+            WriteOp::Reconfigured(members) => self.publish_members(zxid, txn.time_ms, members, &mut changes),
+            WriteOp::Failed(error) => Err(*error),
+
             // A write may be ordered after the end of its session. It must fail, or an ephemeral node would have no
             // owner.
             _ if !self.sessions.contains_key(&txn.session) => Err(ErrorCode::SessionExpired),
@@ -128,9 +146,14 @@ impl ZkState {
             WriteOp::CloseSession => {
                 self.sessions.remove(&txn.session);
                 if replay == Replay::Normal {
-                    let paths = self.tree.end_session(zxid, txn.session);
-                    changes.extend(paths.into_iter().map(|path| TreeChange { kind: EventKind::Deleted, path }));
+                    changes.extend(self.tree.ephemerals(txn.session).map(|path| self.change(EventKind::Deleted, path)));
+                    self.tree.end_session(zxid, txn.session);
                 }
+                Ok(OpResult::Done)
+            }
+
+            WriteOp::SetTimeout(timeout_ms) => {
+                self.sessions.entry(txn.session).and_modify(|session| session.timeout_ms = *timeout_ms);
                 Ok(OpResult::Done)
             }
 
@@ -150,6 +173,45 @@ impl ZkState {
             state.apply(zxid, &SessionTxn { write: half, ..txn.clone() }, Replay::Normal);
         }
         state
+    }
+
+    fn change(&self, kind: EventKind, path: &str) -> TreeChange {
+        TreeChange { kind, path: path.to_owned(), acl: self.tree.list_of(path).cloned().unwrap_or_default() }
+    }
+
+    /// Deletes a node that the leader has found due, unless a write that was ordered before this has renewed it.
+    fn sweep(
+        &mut self,
+        zxid: i64,
+        time_ms: i64,
+        path: &str,
+        includes_unused: bool,
+        changes: &mut Vec<TreeChange>,
+    ) -> Result<OpResult, ErrorCode> {
+        let due_after = self.tree.nodes.get(path).ok_or(ErrorCode::NoNode)?.due_after();
+        if !due_after.is_some_and(|due_after| is_due(due_after, time_ms, includes_unused)) {
+            return Err(ErrorCode::NotEmpty);
+        }
+
+        let deletion = self.change(EventKind::Deleted, path);
+        self.tree.delete(zxid, path, -1)?;
+        changes.push(deletion);
+        Ok(OpResult::Deleted)
+    }
+
+    /// Writes the members to `/zookeeper/config`.
+    fn publish_members(
+        &mut self,
+        zxid: i64,
+        time_ms: i64,
+        members: &Members,
+        changes: &mut Vec<TreeChange>,
+    ) -> Result<OpResult, ErrorCode> {
+        let listing = members.listing(Zxid(zxid as u64)).into_bytes();
+        let stat = self.tree.set_data(zxid, time_ms, path::CONFIG, Some(listing.clone()), -1)?;
+
+        changes.push(self.change(EventKind::DataChanged, path::CONFIG));
+        Ok(OpResult::Data(Some(listing.into()), stat))
     }
 
     fn open(&mut self, id: SessionId, session: Session) -> Result<OpResult, ErrorCode> {
@@ -187,6 +249,11 @@ impl ZkState {
     }
 }
 
+/// Returns true if a node is to be swept at this time.
+pub(super) fn is_due(due_after: i64, time_ms: i64, includes_unused: bool) -> bool {
+    time_ms > due_after || includes_unused && due_after == i64::MAX
+}
+
 fn apply_op(
     tree: &mut Tree,
     zxid: i64,
@@ -194,10 +261,11 @@ fn apply_op(
     op: &NodeOp,
     changes: &mut Vec<TreeChange>,
 ) -> Result<OpResult, ErrorCode> {
+    let acl = admit(tree, txn.caller.as_ref(), op)?;
     match op {
         NodeOp::Create(create) => {
-            let (path, stat) = tree.create(zxid, txn.time_ms, txn.session, create)?;
-            changes.push(TreeChange { kind: EventKind::Created, path: path.clone() });
+            let (path, stat) = tree.create_with(zxid, txn.time_ms, txn.session, create, Arc::clone(&acl))?;
+            changes.push(TreeChange { kind: EventKind::Created, path: path.clone(), acl });
             Ok(match create.answer {
                 CreateAnswer::Path => OpResult::Path(path),
                 CreateAnswer::PathAndStat => OpResult::PathAndStat(path, stat),
@@ -206,17 +274,18 @@ fn apply_op(
 
         NodeOp::Delete { path, version } => {
             tree.delete(zxid, path, *version)?;
-            changes.push(TreeChange { kind: EventKind::Deleted, path: path.clone() });
+            changes.push(TreeChange { kind: EventKind::Deleted, path: path.clone(), acl });
             Ok(OpResult::Deleted)
         }
 
         NodeOp::SetData { path, data, version } => {
-            let stat = tree.set_data(zxid, txn.time_ms, path, data.clone(), *version)?;
-            changes.push(TreeChange { kind: EventKind::DataChanged, path: path.clone() });
+            let moment = Moment { zxid, time: txn.time_ms };
+            let (stat, acl) = tree.set_data_as(txn.caller.as_ref(), moment, path, data.clone(), *version)?;
+            changes.push(TreeChange { kind: EventKind::DataChanged, path: path.clone(), acl });
             Ok(OpResult::Stat(stat))
         }
 
-        NodeOp::SetAcl { path, acl, version } => tree.set_acl(path, acl.clone(), *version).map(OpResult::Stat),
+        NodeOp::SetAcl { path, version, .. } => tree.set_acl(path, acl.to_vec(), *version).map(OpResult::Stat),
 
         NodeOp::Check { path, version } => tree.check(path, *version).map(|()| OpResult::Checked),
     }

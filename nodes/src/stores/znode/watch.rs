@@ -1,7 +1,8 @@
-//! One-shot watches.
+//! Watches.
 //!
-//! A watch is armed on one server by one connection, fires once, and ends with the connection; the client arms it again
-//! on its next server (`setWatches`). It never passes through the log.
+//! A watch is armed on one server by one connection, and ends with the connection; the client arms it again on its next
+//! server (`setWatches`). It never passes through the log. A watch that a read has left fires once, a persistent one on
+//! every change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,21 +18,25 @@ pub(crate) enum WatchTarget {
     Data,
     /// Creation or deletion of a child, or deletion of the node (`getChildren`).
     Children,
+    /// Both of these, again and again.
+    Persistent,
+    /// Creation, change or deletion of the node or of one below it, again and again.
+    Recursive,
 }
 
 /// All watches that are armed on one server.
 #[derive(Debug, Default)]
 pub(crate) struct Watches {
-    by_path: BTreeMap<(String, WatchTarget), BTreeSet<ClientId>>,
+    /// The watchers of each path, for each target.
+    by_path: [BTreeMap<String, BTreeSet<ClientId>>; 4],
     by_client: BTreeMap<ClientId, BTreeSet<(String, WatchTarget)>>,
 }
 
 impl Watches {
     /// Arms a watch. Arming it again has no effect.
     pub(crate) fn arm(&mut self, client: ClientId, path: &str, target: WatchTarget) {
-        let key = (path.to_owned(), target);
-        self.by_path.entry(key.clone()).or_default().insert(client);
-        self.by_client.entry(client).or_default().insert(key);
+        self.by_path[target as usize].entry(path.to_owned()).or_default().insert(client);
+        self.by_client.entry(client).or_default().insert((path.to_owned(), target));
     }
 
     /// Checks whether one of these watches is armed.
@@ -43,22 +48,29 @@ impl Watches {
     /// Disarms these watches.
     pub(crate) fn remove(&mut self, client: ClientId, path: &str, kind: WatchKind) {
         for key in keys(path, kind) {
-            remove_from_set(&mut self.by_path, &key, &client);
+            remove_from_set(&mut self.by_path[key.1 as usize], &key.0, &client);
             remove_from_set(&mut self.by_client, &client, &key);
         }
     }
 
     /// Removes the watches of a closed connection.
     pub(crate) fn forget(&mut self, client: ClientId) {
-        for key in self.by_client.remove(&client).unwrap_or_default() {
-            remove_from_set(&mut self.by_path, &key, &client);
+        for (path, target) in self.by_client.remove(&client).unwrap_or_default() {
+            remove_from_set(&mut self.by_path[target as usize], &path, &client);
         }
     }
 
-    /// Disarms the watches that a change fires, and returns their events in order.
-    pub(crate) fn fire(&mut self, change: &TreeChange) -> Vec<(ClientId, EventKind, String)> {
+    /// Returns the events of a change in order, and disarms the watches that fire once. A connection gets each event
+    /// once, however many of its watches cover it.
+    ///
+    /// No read has shown that the client of a persistent watch may see a node, so `may_see` is asked.
+    pub(crate) fn fire(
+        &mut self,
+        change: &TreeChange,
+        may_see: impl Fn(ClientId, &str) -> bool,
+    ) -> Vec<(ClientId, EventKind, String)> {
         let mut events = Vec::new();
-        if self.by_path.is_empty() {
+        if self.by_client.is_empty() {
             return events;
         }
 
@@ -69,16 +81,22 @@ impl Watches {
         let path = change.path.as_str();
         let mut watchers = self.disarm(path, WatchTarget::Data);
         if change.kind == EventKind::Deleted {
-            // A connection that watches both the node and its children gets one event for its deletion.
             watchers.extend(self.disarm(path, WatchTarget::Children));
         }
+
+        let ancestors = std::iter::successors(Some(path), |path| path::split(path).map(|(parent, _)| parent));
+        let recursive = ancestors.flat_map(|ancestor| self.watchers(ancestor, WatchTarget::Recursive));
+        let persistent = self.watchers(path, WatchTarget::Persistent).chain(recursive);
+        watchers.extend(persistent.filter(|client| may_see(*client, path)));
         notify(watchers, change.kind, path);
 
         // A creation or deletion also changes the children of the parent.
         if matches!(change.kind, EventKind::Created | EventKind::Deleted)
             && let Some((parent, _)) = path::split(path)
         {
-            notify(self.disarm(parent, WatchTarget::Children), EventKind::ChildrenChanged, parent);
+            let mut watchers = self.disarm(parent, WatchTarget::Children);
+            watchers.extend(self.watchers(parent, WatchTarget::Persistent).filter(|client| may_see(*client, parent)));
+            notify(watchers, EventKind::ChildrenChanged, parent);
         }
 
         events
@@ -89,9 +107,20 @@ impl Watches {
         self.by_client.values().map(BTreeSet::len).sum()
     }
 
+    /// Lists the paths that a connection watches, if there are any.
+    pub(crate) fn paths_of(&self, client: ClientId) -> Option<Vec<String>> {
+        let mut paths: Vec<String> = self.by_client.get(&client)?.iter().map(|(path, _)| path.clone()).collect();
+        paths.dedup();
+        Some(paths)
+    }
+
+    fn watchers(&self, path: &str, target: WatchTarget) -> impl Iterator<Item = ClientId> {
+        self.by_path[target as usize].get(path).into_iter().flatten().copied()
+    }
+
     fn disarm(&mut self, path: &str, target: WatchTarget) -> BTreeSet<ClientId> {
-        let key = (path.to_owned(), target);
-        let clients = self.by_path.remove(&key).unwrap_or_default();
+        let Some((path, clients)) = self.by_path[target as usize].remove_entry(path) else { return BTreeSet::new() };
+        let key = (path, target);
         for client in &clients {
             remove_from_set(&mut self.by_client, client, &key);
         }
@@ -103,7 +132,7 @@ fn keys(path: &str, kind: WatchKind) -> impl Iterator<Item = (String, WatchTarge
     let targets: &[WatchTarget] = match kind {
         WatchKind::Children => &[WatchTarget::Children],
         WatchKind::Data => &[WatchTarget::Data],
-        WatchKind::Any => &[WatchTarget::Data, WatchTarget::Children],
+        WatchKind::Any => &[WatchTarget::Data, WatchTarget::Children, WatchTarget::Persistent, WatchTarget::Recursive],
     };
     targets.iter().map(move |target| (path.to_owned(), *target))
 }
@@ -137,7 +166,7 @@ mod tests {
     }
 
     fn change(kind: EventKind, path: &str) -> TreeChange {
-        TreeChange { kind, path: path.to_owned() }
+        TreeChange { kind, path: path.to_owned(), acl: Default::default() }
     }
 
     #[test]
@@ -154,10 +183,10 @@ mod tests {
 
         for (change, expected) in cases {
             let mut watches = armed();
-            let events = watches.fire(&change);
+            let events = watches.fire(&change, |_, _| true);
             let events: Vec<_> = events.iter().map(|(client, kind, path)| (*client, *kind, path.as_str())).collect();
             assert_eq!(events, expected, "{change:?}");
-            assert_eq!(watches.fire(&change), vec![], "{change:?} fired twice");
+            assert_eq!(watches.fire(&change, |_, _| true), vec![], "{change:?} fired twice");
         }
     }
 
@@ -180,7 +209,10 @@ mod tests {
         let mut watches = armed();
         watches.forget(TWO);
         assert_eq!(watches.len(), 2);
-        assert_eq!(watches.fire(&change(EventKind::Deleted, "/a")), vec![(ONE, EventKind::Deleted, "/a".into())]);
+        assert_eq!(
+            watches.fire(&change(EventKind::Deleted, "/a"), |_, _| true),
+            vec![(ONE, EventKind::Deleted, "/a".into())]
+        );
         assert_eq!(watches.len(), 0);
     }
 }

@@ -158,7 +158,7 @@ async fn a_conversation_reads_as_with_zookeeper() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn malformed_requests_end_their_connection_only() {
+async fn malformed_requests_harm_no_other_client() {
     let cluster = Cluster::start(1, Duration::from_millis(500)).await;
     let server = cluster.address(NodeId(1));
     let mut bystander = Client::connect(server, None, 0).await.expect("a session");
@@ -171,7 +171,9 @@ async fn malformed_requests_end_their_connection_only() {
     }
 
     let mut client = Client::connect(server, None, 0).await.expect("a session");
-    assert_eq!(client.call(op::CREATE, Fields::new().int(9999)).await, None, "a body that is no create");
+    let refusal = client.call(op::CREATE, Fields::new().int(9999)).await.expect("a malformed body is answered");
+    assert_eq!(refusal.err, -5, "the code of a marshalling error");
+
     let alive = bystander.call(op::EXISTS, Fields::new().str("/").bool(false)).await.expect("the bystander is served");
     assert_eq!(alive.err, 0);
 }

@@ -59,6 +59,20 @@ pub trait ZooKeeperApi: ZnodeApi {
     /// Makes all changes or none; returns the transaction's number if the server tells it.
     fn multi(&mut self, parts: &[MultiPart]) -> impl Future<Output = Result<Option<i64>, ZooKeeperError>> + Send;
 
+    /// Creates an empty znode that the server deletes by itself: one with this time to live, or else a container.
+    fn create_swept(
+        &mut self,
+        path: &str,
+        ttl: Option<Duration>,
+    ) -> impl Future<Output = Result<(), ZooKeeperError>> + Send;
+
+    /// Arms a watch that stays armed after its events (`addWatch`).
+    fn add_watch(&mut self, path: &str, reach: WatchReach) -> impl Future<Output = Result<(), ZooKeeperError>> + Send;
+
+    /// Replaces the members by these lines of a configuration, which commas separate, if the present configuration has
+    /// that version. It is done as [`SUPER_USER`].
+    fn reconfigure(&mut self, members: &str, version: i64) -> impl Future<Output = Result<(), ZooKeeperError>> + Send;
+
     /// Deletes a znode at any version.
     fn delete(&mut self, path: &str) -> impl Future<Output = Result<(), ZooKeeperError>> + Send;
 
@@ -120,6 +134,18 @@ pub enum WatchKind {
     /// Its children.
     Children,
 }
+
+/// The znodes that a persistent watch covers, numbered as the modes of the protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WatchReach {
+    /// One znode, and the list of its children.
+    Node = 0,
+    /// A znode and all below it.
+    Subtree = 1,
+}
+
+/// The credential, in the scheme `digest`, with which the members are changed.
+pub const SUPER_USER: &str = "super:grudge";
 
 /// The state of a client when it lost its connection.
 #[derive(Debug)]

@@ -13,21 +13,29 @@
 //! `resume`. Otherwise it expires, as that of a crashed client does.
 
 mod api;
+mod configuration;
 mod coordinator;
 mod lease;
 mod link;
 mod lock;
+mod members;
 mod multi;
 mod outcome;
+mod persistent_watch;
+mod reconfig;
 mod register;
 mod roaming;
 pub(crate) mod role;
 mod session;
 mod set;
+mod sweep;
 mod watch;
 pub(crate) mod wire;
 
-pub use api::{CreateMode, MultiPart, RESUME_PAUSE, Resumed, RoamingApi, Stat, WatchKind, ZnodeApi, ZooKeeperApi};
+pub use api::{
+    CreateMode, MultiPart, RESUME_PAUSE, Resumed, RoamingApi, SUPER_USER, Stat, WatchKind, WatchReach, ZnodeApi,
+    ZooKeeperApi,
+};
 pub use outcome::{ErrorCode, ZooKeeperError};
 
 use super::operations::{Clients, Operations};
@@ -44,6 +52,7 @@ pub(super) const PROTOCOL: ProtocolInfo = ProtocolInfo {
     },
     command_line: |one, _| format!("zkCli.sh -server {one}"),
     numbers_writes: true,
+    membership: || Some(std::sync::Arc::<members::ZooKeeperMembership>::default()),
     ..ProtocolInfo::named("zookeeper")
 };
 
@@ -60,6 +69,9 @@ pub fn operations<S: ZooKeeperApi>(workload: &str, program: Program) -> Option<B
         "set" | "set-eventual" => Box::<set::ZooKeeperSet>::default(),
         "multi" => Box::<multi::ZooKeeperPairs>::default(),
         "watch" => Box::<watch::ZooKeeperWatch>::default(),
+        "persistent-watch" => Box::<persistent_watch::ZooKeeperPersistentWatch>::default(),
+        "container" | "ttl" => Box::<sweep::ZooKeeperSweptNodes>::default(),
+        "reconfig" => Box::<reconfig::ZooKeeperReconfig>::default(),
         _ => return program.operations::<S, coordinator::ZooKeeperCoordination>(),
     })
 }

@@ -24,11 +24,18 @@ impl ErrorCode {
     pub const SESSION_EXPIRED: ErrorCode = ErrorCode(-112);
     pub(super) const SESSION_MOVED: ErrorCode = ErrorCode(-118);
 
+    /// Returns its name in histories and messages.
+    pub(super) fn token(self) -> &'static str {
+        self.refusal().unwrap_or_else(|| self.unknown_token())
+    }
+
     /// Returns the token of this code if it means that the server has not executed the request.
     fn refusal(self) -> Option<&'static str> {
         Some(match self.0 {
             -6 => "unimplemented",
             -8 => "bad-arguments",
+            -13 => "new-config-no-quorum",
+            -14 => "reconfig-in-progress",
             -101 => "no-node",
             -102 => "no-auth",
             -103 => "bad-version",
@@ -40,6 +47,7 @@ impl ErrorCode {
             -118 => "session-moved",
             -114 => "invalid-acl",
             -119 => "not-read-only",
+            -123 => "reconfig-disabled",
             -125 => "quota-exceeded",
             // Refused before it was queued.
             -127 => "throttled",

@@ -8,7 +8,8 @@ use bytes::{Bytes, BytesMut};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::api::{
-    CreateMode, MultiPart, RESUME_PAUSE, Resumed, Stat, WatchKind, ZnodeApi, ZooKeeperApi, create_directory,
+    CreateMode, MultiPart, RESUME_PAUSE, Resumed, SUPER_USER, Stat, WatchKind, WatchReach, ZnodeApi, ZooKeeperApi,
+    create_directory,
 };
 use super::link::{NoReply, SESSION_EXPIRED, ZooKeeperConnection};
 use super::outcome::{ErrorCode, ZooKeeperError};
@@ -114,6 +115,23 @@ impl ZooKeeperApi for Session {
     async fn multi(&mut self, parts: &[MultiPart]) -> Result<Option<i64>, ZooKeeperError> {
         let result = self.ask(Effect::Write, op::MULTI, wire::multi(parts), wire::multi_result).await?;
         result.map_err(|code| ZooKeeperError::Code(Effect::Write, ErrorCode(code)))
+    }
+
+    async fn create_swept(&mut self, path: &str, ttl: Option<Duration>) -> Result<(), ZooKeeperError> {
+        let (op, request) = match ttl {
+            Some(ttl) => (op::CREATE_TTL, wire::create_with_ttl(path, ttl)),
+            None => (op::CREATE_CONTAINER, wire::create_container(path)),
+        };
+        self.ask(Effect::Write, op, request, |_| Ok(())).await
+    }
+
+    async fn add_watch(&mut self, path: &str, reach: WatchReach) -> Result<(), ZooKeeperError> {
+        self.ask(Effect::None, op::ADD_WATCH, wire::add_watch(path, reach), |_| Ok(())).await
+    }
+
+    async fn reconfigure(&mut self, members: &str, version: i64) -> Result<(), ZooKeeperError> {
+        self.ask(Effect::None, op::AUTH, wire::authenticate(SUPER_USER), |_| Ok(())).await?;
+        self.ask(Effect::Write, op::RECONFIG, wire::reconfig(members, version), |_| Ok(())).await
     }
 
     async fn delete(&mut self, path: &str) -> Result<(), ZooKeeperError> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::api::{CreateMode, MultiPart, Stat, WatchKind};
+use super::api::{CreateMode, MultiPart, Stat, WatchKind, WatchReach};
 use crate::client::coordinator::Watching;
 
 /// The limit of a frame. The largest expected answer is a znode of 1 MiB.
@@ -37,7 +37,12 @@ pub(super) mod op {
     pub(in super::super) const MULTI: i32 = 14;
     /// `create` that answers with the new znode's stat, too.
     pub(in super::super) const CREATE: i32 = 15;
+    pub(in super::super) const RECONFIG: i32 = 16;
+    pub(in super::super) const CREATE_CONTAINER: i32 = 19;
+    pub(in super::super) const CREATE_TTL: i32 = 21;
+    pub(in super::super) const AUTH: i32 = 100;
     pub(in super::super) const SET_WATCHES: i32 = 101;
+    pub(in super::super) const ADD_WATCH: i32 = 106;
     pub(in super::super) const CLOSE: i32 = -11;
 }
 
@@ -132,6 +137,25 @@ pub(crate) fn head(body: &mut Bytes) -> Result<ReplyHeader, Malformed> {
 
 /// Encodes the `create` of a znode that every client may use.
 pub(super) fn create(path: &str, data: &[u8], mode: CreateMode) -> BytesMut {
+    create_with_flags(path, data, mode as i32)
+}
+
+/// Encodes a `createContainer`.
+pub(super) fn create_container(path: &str) -> BytesMut {
+    const CONTAINER: i32 = 4;
+    create_with_flags(path, b"", CONTAINER)
+}
+
+/// Encodes a `createTTL`.
+pub(super) fn create_with_ttl(path: &str, ttl: Duration) -> BytesMut {
+    const PERSISTENT_WITH_TTL: i32 = 5;
+
+    let mut body = create_with_flags(path, b"", PERSISTENT_WITH_TTL);
+    body.put_i64(i64::try_from(ttl.as_millis()).unwrap_or(i64::MAX));
+    body
+}
+
+fn create_with_flags(path: &str, data: &[u8], flags: i32) -> BytesMut {
     let mut body = BytesMut::new();
     put_buffer(&mut body, path.as_bytes());
     put_buffer(&mut body, data);
@@ -142,7 +166,33 @@ pub(super) fn create(path: &str, data: &[u8], mode: CreateMode) -> BytesMut {
     put_buffer(&mut body, b"world");
     put_buffer(&mut body, b"anyone");
 
-    body.put_i32(mode as i32);
+    body.put_i32(flags);
+    body
+}
+
+/// Encodes an `addWatch`.
+pub(super) fn add_watch(path: &str, reach: WatchReach) -> BytesMut {
+    let mut body = with_path(path);
+    body.put_i32(reach as i32);
+    body
+}
+
+/// Encodes an `addauth` in the scheme `digest`.
+pub(super) fn authenticate(credential: &str) -> BytesMut {
+    let mut body = BytesMut::new();
+    body.put_i32(0); // type
+    put_buffer(&mut body, b"digest");
+    put_buffer(&mut body, credential.as_bytes());
+    body
+}
+
+/// Encodes a `reconfig` that replaces all members.
+pub(super) fn reconfig(members: &str, version: i64) -> BytesMut {
+    let mut body = BytesMut::new();
+    body.put_i32(-1); // no joining servers
+    body.put_i32(-1); // no leaving servers
+    put_buffer(&mut body, members.as_bytes());
+    body.put_i64(version);
     body
 }
 

@@ -39,9 +39,10 @@ const PERMITTED: &[(&[Lie], &[&str])] = &[
 const LOCKS: &[&str] =
     &["lock-naive", "lock-fair", "lock-reentrant", "lock-read-write", "lock-multi", "semaphore", "election"];
 
-/// Returns the workloads that store data. `members` only asks nodes about each other.
+/// Returns the workloads that a key-value store can run. `members` only asks nodes about each other, and the extensions
+/// need features of ZooKeeper.
 fn workloads() -> impl Iterator<Item = &'static WorkloadInfo> {
-    registry::list().iter().filter(|info| info.name != "members")
+    registry::list().iter().filter(|info| info.name != "members" && !info.is_extension())
 }
 
 /// Lists the anomalies that were found. One that is known only by the operation that shows it has the name of its

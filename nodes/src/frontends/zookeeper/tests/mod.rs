@@ -5,8 +5,9 @@ use proptest::prelude::*;
 use super::jute::{JuteReader, JuteWriter, Malformed};
 use super::wire::{ReadOnlyField, code, decode_connect, decode_request, encode_reply};
 use crate::stores::znode::{
-    Acl, ChildrenAnswer, ClientOp, Connect, Create, CreateAnswer, CreateMode, ErrorCode, EventKind, LocalOp, NodeOp,
-    OpResult, ReadOp, SessionId, SetWatches, Stat, WatchKind, WriteOp, ZkReply,
+    Acl, Authentication, ChildrenAnswer, ClientOp, Connect, Create, CreateAnswer, CreateMode, ErrorCode, EventKind,
+    LocalOp, MemberChange, NodeOp, OpResult, ReadOp, Reconfig, SessionId, SetWatches, Stat, WatchKind, WatchReach,
+    WriteOp, ZkReply,
 };
 
 /// Encodes a request as a client does, without the length of the frame.
@@ -26,7 +27,21 @@ fn encode_request(xid: i32, op: &ClientOp) -> Vec<u8> {
         ClientOp::Write(WriteOp::CloseSession) => {
             writer.int(code::CLOSE_SESSION);
         }
-        ClientOp::Write(WriteOp::OpenSession { .. }) => panic!("a session is opened by a connect"),
+        ClientOp::Write(other) => panic!("no client asks for {other:?}"),
+        ClientOp::Authenticate(Authentication::Credential { scheme, credential }) => {
+            writer.int(code::AUTH).int(0).string(scheme).buffer(Some(credential));
+        }
+        ClientOp::Authenticate(Authentication::Sasl(token)) => {
+            writer.int(code::SASL).buffer(Some(token));
+        }
+        ClientOp::Reconfig(Reconfig { change, from_version }) => {
+            writer.int(code::RECONFIG);
+            match change {
+                MemberChange::Amend { joining, leaving } => writer.string(joining).string(leaving).buffer(None),
+                MemberChange::Replace(members) => writer.buffer(None).buffer(None).string(members),
+            };
+            writer.long(*from_version);
+        }
         ClientOp::Sync { path } => {
             writer.int(code::SYNC).string(path);
         }
@@ -38,6 +53,9 @@ fn encode_request(xid: i32, op: &ClientOp) -> Vec<u8> {
 
 fn op_code(op: &NodeOp) -> i32 {
     match op {
+        NodeOp::Create(Create { mode: CreateMode::WithTtl(_) | CreateMode::SequentialWithTtl(_), .. }) => {
+            code::CREATE_TTL
+        }
         NodeOp::Create(Create { answer: CreateAnswer::Path, .. }) => code::CREATE,
         NodeOp::Create(Create { answer: CreateAnswer::PathAndStat, .. }) => code::CREATE2,
         NodeOp::Delete { .. } => code::DELETE,
@@ -58,12 +76,15 @@ fn encode_node_op(writer: &mut JuteWriter, op: &NodeOp) {
         NodeOp::Create(create) => {
             writer.string(&create.path).buffer(create.data.as_deref());
             encode_acl(writer, &create.acl);
-            writer.int(match create.mode {
-                CreateMode::Persistent => 0,
-                CreateMode::Ephemeral => 1,
-                CreateMode::PersistentSequential => 2,
-                CreateMode::EphemeralSequential => 3,
-            });
+            match create.mode {
+                CreateMode::Persistent => writer.int(0),
+                CreateMode::Ephemeral => writer.int(1),
+                CreateMode::PersistentSequential => writer.int(2),
+                CreateMode::EphemeralSequential => writer.int(3),
+                CreateMode::Container => writer.int(4),
+                CreateMode::WithTtl(millis) => writer.int(5).long(millis.cast_signed()),
+                CreateMode::SequentialWithTtl(millis) => writer.int(6).long(millis.cast_signed()),
+            };
         }
         NodeOp::Delete { path, version } | NodeOp::Check { path, version } => {
             writer.string(path).int(*version);
@@ -92,8 +113,8 @@ fn encode_local(writer: &mut JuteWriter, local: &LocalOp) {
         LocalOp::Read(ReadOp::GetEphemerals { prefix }) => writer.int(code::GET_EPHEMERALS).string(prefix),
         LocalOp::Read(ReadOp::CountDescendants { path }) => writer.int(code::GET_ALL_CHILDREN_NUMBER).string(path),
         LocalOp::SetWatches(watches) => {
-            writer.int(code::SET_WATCHES).long(watches.relative_zxid);
-            for paths in [&watches.data, &watches.exist, &watches.child] {
+            writer.int(code::SET_WATCHES2).long(watches.relative_zxid);
+            for paths in [&watches.data, &watches.exist, &watches.child, &watches.persistent, &watches.recursive] {
                 writer.vector(paths, |writer, path| {
                     writer.string(path);
                 });
@@ -104,8 +125,20 @@ fn encode_local(writer: &mut JuteWriter, local: &LocalOp) {
         LocalOp::CheckWatches { path, kind } => writer.int(code::CHECK_WATCHES).string(path).int(watch_kind(*kind)),
         LocalOp::RemoveWatches { path, kind } => writer.int(code::REMOVE_WATCHES).string(path).int(watch_kind(*kind)),
         LocalOp::Ping => writer.int(code::PING),
-        LocalOp::Auth => writer.int(code::AUTH),
-        LocalOp::Refused(_) => writer.int(77),
+        LocalOp::WhoAmI => writer.int(code::WHO_AM_I),
+        LocalOp::AddWatch { path, reach } => {
+            writer.int(code::ADD_WATCH).string(path).int((*reach == WatchReach::Subtree).into())
+        }
+        LocalOp::MultiRead(reads) => {
+            writer.int(code::MULTI_READ);
+            for read in reads {
+                let ReadOp::GetData { path, watch } = read else { panic!("these tests only read data in a multi") };
+                writer.int(code::GET_DATA).bool(false).int(-1).string(path).bool(*watch);
+            }
+            writer.int(-1).bool(true).int(-1)
+        }
+        LocalOp::Unknown => writer.int(77),
+        LocalOp::Refused(error) => panic!("no client asks for {error:?}"),
     };
 }
 
@@ -128,12 +161,19 @@ fn any_node_op() -> impl Strategy<Value = NodeOp> {
         CreateMode::Ephemeral,
         CreateMode::PersistentSequential,
         CreateMode::EphemeralSequential,
+        CreateMode::Container,
+        CreateMode::WithTtl(1),
+        CreateMode::SequentialWithTtl((1 << 40) - 1),
     ]);
 
-    let answer = prop::sample::select(vec![CreateAnswer::Path, CreateAnswer::PathAndStat]);
+    // A node with a time to live has an operation of its own, whose answer always has the stat.
+    let mode_and_answer = (mode, any::<bool>()).prop_map(|(mode, has_stat)| {
+        let has_ttl = matches!(mode, CreateMode::WithTtl(_) | CreateMode::SequentialWithTtl(_));
+        (mode, if has_stat || has_ttl { CreateAnswer::PathAndStat } else { CreateAnswer::Path })
+    });
     prop_oneof![
-        (any::<String>(), any::<Option<Vec<u8>>>(), acl, mode, answer)
-            .prop_map(|(path, data, acl, mode, answer)| NodeOp::Create(Create { path, data, acl, mode, answer })),
+        (any::<String>(), any::<Option<Vec<u8>>>(), acl, mode_and_answer)
+            .prop_map(|(path, data, acl, (mode, answer))| NodeOp::Create(Create { path, data, acl, mode, answer })),
         (any::<String>(), any::<i32>()).prop_map(|(path, version)| NodeOp::Delete { path, version }),
         (any::<String>(), any::<Option<Vec<u8>>>(), any::<i32>()).prop_map(|(path, data, version)| NodeOp::SetData {
             path,
@@ -167,12 +207,25 @@ fn any_op() -> impl Strategy<Value = ClientOp> {
         Just(ClientOp::Write(WriteOp::CloseSession)),
         any::<String>().prop_map(|path| ClientOp::Sync { path }),
         read.prop_map(|read| ClientOp::Local(LocalOp::Read(read))),
-        (any::<i64>(), paths(), paths(), paths()).prop_map(|(relative_zxid, data, exist, child)| ClientOp::Local(
-            LocalOp::SetWatches(SetWatches { relative_zxid, data, exist, child })
-        )),
-        Just(ClientOp::Local(LocalOp::Ping)),
-        Just(ClientOp::Local(LocalOp::Auth)),
-        Just(ClientOp::Local(LocalOp::Refused(ErrorCode::Unimplemented))),
+        (any::<i64>(), [paths(), paths(), paths(), paths(), paths()]).prop_map(|(relative_zxid, lists)| {
+            let [data, exist, child, persistent, recursive] = lists;
+            let watches = SetWatches { relative_zxid, data, exist, child, persistent, recursive };
+            ClientOp::Local(LocalOp::SetWatches(watches))
+        }),
+        (any::<String>(), prop::sample::select(vec![WatchReach::Node, WatchReach::Subtree]))
+            .prop_map(|(path, reach)| ClientOp::Local(LocalOp::AddWatch { path, reach })),
+        prop::collection::vec(any::<String>().prop_map(|path| ReadOp::GetData { path, watch: false }), 0..3)
+            .prop_map(|reads| ClientOp::Local(LocalOp::MultiRead(reads))),
+        (any::<String>(), any::<Vec<u8>>())
+            .prop_map(|(scheme, credential)| ClientOp::Authenticate(Authentication::Credential { scheme, credential })),
+        any::<Vec<u8>>().prop_map(|token| ClientOp::Authenticate(Authentication::Sasl(token))),
+        (".+", any::<i64>()).prop_map(|(members, from_version)| {
+            ClientOp::Reconfig(Reconfig { change: MemberChange::Replace(members), from_version })
+        }),
+        (any::<String>(), any::<String>()).prop_map(|(joining, leaving)| {
+            ClientOp::Reconfig(Reconfig { change: MemberChange::Amend { joining, leaving }, from_version: -1 })
+        }),
+        prop::sample::select(vec![LocalOp::Ping, LocalOp::WhoAmI, LocalOp::Unknown]).prop_map(ClientOp::Local),
     ]
 }
 
@@ -198,12 +251,15 @@ proptest! {
     fn a_request_cut_short_is_malformed(op in any_op(), keep in 0.0..1.0f64) {
         let whole = encode_request(1, &op);
         let keep = (whole.len() as f64 * keep) as usize;
-        prop_assert!(decode_request(&whole[..keep]).is_err(), "{} of {} bytes", keep, whole.len());
+        let refused = (1, ClientOp::Local(LocalOp::Refused(ErrorCode::Marshalling)));
+
+        // Only a request with a whole header can be answered.
+        prop_assert_eq!(decode_request(&whole[..keep]).ok(), (keep >= 8).then_some(refused));
     }
 }
 
 #[test]
-fn unsupported_requests_are_refused_and_invalid_ones_malformed() {
+fn invalid_requests_are_refused() {
     let create = |flags: i32| {
         let mut writer = JuteWriter::new();
         writer.int(1).int(code::CREATE).string("/a").buffer(None);
@@ -213,20 +269,20 @@ fn unsupported_requests_are_refused_and_invalid_ones_malformed() {
     };
 
     let refused = |error| Ok((1, ClientOp::Local(LocalOp::Refused(error))));
-    assert_eq!(create(4), refused(ErrorCode::Unimplemented));
+    assert_eq!(create(5), refused(ErrorCode::BadArguments));
     assert_eq!(create(9), refused(ErrorCode::BadArguments));
 
     let mut nested = JuteWriter::new();
     nested.int(1).int(code::MULTI).int(code::MULTI).bool(false).int(-1).string("/a");
-    assert_eq!(decode_request(&nested.frame()[4..]), Err(Malformed::NotInMulti(code::MULTI)));
+    assert_eq!(decode_request(&nested.frame()[4..]), refused(ErrorCode::Marshalling));
 
     let mut string = JuteWriter::new();
     string.int(1).int(code::SYNC).buffer(Some(&[0xff]));
-    assert_eq!(decode_request(&string.frame()[4..]), Err(Malformed::NotUtf8));
+    assert_eq!(decode_request(&string.frame()[4..]), refused(ErrorCode::Marshalling));
 
     let mut length = JuteWriter::new();
     length.int(1).int(code::SYNC).int(-2);
-    assert_eq!(decode_request(&length.frame()[4..]), Err(Malformed::NegativeLength(-2)));
+    assert_eq!(decode_request(&length.frame()[4..]), refused(ErrorCode::Marshalling));
 }
 
 #[test]
@@ -247,7 +303,11 @@ fn a_connect_is_read_with_and_without_the_read_only_field() {
         assert_eq!(decode_connect(&message(9, &[3; 16], field)), Ok((connect(resume), field)));
     }
 
-    assert_eq!(decode_connect(&message(9, &[3; 4], ReadOnlyField::Absent)), Err(Malformed::PasswordLength(4)));
+    let wrong_password = connect(Some((SessionId(9), [0; 16])));
+    assert_eq!(
+        decode_connect(&message(9, &[3; 4], ReadOnlyField::Absent)),
+        Ok((wrong_password, ReadOnlyField::Absent))
+    );
 }
 
 #[test]

@@ -138,7 +138,7 @@ impl Ensemble {
 
         match &message {
             ZabMessage::Notification(vote) => self.line(Show::Votes, &format!("n{from} > n{to} {}", ballot(vote))),
-            ZabMessage::Frame(Frame { body: FrameBody::Ping { .. }, .. }) => {}
+            ZabMessage::Frame(Frame { body: FrameBody::Ping { .. }, .. }) | ZabMessage::HungUp => {}
             ZabMessage::Frame(Frame { body, .. }) => {
                 self.line(Show::Links, &format!("n{from} > n{to} {}", frame(body)))
             }
@@ -274,5 +274,8 @@ fn frame(body: &FrameBody) -> String {
         Packet::Ack { zxid } => format!("ACK {zxid}"),
         Packet::Commit { zxid } => format!("COMMIT {zxid}"),
         Packet::App(_) => "APP".to_owned(),
+        Packet::Settled(settled) => format!("SETTLED {}", settled.version),
+        Packet::Inform(txns) => format!("INFORM {}", zxids(txns)),
+        Packet::Fragment { .. } => "FRAGMENT".to_owned(),
     }
 }

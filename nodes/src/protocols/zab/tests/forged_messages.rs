@@ -1,5 +1,7 @@
 //! Property test: no message of a peer causes a panic.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use proptest::prelude::*;
 
@@ -7,7 +9,7 @@ use super::ensemble::{Ensemble, Show};
 use crate::protocols::zab::message::{
     Direction, Frame, FrameBody, Nonce, Notification, Packet, PeerState, Summary, Txn, Vote, ZabMessage,
 };
-use crate::protocols::zab::{ZabEffect, ZabInput, Zxid};
+use crate::protocols::zab::{Change, Configuration, HostPort, ZabConfig, ZabEffect, ZabInput, Zxid};
 use crate::replica::NodeId;
 
 fn number() -> impl Strategy<Value = u32> {
@@ -23,11 +25,24 @@ fn long() -> impl Strategy<Value = u64> {
 }
 
 fn txn() -> impl Strategy<Value = Txn> {
-    zxid().prop_map(|zxid| Txn { zxid, payload: Bytes::from_static(b"x") })
+    let configuration = proptest::option::weighted(0.2, configuration());
+    (zxid(), configuration).prop_map(|(zxid, configuration)| {
+        let at_zxid = |given: Arc<Configuration>| Arc::new(Configuration { version: zxid, ..(*given).clone() });
+        Txn { zxid, payload: Bytes::from_static(b"x"), configuration: configuration.map(at_zxid) }
+    })
+}
+
+fn configuration() -> impl Strategy<Value = Arc<Configuration>> {
+    let ids = || proptest::collection::vec((0..5_u64).prop_map(NodeId), 0..4);
+    let members = || ids().prop_map(|ids| ZabConfig::new(NodeId(1), ids).founders());
+    let change = proptest::option::of(members().prop_map(|members| Change { members, payload: Bytes::new() }));
+    (zxid(), members(), change)
+        .prop_map(|(version, members, change)| Arc::new(Configuration { version, members, change }))
 }
 
 fn packet() -> impl Strategy<Value = Packet> {
-    let summary = (zxid(), proptest::collection::vec(zxid(), 0..3)).prop_map(|(base, ends)| Summary { base, ends });
+    let summary = (zxid(), proptest::collection::vec(zxid(), 0..3), configuration())
+        .prop_map(|(base, ends, settled)| Summary { base, ends, settled });
     prop_oneof![
         number().prop_map(|accepted_epoch| Packet::FollowerInfo { accepted_epoch }),
         number().prop_map(|epoch| Packet::LeaderInfo { epoch }),
@@ -37,7 +52,10 @@ fn packet() -> impl Strategy<Value = Packet> {
             summary
         }),
         zxid().prop_map(|zxid| Packet::Trunc { zxid }),
-        zxid().prop_map(|zxid| Packet::Snap { zxid, state: Bytes::new() }),
+        (zxid(), configuration()).prop_map(|(zxid, settled)| Packet::Snap { zxid, state: Bytes::new(), settled }),
+        configuration().prop_map(Packet::Settled),
+        proptest::collection::vec(txn(), 0..3).prop_map(Packet::Inform),
+        any::<(Vec<u8>, bool)>().prop_map(|(bytes, is_last)| Packet::Fragment { bytes: bytes.into(), is_last }),
         proptest::collection::vec(txn(), 0..3).prop_map(|txns| Packet::Diff { txns }),
         number().prop_map(|epoch| Packet::NewLeader { epoch }),
         Just(Packet::AckNewLeader),
@@ -60,9 +78,16 @@ fn body() -> impl Strategy<Value = FrameBody> {
 
 fn notification() -> impl Strategy<Value = Notification> {
     let standing = prop_oneof![Just(PeerState::Looking), Just(PeerState::Following), Just(PeerState::Leading)];
-    (long(), long(), standing, number(), zxid(), 0..5_u64).prop_map(|(count, round, standing, epoch, zxid, leader)| {
-        let vote = Vote { epoch, zxid, leader: NodeId(leader) };
-        Notification { nonce: Nonce { life: 9, count }, round, standing, vote }
+    let vote = (number(), zxid(), any::<bool>(), 0..5_u64).prop_map(|(epoch, zxid, is_voter, leader)| Vote {
+        epoch,
+        zxid,
+        is_voter,
+        leader: NodeId(leader),
+    });
+
+    (long(), long(), standing, vote, configuration()).prop_map(|(count, round, standing, vote, configuration)| {
+        let address = HostPort { host: "peer".to_owned(), port: 1 };
+        Notification { nonce: Nonce { life: 9, count }, round, standing, vote, configuration, address }
     })
 }
 

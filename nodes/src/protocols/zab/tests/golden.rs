@@ -226,9 +226,13 @@ fn a_peer_alone_is_a_quorum() {
 }
 
 fn notification(count: u64, round: u64, leader: u64) -> ZabMessage {
-    let vote = Vote { epoch: 0, zxid: Zxid::ZERO, leader: NodeId(leader) };
+    let vote = Vote { epoch: 0, zxid: Zxid::ZERO, is_voter: true, leader: NodeId(leader) };
     let nonce = Nonce { life: 1, count };
-    ZabMessage::Notification(Notification { nonce, round, standing: PeerState::Looking, vote })
+
+    let members = crate::protocols::zab::ZabConfig::new(NodeId(2), (1..=3).map(NodeId).collect()).founders();
+    let address = members.0[&NodeId(2)].peer.clone();
+    let configuration = crate::protocols::zab::Configuration { members, ..Default::default() }.into();
+    ZabMessage::Notification(Notification { nonce, round, standing: PeerState::Looking, vote, configuration, address })
 }
 
 /// Starts only n1 of three peers, and returns its replies to notifications of n2, each given as its number, its round

@@ -33,6 +33,14 @@ impl<R: Replica> World<R> {
         disk.crash(how, crashes);
     }
 
+    /// Ends a node if it runs, and gives it an empty disk without faults.
+    pub fn replace_disk(&mut self, node: NodeId) {
+        self.crash(node, Crash::Kill);
+
+        let at = self.index(node);
+        self.nodes[at].disk = super::SimDisk::new();
+    }
+
     /// Restarts a node from its disk. Has no effect if it is running, or broke an invariant of its own. If its log
     /// cannot be read it stays down, see [`death`](World::death).
     pub fn restart(&mut self, node: NodeId) {

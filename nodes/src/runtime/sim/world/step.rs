@@ -104,8 +104,12 @@ impl<R: Replica> World<R> {
             return;
         }
 
-        let SimNode { process: Some(process), monotonic, id, .. } = &mut self.nodes[at] else { return };
+        let SimNode { process: Some(process), monotonic, wall, id, .. } = &mut self.nodes[at] else { return };
         let now = monotonic.read(self.now);
+        if let Input::Tick = input {
+            process.replica.read_wall_clock(now, wall.read(self.now));
+        }
+
         let id = *id;
         let mut outputs = std::mem::take(&mut self.outputs);
         let stepped = catch_unwind(AssertUnwindSafe(|| {

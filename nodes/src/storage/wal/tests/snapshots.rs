@@ -44,7 +44,7 @@ fn four_numbers(redundant: bool) -> TempDir {
 }
 
 fn files(dir: &Path, kind: &str) -> Vec<PathBuf> {
-    let dir = Directory { files: Arc::new(RealFiles), path: dir.to_owned() };
+    let dir = Directory::new(Arc::new(RealFiles), dir);
     dir.positions(kind).expect("a directory").into_iter().map(|at| dir.file_at(kind, at)).collect()
 }
 
@@ -140,7 +140,7 @@ fn a_crash_after_any_step_of_a_compaction_loses_nothing() {
     for done in 1..=5 {
         let dir = four_numbers(true);
         let dir = dir.path();
-        let files = Directory { files: Arc::new(RealFiles), path: dir.to_owned() };
+        let files = Directory::new(Arc::new(RealFiles), dir);
         let ActiveSegment { start, end, .. } = open(dir).0.active;
 
         // These are the steps of a compaction; the first and the last leave a file half written.

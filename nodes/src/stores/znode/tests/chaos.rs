@@ -232,7 +232,9 @@ impl Clients {
                     });
                 }
 
-                ZkReply::Status(_) => panic!("a status that nobody asked for"),
+                ZkReply::Status(_) | ZkReply::Details(_) | ZkReply::ConnectedReadOnly { .. } => {
+                    panic!("nobody asked for {:?}", replied.reply)
+                }
             }
         }
 

@@ -87,7 +87,7 @@ fn with_missed_events(count: usize) -> Result<(World<ZkReplica>, ClientId), Viol
     world.stop_reading(client);
 
     let data = (0..count).map(|nth| format!("/{nth}")).collect();
-    let watches = SetWatches { relative_zxid: 0, data, exist: Vec::new(), child: Vec::new() };
+    let watches = SetWatches { data, ..SetWatches::default() };
     world.request_as(client, ZkRequest::Op { xid: 1, op: ClientOp::Local(LocalOp::SetWatches(watches)) });
     world.run_for(SECOND)?;
     Ok((world, client))

@@ -77,6 +77,7 @@ impl Server {
                 ServiceEffect::Reply { client, reply } => self.replies.entry(client).or_default().push_back(reply),
                 ServiceEffect::Propose(payload) => self.proposed.push_back(payload),
                 ServiceEffect::Barrier(token) => self.barriers.push_back(token),
+                ServiceEffect::Reconfigure(..) | ServiceEffect::ReportStatus(_) => panic!("these need the broadcast"),
                 ServiceEffect::SendToLeader(_) | ServiceEffect::SendToFollower(..) => {
                     panic!("a leader alone talks to nobody")
                 }

@@ -37,6 +37,7 @@ fn any_txn() -> impl Strategy<Value = SessionTxn> {
         session: SessionId(session),
         time_ms,
         write,
+        caller: Some(Default::default()),
     })
 }
 
@@ -103,7 +104,7 @@ proptest! {
 #[test]
 fn only_the_seeded_bug_keeps_ephemerals_of_a_replayed_close() {
     let session = SessionId(1);
-    let txn = |write| SessionTxn { origin: None, session, time_ms: 0, write };
+    let txn = |write| SessionTxn { origin: None, session, time_ms: 0, write, caller: Some(Default::default()) };
     let log = [
         txn(WriteOp::OpenSession { password: [7; 16], timeout_ms: 2000 }),
         txn(WriteOp::Node(create_op("/e", Ephemeral))),

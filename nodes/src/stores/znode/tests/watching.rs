@@ -62,6 +62,7 @@ fn set_watches_sends_missed_events_before_its_answer() {
         data: list(&["/gone", "/changed", "/old"]),
         exist: list(&["/new", "/absent"]),
         child: list(&["/lost", "/parent", "/quiet"]),
+        ..SetWatches::default()
     };
 
     let xid = server.send(client, ClientOp::Local(LocalOp::SetWatches(watches)));

@@ -1,0 +1,68 @@
+//! What every replica needs as a process: its driver, its front end, and the signals that stop it.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use anyhow::{Context, bail};
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::replica::{NodeId, Replica};
+use crate::runtime::driver::{self, Driver, Handle, StopReason};
+use crate::runtime::tasks;
+
+/// The addresses and files of a replica.
+#[derive(Debug)]
+pub(super) struct Process {
+    pub(super) id: NodeId,
+    pub(super) cluster: String,
+    pub(super) data: PathBuf,
+    /// The directory of the log's segments.
+    pub(super) segments: PathBuf,
+    /// The address on which it listens for peers.
+    pub(super) listen: SocketAddr,
+    /// The addresses of its peers, unless the replica tells them to the driver.
+    pub(super) peers: BTreeMap<NodeId, SocketAddr>,
+    pub(super) events: Option<PathBuf>,
+    pub(super) peer_secret_file: Option<PathBuf>,
+}
+
+/// Starts the driver and a front end, and waits until one of them ends.
+pub(super) async fn run<R: Replica, S: Future<Output = anyhow::Result<()>> + Send + 'static>(
+    process: Process,
+    config: R::Config,
+    serve: impl FnOnce(Handle<R>) -> S,
+) -> anyhow::Result<StopReason> {
+    let Process { id, cluster, data, segments, listen, peers, events, peer_secret_file } = process;
+    let mut terminate = signal(SignalKind::terminate()).context("cannot listen for SIGTERM")?;
+    let mut interrupt = signal(SignalKind::interrupt()).context("cannot listen for SIGINT")?;
+
+    let listener = driver::listen("peers", listen).await?;
+    let read = |path: PathBuf| {
+        driver::PeerSecret::read(&path).with_context(|| format!("cannot read the secret in {}", path.display()))
+    };
+    let secret = peer_secret_file.map(read).transpose()?;
+
+    let options = driver::DriverOptions { cluster, id, data, listener, peers, secret, events };
+    let mut driver: Driver<R> = driver::start_with_log_in(&segments, options, config)?;
+
+    tracing::info!(node = %id, "serving");
+    let mut front_end = tasks::spawn(serve(driver.handle()));
+    let stop = tokio::select! {
+        stop = driver.stopped() => stop,
+        ended = &mut front_end => {
+            ended.context("the front end panicked")??;
+            bail!("the front end ended unexpectedly");
+        }
+        _ = terminate.recv() => driver.stop().await,
+        _ = interrupt.recv() => driver.stop().await,
+    };
+
+    front_end.abort();
+    match &stop {
+        StopReason::Asked => tracing::info!(node = %id, "stopped"),
+        other => tracing::error!(node = %id, "{other}"),
+    }
+
+    Ok(stop)
+}

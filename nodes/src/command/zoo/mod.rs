@@ -1,0 +1,72 @@
+//! A `zab` server as a process, from the options of `grudge node` or from ZooKeeper's `zoo.cfg` and `myid`.
+
+mod file;
+mod jaas;
+mod properties;
+mod settings;
+
+use std::net::{SocketAddr, ToSocketAddrs};
+
+use anyhow::Context;
+
+pub use file::ZooFileArgs;
+pub(super) use properties::Property;
+pub(super) use settings::{Key, ServiceSettings};
+
+use super::process::{self, Process};
+use crate::frontends::zookeeper::{self, AllowedCommands, FourLetterCommand, Listeners, SecureListener};
+use crate::runtime::driver::{self, StopReason};
+use crate::stores::znode::{ZkConfig, ZkReplica};
+
+/// The address of a listener for which none is named.
+const ALL_INTERFACES: &str = "0.0.0.0";
+
+/// All that a server needs to start.
+#[derive(Debug)]
+pub(super) struct ZooServer {
+    pub(super) process: Process,
+    pub(super) config: ZkConfig,
+    pub(super) settings: ServiceSettings,
+    /// The address for clients without TLS.
+    pub(super) client: Option<SocketAddr>,
+}
+
+impl ZooServer {
+    /// Runs the server until it ends.
+    pub(super) async fn run(self) -> anyhow::Result<StopReason> {
+        let ZooServer { process, config, settings, client } = self;
+        let mut listeners = Listeners { plain: None, secure: None };
+
+        if let Some(address) = client {
+            listeners.plain = Some(driver::listen("clients", address).await?);
+        }
+        if let Some(port) = settings.secure_port {
+            let acceptor = settings.tls.acceptor()?;
+            let address = resolve(settings.secure_address.as_deref().unwrap_or(ALL_INTERFACES), port)?;
+            listeners.secure = Some(SecureListener { listener: driver::listen("clients", address).await?, acceptor });
+        }
+
+        let mut options = settings.front_end;
+        options.data_dir = process.data.clone();
+        options.data_log_dir = process.segments.clone();
+
+        // A client of a server in read-only mode asks the others by this command whether they have a leader.
+        if let AllowedCommands::Only(commands) = &mut options.commands {
+            commands.extend(config.options.has_read_only_mode.then_some(FourLetterCommand::Isro));
+        }
+
+        process::run::<ZkReplica, _>(process, config, |handle| async {
+            zookeeper::serve_with(listeners, handle, options).await.context("the ZooKeeper front end failed")
+        })
+        .await
+    }
+}
+
+/// Returns the address to listen on for a host. As in Java, IPv4 is preferred.
+fn resolve(host: &str, port: u16) -> anyhow::Result<SocketAddr> {
+    let addresses = (host.trim_matches(['[', ']']), port).to_socket_addrs();
+    let address = addresses.ok().and_then(|addresses| addresses.min_by_key(SocketAddr::is_ipv6));
+    address.with_context(|| {
+        format!("cannot find the address of {host:?} to listen on: correct the name, or give an IP address")
+    })
+}

@@ -1,0 +1,224 @@
+//! The keys of `zoo.cfg`, as ZooKeeper's Administrator's Guide describes them.
+
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use std::time::Duration;
+
+use anyhow::{anyhow, ensure};
+
+use super::jaas;
+use super::properties::Property;
+use crate::frontends::zookeeper::tls::{ClientAuth, TlsOptions};
+use crate::frontends::zookeeper::{AllowedCommands, FourLetterCommand, FrontEndOptions};
+use crate::protocols::zab::{MemberRole, Members, ZabConfig};
+use crate::replica::NodeId;
+use crate::stores::znode::{ZkConfig, ZkOptions};
+
+/// The numbers that a server can have, since one byte of a session's number is that of its server.
+pub(super) const SERVER_IDS: RangeInclusive<u64> = 0..=255;
+/// The values of most limits.
+const POSITIVE: RangeInclusive<u32> = 1..=i32::MAX as u32;
+
+/// Keys that choose parts of the Java server, or whose choice the contents of a file make here.
+const WITHOUT_EFFECT: &[&str] = &["serverCnxnFactory", "ssl.keyStore.type", "ssl.trustStore.type"];
+
+/// The keys that hold for a server however it is started.
+#[derive(Clone, Debug, Default)]
+pub(in crate::command) struct ServiceSettings {
+    init_limit: Option<u32>,
+    sync_limit: Option<u32>,
+    pub(super) service: ZkOptions,
+    pub(in crate::command) front_end: FrontEndOptions,
+    pub(super) tls: TlsOptions,
+    pub(in crate::command) data_log_dir: Option<PathBuf>,
+    pub(super) secure_port: Option<u16>,
+    pub(super) secure_address: Option<String>,
+}
+
+/// The keys in whose place the command line has options.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ServerSettings {
+    pub(super) tick: Option<Duration>,
+    pub(super) snap_count: Option<u32>,
+    pub(super) data_dir: Option<PathBuf>,
+    pub(super) client_port: Option<u16>,
+    pub(super) client_address: Option<String>,
+    pub(super) listens_everywhere: bool,
+    pub(super) dynamic_file: Option<PathBuf>,
+    pub(super) peer_type: Option<MemberRole>,
+    pub(super) members: Members,
+}
+
+/// The result of offering a property to some settings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::command) enum Key {
+    Known,
+    Unknown,
+}
+
+impl Property {
+    fn blame(&self, problem: &str) -> anyhow::Error {
+        anyhow!("{}: {}: {problem}", self.place, self.key.escape_debug())
+    }
+}
+
+impl ServerSettings {
+    pub(super) fn apply(&mut self, property: &Property) -> anyhow::Result<Key> {
+        self.set(&property.key, &property.value).map_err(|problem| property.blame(&problem))
+    }
+
+    fn set(&mut self, key: &str, value: &str) -> Result<Key, String> {
+        match key {
+            "tickTime" => self.tick = Some(millis(value)?),
+            "snapCount" => self.snap_count = Some(number(value, POSITIVE)?),
+            "dataDir" => self.data_dir = Some(path(value)?),
+            "clientPort" => self.client_port = Some(number(value, 1..=u16::MAX)?),
+            "clientPortAddress" => self.client_address = Some(value.to_owned()),
+            "quorumListenOnAllIPs" => self.listens_everywhere = flag(value)?,
+            "dynamicConfigFile" => self.dynamic_file = Some(path(value)?),
+            "peerType" => self.peer_type = Some(value.parse()?),
+
+            // Ignoring these would give other quorums than the administrator relies on.
+            _ if key.starts_with("group.") || key.starts_with("weight.") => {
+                return Err("hierarchical quorums are not supported: remove the groups and weights".to_owned());
+            }
+            _ => {
+                let Some(id) = key.strip_prefix("server.") else { return Ok(Key::Unknown) };
+                self.members.0.insert(NodeId(number(id, SERVER_IDS)?), value.parse()?);
+            }
+        }
+        Ok(Key::Known)
+    }
+}
+
+impl ServiceSettings {
+    /// Returns ZooKeeper's defaults, where the command line has more open ones.
+    pub(super) fn of_zookeeper() -> ServiceSettings {
+        let commands = AllowedCommands::Only(Vec::new());
+        ServiceSettings {
+            init_limit: Some(10),
+            sync_limit: Some(5),
+            service: ZkOptions { allows_reconfig: false, min_voters: 2, ..ZkOptions::default() },
+            front_end: FrontEndOptions { connections_per_address: 60, commands, ..FrontEndOptions::default() },
+            ..ServiceSettings::default()
+        }
+    }
+
+    pub(in crate::command) fn apply(&mut self, property: &Property) -> anyhow::Result<Key> {
+        self.set(&property.key, &property.value).map_err(|problem| property.blame(&problem))
+    }
+
+    fn set(&mut self, key: &str, value: &str) -> Result<Key, String> {
+        let ServiceSettings { service, front_end, tls, .. } = self;
+        match key {
+            "initLimit" => self.init_limit = Some(number(value, POSITIVE)?),
+            "syncLimit" => self.sync_limit = Some(number(value, POSITIVE)?),
+            "dataLogDir" => self.data_log_dir = Some(path(value)?),
+
+            "minSessionTimeout" => service.min_session_timeout = millis_unless_default(value)?,
+            "maxSessionTimeout" => service.max_session_timeout = millis_unless_default(value)?,
+            "leaderServes" => service.leader_serves = flag(value)?,
+            "readonlymode.enabled" => service.has_read_only_mode = flag(value)?,
+            "reconfigEnabled" => service.allows_reconfig = flag(value)?,
+            "standaloneEnabled" => service.min_voters = if flag(value)? { 2 } else { 1 },
+            "extendedTypesEnabled" => service.allows_ttl = flag(value)?,
+            "znode.container.checkIntervalMs" => service.sweep_interval = millis(value)?,
+            "skipACL" => service.skips_acl = flag(value)?,
+            "DigestAuthenticationProvider.superDigest" => service.super_digest = Some(digest(value)?),
+            "java.security.auth.login.config" => service.sasl_users = jaas::read(Path::new(value))?,
+
+            "maxClientCnxns" => front_end.connections_per_address = number(value, 0..=i32::MAX as usize)?,
+            "globalOutstandingLimit" => front_end.outstanding_limit = number(value, 1..=i32::MAX as usize)?,
+            "4lw.commands.whitelist" => front_end.commands = commands(value),
+
+            "secureClientPort" => self.secure_port = Some(number(value, 1..=u16::MAX)?),
+            "secureClientPortAddress" => self.secure_address = Some(value.to_owned()),
+            "ssl.keyStore.location" => tls.key_store.location = Some(path(value)?),
+            "ssl.keyStore.password" => tls.key_store.password = value.to_owned(),
+            "ssl.trustStore.location" => tls.trust_store.location = Some(path(value)?),
+            "ssl.trustStore.password" => tls.trust_store.password = value.to_owned(),
+            "ssl.clientAuth" => tls.client_auth = client_auth(value)?,
+
+            // The providers of these schemes are always there.
+            _ if key.starts_with("authProvider.") && is_built_in_provider(value) => {}
+            _ if WITHOUT_EFFECT.contains(&key) => {}
+            _ => return Ok(Key::Unknown),
+        }
+        Ok(Key::Known)
+    }
+
+    /// Puts the settings into the configuration of a server whose ticks are set already.
+    pub(in crate::command) fn configure(&self, mut config: ZkConfig) -> ZkConfig {
+        let ZabConfig { tick: zab_tick, init_limit, sync_limit, .. } = &mut config.zab;
+        let in_zab_ticks = |ticks: u32| config.tick.saturating_mul(ticks).div_duration_f64(*zab_tick).ceil() as u32;
+
+        *init_limit = self.init_limit.map_or(*init_limit, in_zab_ticks);
+        *sync_limit = self.sync_limit.map_or(*sync_limit, in_zab_ticks);
+        ZkConfig { options: self.service.clone(), ..config }
+    }
+
+    /// Checks the limits of sessions against each other, which depend on the tick unless they are given.
+    pub(in crate::command) fn check_timeouts(&self, tick: Duration) -> anyhow::Result<()> {
+        let min = self.service.min_session_timeout.unwrap_or(tick * 2).as_millis();
+        let max = self.service.max_session_timeout.unwrap_or(tick * 20).as_millis();
+        ensure!(min <= max, "minSessionTimeout is {min} ms, and must not be above maxSessionTimeout, {max} ms");
+        Ok(())
+    }
+}
+
+pub(super) fn number<T: FromStr + PartialOrd + Display>(text: &str, range: RangeInclusive<T>) -> Result<T, String> {
+    let number = text.parse().ok().filter(|number| range.contains(number));
+    number.ok_or_else(|| format!("expected a whole number from {} to {}, not {text:?}", range.start(), range.end()))
+}
+
+fn millis(text: &str) -> Result<Duration, String> {
+    number(text, POSITIVE).map(|millis| Duration::from_millis(millis.into()))
+}
+
+fn millis_unless_default(text: &str) -> Result<Option<Duration>, String> {
+    if text == "-1" { Ok(None) } else { millis(text).map(Some) }
+}
+
+fn flag(text: &str) -> Result<bool, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "yes" => Ok(true),
+        "false" | "no" => Ok(false),
+        _ => Err(format!("expected `true`, `false`, `yes` or `no`, not {text:?}")),
+    }
+}
+
+fn path(text: &str) -> Result<PathBuf, String> {
+    if text.is_empty() { Err("expected a path".to_owned()) } else { Ok(text.into()) }
+}
+
+fn digest(text: &str) -> Result<String, String> {
+    let expected = || "expected USER:BASE64, the SHA-1 of USER:PASSWORD".to_owned();
+    text.contains(':').then(|| text.to_owned()).ok_or_else(expected)
+}
+
+fn client_auth(text: &str) -> Result<ClientAuth, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "none" => Ok(ClientAuth::None),
+        "want" => Ok(ClientAuth::Want),
+        "need" => Ok(ClientAuth::Need),
+        _ => Err(format!("expected `none`, `want` or `need`, not {text:?}")),
+    }
+}
+
+/// Parses a list of commands. As in ZooKeeper, a word that is none has no effect.
+fn commands(text: &str) -> AllowedCommands {
+    let words = text.split(',').map(str::trim);
+    if words.clone().any(|word| word == "*") {
+        return AllowedCommands::All;
+    }
+    AllowedCommands::Only(words.filter_map(|word| FourLetterCommand::from_bytes(word.as_bytes())).collect())
+}
+
+fn is_built_in_provider(class: &str) -> bool {
+    let scheme = class
+        .strip_prefix("org.apache.zookeeper.server.auth.")
+        .and_then(|it| it.strip_suffix("AuthenticationProvider"));
+    matches!(scheme, Some("SASL" | "Digest" | "IP" | "X509"))
+}

@@ -1,0 +1,76 @@
+//! TLS on the secure client port, with ZooKeeper's key stores and trust stores.
+
+mod client_verifier;
+mod jks;
+mod store;
+
+use std::sync::Arc;
+
+use anyhow::Context;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
+use x509_cert::Certificate;
+use x509_cert::der::Decode as _;
+
+use client_verifier::ClientVerifier;
+pub(crate) use store::StoreFile;
+
+/// What is asked of a client's certificate (`ssl.clientAuth`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum ClientAuth {
+    /// Nothing.
+    None,
+    /// It is verified if the client has one.
+    Want,
+    /// The client must have one.
+    #[default]
+    Need,
+}
+
+/// The settings `ssl.*`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TlsOptions {
+    pub(crate) key_store: StoreFile,
+    pub(crate) trust_store: StoreFile,
+    pub(crate) client_auth: ClientAuth,
+}
+
+impl TlsOptions {
+    /// Reads the stores.
+    pub(crate) fn acceptor(&self) -> anyhow::Result<TlsAcceptor> {
+        #[allow(deprecated, reason = "ring has no post-quantum algorithms, but builds much faster than aws-lc")]
+        let provider = Arc::new(ring::default_provider());
+
+        let own = self.key_store.read("ssl.keyStore")?;
+        let key =
+            own.key.context("ssl.keyStore has no private key that is readable: a key in PEM must not be encrypted")?;
+        let key = provider.key_provider.load_private_key(key).context("cannot use the key in ssl.keyStore")?;
+        anyhow::ensure!(!own.chain.is_empty(), "ssl.keyStore has no certificate for its key");
+
+        let verifier = match self.client_auth {
+            ClientAuth::None => WebPkiClientVerifier::no_client_auth(),
+            ClientAuth::Want | ClientAuth::Need => {
+                let trusted = self
+                    .trust_store
+                    .read("ssl.trustStore")
+                    .context("clients are verified unless ssl.clientAuth=none")?;
+                let authorities = [trusted.trusted, trusted.chain].concat();
+                Arc::new(ClientVerifier::new(&authorities, self.client_auth, &provider)?)
+            }
+        };
+
+        // The own certificate is sent without a look at it, since rustls cannot parse one of version 1.
+        let certificate = SingleCertAndKey::from(CertifiedKey::new(own.chain, key));
+        let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+        Ok(Arc::new(builder.with_client_cert_verifier(verifier).with_cert_resolver(Arc::new(certificate))).into())
+    }
+}
+
+/// Returns the subject of a certificate as RFC 4514 writes it, which is its identity in the scheme `x509`.
+pub(super) fn subject(certificate: &CertificateDer<'_>) -> Option<String> {
+    Some(Certificate::from_der(certificate).ok()?.tbs_certificate().subject().to_string())
+}

@@ -1,0 +1,68 @@
+//! The identity of a data directory: the member and the ensemble for which it was made.
+//!
+//! A log that is used under another number, or with other voters, would count in quorums in which it has made no
+//! promise, and acknowledged writes could be lost.
+
+use serde::{Deserialize, Serialize};
+
+use super::{ZabConfig, ZabRecord, Zxid};
+use crate::replica::NodeId;
+
+/// The settings with which a log was first used.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Identity {
+    cluster: String,
+    id: NodeId,
+    voters: Vec<NodeId>,
+    /// Set if the log was begun by a release that recorded no identity.
+    pub(super) is_migrated: bool,
+}
+
+impl Identity {
+    pub(super) fn of(config: &ZabConfig, is_migrated: bool) -> Identity {
+        let voters = config.founders().voters().collect();
+        Identity { cluster: config.cluster.clone(), id: config.id, voters, is_migrated }
+    }
+}
+
+/// Checks that the records were written for this peer.
+///
+/// # Errors
+/// A sentence with the difference, and how to correct it.
+pub fn check_identity(config: &ZabConfig, records: &[ZabRecord]) -> Result<(), String> {
+    let stored = records.iter().find_map(|record| match record {
+        ZabRecord::Identity(identity) => Some(identity),
+        _ => None,
+    });
+    let Some(stored) = stored else { return Ok(()) };
+    let given = Identity::of(config, false);
+
+    if stored.id != given.id {
+        return Err(format!(
+            "it belongs to member {}, not to {}: correct the number, or the directory",
+            stored.id.0, given.id.0
+        ));
+    }
+    if stored.cluster != given.cluster {
+        return Err(format!(
+            "it belongs to the cluster {:?}, not to {:?}: correct --cluster, or the directory",
+            stored.cluster, given.cluster
+        ));
+    }
+
+    // After a reconfiguration the log has the members, and the given ones only tell where to look for them.
+    let is_reconfigured =
+        records.iter().any(|record| matches!(record, ZabRecord::Settled(settled) if settled.version > Zxid::ZERO));
+    if stored.voters != given.voters && !is_reconfigured {
+        return Err(format!(
+            "it was made for the voters {}, not for {}: start it with those, and change them by `reconfig`",
+            listed(&stored.voters),
+            listed(&given.voters)
+        ));
+    }
+    Ok(())
+}
+
+fn listed(ids: &[NodeId]) -> String {
+    ids.iter().map(|id| id.0.to_string()).collect::<Vec<_>>().join(", ")
+}

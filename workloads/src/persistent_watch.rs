@@ -1,0 +1,89 @@
+//! Persistent watches: half of the workers write a few keys, and the others count the events of each key between two
+//! reads of it. Every other watcher has one recursive watch on all keys, and the rest have a watch on each.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use grudge_checkers::history::{Event, Kind};
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use serde_json::json;
+
+use crate::check::Check;
+use crate::client::Program;
+use crate::generator::{Build, Generator, Next, Worker};
+use crate::operation::Invocation;
+use crate::workload::{Behaviour, RETRY_PAUSE, Setup, WorkloadInfo};
+
+pub(crate) const PERSISTENT_WATCH: WorkloadInfo = WorkloadInfo {
+    name: "persistent-watch",
+    summary: "write keys under persistent and recursive watches; each change must have one event, before it can be read",
+    like: None,
+    takes_locks: false,
+    program: Program::PerProtocol,
+    build,
+};
+
+/// A watcher reads every key in each of its operations.
+const MAX_KEYS: usize = 64;
+
+fn build(Setup { options, .. }: &Setup<'_>) -> Behaviour {
+    let keys = options.keys.unwrap_or(4).min(MAX_KEYS);
+    let main = WritersAndWatchers { rng: ChaCha8Rng::seed_from_u64(options.seed), keys, workers: options.workers };
+    let liveness = Recovery { keys, successes: BTreeMap::new() };
+
+    Behaviour {
+        main: options.timed(main.boxed()),
+        liveness: liveness.patient(RETRY_PAUSE).boxed(),
+        checks: vec![Check::named("persistent-watch")],
+    }
+}
+
+fn count_events(keys: usize, worker: Worker) -> Invocation {
+    Invocation::new("count-events").with(json!({ "keys": keys, "recursive": worker.0.is_multiple_of(2) }))
+}
+
+fn write(key: usize) -> Invocation {
+    Invocation::new("write").with(key)
+}
+
+struct WritersAndWatchers {
+    rng: ChaCha8Rng,
+    keys: usize,
+    workers: usize,
+}
+
+impl Generator<Invocation> for WritersAndWatchers {
+    fn next(&mut self, _: Duration, worker: Worker) -> Next<Invocation> {
+        // A watcher writes too, now and then: the event of its own write must come before the answer to its next read.
+        let is_watcher = worker.0 < self.workers.div_ceil(2);
+        match is_watcher && self.rng.random_ratio(7, 8) {
+            true => Next::Op(count_events(self.keys, worker)),
+            false => Next::Op(write(self.rng.random_range(0..self.keys))),
+        }
+    }
+
+    fn update(&mut self, _: Duration, _: Option<Worker>, _: &Event) {}
+}
+
+/// The liveness phase: each worker watches, writes, and counts the events.
+struct Recovery {
+    keys: usize,
+    successes: BTreeMap<Worker, usize>,
+}
+
+impl Generator<Invocation> for Recovery {
+    fn next(&mut self, _: Duration, worker: Worker) -> Next<Invocation> {
+        match self.successes.get(&worker).copied().unwrap_or(0) {
+            0 | 2 => Next::Op(count_events(self.keys, worker)),
+            1 => Next::Op(write(worker.0 % self.keys)),
+            _ => Next::Done,
+        }
+    }
+
+    fn update(&mut self, _: Duration, worker: Option<Worker>, event: &Event) {
+        if let Some(worker) = worker.filter(|_| event.kind == Kind::Ok) {
+            *self.successes.entry(worker).or_default() += 1;
+        }
+    }
+}
