@@ -1,5 +1,6 @@
 //! The built-in replicas beside the systems that they copy: three nodes in namespaces, fsync on, and one load generator
 //! for both. Arguments select scenarios and systems by name: `cargo bench -p grudge --bench replicas -- rates raft etcd`.
+//! With `GRUDGE_BEFORE=PATH`, the replicas of that other binary get a column, too.
 
 mod etcd;
 mod load;
@@ -12,7 +13,7 @@ use std::process::ExitCode;
 use anstream::println;
 use grudge::linux::sandbox::{self, Network};
 use scenarios::SCENARIOS;
-use testbed::Testbed;
+use testbed::{THREE, Testbed, is_zookeeper};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -37,37 +38,45 @@ fn main() -> anyhow::Result<ExitCode> {
     let is_wanted = |name, among: &[&str]| is_named(name) || !among.iter().any(|other| is_named(other));
     let mut exit = ExitCode::SUCCESS;
 
-    for (name, scenario) in SCENARIOS.iter().filter(|it| is_wanted(it.0, &SCENARIOS.map(|it| it.0))) {
-        for pair in PAIRS {
-            let measure = async |system| {
-                let testbed = Testbed::up(system).await?;
-                let figures = scenario(&testbed).await;
+    let before = std::env::var("GRUDGE_BEFORE").ok();
+
+    for scenario in SCENARIOS.iter().filter(|it| is_wanted(it.name, &SCENARIOS.map(|it| it.name))) {
+        for [ours, theirs] in PAIRS.into_iter().filter(|pair| scenario.ensemble.is_none() || is_zookeeper(pair[0])) {
+            let measure = async |system, grudge| {
+                let testbed = Testbed::up(system, grudge, scenario.ensemble.unwrap_or(THREE)).await?;
+                let figures = (scenario.measure)(&testbed).await;
                 testbed.cluster.down().await;
                 figures
             };
 
-            let mut systems = Vec::new();
+            let mut titles = Vec::new();
             let mut columns = Vec::new();
-            for system in pair.into_iter().filter(|system| is_wanted(system, PAIRS.as_flattened())) {
-                match runtime.block_on(measure(system)) {
+            let current = Some(env!("CARGO_BIN_EXE_grudge"));
+
+            for (title, system, grudge) in
+                [(ours, ours, current), (theirs, theirs, current), ("before", ours, before.as_deref())]
+            {
+                let Some(grudge) = grudge.filter(|_| is_wanted(system, PAIRS.as_flattened())) else { continue };
+                match runtime.block_on(measure(system, grudge)) {
                     Ok(figures) => {
-                        systems.push(system);
+                        titles.push(title);
                         columns.push(figures);
                     }
                     Err(error) => {
-                        println!("{name} of {system} has failed: {error:#}\n");
+                        println!("{} of {title} has failed: {error:#}\n", scenario.name);
                         exit = ExitCode::FAILURE;
                     }
                 }
             }
 
-            print_table(name, &systems, &columns);
+            print_table(scenario.name, &titles, &columns);
         }
     }
 
     Ok(exit)
 }
 
+/// Prints the figures, with the ratio of the first two columns.
 fn print_table(scenario: &str, systems: &[&str], columns: &[scenarios::Figures]) {
     let Some(first) = columns.first() else { return };
     let mut table = comfy_table::Table::new();

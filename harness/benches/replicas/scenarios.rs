@@ -6,26 +6,44 @@ use anyhow::Result;
 use futures::future::LocalBoxFuture;
 
 use crate::load::{Load, fill};
-use crate::testbed::Testbed;
+use crate::testbed::{Shape, THREE, Testbed};
 
 pub type Figures = Vec<(&'static str, f64)>;
-type Scenario = fn(&Testbed) -> LocalBoxFuture<'_, Result<Figures>>;
+type Measure = fn(&Testbed) -> LocalBoxFuture<'_, Result<Figures>>;
 
-pub const SCENARIOS: [(&str, Scenario); 7] = [
-    ("rates", |it| Box::pin(rates(it))),
-    ("wide", |it| Box::pin(wide(it))),
-    ("laggard", |it| Box::pin(laggard(it))),
-    ("scale", |it| Box::pin(scale(it))),
-    ("megabytes", |it| {
+pub struct Scenario {
+    pub name: &'static str,
+    /// The cluster, if it is for ZooKeeper's protocol alone. Otherwise there are three voters.
+    pub ensemble: Option<Shape>,
+    pub measure: Measure,
+}
+
+const fn of_all(name: &'static str, measure: Measure) -> Scenario {
+    Scenario { name, ensemble: None, measure }
+}
+
+const fn of_ensemble(name: &'static str, shape: Shape) -> Scenario {
+    Scenario { name, ensemble: Some(shape), measure: |it| Box::pin(capacity(it)) }
+}
+
+pub const SCENARIOS: [Scenario; 10] = [
+    of_all("rates", |it| Box::pin(rates(it))),
+    of_all("wide", |it| Box::pin(wide(it))),
+    of_all("laggard", |it| Box::pin(laggard(it))),
+    of_all("scale", |it| Box::pin(scale(it))),
+    of_all("megabytes", |it| {
         Box::pin(elections(it, Load { clients: 16, operations: 320, keys: 16, size: Some(1_000_000), ..WRITES }))
     }),
-    ("restart", |it| Box::pin(restart(it))),
-    ("steady", |it| {
+    of_all("restart", |it| Box::pin(restart(it))),
+    of_all("steady", |it| {
         Box::pin(elections(
             it,
             Load { clients: 10, operations: 300_000, interval: Some(Duration::from_millis(20)), ..WRITES },
         ))
     }),
+    of_ensemble("three-voters", THREE),
+    of_ensemble("seven-voters", Shape { voters: 7, observers: 0 }),
+    of_ensemble("four-observers", Shape { voters: 3, observers: 4 }),
 ];
 
 const WRITES: Load = Load { clients: 64, operations: 64_000, keys: 10_000, size: Some(100), interval: None };
@@ -49,6 +67,30 @@ async fn rates(testbed: &Testbed) -> Result<Figures> {
         ("reads a second, 64 clients", reads.rate),
         ("their p99, ms", reads.p99),
         ("memory, MB", testbed.memory()?),
+    ])
+}
+
+/// Measures what a cluster could serve if each node had a machine: the busiest node would be the limit.
+async fn capacity(testbed: &Testbed) -> Result<Figures> {
+    fill(testbed, 0..WRITES.keys, 100).await?;
+    for load in [WRITES, READS] {
+        load.run(testbed).await?;
+    }
+
+    let of_busiest = async |load: Load| {
+        let before = testbed.processor_times()?;
+        load.run(testbed).await?;
+
+        let spent = |(node, time): (i32, f64)| Some(time - before.get(&node)?);
+        let most = testbed.processor_times()?.into_iter().filter_map(spent).fold(0.0, f64::max);
+        anyhow::Ok(load.operations as f64 / most)
+    };
+
+    let single = Load { clients: 1, operations: 4_000, ..WRITES };
+    Ok(vec![
+        ("reads for a processor second of the busiest node", of_busiest(Load { operations: 256_000, ..READS }).await?),
+        ("writes for one", of_busiest(WRITES).await?),
+        ("writes a second, 1 client", single.run(testbed).await?.rate),
     ])
 }
 

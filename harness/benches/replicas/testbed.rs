@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use grudge::cluster::{Cluster, ClusterSpec, Node};
 use grudge::fault::{Fault, InjectedFault};
 use grudge::system::System;
+use procfs::process::Process;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use tokio::net::TcpStream;
@@ -26,27 +27,45 @@ pub struct Testbed {
     dir: tempfile::TempDir,
 }
 
+/// The members of a cluster. Only ZooKeeper's protocol has observers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Shape {
+    pub voters: usize,
+    pub observers: usize,
+}
+
+pub const THREE: Shape = Shape { voters: 3, observers: 0 };
+
+pub fn is_zookeeper(system: &str) -> bool {
+    matches!(system, "zab" | "zookeeper")
+}
+
 impl Testbed {
-    /// Starts a system without the settings that its file has for short tests.
-    pub async fn up(name: &str) -> Result<Testbed> {
+    /// Starts a system without the settings that its file has for short tests. A built-in replica is run by `grudge`.
+    pub async fn up(name: &str, grudge: &str, shape: Shape) -> Result<Testbed> {
         let mut system = System::named(name)?;
         let dir = tempfile::tempdir()?;
 
+        let mut unwanted = vec!["--events", "--snapshot-after", "--snapshot-piece", "--set"];
+        if shape.observers == 0 {
+            unwanted.push("--voters");
+        } else {
+            system.set_parameters(&serde_json::from_value(serde_json::json!({ "voters": shape.voters }))?)?;
+        }
+
         // Each of these options takes one value, which is removed with it.
-        while let Some(at) =
-            system.command.iter().position(|word| word == "--events" || word.starts_with("--snapshot-"))
-        {
+        while let Some(at) = system.command.iter().position(|word| unwanted.contains(&word.as_str())) {
             system.command.drain(at..at + 2);
         }
 
         for word in &mut system.command {
-            *word = word.replace("-Xmx256m", "-Xmx2g").replace("{grudge}", env!("CARGO_BIN_EXE_grudge"));
+            *word = word.replace("-Xmx256m", "-Xmx2g").replace("{grudge}", grudge);
         }
 
         let connect = system.asks();
         let spec = ClusterSpec {
             system,
-            nodes: 3,
+            nodes: shape.voters + shape.observers,
             dir: dir.path().into(),
             bugs: Vec::new(),
             seed: 1,
@@ -60,7 +79,7 @@ impl Testbed {
         let leader = cluster.leader().await.context("no node leads")?;
         let mut nodes = cluster.nodes().to_vec();
         nodes.sort_by_key(|node| node.id != leader.id);
-        Ok(Testbed { cluster, nodes, is_zookeeper: matches!(name, "zab" | "zookeeper"), dir })
+        Ok(Testbed { cluster, nodes, is_zookeeper: is_zookeeper(name), dir })
     }
 
     pub async fn connect(&self, node: usize) -> Result<Box<dyn Client>> {
@@ -78,13 +97,21 @@ impl Testbed {
         Ok(self.connect(0).await?.write(0, &"term".into()).await? as f64)
     }
 
+    fn processes(&self) -> Result<impl Iterator<Item = Process>> {
+        let folder = self.dir.path().to_string_lossy();
+        let all = procfs::process::all_processes()?.flatten();
+        Ok(all.filter(move |it| it.cmdline().is_ok_and(|words| words.concat().contains(&*folder))))
+    }
+
+    /// Returns the processor time of each node so far in seconds, by the id of its process.
+    pub fn processor_times(&self) -> Result<BTreeMap<i32, f64>> {
+        let stats = self.processes()?.filter_map(|node| node.stat().ok());
+        Ok(stats.map(|it| (it.pid, (it.utime + it.stime) as f64 / procfs::ticks_per_second() as f64)).collect())
+    }
+
     /// Returns the peak resident memory of the largest node, in MB.
     pub fn memory(&self) -> Result<f64> {
-        let folder = self.dir.path().to_string_lossy();
-        let nodes = procfs::process::all_processes()?
-            .flatten()
-            .filter(|it| it.cmdline().is_ok_and(|words| words.concat().contains(&*folder)));
-        let peak_kib = nodes.filter_map(|node| node.status().ok()?.vmhwm).max().context("no node runs")?;
+        let peak_kib = self.processes()?.filter_map(|node| node.status().ok()?.vmhwm).max().context("no node runs")?;
         Ok(peak_kib as f64 * 1024.0 / 1e6)
     }
 
