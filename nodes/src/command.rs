@@ -147,6 +147,11 @@ pub fn run(args: &NodeArgs) -> anyhow::Result<()> {
     run_process(|runtime| args.protocol.visit(NodeProcess { args, id: args.check()?, runtime }))
 }
 
+/// A mistake in a `zoo.cfg`, or in the options beside it.
+#[derive(Debug, thiserror::Error)]
+#[error("{0:#}")]
+pub struct InvalidSettings(anyhow::Error);
+
 impl NodeLine {
     /// Runs the replica, as [`run`] does.
     ///
@@ -156,8 +161,9 @@ impl NodeLine {
         match self {
             NodeLine::Options(args) => run(args),
             NodeLine::ZooFile(args) => run_process(|runtime| {
-                check_bugs(&args.bugs, ReplicaKind::Zab)?;
-                runtime.block_on(args.server(wall_ms()?)?.run())
+                check_bugs(&args.bugs, ReplicaKind::Zab).map_err(InvalidSettings)?;
+                let server = args.server(wall_ms()?).map_err(InvalidSettings)?;
+                runtime.block_on(server.run())
             }),
         }
     }

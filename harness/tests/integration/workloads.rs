@@ -89,6 +89,14 @@ fn zookeepers_extensions_hold_with_observers_and_changing_members() {
 }
 
 #[test]
+fn the_link_of_a_removed_process_makes_no_quorum() {
+    let test = "sim zab --faults member --fault-hold 200ms --fault-gap 200ms --time 5s --seeds 0..10";
+    for cluster in ["--nodes 2", "--nodes 3 --workload reconfig"] {
+        expect(&format!("{test} {cluster}"), 0, "0 invalid");
+    }
+}
+
+#[test]
 fn zookeepers_extensions_work_over_sockets() {
     for workload in EXTENSIONS {
         on_cluster("zab", &format!("{workload} --nodes 4 --set voters=3"), 0, "verdict: valid");
@@ -103,11 +111,11 @@ fn zookeepers_extensions_work_on_apache_zookeeper() {
     }
 }
 
-/// Replaces the leader by a new member while clients work.
+/// Replaces the leader by a new member while clients work. Of two, the new quorum needs it.
 fn replace_a_member(system: &str) {
     let Some(_turn) = is_installed(system).then(|| turn(system)).flatten() else { return };
     let script = "script = [{ when = { acknowledged = 10 }, fault = { member = 'leader' }, hold = '1s' }]";
-    run(&format!("system = '{system}'\nnodes = 3\ntime = '6s'\nseed = 1\n{script}"), "test test.toml", 0);
+    run(&format!("system = '{system}'\nnodes = 2\ntime = '6s'\nseed = 1\n{script}"), "test test.toml", 0);
 }
 
 #[test]

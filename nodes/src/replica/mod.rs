@@ -201,8 +201,9 @@ pub trait Replica: Sized + Debug + Send + 'static {
         Ok(())
     }
 
-    /// Takes the addresses, as `host:port`, of the peers that are new or have moved since the last call.
-    fn take_addresses(&mut self) -> Vec<(NodeId, String)> {
+    /// Takes the addresses, as `host:port`, of the peers that are new or have moved since the last call. Those of
+    /// one peer are tried in turn.
+    fn take_addresses(&mut self) -> Vec<(NodeId, Vec<String>)> {
         Vec::new()
     }
 

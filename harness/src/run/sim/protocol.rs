@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 use std::path::Path;
 
+use clap::error::ErrorKind;
 use clap::{Args, Command, FromArgMatches};
 use grudge_nodes::command::NodeArgs;
 use grudge_nodes::replica::Replica;
@@ -134,7 +135,15 @@ pub(super) fn node(spec: &TestSpec, system: &System) -> Result<NodeArgs, Failure
     }
 
     let command = NodeArgs::augment_args(Command::new("node").no_binary_name(true));
-    let matches = command.try_get_matches_from(arguments).map_err(|_| foreign())?;
+    let matches = command.try_get_matches_from(arguments).map_err(|error| match error.kind() {
+        // Such a value comes from a parameter, so the system is a built-in one.
+        ErrorKind::ValueValidation => {
+            let message = error.to_string();
+            let first_line = message.lines().next().unwrap_or_default().trim_start_matches("error: ");
+            Failure::BadArguments(format!("system `{}` cannot start: {first_line}", spec.system))
+        }
+        _ => foreign(),
+    })?;
     let node = NodeArgs::from_arg_matches(&matches).map_err(|_| foreign())?;
     node.check().map_err(|error| Failure::BadArguments(error.to_string()))?;
 

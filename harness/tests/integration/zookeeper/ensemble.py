@@ -3,6 +3,7 @@
 import ctypes
 import glob
 import os
+import shutil
 import signal
 import socket
 import subprocess
@@ -75,8 +76,8 @@ class Ensemble:
     def hosts(self, *numbers):
         return ",".join("{}:{}".format(*self.address(number)) for number in numbers)
 
-    def line(self, number, role="participant"):
-        return f"server.{number}={self.host}:{2880 + number}:{3880 + number}:{role};{self.hosts(number)}"
+    def line(self, number, role="participant", moved=0):
+        return f"server.{number}={self.host}:{2880 + moved + number}:{3880 + number}:{role};{self.hosts(number)}"
 
     def data(self, number):
         return self.folder / str(number) / "data"
@@ -123,6 +124,10 @@ class Ensemble:
         process = self.processes.pop(number)
         process.kill()
         process.wait()
+
+    def wipe(self, number):
+        self.kill(number)
+        shutil.rmtree(self.data(number))
 
     def refusal(self, number):
         """Starts a server that must fail, and returns its output."""

@@ -49,6 +49,7 @@ as_zookeeper! {
     observers_make_no_quorum,
     voters_serve_without_their_observers,
     new_members_take_over_the_data,
+    a_replacement_can_have_another_address,
     only_the_super_user_changes_members,
     a_change_without_a_new_quorum_is_refused,
     lists_are_enforced_after_a_restart,
@@ -67,19 +68,22 @@ as_zookeeper! {
     curators_recipes_work,
 }
 
-#[test]
-fn an_unknown_key_is_a_warning() {
-    run("an_unknown_key_is_a_warning", "grudge");
+/// Declares cases for what `zab` does in its own way.
+macro_rules! only_here {
+    ($($case:ident,)+) => {$(
+        #[test]
+        fn $case() {
+            run(stringify!($case), "grudge");
+        }
+    )+};
 }
 
-#[test]
-fn a_wrong_value_is_an_error_with_its_line() {
-    run("a_wrong_value_is_an_error_with_its_line", "grudge");
-}
-
-#[test]
-fn a_directory_knows_its_member_and_its_voters() {
-    run("a_directory_knows_its_member_and_its_voters", "grudge");
+only_here! {
+    an_unknown_key_is_a_warning,
+    a_wrong_value_is_an_error_with_its_line,
+    a_directory_knows_its_member_and_its_voters,
+    data_of_another_ensemble_are_refused,
+    a_reconfigured_ensemble_can_move,
 }
 
 #[test]

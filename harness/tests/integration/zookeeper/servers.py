@@ -76,6 +76,43 @@ def new_members_take_over_the_data(ensemble):
     assert client.retry(client.get, "/kept")[0] == b"1"
 
 
+def a_replacement_can_have_another_address(ensemble):
+    ensemble.start(3)
+    admin = ensemble.client(1, 2, auth_data=[SUPER_USER])
+    ensemble.wipe(3)
+    admin.retry(admin.reconfig, joining=None, leaving="3", new_members=None)
+
+    ensemble.configure(3, ensemble.line(1), ensemble.line(2), ensemble.line(3, moved=10))
+    ensemble.launch(3)
+    until("it follows", lambda: ensemble.mode(3))
+
+
+def a_reconfigured_ensemble_can_move(ensemble):
+    ensemble.start(3)
+    ensemble.client(1, auth_data=[SUPER_USER]).reconfig(joining=ensemble.line(1), leaving=None, new_members=None)
+
+    for number in (1, 2, 3):
+        ensemble.kill(number)
+    for number in (1, 2, 3):
+        ensemble.configure(number, *[ensemble.line(it, moved=10) for it in (1, 2, 3)])
+        ensemble.launch(number)
+    until("all have a role", lambda: all(map(ensemble.mode, (1, 2, 3))))
+
+
+def data_of_another_ensemble_are_refused(ensemble):
+    ensemble.start(1, observers=1)
+    for path in ("/old", "/older"):
+        ensemble.client(2).create(path)
+    ensemble.kill(2)
+
+    ensemble.wipe(1)
+    ensemble.configure(1, ensemble.line(1), ensemble.line(2, "observer"))
+    ensemble.launch(1)
+    for number in range(9):
+        ensemble.client(1).create(f"/new-{number}")
+    assert "belong to different ensembles" in ensemble.refusal(2)
+
+
 def only_the_super_user_changes_members(ensemble):
     ensemble.start(3)
     with raises(exceptions.NoAuthError):
@@ -186,7 +223,7 @@ def members_can_have_host_names(ensemble):
 
 def clients_with_tls_are_known_by_their_certificates(ensemble):
     def certify(name, *options):
-        new = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", f"/CN={name}"]
+        new = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", f"/CN={name}/emailAddress=a@b"]
         files = ["-keyout", f"{name}.key", "-out", f"{name}.crt"]
         subprocess.run([*new, *files, *options], cwd=ensemble.folder, check=True, capture_output=True)
         return {"keyfile": ensemble.folder / f"{name}.key", "certfile": ensemble.folder / f"{name}.crt"}
@@ -207,7 +244,7 @@ def clients_with_tls_are_known_by_their_certificates(ensemble):
     )
     secure = ensemble.client(9, use_ssl=True, ca=authority, **certify("ann", *signed))
     secure.create("/secret", acl=[make_acl("auth", "", all=True)])
-    assert secure.get_acls("/secret")[0] == [make_acl("x509", "CN=ann", all=True)]
+    assert secure.get_acls("/secret")[0] == [make_acl("x509", "1.2.840.113549.1.9.1=#1603614062,CN=ann", all=True)]
     with raises(exceptions.NoAuthError):
         ensemble.client(1).get("/secret")
 
@@ -218,7 +255,8 @@ def an_unknown_key_is_a_warning(ensemble):
 
 
 def a_wrong_value_is_an_error_with_its_line(ensemble):
-    for number, line in enumerate(["syncLimit=soon", "server.1=a:1", "leaderServes=perhaps", "clientPort=70000"], 1):
+    lines = ["syncLimit=soon", "server.1=a:1", "clientPort=70000", "skipACL=true", "sessionRequireClientSASLAuth=true"]
+    for number, line in enumerate(lines, 1):
         ensemble.configure(number, line)
         assert f"zoo.cfg:8: {line.partition('=')[0]}: " in ensemble.refusal(number)
 

@@ -35,6 +35,12 @@ impl ZooServer {
     /// Runs the server until it ends.
     pub(super) async fn run(self) -> anyhow::Result<StopReason> {
         let ZooServer { process, config, settings, client } = self;
+        let has_others = config.zab.peers.len() > 1;
+        anyhow::ensure!(has_others || !config.zab.is_joining, "--join needs the addresses of the members to join");
+        if config.options.skips_acl {
+            tracing::warn!("skipACL is set, so every client may do everything");
+        }
+
         let mut listeners = Listeners { plain: None, secure: None };
 
         if let Some(address) = client {

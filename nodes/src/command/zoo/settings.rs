@@ -12,7 +12,7 @@ use super::jaas;
 use super::properties::Property;
 use crate::frontends::zookeeper::tls::{ClientAuth, TlsOptions};
 use crate::frontends::zookeeper::{AllowedCommands, FourLetterCommand, FrontEndOptions};
-use crate::protocols::zab::{MemberRole, Members, ZabConfig};
+use crate::protocols::zab::{Member, MemberRole, Members, ZabConfig};
 use crate::replica::NodeId;
 use crate::stores::znode::{ZkConfig, ZkOptions};
 
@@ -23,6 +23,16 @@ const POSITIVE: RangeInclusive<u32> = 1..=i32::MAX as u32;
 
 /// Keys that choose parts of the Java server, or whose choice the contents of a file make here.
 const WITHOUT_EFFECT: &[&str] = &["serverCnxnFactory", "ssl.keyStore.type", "ssl.trustStore.type"];
+
+/// Keys that switch on protections that are not there. With a mere warning, the server would be open by surprise.
+const PROTECTIONS: &[&str] = &[
+    "sessionRequireClientSASLAuth",
+    "enforce.auth.enabled",
+    "sslQuorum",
+    "quorum.auth.enableSasl",
+    "quorum.auth.learnerRequireSasl",
+    "quorum.auth.serverRequireSasl",
+];
 
 /// The keys that hold for a server however it is started.
 #[derive(Clone, Debug, Default)]
@@ -86,7 +96,15 @@ impl ServerSettings {
             }
             _ => {
                 let Some(id) = key.strip_prefix("server.") else { return Ok(Key::Unknown) };
-                self.members.0.insert(NodeId(number(id, SERVER_IDS)?), value.parse()?);
+                let id = NodeId(number(id, SERVER_IDS)?);
+                let member: Member = value.parse()?;
+
+                if let Some((other, _)) =
+                    self.members.0.iter().find(|(other, it)| **other != id && it.peer == member.peer)
+                {
+                    return Err(format!("server.{} has the address {} already", other.0, member.peer));
+                }
+                self.members.0.insert(id, member);
             }
         }
         Ok(Key::Known)
@@ -125,7 +143,7 @@ impl ServiceSettings {
             "standaloneEnabled" => service.min_voters = if flag(value)? { 2 } else { 1 },
             "extendedTypesEnabled" => service.allows_ttl = flag(value)?,
             "znode.container.checkIntervalMs" => service.sweep_interval = millis(value)?,
-            "skipACL" => service.skips_acl = flag(value)?,
+            "skipACL" => service.skips_acl = yes_or_no(value)?,
             "DigestAuthenticationProvider.superDigest" => service.super_digest = Some(digest(value)?),
             "java.security.auth.login.config" => service.sasl_users = jaas::read(Path::new(value))?,
 
@@ -143,6 +161,10 @@ impl ServiceSettings {
 
             // The providers of these schemes are always there.
             _ if key.starts_with("authProvider.") && is_built_in_provider(value) => {}
+            _ if PROTECTIONS.contains(&key) && flag(value)? => {
+                return Err("this protection is not supported: remove the key to run without it".to_owned());
+            }
+            _ if PROTECTIONS.contains(&key) => {}
             _ if WITHOUT_EFFECT.contains(&key) => {}
             _ => return Ok(Key::Unknown),
         }
@@ -186,6 +208,15 @@ fn flag(text: &str) -> Result<bool, String> {
         "true" | "yes" => Ok(true),
         "false" | "no" => Ok(false),
         _ => Err(format!("expected `true`, `false`, `yes` or `no`, not {text:?}")),
+    }
+}
+
+/// Parses a switch that ZooKeeper turns on only for `yes`, and so leaves off for `true`.
+fn yes_or_no(text: &str) -> Result<bool, String> {
+    match text {
+        "yes" => Ok(true),
+        "no" | "false" => Ok(false),
+        _ => Err(format!("expected `yes` or `no`, not {text:?}")),
     }
 }
 

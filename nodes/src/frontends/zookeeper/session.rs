@@ -56,11 +56,14 @@ pub(super) async fn serve(
     };
 
     requests.send(ZkRequest::Disconnected).await?;
-    end?;
 
     // A socket that is closed with unread requests is reset, which can destroy the last answers on their way.
-    let _ = timeout(LINGER, tokio::io::copy(&mut input, &mut tokio::io::sink())).await;
-    Ok(())
+    let linger = async {
+        let _ = output.shutdown().await;
+        tokio::io::copy(&mut input, &mut tokio::io::sink()).await
+    };
+    let _ = timeout(LINGER, linger).await;
+    end
 }
 
 /// Forwards requests until the client disconnects.

@@ -1,50 +1,83 @@
 //! The addresses of the peers that this one has heard of.
+//!
+//! A peer can have several, and any may be out of date: the settings after a change of members, and the log after a
+//! move of the machines. So none replaces another, and the driver tries them in turn.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Zxid;
-use super::configuration::Configuration;
+use super::configuration::{Configuration, Members};
 use super::member::HostPort;
 use crate::replica::NodeId;
 
 /// Further peers are ignored, so that messages cannot fill the memory with numbers.
 pub(super) const MAX_PEERS: usize = 1024;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Entry {
-    address: HostPort,
-    /// The version of the configuration that has named it.
+    /// The address in this peer's settings.
+    given: Option<HostPort>,
+    /// The address in the latest configuration that has named the peer, and the version of that.
+    named: Option<HostPort>,
     version: Zxid,
+    /// The address that the peer has told of itself, while it was no member.
+    announced: Option<HostPort>,
 }
 
-#[derive(Debug, Default)]
+impl Entry {
+    fn addresses(&self) -> Vec<HostPort> {
+        let mut distinct = Vec::new();
+        for address in [&self.given, &self.named, &self.announced].into_iter().flatten() {
+            if !distinct.contains(address) {
+                distinct.push(address.clone());
+            }
+        }
+        distinct
+    }
+}
+
+#[derive(Debug)]
 pub(super) struct AddressBook {
     entries: BTreeMap<NodeId, Entry>,
-    /// The addresses that the caller has not taken yet.
-    news: BTreeMap<NodeId, HostPort>,
+    /// The peers whose addresses have changed since the caller took them.
+    changed: BTreeSet<NodeId>,
 }
 
 impl AddressBook {
+    pub(super) fn new(given: &Members) -> AddressBook {
+        let entry = |address: &HostPort| Entry { given: Some(address.clone()), ..Entry::default() };
+        let entries = given.0.iter().map(|(id, member)| (*id, entry(&member.peer))).collect();
+        AddressBook { entries, changed: given.0.keys().copied().collect() }
+    }
+
     /// Notes the addresses of all members of a configuration.
     pub(super) fn learn(&mut self, configuration: &Configuration) {
         for (id, member) in configuration.everyone() {
-            self.note(id, &member.peer, configuration.version);
+            // The founding configuration is only somebody's settings, which may have other routes to the same peers.
+            if self.entries.get(&id).is_none_or(|known| known.version < configuration.version) {
+                self.update(id, |entry| {
+                    entry.named = Some(member.peer.clone());
+                    entry.version = configuration.version;
+                });
+            }
         }
     }
 
-    /// Notes an address. It replaces a known one only if a later configuration names it, since peers may have been told
-    /// to reach each other by different routes.
-    pub(super) fn note(&mut self, id: NodeId, address: &HostPort, version: Zxid) {
-        let is_new = match self.entries.get(&id) {
-            Some(known) if known.version >= version => return,
-            Some(known) => known.address != *address,
-            None if self.entries.len() >= MAX_PEERS => return,
-            None => true,
-        };
+    /// Notes the address that a peer tells of itself.
+    pub(super) fn announce(&mut self, id: NodeId, address: &HostPort) {
+        self.update(id, |entry| entry.announced = Some(address.clone()));
+    }
 
-        self.entries.insert(id, Entry { address: address.clone(), version });
-        if is_new {
-            self.news.insert(id, address.clone());
+    fn update(&mut self, id: NodeId, change: impl FnOnce(&mut Entry)) {
+        if !self.knows(id) && self.entries.len() >= MAX_PEERS {
+            return;
+        }
+
+        let entry = self.entries.entry(id).or_default();
+        let before = entry.addresses();
+        change(entry);
+        if entry.addresses() != before {
+            self.changed.insert(id);
         }
     }
 
@@ -52,7 +85,7 @@ impl AddressBook {
         self.entries.contains_key(&id)
     }
 
-    pub(super) fn take_news(&mut self) -> BTreeMap<NodeId, HostPort> {
-        std::mem::take(&mut self.news)
+    pub(super) fn take_news(&mut self) -> BTreeMap<NodeId, Vec<HostPort>> {
+        std::mem::take(&mut self.changed).into_iter().map(|id| (id, self.entries[&id].addresses())).collect()
     }
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::configuration::{Configuration, Members};
-use super::identity::Identity;
+use super::identity::{Identity, Origin};
 use super::member::{HostPort, Member};
 use super::message::ZabMessage;
 use crate::replica::bugs::Bug;
@@ -146,6 +146,8 @@ pub enum ZabRecord {
     },
     /// The latest configuration that is known to be committed.
     Settled(Arc<Configuration>),
+    /// The beginning of the committed history.
+    Origin(Origin),
 }
 
 /// An event that a peer handles.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::address_book::AddressBook;
 use super::configuration::Configuration;
 use super::freshness::{self, Freshness};
+use super::identity::Origin;
 use super::log::ZabLog;
 use super::member::HostPort;
 use super::message::{Nonce, Notification, PeerState, Txn, Vote, ZabMessage};
@@ -40,16 +41,16 @@ pub(super) struct PeerCore {
     notified: Freshness,
     pub(super) addresses: AddressBook,
     own_address: HostPort,
+    unsaved_origin: Option<Origin>,
     first_violation: Option<String>,
 }
 
 impl PeerCore {
     pub(super) fn new(config: ZabConfig, log: ZabLog) -> Self {
-        let founding = Configuration { members: config.founders(), ..Configuration::default() };
-        let own = founding.members.0.get(&config.id).expect("a peer is among its own peers");
+        let given = config.founders();
+        let own = given.0.get(&config.id).expect("a peer is among its own peers");
 
-        let mut addresses = AddressBook::default();
-        addresses.learn(&founding);
+        let mut addresses = AddressBook::new(&given);
         log.configurations().for_each(|configuration| addresses.learn(configuration));
 
         PeerCore {
@@ -66,6 +67,7 @@ impl PeerCore {
             status: ZabStatus::Looking,
             writes_before: 0,
             notified: Freshness::default(),
+            unsaved_origin: None,
             first_violation: None,
         }
     }
@@ -102,6 +104,21 @@ impl PeerCore {
         self.persist(vec![ZabRecord::Settled(configuration)], out);
     }
 
+    /// Adopts the origin of the leader's history, unless this peer's history has another.
+    pub(super) fn adopt_origin(&mut self, origin: Option<Origin>) -> Result<(), StepDown> {
+        if self.log.origin.is_some_and(|own| Some(own) != origin) {
+            return Err(self.violation(
+                "its data directory and the leader's belong to different ensembles, since their histories have begun \
+                 differently: start the server whose data are unwanted with an empty directory and --join"
+                    .to_owned(),
+            ));
+        }
+
+        self.log.origin = origin;
+        self.unsaved_origin = origin;
+        Ok(())
+    }
+
     /// Returns true if a write has taken since before the last call, which is made every half tick.
     pub(super) fn poll_stall(&mut self) -> bool {
         self.durable < std::mem::replace(&mut self.writes_before, self.writes)
@@ -115,7 +132,10 @@ impl PeerCore {
     }
 
     /// Adds a write and returns its number, for comparison with [`PeerCore::durable`].
-    pub(super) fn persist(&mut self, records: Vec<ZabRecord>, out: &mut Vec<ZabEffect>) -> u64 {
+    pub(super) fn persist(&mut self, mut records: Vec<ZabRecord>, out: &mut Vec<ZabEffect>) -> u64 {
+        // No promise depends on the origin, so it is not worth a write of its own.
+        records.extend(self.unsaved_origin.take().map(ZabRecord::Origin));
+
         out.push(ZabEffect::Persist(records));
         self.writes += 1;
         self.writes
@@ -151,6 +171,12 @@ impl PeerCore {
         {
             self.delivered = *zxid;
             out.push(ZabEffect::Restore { zxid: *zxid, state: state.clone() });
+        }
+
+        if self.delivered == Zxid::ZERO && self.log.origin.is_none() {
+            let first = self.log.after(Zxid::ZERO).next().filter(|txn| txn.zxid <= through);
+            self.log.origin = first.map(Origin::of);
+            self.unsaved_origin = self.log.origin;
         }
 
         for txn in self.log.after(self.delivered).take_while(|txn| txn.zxid <= through) {
@@ -197,7 +223,11 @@ impl PeerCore {
     /// unknown.
     pub(super) fn accept(&mut self, now: Time, from: NodeId, notification: &Notification) -> bool {
         self.addresses.learn(&notification.configuration);
-        self.addresses.note(from, &notification.address, Zxid::ZERO);
+
+        // A server that joins may have the number of a former member, on another machine.
+        if self.log.latest().everyone().all(|(member, _)| member != from) {
+            self.addresses.announce(from, &notification.address);
+        }
 
         self.addresses.knows(from)
             && self.notified.accept(now, from, notification.nonce, freshness::MEMORY)

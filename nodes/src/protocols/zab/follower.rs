@@ -100,6 +100,8 @@ impl Follower {
                 packet @ (Packet::Settled(_) | Packet::Trunc { .. } | Packet::Snap { .. } | Packet::Diff { .. }),
             ) => self.on_history(core, now, packet, out),
 
+            (FollowerPhase::Synchronisation(_), Packet::Origin(origin)) => core.adopt_origin(origin),
+
             // A follower adopts only the history of the epoch that it has promised.
             (FollowerPhase::Synchronisation(accepted), Packet::NewLeader { epoch }) if epoch == accepted => {
                 self.on_new_leader(core, now, epoch, out)

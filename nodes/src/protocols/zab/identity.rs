@@ -5,8 +5,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::message::Txn;
 use super::{ZabConfig, ZabRecord, Zxid};
 use crate::replica::NodeId;
+use crate::replica::encoding::digest;
 
 /// The settings with which a log was first used.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +24,19 @@ impl Identity {
     pub(super) fn of(config: &ZabConfig, is_migrated: bool) -> Identity {
         let voters = config.founders().voters().collect();
         Identity { cluster: config.cluster.clone(), id: config.id, voters, is_migrated }
+    }
+}
+
+/// The digest of an ensemble's first committed transaction, which has a time and a session's random password.
+///
+/// It tells ensembles apart that were started with the same settings. Their zxids are the same, so a leader would take
+/// the history of the one for a prefix of the other's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Origin(u64);
+
+impl Origin {
+    pub(super) fn of(first: &Txn) -> Origin {
+        Origin(digest(&first.payload))
     }
 }
 
@@ -55,7 +70,8 @@ pub fn check_identity(config: &ZabConfig, records: &[ZabRecord]) -> Result<(), S
         records.iter().any(|record| matches!(record, ZabRecord::Settled(settled) if settled.version > Zxid::ZERO));
     if stored.voters != given.voters && !is_reconfigured {
         return Err(format!(
-            "it was made for the voters {}, not for {}: start it with those, and change them by `reconfig`",
+            "it was made for the voters {}, not for {}: start it with those. Voters are changed only by `reconfig`, \
+             and it learns of changes that it has missed from the others",
             listed(&stored.voters),
             listed(&given.voters)
         ));

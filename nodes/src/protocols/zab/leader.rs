@@ -107,6 +107,8 @@ pub(super) struct Leader {
     pub(super) counter: u32,
     /// The number of the last heartbeat.
     pub(super) beat: u64,
+    /// The heartbeat that was sent when the last change of members began.
+    pub(super) beat_of_change: u64,
     /// The barriers that wait for a quorum, oldest first.
     pub(super) barriers: VecDeque<Barrier>,
 }
@@ -135,6 +137,7 @@ impl Leader {
             committed: core.delivered(),
             counter: 0,
             beat: 0,
+            beat_of_change: 0,
             barriers: VecDeque::new(),
         };
 

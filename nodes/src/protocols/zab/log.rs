@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::configuration::Configuration;
-use super::identity::Identity;
+use super::identity::{Identity, Origin};
 use super::message::{Summary, Txn};
 use super::{ZabRecord, Zxid};
 
@@ -32,6 +32,8 @@ pub(super) struct ZabLog {
     /// Transactions that are not sent to other peers. Used by the planted bug `zab-log-hole`, otherwise empty.
     missing: BTreeSet<Zxid>,
     pub(super) identity: Option<Identity>,
+    /// None until a transaction is known to be committed, and if an earlier release has compacted the first.
+    pub(super) origin: Option<Origin>,
     /// The latest configuration that is known to be committed.
     settled: Arc<Configuration>,
     /// Set if that comes from the log or a leader, and not from the settings of this start.
@@ -51,6 +53,7 @@ impl ZabLog {
                 ZabRecord::CurrentEpoch(epoch) => log.current_epoch = epoch,
 
                 ZabRecord::Identity(identity) => log.identity = Some(identity),
+                ZabRecord::Origin(origin) => log.origin = Some(origin),
                 ZabRecord::Settled(configuration) => log.settle(configuration),
 
                 ZabRecord::Txn { zxid, payload } => log.append_stored(Txn { zxid, payload, configuration: None }),
@@ -103,6 +106,7 @@ impl ZabLog {
             ZabRecord::CurrentEpoch(self.current_epoch),
         ];
         records.extend(self.identity.clone().map(ZabRecord::Identity));
+        records.extend(self.origin.map(ZabRecord::Origin));
         records.extend(self.is_settled_stored.then(|| ZabRecord::Settled(Arc::clone(&self.settled))));
 
         if let Some((zxid, state)) = &self.snapshot {
@@ -233,7 +237,7 @@ impl ZabLog {
             }
         }
 
-        Summary { base: self.base, ends, settled: Arc::clone(&self.settled) }
+        Summary { base: self.base, ends, settled: Arc::clone(&self.settled), origin: self.origin }
     }
 
     /// Returns the last transaction of the common prefix of this log and another one. `None` if this log does not reach

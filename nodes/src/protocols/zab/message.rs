@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Zxid;
 use super::configuration::Configuration;
+use super::identity::Origin;
 use super::member::HostPort;
 use crate::replica::{NodeId, variant_name};
 
@@ -212,6 +213,8 @@ pub enum Packet {
         /// True if it completes the packet.
         is_last: bool,
     },
+    /// From the leader: the origin of its history, for a follower that has none or another. `None` if it is empty.
+    Origin(Option<Origin>),
 }
 
 impl Packet {
@@ -253,4 +256,6 @@ pub struct Summary {
     pub ends: Vec<Zxid>,
     /// The latest configuration that is known to be committed.
     pub settled: Arc<Configuration>,
+    /// The origin of the committed history.
+    pub origin: Option<Origin>,
 }

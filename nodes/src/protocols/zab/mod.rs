@@ -76,7 +76,7 @@ use bytes::Bytes;
 
 pub use api::{FollowerLink, ZabConfig, ZabEffect, ZabError, ZabInput, ZabRecord, ZabStatus, Zxid};
 pub use configuration::{Change, Configuration, Members};
-pub use identity::{Identity, check_identity};
+pub use identity::{Identity, Origin, check_identity};
 pub use member::{HostPort, Member, MemberRole};
 pub use message::ZabMessage;
 
@@ -378,7 +378,7 @@ impl Zab {
     }
 
     /// Takes the addresses of the peers that this one has learnt of, or that have moved, since the last call.
-    pub fn take_addresses(&mut self) -> BTreeMap<NodeId, HostPort> {
+    pub fn take_addresses(&mut self) -> BTreeMap<NodeId, Vec<HostPort>> {
         self.core.addresses.take_news()
     }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::configuration::{Change, Configuration, Members};
 use super::core::PeerCore;
-use super::leader::{FollowerStage, Leader, LeaderPhase};
+use super::leader::{FollowerConnection, FollowerStage, Leader, LeaderPhase};
 use super::{ZabEffect, ZabError};
 use crate::replica::bugs::Bug;
 use crate::replica::{NodeId, Time};
@@ -21,10 +21,13 @@ impl Leader {
             return Err(ZabError::ChangeInProgress);
         }
 
-        // Otherwise the ensemble would stand still until the missing voters come.
-        let is_in_sync = |id: NodeId| {
-            id == core.config.id
-                || self.links.get(&id).is_some_and(|peer| matches!(peer.stage, FollowerStage::InSync(_)))
+        // Otherwise the ensemble would stand still until the missing voters come. The link of a member that was removed
+        // and added again may be that of its former process, so a new voter must have answered since.
+        let is_in_sync = |id: NodeId| match self.links.get(&id) {
+            Some(FollowerConnection { stage: FollowerStage::InSync(_), beat, .. }) => {
+                *beat >= self.beat_of_change || core.log.latest().is_voter(id)
+            }
+            _ => id == core.config.id,
         };
         if members.has_majority(is_in_sync) { Ok(()) } else { Err(ZabError::NoQuorumInSync) }
     }
@@ -38,6 +41,10 @@ impl Leader {
         out: &mut Vec<ZabEffect>,
     ) -> Result<(), ZabError> {
         self.check_change(core, &change.members)?;
+
+        self.beat += 1;
+        self.beat_of_change = self.beat;
+        self.ping_followers(out);
 
         // Planted bug zab-reconfig-no-old-quorum: the new voters decide alone, while the old ones can still elect a
         // leader of their own.

@@ -133,6 +133,12 @@ struct History {
 fn history(core: &PeerCore, summary: &Summary, through: Zxid) -> Option<History> {
     let settled = Arc::clone(core.log.settled());
     let mut packets = Vec::new();
+
+    let knows_origin = core.log.origin.is_some() || core.log.last() == Zxid::ZERO;
+    if knows_origin && summary.origin != core.log.origin {
+        packets.push(Packet::Origin(core.log.origin));
+    }
+
     let from = match core.log.common(summary) {
         Some(common) => {
             if settled.supersedes(&summary.settled) {

@@ -255,7 +255,7 @@ impl<R: Replica> ReplicaTask<R> {
         .map_err(StopReason::Broken)?;
 
         if R::HAS_CHANGING_MEMBERS {
-            replica.take_addresses().into_iter().for_each(|(peer, address)| self.peers.learn(peer, address));
+            replica.take_addresses().into_iter().for_each(|(peer, addresses)| self.peers.learn(peer, addresses));
         }
 
         self.push(outputs.drain(..));

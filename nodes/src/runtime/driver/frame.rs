@@ -48,7 +48,7 @@ impl Handshake {
 
         if self.to != id {
             return Err(format!(
-                "it expects node {} at this address, but this is node {id}: check each --peer",
+                "it expects node {} at this address, but this is node {id}: check each --peer or server.N",
                 self.to
             ));
         }

@@ -86,18 +86,18 @@ impl<M> Drop for PeerQueue<M> {
 
 impl<M: Serialize + Send + 'static> PeerQueues<M> {
     /// Connects to a peer that is new or has moved.
-    pub(super) fn learn(&mut self, to: NodeId, address: String) {
-        self.open(to, address, MAX_IDLE_TIME);
+    pub(super) fn learn(&mut self, to: NodeId, addresses: Vec<String>) {
+        self.open(to, addresses, MAX_IDLE_TIME);
     }
 
-    fn open(&mut self, to: NodeId, address: String, max_idle_time: Duration) {
+    fn open(&mut self, to: NodeId, addresses: Vec<String>, max_idle_time: Duration) {
         if to == self.hello.from {
             return;
         }
 
         let (sender, queue) = mpsc::channel(PEER_QUEUE);
         let hello = Handshake { to, ..self.hello.clone() };
-        let task = tasks::spawn(send_to_peer(hello, self.secret.clone(), address, max_idle_time, queue));
+        let task = tasks::spawn(send_to_peer(hello, self.secret.clone(), addresses, max_idle_time, queue));
         self.queues.insert(to, PeerQueue { sender, task: task.abort_handle() });
     }
 
@@ -128,7 +128,7 @@ pub(super) fn start<R: Replica>(
     let hello = Handshake::new(options.cluster.clone(), options.id, options.id, boot);
     let mut queues = PeerQueues { queues: BTreeMap::new(), hello, secret: options.secret.clone() };
     for (to, address) in &options.peers {
-        queues.open(*to, address.to_string(), Duration::MAX);
+        queues.open(*to, vec![address.to_string()], Duration::MAX);
     }
 
     let known = (!R::HAS_CHANGING_MEMBERS).then(|| queues.queues.keys().copied().collect());
@@ -149,13 +149,16 @@ pub(super) fn start<R: Replica>(
 async fn send_to_peer<M: Serialize>(
     hello: Handshake,
     secret: Option<PeerSecret>,
-    address: String,
+    addresses: Vec<String>,
     max_idle_time: Duration,
     mut queue: mpsc::Receiver<(Instant, M)>,
 ) -> Infallible {
+    // The turns go on after a lost connection, since another node may listen at an address that is out of date.
+    let mut addresses = addresses.into_iter().cycle();
+
     loop {
         let connected = tokio::select! {
-            stream = connect(&address) => Some(stream),
+            stream = connect(&mut addresses) => Some(stream),
             () = expire(&mut queue, max_idle_time) => None,
         };
 
@@ -165,13 +168,14 @@ async fn send_to_peer<M: Serialize>(
             continue;
         };
 
-        tracing::debug!(peer = %hello.to, %address, "connected");
+        let address = stream.peer_addr().ok();
+        tracing::debug!(peer = %hello.to, ?address, "connected");
         let error = match greet(&mut stream, &hello, secret.as_ref()).await {
             Ok(()) => write_frames(stream, &mut queue).await,
             Err(error) => error,
         };
 
-        tracing::debug!(peer = %hello.to, %address, %error, "connection lost");
+        tracing::debug!(peer = %hello.to, ?address, %error, "connection lost");
         sleep(RETRY_INTERVAL / 2).await;
     }
 }
@@ -200,8 +204,8 @@ async fn greet(stream: &mut TcpStream, hello: &Handshake, secret: Option<&PeerSe
     timeout(CONNECT_TIMEOUT, secret.prove(stream, hello)).await?
 }
 
-/// Connects to `host:port`, and retries until it succeeds. A name is resolved anew for each attempt.
-async fn connect(address: &str) -> TcpStream {
+/// Tries one `host:port` after the other until a connection is made. A name is resolved anew for each attempt.
+async fn connect(addresses: &mut impl Iterator<Item = String>) -> TcpStream {
     let mut attempts = FuturesUnordered::new();
     let mut begin = interval(RETRY_INTERVAL);
 
@@ -210,7 +214,7 @@ async fn connect(address: &str) -> TcpStream {
 
     loop {
         tokio::select! {
-            _ = begin.tick() => attempts.push(timeout(CONNECT_TIMEOUT, TcpStream::connect(address))),
+            _ = begin.tick() => attempts.extend(addresses.next().map(|it| timeout(CONNECT_TIMEOUT, TcpStream::connect(it)))),
             Some(attempt) = attempts.next() => {
                 if let Ok(Ok(stream)) = attempt {
                     return stream;
@@ -387,7 +391,7 @@ mod tests {
         let address = probe.local_addr().expect("it is bound");
         drop(probe);
 
-        let connecting = tokio::spawn(async move { connect(&address.to_string()).await });
+        let connecting = tokio::spawn(async move { connect(&mut std::iter::repeat(address.to_string())).await });
         sleep(RETRY_INTERVAL).await;
 
         // One thread runs all tasks of this test, so this blocks all of them, as SIGSTOP would.

@@ -11,8 +11,8 @@ use super::tree::Tree;
 use crate::protocols::zab::{Member, Members, Zab, ZabError};
 use crate::replica::NodeId;
 
-/// The most members of an ensemble. A server's number is one byte of its sessions' numbers.
-const MAX_MEMBERS: usize = 255;
+/// The highest number of a new member. A server's number is one byte of its sessions' numbers.
+const MAX_ID: NodeId = NodeId(255);
 
 /// Returns the members that a request asks for, if the change can begin. The checks are in ZooKeeper's order.
 pub(super) fn plan(
@@ -27,6 +27,11 @@ pub(super) fn plan(
     }
 
     let current = zab.configuration();
+
+    // No peer could reach a server that was started without a line `server.N`.
+    if current.members.0.values().any(|member| member.peer.host.is_empty()) {
+        return Err(ErrorCode::Unimplemented);
+    }
     if zab.check_change(&current.members) == Err(ZabError::ChangeInProgress) {
         return Err(ErrorCode::ReconfigInProgress);
     }
@@ -36,7 +41,7 @@ pub(super) fn plan(
 
     let members = changed(&current.members, &request.change).ok_or(ErrorCode::BadArguments)?;
     let is_possible = members.voters().count() >= options.min_voters
-        && members.0.len() <= MAX_MEMBERS
+        && members.0.keys().all(|id| *id <= MAX_ID || current.members.0.contains_key(id))
         && has_distinct_addresses(&members)
         && !moves_a_port(&current.members, &members);
     if !is_possible {

@@ -287,10 +287,10 @@ impl Replica for ZkReplica {
         zab::check_identity(&config.zab, records)
     }
 
-    fn take_addresses(&mut self) -> Vec<(NodeId, String)> {
+    fn take_addresses(&mut self) -> Vec<(NodeId, Vec<String>)> {
         // A peer without a host is one whose address only the driver was told.
-        let addresses = self.zab.take_addresses().into_iter().filter(|(_, address)| !address.host.is_empty());
-        addresses.map(|(peer, address)| (peer, address.to_string())).collect()
+        let news = self.zab.take_addresses().into_iter().filter(|(_, all)| all.iter().all(|it| !it.host.is_empty()));
+        news.map(|(peer, addresses)| (peer, addresses.iter().map(ToString::to_string).collect())).collect()
     }
 
     fn read_wall_clock(&mut self, now: Time, wall: Time) {
@@ -346,6 +346,7 @@ impl Replica for ZkReplica {
             Input::Message { from, message } => transfer = self.on_message(now, from, message),
             Input::Request { client, request } => {
                 self.prepare_read_only(now);
+                self.service.is_alone = self.zab.configuration().members.0.len() == 1;
                 self.service.request(now, client, request, &mut from_service);
             }
             Input::Persisted(n) => self.zab.step(now, zab::ZabInput::Persisted(n), &mut from_zab),

@@ -81,6 +81,8 @@ pub(crate) struct ZkService {
     pub(super) is_preview: bool,
     /// The listing of the members with which the ensemble was founded, if it is published.
     pub(super) founders: Option<Bytes>,
+    /// Set while the ensemble has only one member.
+    pub(super) is_alone: bool,
     pub(super) role: ServerRole,
     pub(super) connections: BTreeMap<ClientId, ZkConnection>,
     /// The connection of each session that is open on this server.
@@ -122,6 +124,7 @@ impl ZkService {
             state: ZkState::default(),
             is_preview: false,
             founders: None,
+            is_alone: false,
             role: ServerRole::Looking { since: now },
             connections: BTreeMap::new(),
             attached: BTreeMap::new(),
@@ -414,7 +417,7 @@ impl ZkService {
         let serving = match self.role {
             ServerRole::Looking { .. } => origin.accepts_read_only && self.is_read_only(now),
             ServerRole::Following => true,
-            ServerRole::Leading(_) => self.config.options.leader_serves || self.config.zab.peers.len() == 1,
+            ServerRole::Leading(_) => self.config.options.leader_serves || self.is_alone,
         };
 
         // A server that is behind the client would show it an older state.

@@ -2,9 +2,13 @@
 //!
 //! A member comes back as an observer, which needs no quorum with it, and gets its vote when it runs. Each change is
 //! made on the condition of the version that was just read, so a request that is delayed has no effect.
+//!
+//! Apache ZooKeeper promotes no observer that the new quorum needs. As its guide to reconfiguration advises, such a one is
+//! removed once more, which makes it a follower without a vote, and is then added as a voter.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
@@ -20,11 +24,15 @@ use crate::client::coordinator::Watching;
 use crate::client::tasks::Tasks;
 use crate::client::{Member, Membership, Target};
 
+const NO_QUORUM: &str = "new-config-no-quorum";
+
 #[derive(Default)]
 pub(super) struct ZooKeeperMembership {
     /// The servers that were removed and have not got their roles back. They return with their numbers, which are in
     /// their own files.
     removed: Mutex<BTreeMap<u64, Server>>,
+    /// Set once the server that was removed last runs again, so that it can be added with its vote.
+    is_running: AtomicBool,
 }
 
 impl ZooKeeperMembership {
@@ -48,6 +56,7 @@ impl Membership for ZooKeeperMembership {
     }
 
     async fn remove(&self, asked: &Target, id: u64) -> Result<(), String> {
+        self.is_running.store(false, Ordering::Relaxed);
         let remove = |mut configuration: Configuration| {
             let server = configuration.servers.remove(&id)?;
             *self.removed() = BTreeMap::from([(id, server)]);
@@ -59,7 +68,7 @@ impl Membership for ZooKeeperMembership {
     async fn add(&self, asked: &Target, peer: SocketAddr) -> Result<(), String> {
         let is_wanted = |(_, server): &(u64, Server)| server.peer_address().parse() == Ok(peer);
         let (id, mut server) = self.removed().clone().into_iter().find(is_wanted).ok_or("never-a-member")?;
-        server.is_voter = false;
+        server.is_voter &= self.is_running.load(Ordering::Relaxed);
 
         let add = |mut configuration: Configuration| {
             configuration.servers.insert(id, server).is_none().then_some(configuration)
@@ -72,7 +81,13 @@ impl Membership for ZooKeeperMembership {
             configuration.servers.get_mut(&id)?.is_voter = true;
             Some(configuration)
         };
-        administer(asked, promote).await.map(drop)
+        self.is_running.store(true, Ordering::Relaxed);
+
+        let remove = |mut configuration: Configuration| configuration.servers.remove(&id).map(|_| configuration);
+        match administer(asked, promote).await {
+            Err(error) if error == NO_QUORUM => administer(asked, remove).await.map(drop),
+            result => result.map(drop),
+        }
     }
 }
 

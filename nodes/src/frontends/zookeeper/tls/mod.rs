@@ -8,13 +8,14 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
+use tokio_rustls::rustls::{Error, InconsistentKeys, ServerConfig};
 use x509_cert::Certificate;
-use x509_cert::der::Decode as _;
+use x509_cert::attr::AttributeTypeAndValue;
+use x509_cert::der::{Decode as _, Encode as _};
 
 use client_verifier::ClientVerifier;
 pub(crate) use store::StoreFile;
@@ -63,14 +64,40 @@ impl TlsOptions {
             }
         };
 
-        // The own certificate is sent without a look at it, since rustls cannot parse one of version 1.
-        let certificate = SingleCertAndKey::from(CertifiedKey::new(own.chain, key));
+        // Other complaints about the own certificate are ignored, since rustls cannot parse one of version 1.
+        let certified = CertifiedKey::new(own.chain, key);
+        let is_of_another_key = certified.keys_match() == Err(Error::InconsistentKeys(InconsistentKeys::KeyMismatch));
+        anyhow::ensure!(!is_of_another_key, "the first certificate in ssl.keyStore is not that of its key");
+
+        let certificate = SingleCertAndKey::from(certified);
         let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
         Ok(Arc::new(builder.with_client_cert_verifier(verifier).with_cert_resolver(Arc::new(certificate))).into())
     }
 }
 
-/// Returns the subject of a certificate as RFC 4514 writes it, which is its identity in the scheme `x509`.
+/// Returns the subject of a certificate as Java's `X500Principal` writes it, which is its identity in the scheme `x509`.
 pub(super) fn subject(certificate: &CertificateDer<'_>) -> Option<String> {
-    Some(Certificate::from_der(certificate).ok()?.tbs_certificate().subject().to_string())
+    let certificate = Certificate::from_der(certificate).ok()?;
+
+    let mut parts = Vec::new();
+    for part in certificate.tbs_certificate().subject().iter_rdn() {
+        let attributes: Option<Vec<String>> = part.iter().map(attribute).collect();
+        parts.push(attributes?.join("+"));
+    }
+
+    parts.reverse();
+    Some(parts.join(","))
+}
+
+/// Writes an attribute by its keyword if RFC 2253 has one, and otherwise by its number and its bytes.
+fn attribute(attribute: &AttributeTypeAndValue) -> Option<String> {
+    const KEYWORDS: [&str; 9] = ["CN", "L", "ST", "O", "OU", "C", "STREET", "DC", "UID"];
+
+    let text = attribute.to_string();
+    if text.split_once('=').is_some_and(|(keyword, _)| KEYWORDS.contains(&keyword)) {
+        return Some(text);
+    }
+
+    let hex: String = attribute.value.to_der().ok()?.iter().map(|byte| format!("{byte:02x}")).collect();
+    Some(format!("{}=#{hex}", attribute.oid))
 }

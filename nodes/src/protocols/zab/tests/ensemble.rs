@@ -275,6 +275,7 @@ fn frame(body: &FrameBody) -> String {
         Packet::Commit { zxid } => format!("COMMIT {zxid}"),
         Packet::App(_) => "APP".to_owned(),
         Packet::Settled(settled) => format!("SETTLED {}", settled.version),
+        Packet::Origin(_) => "ORIGIN".to_owned(),
         Packet::Inform(txns) => format!("INFORM {}", zxids(txns)),
         Packet::Fragment { .. } => "FRAGMENT".to_owned(),
     }

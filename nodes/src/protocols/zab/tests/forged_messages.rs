@@ -42,7 +42,7 @@ fn configuration() -> impl Strategy<Value = Arc<Configuration>> {
 
 fn packet() -> impl Strategy<Value = Packet> {
     let summary = (zxid(), proptest::collection::vec(zxid(), 0..3), configuration())
-        .prop_map(|(base, ends, settled)| Summary { base, ends, settled });
+        .prop_map(|(base, ends, settled)| Summary { base, ends, settled, origin: None });
     prop_oneof![
         number().prop_map(|accepted_epoch| Packet::FollowerInfo { accepted_epoch }),
         number().prop_map(|epoch| Packet::LeaderInfo { epoch }),
