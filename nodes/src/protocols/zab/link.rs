@@ -22,6 +22,8 @@ const MAX_RETRANSMITTED: u64 = 64;
 const WINDOW_BYTES: usize = 2 << 20;
 /// For each so many bytes in flight, a retransmission waits another tick, up to half of the link's timeout.
 const BYTES_PER_TICK: usize = 128 << 10;
+/// Packets from this size on can hold up the acknowledgements behind them.
+const LARGE_BYTES: usize = 4 << 10;
 /// A follower for which so many bytes of proposals wait is too slow. It has to join again.
 const MAX_BACKLOG_BYTES: usize = 256 << 20;
 /// Maximum number of packets that wait for a missing one.
@@ -160,6 +162,15 @@ impl LinkEndpoint {
             self.sent_at = now;
         }
 
+        // On a slow link, acknowledgements wait behind large packets. If they are missing because this direction is cut,
+        // the other end hears nothing, and soon stops sending.
+        if let FrameBody::Packet { number, packet } = &frame.body
+            && *number == self.received
+            && packet.size() >= LARGE_BYTES
+        {
+            self.excuse(now);
+        }
+
         // A packet that was taken before is a duplicate. The next one in order is kept even if the buffer is full, or
         // the link would be stuck.
         if let FrameBody::Packet { number, packet } = frame.body
@@ -186,7 +197,7 @@ impl LinkEndpoint {
         }
     }
 
-    /// Restarts the wait for acknowledgements, because the packets may still be waiting behind this peer's own disk.
+    /// Restarts the wait for acknowledgements, which are late for a known reason, such as this peer's own disk.
     pub(super) fn excuse(&mut self, now: Time) {
         self.waiting_since = now;
         self.sent_at = now;

@@ -6,7 +6,7 @@ use super::{create, ping, set};
 use crate::protocols::zab::ZabConfig;
 use crate::replica::{ClientId, NodeId};
 use crate::runtime::limits::WAITING_REPLIES;
-use crate::runtime::sim::{ConnectionEvent, Crash, ProcessorCost, SimOptions, Violation, World};
+use crate::runtime::sim::{ConnectionEvent, Crash, DiskFaults, ProcessorCost, SimOptions, Violation, World};
 use crate::stores::znode::{
     ClientOp, Connect, CreateMode, LocalOp, SetWatches, ZkConfig, ZkReplica, ZkReply, ZkRequest,
 };
@@ -17,9 +17,12 @@ const CONNECT: ZkRequest = ZkRequest::Connect(Connect { last_zxid_seen: 0, timeo
 
 /// Starts three nodes on links of 100 Mbit/s, and returns them with their leader.
 fn cluster(retain: usize, processor: ProcessorCost) -> Result<(World<ZkReplica>, NodeId), Violation> {
+    cluster_with(retain, SimOptions { bandwidth: 12.5e6, processor, trace_lines: 0, ..SimOptions::calm(3) })
+}
+
+fn cluster_with(retain: usize, options: SimOptions) -> Result<(World<ZkReplica>, NodeId), Violation> {
     let configure =
         move |id, _| ZkConfig::new(ZabConfig { retain, ..ZabConfig::new(id, (1..=3).map(NodeId).collect()) }, 0, id.0);
-    let options = SimOptions { bandwidth: 12.5e6, processor, trace_lines: 0, ..SimOptions::calm(3) };
     let mut world = World::new(1, configure, options);
     world.run_for(2 * SECOND)?;
 
@@ -114,5 +117,66 @@ fn a_client_with_too_many_unread_replies_is_disconnected() -> Result<(), Violati
     world.request_as(client, ZkRequest::Op { xid: 2, op: ping() });
     world.run_for(SECOND)?;
     assert!(matches!(&world.take_arrivals()[..], [last] if matches!(last.what, ConnectionEvent::Closed)));
+    Ok(())
+}
+
+/// Opens a session at a node.
+fn session(world: &mut World<ZkReplica>, node: NodeId) -> Result<ClientId, Violation> {
+    let client = world.request(node, CONNECT);
+    world.run_for(SECOND)?;
+    world.take_replies();
+    Ok(client)
+}
+
+fn assert_written_without_election(world: &mut World<ZkReplica>) -> Result<(), Violation> {
+    world.run_until(8 * SECOND, "the write is answered", |world| !world.replies().is_empty())?;
+    assert_eq!(world.take_notices(), []);
+
+    let reply = &world.replies()[0].reply;
+    assert!(matches!(reply, ZkReply::Answer { result: Ok(_), .. }), "{reply:?}");
+    Ok(())
+}
+
+#[test]
+fn a_megabyte_on_a_slow_link_causes_no_election() -> Result<(), Violation> {
+    let (mut world, leader) = cluster_with(500, SimOptions { bandwidth: 1.25e6, ..SimOptions::calm(3) })?;
+    let client = session(&mut world, NodeId(leader.0 % 3 + 1))?;
+
+    world.request_as(client, ZkRequest::Op { xid: 1, op: set("/", &"v".repeat(1_000_000)) });
+    assert_written_without_election(&mut world)
+}
+
+#[test]
+fn disks_that_stall_briefly_delay_a_write_and_cause_no_election() -> Result<(), Violation> {
+    let (mut world, leader) = cluster(500, SimOptions::default().processor)?;
+    let client = session(&mut world, leader)?;
+
+    (1..=3).for_each(|node| world.disk(NodeId(node), DiskFaults { full: true, ..DiskFaults::default() }));
+    world.request_as(client, ZkRequest::Op { xid: 1, op: set("/", "v") });
+    world.run_for(SECOND * 9 / 10)?;
+    assert!(world.replies().is_empty(), "it was acknowledged without being durable");
+
+    world.calm();
+    assert_written_without_election(&mut world)
+}
+
+#[test]
+fn writes_at_all_nodes_that_fill_slow_links_cause_no_election() -> Result<(), Violation> {
+    for (size, count) in [(1_000_000, 2), (30_000, 50), (2_000, 800)] {
+        // A full window takes longer than a link may be silent, and still fits into the queue of the simulated network.
+        let (mut world, _) = cluster_with(500, SimOptions { bandwidth: 2.5e6, ..SimOptions::calm(3) })?;
+        let clients = [1, 2, 3].map(|node| world.request(NodeId(node), CONNECT));
+        world.run_for(SECOND)?;
+        world.take_replies();
+
+        for (xid, client) in (0..count).flat_map(|xid| clients.map(|client| (xid, client))) {
+            world.request_as(client, ZkRequest::Op { xid, op: set("/", &"v".repeat(size)) });
+        }
+        world.run_for(9 * SECOND)?;
+
+        let answers = world.replies().iter().filter(|it| matches!(it.reply, ZkReply::Answer { result: Ok(_), .. }));
+        assert_eq!(answers.count(), 3 * count as usize, "writes of {size} bytes");
+        assert_eq!(world.take_notices(), [], "writes of {size} bytes");
+    }
     Ok(())
 }
