@@ -17,6 +17,7 @@
 //! - `watch` and `connection` hold the state of one server for its own clients;
 //! - `leader` holds the decisions of the leader: the expiry of sessions, the connection that each belongs to, and the
 //!   sweeping of containers and nodes with a time to live; `reconfig` checks a change of members;
+//! - `requests` takes those of clients to the leader and back, and `local` answers the others;
 //! - `service` combines them and exchanges opaque bytes with the broadcast ([`crate::protocols::zab`]).
 //!
 //! [`crate::frontends::zookeeper`] encodes and decodes the client protocol.
@@ -35,6 +36,7 @@ mod path;
 mod read_only;
 mod reconfig;
 mod replica;
+mod requests;
 mod sasl;
 mod service;
 mod session;

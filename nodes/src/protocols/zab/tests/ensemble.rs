@@ -8,7 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::protocols::zab::message::{Frame, FrameBody, Notification, Packet, Txn};
-use crate::protocols::zab::{Zab, ZabConfig, ZabEffect, ZabInput, ZabMessage, ZabRecord, ZabStatus, Zxid};
+use crate::protocols::zab::{
+    Change, MemberRole, Members, Zab, ZabConfig, ZabEffect, ZabInput, ZabMessage, ZabRecord, ZabStatus, Zxid,
+};
 use crate::replica::bugs::Bug;
 use crate::replica::{NodeId, Time};
 
@@ -68,6 +70,33 @@ impl Ensemble {
     pub(super) fn plant(mut self, bug: Bug) -> Self {
         self.configs.values_mut().for_each(|config| config.bugs.push(bug));
         self
+    }
+
+    /// Makes the peers after the first `count` observers.
+    pub(super) fn with_voters(mut self, count: u64) -> Self {
+        let members = self.members(&Vec::from_iter(1..=count));
+        self.configs.values_mut().for_each(|config| config.members = members.clone());
+        self
+    }
+
+    /// Returns all peers as members, of which only these vote.
+    fn members(&self, voters: &[u64]) -> Members {
+        let mut members = self.configs[&1].founders();
+        for (id, member) in &mut members.0 {
+            member.role = if voters.contains(&id.0) { MemberRole::Participant } else { MemberRole::Observer };
+        }
+        members
+    }
+
+    /// Asks a peer to make these the voters.
+    pub(super) fn reconfigure(&mut self, id: u64, voters: &[u64]) {
+        let change = Change { members: self.members(voters), payload: Bytes::from_static(b"change") };
+        let now = self.now;
+        let mut effects = Vec::new();
+
+        let result = self.peer(id).reconfigure(now, change, &mut effects);
+        self.line(Show::States, &format!("n{id} changes the voters to {voters:?}: {result:?}"));
+        self.perform(id, effects);
     }
 
     pub(super) fn now(&self) -> Time {

@@ -215,6 +215,51 @@ fn an_exhausted_counter_forces_an_election() {
 }
 
 #[test]
+fn an_observer_is_informed_of_what_is_committed() {
+    let mut ensemble = Ensemble::new(3, Show::Links).with_voters(2);
+    ensemble.start(1..=3);
+    ensemble.run(300);
+    ensemble.take();
+
+    ensemble.propose(2, "a");
+    ensemble.run(10);
+    assert_snapshot!(ensemble.take());
+}
+
+#[test]
+fn a_change_of_voters_takes_two_transactions_and_may_retire_the_leader() {
+    let mut ensemble = three_in_sync(Show::States);
+    ensemble.reconfigure(3, &[1, 2]);
+    ensemble.reconfigure(3, &[1]);
+    ensemble.run(300);
+
+    assert_snapshot!(ensemble.take());
+}
+
+#[test]
+fn a_leader_that_is_cut_off_cannot_make_itself_the_only_voter() {
+    let mut ensemble = three_in_sync(Show::States);
+    ensemble.isolate(3);
+    ensemble.reconfigure(3, &[3]);
+    ensemble.run(1500);
+
+    let transcript = ensemble.take();
+    assert!(!transcript.contains("delivers") && transcript.contains("n3 is LOOKING"), "{transcript}");
+}
+
+#[test]
+fn a_leader_steps_down_when_too_much_waits_for_its_disk() {
+    let mut ensemble = three_in_sync(Show::States);
+    let now = ensemble.now();
+    let leader = ensemble.peer(3);
+    let megabyte = Bytes::from(vec![0; 1 << 20]);
+
+    // The effects are dropped, so no write ever ends.
+    let refusal = (0..300).find_map(|_| leader.propose(now, megabyte.clone(), &mut Vec::new()).err());
+    assert_eq!((refusal, leader.status()), (Some(ZabError::DiskStalled), ZabStatus::Looking));
+}
+
+#[test]
 fn a_peer_alone_is_a_quorum() {
     let mut ensemble = Ensemble::new(1, Show::Votes);
     ensemble.start([1]);
