@@ -112,21 +112,25 @@ fn zookeepers_extensions_work_on_apache_zookeeper() {
 }
 
 /// Replaces the leader by a new member while clients work. Of two, the new quorum needs it.
-fn replace_a_member(system: &str) {
+fn replace_a_member(system: &str, options: &str) {
     let Some(_turn) = is_installed(system).then(|| turn(system)).flatten() else { return };
     let script = "script = [{ when = { acknowledged = 10 }, fault = { member = 'leader' }, hold = '1s' }]";
-    run(&format!("system = '{system}'\nnodes = 2\ntime = '6s'\nseed = 1\n{script}"), "test test.toml", 0);
+    run(
+        &format!("system = '{system}'\nnodes = 2\ntime = '6s'\nseed = 1\n{script}"),
+        &format!("test test.toml {options}"),
+        0,
+    );
 }
 
 #[test]
 fn a_member_of_zab_is_replaced() {
-    replace_a_member("zab");
+    replace_a_member("zab", "--set voters=1");
 }
 
 #[test]
 #[ignore = "runs in `make test-long`"]
 fn a_member_of_apache_zookeeper_is_replaced() {
-    replace_a_member("zookeeper-dynamic");
+    replace_a_member("zookeeper-dynamic", "--set standalone=false");
 }
 
 #[test]

@@ -20,21 +20,10 @@ use crate::spec::{Overrides, TestSpec};
 use crate::system::{LeaderDiscovery, MEMBER_ACTION, ParameterValue, Promise, System};
 
 /// Workloads that show most defects of replication, beside the system's own. They get most of the runs.
-const MAIN_WORKLOADS: [&str; 2] = ["set", "set-eventual"];
+const MAIN_WORKLOADS: [&str; 3] = ["set", "set-eventual", "reconfig"];
 /// Workloads that each test another part of a server. The rest mostly use those parts in other ways.
-const BASIC_WORKLOADS: [&str; 11] = [
-    "lease",
-    "watch",
-    "session",
-    "multi",
-    "lock",
-    "log",
-    "list-append",
-    "container",
-    "ttl",
-    "persistent-watch",
-    "reconfig",
-];
+const BASIC_WORKLOADS: [&str; 10] =
+    ["lease", "watch", "session", "multi", "lock", "log", "list-append", "container", "ttl", "persistent-watch"];
 /// The sizes of clusters with their weights. Most defects need only three nodes, and show soonest with them.
 const NODES: [(usize, u32); 3] = [(3, 16), (4, 1), (5, 3)];
 

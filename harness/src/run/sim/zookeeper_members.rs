@@ -50,7 +50,14 @@ impl Administrator<ZkReplica> for ZooKeeperAdministrator {
 
         // An observer can be added although it does not run, since no quorum needs it.
         match standing {
-            Standing::Absent => self.removed = members.0.remove(&node),
+            Standing::Absent => {
+                self.removed = members.0.remove(&node);
+
+                // A workload may have made it the last voter meanwhile. It then hands its vote on.
+                if members.voters().next().is_none() {
+                    members.0.values_mut().for_each(|member| member.role = MemberRole::Participant);
+                }
+            }
             Standing::Listed => {
                 members.0.extend(removed.map(|(id, it)| (id, Member { role: MemberRole::Observer, ..it })))
             }

@@ -60,6 +60,10 @@ impl Membership for ZooKeeperMembership {
         let remove = |mut configuration: Configuration| {
             let server = configuration.servers.remove(&id)?;
             *self.removed() = BTreeMap::from([(id, server)]);
+
+            // The last voter hands its vote on.
+            let has_voter = configuration.servers.values().any(|server| server.is_voter);
+            configuration.servers.values_mut().for_each(|server| server.is_voter |= !has_voter);
             Some(configuration)
         };
         administer(asked, remove).await.map(drop)
