@@ -14,9 +14,11 @@
 # make bench       how many simulated seconds pass in a second, checkers included; the checkers by themselves; a hooked
 #                  clock; the layer under a disk
 # make bench-explore   how soon `grudge explore` finds each planted bug; MODE=real or MODE=museum on real processes: hours
+# make bench-locks ZooKeeper's lock beside that of Redis
 # make bench-logs  a million rows from ten hosts whose clocks differ
 # make bench-network   how long a partition takes until it is proven, and what the packets' switch costs
-# make bench-replicas  the built-in replicas beside ZooKeeper and etcd: most of an hour, as root; ONLY=rates for one scenario
+# make bench-replicas  the built-in replicas beside ZooKeeper and etcd: most of an hour, as root; ONLY=rates for one scenario,
+#                      and GRUDGE_BEFORE=PATH for another binary beside this one
 # make bench-runner    how many operations a second the runner records, by itself, and that its memory does not grow
 # make bench-triage    whether each planted bug keeps its fingerprint; MODE=museum or MODE=replay on real processes: hours
 
@@ -34,7 +36,7 @@ GRUDGE := target/release/grudge
 DEMO_GRUDGE := target/demo/grudge
 DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
 
-.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-explore bench-logs bench-network bench-replicas bench-runner bench-triage fuzz alone build proto fmt clippy doc ruff mypy python deps cargo iptables
+.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-network bench-replicas bench-runner bench-triage fuzz alone build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
 	cargo build --profile demo --locked -p grudge --bin grudge --no-default-features
@@ -58,6 +60,9 @@ bench-clock: cargo
 MODE ?= sim
 bench-explore: build
 	python3 harness/benches/explore.py $(GRUDGE) $(MODE)
+
+bench-locks: build python
+	target/python/bin/python -B harness/benches/locks.py $(GRUDGE)
 
 bench-logs: build
 	python3 harness/benches/logs.py $(GRUDGE)
@@ -183,7 +188,7 @@ lint: fmt clippy alone doc ruff mypy
 
 ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/explore.py harness/tests/integration/zoo nodes/systems/programs \
-	  harness/tests/integration/zookeeper
+	  harness/benches/locks.py harness/tests/integration/zookeeper
 
 # The programs that are part of the binary.
 mypy: python
