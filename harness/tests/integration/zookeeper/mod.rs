@@ -98,7 +98,7 @@ fn kazoos_own_tests_pass() {
     let path = format!("{}:{}", here().join("kazoo-path").display(), std::env::var("PATH").unwrap_or_default());
     let mut pytest = Command::new(kazoo.join("bin/python"));
     pytest.args(["-m", "pytest", "-q", "--timeout=120", "-o", "log_cli=false", "--ignore=kazoo/tests/test_build.py"]);
-    pytest.arg("kazoo/tests").current_dir(kazoo.join("source"));
+    pytest.args(["--color=no", "kazoo/tests"]).current_dir(kazoo.join("source"));
     pytest.envs([("PATH", path.as_str()), ("GRUDGE", env!("CARGO_BIN_EXE_grudge")), ("CI", "true")]);
     pytest.envs([("ZOOKEEPER_VERSION", "3.8.0"), ("ZOOKEEPER_CLASSPATH", "unused")]);
     pytest.env("TMPDIR", folder.path()).env("SERVER_LOG", folder.path().join("servers.log"));

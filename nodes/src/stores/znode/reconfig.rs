@@ -41,7 +41,6 @@ pub(super) fn plan(
 
     let members = changed(&current.members, &request.change).ok_or(ErrorCode::BadArguments)?;
     let is_possible = members.voters().count() >= options.min_voters
-        && members.0.keys().all(|id| *id <= MAX_ID || current.members.0.contains_key(id))
         && has_distinct_addresses(&members)
         && !moves_a_port(&current.members, &members);
     if !is_possible {
@@ -50,7 +49,10 @@ pub(super) fn plan(
 
     zab.check_change(&members).map_err(|_| ErrorCode::NewConfigNoQuorum)?;
     caller.require(Permission::Write, tree.list_of(path::CONFIG).ok_or(ErrorCode::NoNode)?)?;
-    Ok(members)
+
+    // ZooKeeper has no such check, so it comes last.
+    let has_usable_ids = members.0.keys().all(|id| *id <= MAX_ID || current.members.0.contains_key(id));
+    if has_usable_ids { Ok(members) } else { Err(ErrorCode::BadArguments) }
 }
 
 /// Applies a change to the members. Returns `None` if it is malformed.
