@@ -13,6 +13,10 @@ pub enum Malformed {
     /// A string that is not UTF-8.
     #[error("a string is not UTF-8")]
     NotUtf8,
+    /// Kept for programs that name it. A password of another length counts as a wrong one.
+    #[doc(hidden)]
+    #[error("a password has {0} bytes, not 16")]
+    PasswordLength(usize),
     /// An operation that is not allowed in a multi.
     #[error("operation {0} is not allowed in a multi")]
     NotInMulti(i32),
