@@ -3,13 +3,15 @@
 //! The process exits with 0 on SIGTERM or SIGINT, and with [`BROKEN`] when its replica breaks an invariant. An error
 //! before it serves clients says how to correct it.
 
+mod kv;
 mod line;
 mod process;
+mod restore;
 mod zoo;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -17,40 +19,42 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, bail, ensure};
 use tokio::net::TcpListener;
 
+pub use kv::KvArgs;
 pub use line::NodeLine;
 use process::Process;
 pub use zoo::ZooFileArgs;
 use zoo::{Key, Property, ServiceSettings, ZooServer};
 
-use crate::frontends::etcd;
 use crate::kind::{ReplicaKind, ReplicaVisitor};
 use crate::protocols::zab;
+use crate::replica::address::HostPort;
 use crate::replica::bugs::Bug;
+use crate::replica::info::DirectoryChecks;
 use crate::replica::replicated_log::ReplicatedLog;
 use crate::replica::{NodeId, Replica};
-use crate::runtime::driver::{self, Handle, StopReason};
+use crate::runtime::driver::{self, Charter, Handle, StopReason};
 use crate::service::{self, Launcher, ServiceConfig};
 use crate::storage::snapshot::PIECE_BYTES;
-use crate::stores::kv;
+use crate::stores::kv::HistoryLimit;
 use crate::stores::znode;
 
 /// Exit code of a replica that broke an invariant.
 pub const BROKEN: i32 = 70;
 
 /// A member of the cluster as it is written on the command line: `1=127.0.0.1:2380`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberAddress {
     /// The member's number.
     pub id: NodeId,
     /// The address for its peers.
-    pub address: SocketAddr,
+    pub address: HostPort,
 }
 
 impl FromStr for MemberAddress {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let malformed = || format!("expected NUMBER=IP:PORT, for example 1=10.0.0.1:2380, not {text:?}");
+        let malformed = || format!("expected NUMBER=HOST:PORT, for example 1=10.0.0.1:2380, not {text:?}");
         let (id, address) = text.split_once('=').ok_or_else(malformed)?;
         let id = id.parse().ok().filter(|&id| id > 0).ok_or_else(malformed)?;
         Ok(MemberAddress { id: NodeId(id), address: address.parse().map_err(|_| malformed())? })
@@ -81,9 +85,9 @@ pub struct NodeArgs {
     #[arg(long, value_name = "IP:PORT")]
     pub listen: Option<SocketAddr>,
     /// Number and peer address of a member of the cluster; once for each member
-    #[arg(long = "peer", value_name = "NUMBER=IP:PORT", required = true)]
+    #[arg(long = "peer", value_name = "NUMBER=HOST:PORT", required = true)]
     pub peers: Vec<MemberAddress>,
-    /// Address on which this node serves clients; the other members are assumed to use the same port
+    /// Address on which this node serves clients
     #[arg(long, value_name = "IP:PORT")]
     pub client: SocketAddr,
     /// Enable a planted bug (see `grudge list bugs`); can be repeated
@@ -107,7 +111,7 @@ pub struct NodeArgs {
     pub snapshot_piece: u32,
     /// Old revisions that raft and multi-paxos keep: a number, or a time such as 5m [default: all, as etcd]
     #[arg(long, value_name = "N|TIME")]
-    pub keep_history: Option<kv::HistoryLimit>,
+    pub keep_history: Option<HistoryLimit>,
     /// A file with a secret that all members share; peers that do not know it are refused
     #[arg(long, value_name = "FILE")]
     pub peer_secret_file: Option<PathBuf>,
@@ -118,12 +122,16 @@ pub struct NodeArgs {
     /// For zab, the number of members that vote; those with higher numbers are observers [default: all]
     #[arg(long, value_name = "COUNT", value_parser = parse_voters)]
     pub voters: Option<u64>,
-    /// For zab, join a cluster that exists: with an empty data directory, do not vote before a leader has sent its log
+    /// For raft and zab, join a cluster that exists, if the data directory is empty; its members must have added this
+    /// node
     #[arg(long)]
     pub join: bool,
     /// Name of the cluster; connections from peers of another cluster are refused
     #[arg(long, default_value = "grudge")]
     pub cluster: String,
+    /// The options of raft and multi-paxos.
+    #[command(flatten)]
+    pub kv: KvArgs,
 }
 
 fn parse_voters(text: &str) -> Result<u64, &'static str> {
@@ -144,7 +152,8 @@ fn parse_setting(text: &str) -> Result<(String, String), &'static str> {
 /// # Errors
 /// If the replica cannot start, or its disk fails.
 pub fn run(args: &NodeArgs) -> anyhow::Result<()> {
-    run_process(|runtime| args.protocol.visit(NodeProcess { args, id: args.check()?, runtime }))
+    args.check()?;
+    run_process(|runtime| args.protocol.visit(NodeProcess { args, runtime }))
 }
 
 /// A mistake in a `zoo.cfg`, or in the options beside it.
@@ -186,6 +195,7 @@ fn run_process(serve: impl FnOnce(&tokio::runtime::Runtime) -> anyhow::Result<St
     match stop {
         StopReason::Asked => Ok(()),
         StopReason::Broken(_) => std::process::exit(BROKEN),
+        StopReason::Excluded(reason) => bail!(reason),
         StopReason::Disk(error) => Err(error).context("the node stopped because it cannot write its log"),
     }
 }
@@ -193,7 +203,6 @@ fn run_process(serve: impl FnOnce(&tokio::runtime::Runtime) -> anyhow::Result<St
 /// Runs a replica behind the front end of its API.
 struct NodeProcess<'a> {
     args: &'a NodeArgs,
-    id: NodeId,
     runtime: &'a tokio::runtime::Runtime,
 }
 
@@ -201,41 +210,44 @@ impl ReplicaVisitor for NodeProcess<'_> {
     type Output = anyhow::Result<StopReason>;
 
     fn etcd<L: ReplicatedLog>(self) -> Self::Output {
-        let NodeProcess { args, id, runtime } = self;
-        let members = args.etcd_members();
-        runtime.block_on(replica::<kv::KvReplica<L>, _, _>(args, id, args.kv_config(), |handle, listener| async {
-            match etcd::serve(handle, members, listener).await {}
-        }))
+        self.runtime.block_on(self.args.serve_kv::<L>())
     }
 
     fn zookeeper(self) -> Self::Output {
-        let NodeProcess { args, id, runtime } = self;
+        let NodeProcess { args, runtime } = self;
         let settings = args.zab_settings()?;
         let segments = settings.data_log_dir.clone().unwrap_or_else(|| args.data.clone());
 
-        // The replica tells the driver of its peers, since they may change.
-        let process = Process { segments, peers: BTreeMap::new(), ..args.process(id) };
+        let process = Process { segments, ..args.process()? };
         let config = args.znode_config(wall_ms()?);
         runtime.block_on(ZooServer { process, config, settings, client: Some(args.client) }.run())
     }
 
     fn http(self, launcher: Launcher) -> Self::Output {
-        let NodeProcess { args, id, runtime } = self;
-        let config = args.service_config(Duration::from_millis(wall_ms()?.unsigned_abs()));
+        let NodeProcess { args, runtime } = self;
+        let resolve = |(id, address)| Ok((id, resolve(&address)?));
+        let peers: BTreeMap<_, _> = args.addresses().into_iter().map(resolve).collect::<anyhow::Result<_>>()?;
+
+        let wall = Duration::from_millis(wall_ms()?.unsigned_abs());
+        let config = ServiceConfig { members: peers.clone(), ..args.service_config(wall) };
         launcher.check(&config).map_err(anyhow::Error::msg)?;
-        runtime.block_on(replica(args, id, (launcher, config), service::serve))
+        runtime.block_on(replica(args, Process { peers, ..args.process()? }, (launcher, config), service::serve))
     }
 }
 
 /// Runs a replica whose front end has one port.
-async fn replica<R, F, S>(args: &NodeArgs, id: NodeId, config: R::Config, serve: F) -> anyhow::Result<StopReason>
+async fn replica<R, F, S>(args: &NodeArgs, process: Process, config: R::Config, serve: F) -> anyhow::Result<StopReason>
 where
     R: Replica,
     F: FnOnce(Handle<R>, TcpListener) -> S,
     S: Future<Output = anyhow::Result<()>> + Send + 'static,
 {
     let listener = driver::listen("clients", args.client).await?;
-    process::run(args.process(id), config, |handle| serve(handle, listener)).await
+    process::run(process, config, |handle| serve(handle, listener)).await
+}
+
+fn resolve(address: &HostPort) -> anyhow::Result<SocketAddr> {
+    address.resolve().with_context(|| format!("cannot find the host of --peer {address}"))
 }
 
 fn check_bugs(bugs: &[Bug], kind: ReplicaKind) -> anyhow::Result<()> {
@@ -257,17 +269,25 @@ impl NodeArgs {
         ensure!(known.len() == self.peers.len(), "two members have the same number: give each --peer its own");
         ensure!(
             peers.contains_key(&id),
-            "no address for --id {0}: add --peer {0}=IP:PORT or --listen IP:PORT",
+            "no address for --id {0}: add --peer {0}=HOST:PORT or --listen IP:PORT",
             self.id
         );
 
         // Port 0 may be given twice, since the kernel chooses a free port for each listener.
-        let mut addresses_in_use: Vec<SocketAddr> = peers.values().copied().chain([self.client]).collect();
-        addresses_in_use.sort_unstable();
+        let in_use = peers.into_values().chain([self.client.into()]).filter(|address| address.port != 0);
+        let in_use: Vec<String> = in_use.map(|address| address.to_string()).collect();
         ensure!(
-            addresses_in_use.windows(2).all(|pair| pair[0] != pair[1] || pair[0].port() == 0),
+            in_use.iter().collect::<BTreeSet<_>>().len() == in_use.len(),
             "an address is given twice: each --peer and --client needs its own"
         );
+
+        let protocol = self.protocol.name();
+        let has_etcd_api = [ReplicaKind::Raft, ReplicaKind::MultiPaxos].contains(&self.protocol);
+        ensure!(
+            has_etcd_api || self.kv == KvArgs::default(),
+            "--name, --advertise-client, --quota and --restore are options of raft and multi-paxos, not of {protocol}"
+        );
+        self.kv.check()?;
 
         check_bugs(&self.bugs, self.protocol)?;
         if self.protocol == ReplicaKind::Zab {
@@ -275,9 +295,9 @@ impl NodeArgs {
             return Ok(id);
         }
 
-        let protocol = self.protocol.name();
         ensure!(self.voters.is_none(), "--voters: {protocol} has no observers");
-        ensure!(!self.join, "--join: the members of {protocol} do not change");
+        ensure!(!self.join || self.protocol == ReplicaKind::Raft, "--join: the members of {protocol} do not change");
+        ensure!(!self.join || known.iter().any(|other| *other != id), "--join: give the present members with --peer");
 
         let known: Vec<&str> = self.protocol.info().settings.iter().map(|(name, _)| *name).collect();
         if let Some((name, _)) = self.settings.iter().find(|(name, _)| !known.contains(&name.as_str())) {
@@ -288,20 +308,34 @@ impl NodeArgs {
         Ok(id)
     }
 
-    fn process(&self, id: NodeId) -> Process {
+    /// Describes the process of a replica that tells the driver of its peers itself.
+    fn process(&self) -> anyhow::Result<Process> {
+        let id = NodeId(self.id);
         tracing::info!(node = %id, client = %self.client, seed = self.seed, bugs = ?self.bugs, "starting");
-        let peers = self.addresses();
 
-        Process {
+        let checks = self.protocol.info().directory;
+        let charter = Charter {
+            protocol: self.protocol.name(),
+            cluster: self.cluster.clone(),
+            node: id,
+            members: self.addresses().into_keys().collect(),
+            is_joining: self.join,
+            checks_peers: checks == DirectoryChecks::IdentityAndPeers,
+            restored: None,
+        };
+
+        Ok(Process {
             id,
             cluster: self.cluster.clone(),
             data: self.data.clone(),
             segments: self.data.clone(),
-            listen: peers[&id],
-            peers,
+            listen: resolve(&self.addresses()[&id])?,
+            peers: BTreeMap::new(),
+            address: None,
+            charter: (checks != DirectoryChecks::Off).then_some(charter),
             events: self.events.clone(),
             peer_secret_file: self.peer_secret_file.clone(),
-        }
+        })
     }
 
     fn zab_settings(&self) -> anyhow::Result<ServiceSettings> {
@@ -316,23 +350,26 @@ impl NodeArgs {
         Ok(settings)
     }
 
-    /// Returns the members as their peers reach them.
     fn zab_members(&self) -> zab::Members {
-        let mut addresses = self.addresses();
-        addresses.extend(self.peers.iter().map(|member| (member.id, member.address)));
-
-        let member = |((id, address), rank): ((NodeId, SocketAddr), u64)| {
+        let member = |((id, address), rank): ((NodeId, HostPort), u64)| {
             let is_voter = self.voters.is_none_or(|voters| rank < voters);
             let role = if is_voter { zab::MemberRole::Participant } else { zab::MemberRole::Observer };
-            (id, zab::Member { role, ..zab::Member::at(address.into()) })
+            (id, zab::Member { role, ..zab::Member::at(address) })
         };
-        zab::Members(addresses.into_iter().zip(0..).map(member).collect())
+        zab::Members(self.advertised_addresses().into_iter().zip(0..).map(member).collect())
     }
 
     /// Returns the peer addresses of all members; for this one, `--listen` takes precedence.
-    fn addresses(&self) -> BTreeMap<NodeId, SocketAddr> {
-        let own = self.listen.map(|address| (NodeId(self.id), address));
-        self.peers.iter().map(|member| (member.id, member.address)).chain(own).collect()
+    fn addresses(&self) -> BTreeMap<NodeId, HostPort> {
+        let mut addresses = self.advertised_addresses();
+        addresses.extend(self.listen.map(|address| (NodeId(self.id), address.into())));
+        addresses
+    }
+
+    /// Returns the addresses at which the members are reached by their peers.
+    fn advertised_addresses(&self) -> BTreeMap<NodeId, HostPort> {
+        let own = self.listen.map(|address| (NodeId(self.id), address.into()));
+        own.into_iter().chain(self.peers.iter().map(|member| (member.id, member.address.clone()))).collect()
     }
 
     /// Returns the seed of this replica. Replicas with the same `--seed` must not draw the same timeouts.
@@ -344,51 +381,24 @@ impl NodeArgs {
         self.tick.map(Duration::from_millis)
     }
 
-    /// Returns the configuration of a replica of the key-value store.
-    #[must_use]
-    pub fn kv_config(&self) -> kv::KvConfig {
-        let id = NodeId(self.id);
-        let peers = self.addresses().into_keys().collect();
-        let compaction = self.snapshot_after.map(kv::Compaction::every).unwrap_or_default();
-        let mut config = kv::KvConfig {
-            bugs: self.bugs.clone(),
-            compaction,
-            piece_bytes: self.snapshot_piece as usize,
-            history: self.keep_history,
-            ..kv::KvConfig::new(id, peers, self.own_seed())
-        };
-
-        if let Some(tick) = self.tick() {
-            let log = &mut config.timeouts.log;
-            log.heartbeat = tick;
-            log.election_min = tick * 4;
-            log.election_max = tick * 8;
-        }
-        config
-    }
-
     /// Returns the configuration of a service with an HTTP API; `wall` is the current time since 1970.
     #[must_use]
     pub fn service_config(&self, wall: Duration) -> ServiceConfig {
         let defaults = self.protocol.info().settings.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()));
+
+        // The process looks up the names of hosts.
+        let unresolved = |host: &str| host.parse().unwrap_or(IpAddr::from(Ipv4Addr::UNSPECIFIED));
+        let member = |(id, HostPort { host, port })| (id, SocketAddr::new(unresolved(&host), port));
+
         ServiceConfig {
             protocol: self.protocol.name(),
             id: NodeId(self.id),
-            members: self.addresses(),
+            members: self.addresses().into_iter().map(member).collect(),
             seed: self.own_seed(),
             wall,
             bugs: self.bugs.clone(),
             settings: defaults.chain(self.settings.clone()).collect(),
         }
-    }
-
-    fn etcd_members(&self) -> etcd::Members {
-        let client = |id, peer: SocketAddr| match id {
-            NodeId(id) if id == self.id => self.client,
-            _ => SocketAddr::new(peer.ip(), self.client.port()),
-        };
-        let members = self.addresses().into_iter().map(|(id, peer)| (id, (peer, client(id, peer)))).collect();
-        etcd::Members { cluster: self.cluster.clone(), members }
     }
 
     /// Returns the configuration of a ZooKeeper server; `wall_ms` is the current time in milliseconds since 1970.

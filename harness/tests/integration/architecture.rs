@@ -92,7 +92,7 @@ fn generated_code_matches_the_proto_files() {
         std::fs::read(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
     };
 
-    let sources = [read("nodes/proto/etcd.proto"), read("nodes/proto/mvcc.proto")].concat();
+    let sources = ["election", "etcd", "lock", "mvcc"].map(|name| read(&format!("nodes/proto/{name}.proto"))).concat();
     let wanted = format!("{:08x}\n", crc32fast::hash(&sources));
     for folder in ["nodes/src/frontends/etcd/api", "workloads/src/client/etcd/api"] {
         let found = read(&format!("{folder}/proto.crc32"));

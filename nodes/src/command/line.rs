@@ -10,16 +10,30 @@ use crate::kind::ReplicaKind;
 
 const FILE: &str = "file";
 /// The options in whose place the file has keys.
-const REPLACED: [&str; 9] = ["id", "data", "listen", "peers", "client", "seed", "tick", "snapshot_after", "voters"];
+const REPLACED: [&str; 13] = [
+    "name",
+    "advertise_client",
+    "quota",
+    "restore",
+    "id",
+    "data",
+    "listen",
+    "peers",
+    "client",
+    "seed",
+    "tick",
+    "snapshot_after",
+    "voters",
+];
 const USAGE: &str = "\
-grudge node [OPTIONS] --id <NUMBER> --data <DIR> --peer <NUMBER=IP:PORT> --client <IP:PORT> <PROTOCOL>
+grudge node [OPTIONS] --id <NUMBER> --data <DIR> --peer <NUMBER=HOST:PORT> --client <IP:PORT> <PROTOCOL>
        grudge node [OPTIONS] zab <ZOO_CFG>";
 
 /// The command line of `grudge node`.
 #[derive(Clone, Debug)]
 pub enum NodeLine {
     /// Options describe the node.
-    Options(NodeArgs),
+    Options(Box<NodeArgs>),
     /// A `zoo.cfg` describes it.
     ZooFile(ZooFileArgs),
 }
@@ -42,7 +56,7 @@ impl Args for NodeLine {
 impl FromArgMatches for NodeLine {
     fn from_arg_matches(matches: &ArgMatches) -> Result<NodeLine, clap::Error> {
         let Some(file) = matches.get_one::<PathBuf>(FILE).cloned() else {
-            return NodeArgs::from_arg_matches(matches).map(NodeLine::Options);
+            return NodeArgs::from_arg_matches(matches).map(Box::new).map(NodeLine::Options);
         };
         if matches.get_one("protocol") != Some(&ReplicaKind::Zab) {
             return Err(clap::Error::raw(ErrorKind::ArgumentConflict, "only zab is started from a configuration file"));

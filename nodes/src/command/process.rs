@@ -8,7 +8,7 @@ use anyhow::{Context, bail};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::replica::{NodeId, Replica};
-use crate::runtime::driver::{self, Driver, Handle, StopReason};
+use crate::runtime::driver::{self, Charter, Driver, Handle, StopReason};
 use crate::runtime::tasks;
 
 /// The addresses and files of a replica.
@@ -23,6 +23,9 @@ pub(super) struct Process {
     pub(super) listen: SocketAddr,
     /// The addresses of its peers, unless the replica tells them to the driver.
     pub(super) peers: BTreeMap<NodeId, SocketAddr>,
+    /// The address at which its peers reach it, if they may not know that.
+    pub(super) address: Option<String>,
+    pub(super) charter: Option<Charter>,
     pub(super) events: Option<PathBuf>,
     pub(super) peer_secret_file: Option<PathBuf>,
 }
@@ -33,7 +36,7 @@ pub(super) async fn run<R: Replica, S: Future<Output = anyhow::Result<()>> + Sen
     config: R::Config,
     serve: impl FnOnce(Handle<R>) -> S,
 ) -> anyhow::Result<StopReason> {
-    let Process { id, cluster, data, segments, listen, peers, events, peer_secret_file } = process;
+    let Process { id, cluster, data, segments, listen, peers, address, charter, events, peer_secret_file } = process;
     let mut terminate = signal(SignalKind::terminate()).context("cannot listen for SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot listen for SIGINT")?;
 
@@ -44,7 +47,8 @@ pub(super) async fn run<R: Replica, S: Future<Output = anyhow::Result<()>> + Sen
     let secret = peer_secret_file.map(read).transpose()?;
 
     let options = driver::DriverOptions { cluster, id, data, listener, peers, secret, events };
-    let mut driver: Driver<R> = driver::start_with_log_in(&segments, options, config)?;
+    let further = driver::ProcessOptions { segments: Some(segments), address, charter };
+    let mut driver: Driver<R> = driver::start_process(options, further, config)?;
 
     tracing::info!(node = %id, "serving");
     let mut front_end = tasks::spawn(serve(driver.handle()));
@@ -61,6 +65,7 @@ pub(super) async fn run<R: Replica, S: Future<Output = anyhow::Result<()>> + Sen
     front_end.abort();
     match &stop {
         StopReason::Asked => tracing::info!(node = %id, "stopped"),
+        StopReason::Excluded(_) => {}
         other => tracing::error!(node = %id, "{other}"),
     }
 

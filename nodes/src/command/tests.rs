@@ -43,16 +43,16 @@ fn valid_arguments_are_accepted() {
     let listening = [&VALID[..6], &VALID[8..], &["--listen", "127.0.0.1:9"]].concat();
     let args = Line::try_parse_from(listening).expect("a good line").args;
     assert_eq!(args.check().expect("its own address comes from --listen"), NodeId(1));
-    assert_eq!(args.addresses()[&NodeId(1)].port(), 9);
+    assert_eq!(args.addresses()[&NodeId(1)].port, 9);
 }
 
 #[test]
 fn invalid_arguments_are_refused_with_a_correction() {
     let cases: [(&str, String); 8] = [
-        ("NUMBER=IP:PORT, for example", refused(|line| line[7] = "127.0.0.1:1")),
-        ("NUMBER=IP:PORT, for example", refused(|line| line[7] = "0=127.0.0.1:1")),
-        ("NUMBER=IP:PORT, for example", refused(|line| line[7] = "1=nowhere")),
-        ("no address for --id 7: add --peer 7=IP:PORT", refused(|line| line[3] = "7")),
+        ("NUMBER=HOST:PORT, for example", refused(|line| line[7] = "127.0.0.1:1")),
+        ("NUMBER=HOST:PORT, for example", refused(|line| line[7] = "0=127.0.0.1:1")),
+        ("NUMBER=HOST:PORT, for example", refused(|line| line[7] = "1=nowhere")),
+        ("no address for --id 7: add --peer 7=HOST:PORT", refused(|line| line[3] = "7")),
         ("give each --peer its own", refused(|line| line[9] = "1=127.0.0.1:2")),
         ("an address is given twice", refused(|line| line[11] = "127.0.0.1:1")),
         ("exists in raft, not in zab", refused(|line| line.extend(["--bug", "raft-no-fsync"]))),

@@ -186,7 +186,7 @@ pub fn etcd_client(bytes: &[u8]) {
 fn etcd_request(tag: u8, call: &[u8]) -> Option<kv::api::KvRequest> {
     use crate::stores::kv::api::KvRequest;
     Some(match tag % 10 {
-        0 => KvRequest::Range(convert::range(wire::RangeRequest::decode(call).ok()?).ok()?),
+        0 => KvRequest::Range(convert::range(wire::RangeRequest::decode(call).ok()?)),
         1 => KvRequest::Put(convert::put(wire::PutRequest::decode(call).ok()?)),
         2 => KvRequest::DeleteRange(convert::delete_range(wire::DeleteRangeRequest::decode(call).ok()?)),
         3 => KvRequest::Txn(convert::txn(wire::TxnRequest::decode(call).ok()?).ok()?),
@@ -222,7 +222,7 @@ pub fn peer_frames(bytes: &[u8]) {
         if let Some(Ok(Some(hello))) = Handshake::read(stream).now_or_never() {
             let _refused = hello.check("grudge", VICTIM);
         }
-        while let Some(Ok(Some(_))) = frame::get::<M>(stream).now_or_never() {}
+        while let Some(Ok(Some(_))) = frame::get::<M>(stream, || {}).now_or_never() {}
     }
 
     read::<kv::KvMessage>(bytes);

@@ -28,12 +28,16 @@ use serde_json::{Value, json};
 
 use crate::replica::NodeId;
 use crate::replica::bugs::Bug;
-use crate::replica::info::ReplicaInfo;
+use crate::replica::info::{DirectoryChecks, ReplicaInfo};
 use crate::replica::request_id::RequestId;
 use crate::service::{Handled, HttpRequest, HttpResponse, Io, Service};
 
-pub(crate) const INFO: ReplicaInfo =
-    ReplicaInfo { systems: &["swim"], bugs: &[Bug::SwimSameIncarnation], ..ReplicaInfo::LEADERLESS };
+pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
+    systems: &["swim"],
+    bugs: &[Bug::SwimSameIncarnation],
+    directory: DirectoryChecks::Off,
+    ..ReplicaInfo::LEADERLESS
+};
 
 /// The protocol period, in which a member probes one other.
 const PERIOD: Duration = Duration::from_millis(200);

@@ -28,6 +28,16 @@ pub enum Bug {
     /// An acknowledgement that was sent before the read began counts for it (etcd issue 20418). Its safeguard is
     /// disabled, too: a leader that hears no quorum does not step down.
     RaftReadidReuse,
+    /// A new leader changes the members before it has committed an entry of its term; its predecessor's uncommitted
+    /// change can come back, and overwrite committed writes
+    ///
+    /// See Ongaro, "bug in single-server membership changes", raft-dev, July 2015.
+    RaftMemberNoNoop,
+    /// A leader appends a change of the voters before the last one is committed; two majorities can then have no member
+    /// in common
+    ///
+    /// See Ongaro's dissertation, §4.1 and Fig. 4.2.
+    RaftMemberOverlap,
     /// The applied index is saved before the entry is applied; nodes that start from such a snapshot miss one entry
     ///
     /// See etcd issue 13766.

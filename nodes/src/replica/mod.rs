@@ -14,6 +14,7 @@
 //! There are two exceptions, without which a disk that stalls would silence its replica: replies for which
 //! [`Replica::may_overtake`] holds never wait, and [`Replica::keep_alive`] sends messages during a stall.
 
+pub mod address;
 pub mod agreement;
 pub mod bugs;
 mod durable;
@@ -23,6 +24,7 @@ pub mod info;
 mod message_name;
 pub mod replicated_log;
 pub mod request_id;
+pub mod roster;
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -199,6 +201,22 @@ pub trait Replica: Sized + Debug + Send + 'static {
     /// A sentence with the difference, and how to correct it.
     fn check_identity(_config: &Self::Config, _records: &[Self::Record]) -> Result<(), String> {
         Ok(())
+    }
+
+    /// Returns true if the log has a change of members, so that the given ones only tell where to look for them.
+    fn has_changed_members(_records: &[Self::Record]) -> bool {
+        false
+    }
+
+    /// Returns the reason for which the process has to end, once its member has been removed.
+    fn retirement(&self) -> Option<String> {
+        None
+    }
+
+    /// Returns the message that is delivered in the name of a peer, again and again, while the bytes of a large message
+    /// from it arrive. The peer's heartbeats wait behind those, so they have to count as a sign of life.
+    fn arriving() -> Option<Self::Message> {
+        None
     }
 
     /// Takes the addresses, as `host:port`, of the peers that are new or have moved since the last call. Those of

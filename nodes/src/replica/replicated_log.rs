@@ -4,6 +4,7 @@
 //! service applies it. The service never sees how members agree: the key-value store (`kv`) runs on any log
 //! that implements [`ReplicatedLog`], as `raft` does.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
@@ -11,13 +12,23 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::replica::address::HostPort;
 use crate::replica::bugs::Bug;
+use crate::replica::request_id::RequestId;
+use crate::replica::roster::{ChangeRefusal, MemberChange, MemberId, Roster};
 use crate::replica::{NodeId, ReplicaEvent, Time};
 
 /// The number of an election. A term has at most one leader.
 pub type Term = u64;
 /// A position in the log, from 1.
 pub type Index = u64;
+
+/// The most bytes of applied entries that stay in memory although a snapshot contains them.
+pub(crate) const MAX_KEPT_BYTES: usize = 16 << 20;
+/// The size in bytes at which a message takes no further entry.
+pub(crate) const MAX_BATCH_BYTES: usize = 1 << 20;
+/// No further entries are sent to a member to which so many bytes are in flight.
+pub(crate) const WINDOW_BYTES: usize = 2 << 20;
 
 /// One member's part of a replicated log.
 ///
@@ -33,6 +44,55 @@ pub trait ReplicatedLog: Debug + Send + Sized + 'static {
 
     /// Starts a member from the durable records of its earlier lives.
     fn recover(config: LogConfig, now: Time, records: Vec<Self::Record>) -> Self;
+
+    /// Returns the records of a log that consists of this snapshot; none if the log cannot begin so.
+    fn beginning_with(_snapshot: Snapshot) -> Option<Vec<Self::Record>> {
+        None
+    }
+
+    /// See [`Replica::has_changed_members`](crate::replica::Replica::has_changed_members).
+    fn has_changed_members(_records: &[Self::Record]) -> bool {
+        false
+    }
+
+    /// Returns the id of this member; none while it asks to join. Only a log whose members change has to know it.
+    fn member(&self) -> Option<MemberId> {
+        None
+    }
+
+    /// Returns the committed members; none if they are always the founders.
+    fn roster(&self) -> Option<&Roster> {
+        None
+    }
+
+    /// Returns the latest members, committed or not, if they have changed since the last call.
+    fn take_new_roster(&mut self) -> Option<&Roster> {
+        None
+    }
+
+    /// Returns true once the others have removed this member.
+    fn is_removed(&self) -> bool {
+        false
+    }
+
+    /// Asks the leader for a change of the members. [`LogEffect::MembersChanged`] has its answer, unless that is lost.
+    ///
+    /// # Errors
+    /// The members of this log do not change. Without a leader nothing happens.
+    fn change_members(&mut self, _id: RequestId, _change: MemberChange) -> Result<(), ChangeRefusal> {
+        Err(ChangeRefusal::Unsupported)
+    }
+
+    /// Begins to hand the lead to another member, and returns its node. The attempt may fail.
+    ///
+    /// # Errors
+    /// This member does not lead, or the other does not vote.
+    fn transfer_lead(&mut self, _now: Time, _to: MemberId) -> Result<NodeId, ChangeRefusal> {
+        Err(ChangeRefusal::Unsupported)
+    }
+
+    /// Notes that a large message of this member is arriving, behind which its heartbeats wait.
+    fn hears(&mut self, _now: Time, _from: NodeId) {}
 
     /// Returns the name of a message's kind, such as `Vote`.
     fn message_name(message: &Self::Message) -> String {
@@ -61,7 +121,7 @@ pub trait ReplicatedLog: Debug + Send + Sized + 'static {
     fn snapshot(&self) -> Option<&Snapshot>;
 
     /// Proposes an entry, here or by forwarding it to the leader. It is lost if that leader's term ends before it is
-    /// committed.
+    /// committed. The data must not begin with a zero byte, which marks the log's own entries.
     ///
     /// # Errors
     /// If no leader is known. The entry was certainly not proposed.
@@ -117,6 +177,10 @@ pub struct LogConfig {
     pub id: NodeId,
     /// The numbers of all members. May include this one.
     pub peers: Vec<NodeId>,
+    /// The addresses of the members for their peers, as far as they are known.
+    pub addresses: BTreeMap<NodeId, HostPort>,
+    /// A random number, if a member with an empty log shall join a cluster that exists.
+    pub joining: Option<u64>,
     /// Election timeouts and heartbeat interval.
     pub timeouts: LogTimeouts,
     /// Seed of the election timeouts, together with the member's number and the number of its life.
@@ -125,6 +189,28 @@ pub struct LogConfig {
     pub bugs: Vec<Bug>,
     /// Number of entries before a snapshot that stay in memory, for followers that are only slightly behind.
     pub keep_entries: u64,
+}
+
+impl LogConfig {
+    /// Configures a correct founder with the default timeouts.
+    #[must_use]
+    pub fn new(id: NodeId, peers: Vec<NodeId>, seed: u64) -> LogConfig {
+        LogConfig {
+            id,
+            peers,
+            addresses: BTreeMap::new(),
+            joining: None,
+            timeouts: LogTimeouts::default(),
+            seed,
+            bugs: Vec::new(),
+            keep_entries: 0,
+        }
+    }
+
+    /// Returns the members with which the cluster has begun.
+    pub(crate) fn founders(&self) -> Roster {
+        Roster::of_founders(self.peers.iter().copied().chain([self.id]), &self.addresses)
+    }
 }
 
 /// Timeouts of a member. The heartbeat interval must be much shorter than the minimum election timeout.
@@ -181,6 +267,14 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// The first byte of an entry that the log has made for itself.
+    pub(crate) const OWN: u8 = 0;
+
+    /// Returns true if the service has proposed it.
+    pub(crate) fn is_command(&self) -> bool {
+        self.data.first().is_some_and(|first| *first != Entry::OWN)
+    }
+
     /// Returns a digest of the term and the data.
     #[must_use]
     pub(crate) fn digest(&self) -> u64 {
@@ -245,6 +339,13 @@ pub enum LogEffect<M, R> {
         id: ReadId,
         /// The index.
         index: Index,
+    },
+    /// The leader has answered a request of this member to change the members.
+    MembersChanged {
+        /// The request.
+        id: RequestId,
+        /// The committed result.
+        result: Result<Roster, ChangeRefusal>,
     },
     /// The term or the known leader changed. Reads that are not ready yet will never be.
     LeaderChanged,

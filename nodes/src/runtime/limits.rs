@@ -18,3 +18,6 @@ pub(crate) const PEER_QUEUE: usize = 1 << 16;
 /// The replies that wait for a client, beyond which its connection is closed. One request can have that many: a
 /// `setWatches` of 1 MiB names fewer than 2¹⁸ paths, and each may have missed an event.
 pub(crate) const WAITING_REPLIES: usize = 1 << 18;
+
+/// The interval at which a replica is told that a large message is still arriving.
+pub(crate) const ARRIVING_INTERVAL: Duration = Duration::from_millis(15);

@@ -7,12 +7,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use grudge_nodes::frontends::etcd::status;
+use grudge_nodes::replica::NodeId;
 use grudge_nodes::replica::replicated_log::ReplicatedLog;
+use grudge_nodes::replica::roster::MemberChange;
 use grudge_nodes::stores::kv::KvReplica;
 use grudge_nodes::stores::kv::api::{
-    Consistency, KeySpan, KvDeleteRequest, KvPair, KvPutRequest, KvRangeRequest, KvRequest, KvResponse, KvTxnRequest,
-    Operand, Projection, Relation, ResponseWithHeader, StreamRequest, StreamResponse, TxnCondition, TxnOp,
-    WatchOptions, WatchSpec,
+    AdminRequest, AdminResponse, Consistency, KeySpan, KvDeleteRequest, KvPair, KvPutRequest, KvRangeRequest,
+    KvRequest, KvResponse, KvTxnRequest, Operand, Projection, Relation, ResponseWithHeader, StreamRequest,
+    StreamResponse, TxnCondition, TxnOp, WatchOptions, WatchSpec,
 };
 use grudge_workloads::client::etcd::{
     Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Span, Transaction, WatchUpdate, request_error,
@@ -187,6 +189,19 @@ impl<L: ReplicatedLog> EtcdApi for RequestSession<KvReplica<L>> {
                 }
             }
         });
+    }
+
+    async fn members_version(&mut self) -> Result<u64, RequestError> {
+        let request = KvRequest::Admin(AdminRequest::Members(Consistency::Serializable));
+        match self.request(Effect::None, request).await?.response {
+            KvResponse::Admin(AdminResponse::Members(list)) => Ok(list.version),
+            _ => Err(self.bad_reply(Effect::None)),
+        }
+    }
+
+    async fn set_voters(&mut self, nodes: Vec<u64>, version: u64) -> Result<(), RequestError> {
+        let change = MemberChange::SetVoters { nodes: nodes.into_iter().map(NodeId).collect(), version: Some(version) };
+        self.request(Effect::Write, KvRequest::Admin(AdminRequest::Change(change))).await.map(drop)
     }
 
     fn ttl(&self) -> Duration {

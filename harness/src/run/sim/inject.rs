@@ -208,12 +208,11 @@ impl<P: SimReplica> SimInjector<P> {
     }
 
     fn plan_replacement(&mut self, node: NodeId) -> Result<Replacement, String> {
-        let administrator = self.administrator.as_mut().ok_or("this system has no dynamic membership")?;
-        administrator.observe(&self.world);
+        self.administrator.as_ref().ok_or("this system has no dynamic membership")?;
 
-        match administrator.is_last_voter(node) {
-            true => Err(format!("{node} is the only voter")),
-            false => Ok(Replacement::new(self.last_id, node)),
+        match self.names.len() {
+            1 => Err(format!("{node} is the only member")),
+            _ => Ok(Replacement::new(self.last_id, node)),
         }
     }
 

@@ -34,9 +34,6 @@ pub(super) trait Administrator<P: SimReplica>: Send {
     /// Notes the latest committed members that a running replica knows.
     fn observe(&mut self, world: &World<P>);
 
-    /// Returns true if the node is the only voter, which cannot be removed.
-    fn is_last_voter(&self, node: NodeId) -> bool;
-
     /// Returns true if a committed change has given the node that standing.
     fn has(&self, world: &World<P>, node: NodeId, standing: Standing) -> bool;
 

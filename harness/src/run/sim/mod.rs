@@ -24,6 +24,7 @@ mod clients;
 mod conditions;
 mod digest;
 mod etcd;
+mod etcd_members;
 mod inject;
 mod member;
 mod memory_history;
@@ -184,7 +185,10 @@ impl ReplicaVisitor for Simulation<'_> {
 
     fn etcd<L: ReplicatedLog>(self) -> Self::Output {
         let workload = self.spec.workload_over(Protocol::Etcd)?;
-        run::play::<kv::KvReplica<L>>(self.spec, self.node, workload, self.study, |node, _| node.kv_config())
+        run::play::<kv::KvReplica<L>>(self.spec, self.node, workload, self.study, |node, wall| {
+            // Each disk of a node needs a token of its own, and no two starts have the same time.
+            kv::KvConfig { joining: node.join.then_some(wall.as_nanos() as u64), ..node.kv_config() }
+        })
     }
 
     fn zookeeper(self) -> Self::Output {

@@ -16,6 +16,7 @@ use grudge_workloads::client::{ClientOptions, Program, etcd, zookeeper};
 
 use super::client_io::{ClientIo, Task};
 use super::clients::{self, TimeLimits};
+use super::etcd_members::EtcdAdministrator;
 use super::member::Administrator;
 use super::roaming::RoamingSession;
 use super::session::RequestSession;
@@ -63,6 +64,10 @@ impl<L: ReplicatedLog> SimReplica for kv::KvReplica<L> {
             workload.options,
             etcd::operations(workload.name, workload.program).expect(SUPPORTED),
         )
+    }
+
+    fn administrator() -> Option<Box<dyn Administrator<Self>>> {
+        Some(Box::<EtcdAdministrator>::default())
     }
 }
 

@@ -26,10 +26,6 @@ impl Administrator<ZkReplica> for ZooKeeperAdministrator {
         }
     }
 
-    fn is_last_voter(&self, node: NodeId) -> bool {
-        self.known.as_ref().is_some_and(|known| known.members.voters().eq([node]))
-    }
-
     fn has(&self, world: &World<ZkReplica>, node: NodeId, standing: Standing) -> bool {
         let Some(known) = &self.known else { return false };
         let member = known.members.0.get(&node);

@@ -70,6 +70,8 @@ impl ZooFileArgs {
             segments,
             listen: peer_address(&server, own)?,
             peers: BTreeMap::new(),
+            address: None,
+            charter: None,
             events: self.events.clone(),
             peer_secret_file: self.peer_secret_file.clone(),
         };

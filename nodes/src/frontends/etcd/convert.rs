@@ -4,25 +4,25 @@ use tonic::Status;
 
 use super::api::etcdserverpb as wire;
 use super::api::mvccpb;
-use super::error::{status, unimplemented};
+use super::error::status;
 use crate::stores::kv::api::{
     Consistency, Error, KeySpan, KvDeleteRequest, KvDeleteResponse, KvPair, KvPutRequest, KvPutResponse,
     KvRangeRequest, KvRangeResponse, KvTxnRequest, KvTxnResponse, OpResponse, Operand, Projection, Relation,
-    SortDirection, SortField, TxnCondition, TxnOp,
+    RevisionFilter, SortDirection, SortField, TxnCondition, TxnOp,
 };
 
-pub(crate) fn range(request: wire::RangeRequest) -> Result<KvRangeRequest, Status> {
-    let filters =
-        [request.min_mod_revision, request.max_mod_revision, request.min_create_revision, request.max_create_revision];
-    if filters != [0; 4] {
-        return Err(unimplemented("filtering a read by revision"));
-    }
+pub(crate) fn range(request: wire::RangeRequest) -> KvRangeRequest {
+    // As in etcd 3.4, an unknown way to sort counts as the default.
+    let order = request.sort_order();
+    let target = request.sort_target();
 
-    let invalid_sort = || Status::invalid_argument("etcdserver: invalid sort option");
-    let order = wire::range_request::SortOrder::try_from(request.sort_order).map_err(|_| invalid_sort())?;
-    let target = wire::range_request::SortTarget::try_from(request.sort_target).map_err(|_| invalid_sort())?;
-
-    Ok(KvRangeRequest {
+    KvRangeRequest {
+        filter: RevisionFilter {
+            min_mod: request.min_mod_revision,
+            max_mod: request.max_mod_revision,
+            min_create: request.min_create_revision,
+            max_create: request.max_create_revision,
+        },
         span: KeySpan::from_wire(request.key, request.range_end),
         limit: request.limit,
         revision: request.revision,
@@ -44,7 +44,7 @@ pub(crate) fn range(request: wire::RangeRequest) -> Result<KvRangeRequest, Statu
             wire::range_request::SortTarget::Mod => SortField::Mod,
             wire::range_request::SortTarget::Value => SortField::Value,
         },
-    })
+    }
 }
 
 pub(crate) fn put(request: wire::PutRequest) -> KvPutRequest {
@@ -73,7 +73,7 @@ pub(crate) fn txn(request: wire::TxnRequest) -> Result<KvTxnRequest, Status> {
 fn op(op: wire::RequestOp) -> Result<TxnOp, Status> {
     use wire::request_op::Request;
     Ok(match op.request {
-        Some(Request::RequestRange(request)) => TxnOp::Range(range(request)?),
+        Some(Request::RequestRange(request)) => TxnOp::Range(range(request)),
         Some(Request::RequestPut(request)) => TxnOp::Put(put(request)),
         Some(Request::RequestDeleteRange(request)) => TxnOp::DeleteRange(delete_range(request)),
         Some(Request::RequestTxn(request)) => TxnOp::Txn(txn(request)?),

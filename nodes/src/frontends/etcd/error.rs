@@ -2,6 +2,7 @@
 
 use tonic::{Code, Status};
 
+use crate::replica::roster::ChangeRefusal;
 use crate::runtime::driver::Stopped;
 use crate::stores::kv::api::Error;
 
@@ -17,9 +18,18 @@ pub fn status(error: Error) -> Status {
         | Error::LeaseProvided
         | Error::DuplicateKey
         | Error::TooManyOps
+        | Error::TxnTooCostly
         | Error::RequestTooLarge => Code::InvalidArgument,
         Error::LeaseNotFound => Code::NotFound,
         Error::LeaseExists => Code::FailedPrecondition,
+        Error::NoSpace | Error::TooManyAlarms => Code::ResourceExhausted,
+        Error::Corrupt => Code::DataLoss,
+
+        Error::Members(ChangeRefusal::Unsupported) => Code::Unimplemented,
+        Error::Members(ChangeRefusal::NotFound) => Code::NotFound,
+        Error::Members(ChangeRefusal::InvalidAddresses) => Code::InvalidArgument,
+        Error::Members(ChangeRefusal::TooManyRequests) => Code::ResourceExhausted,
+        Error::Members(_) => Code::FailedPrecondition,
     };
     Status::new(code, error.to_string())
 }
@@ -27,11 +37,6 @@ pub fn status(error: Error) -> Status {
 /// Returns the error of a call during which the replica stopped: its outcome is unknown.
 pub(super) fn stopped(_: Stopped) -> Status {
     Status::unavailable("etcdserver: server stopped")
-}
-
-/// Returns the error of a call that is not supported.
-pub(super) fn unimplemented(what: &str) -> Status {
-    Status::unimplemented(format!("etcdserver: {what} is not supported"))
 }
 
 #[cfg(test)]

@@ -1,50 +1,53 @@
-//! The etcd v3 API over gRPC, in front of a key-value replica.
+//! The etcd v3 API in front of a key-value replica.
 //!
-//! `etcdctl` and other clients get the same answers, error texts and codes as from etcd 3.4, for the services KV,
-//! Watch, Lease, Cluster.MemberList and Maintenance.Status. Each call is one request to the replica, without retries.
-//! The id of a member is the number of its replica, so the leader in `Status` is the number of a node.
+//! `etcdctl` and other clients get the same answers, error texts and codes as from etcd 3.4: over gRPC ([`services`]),
+//! and as JSON over HTTP/1.1 on the same port ([`http`]). A write is one request to the replica, without retries.
 //!
 //! # Not supported
 //!
-//! Membership changes, users, alarms, and reads filtered by revision: such calls return `Unimplemented`. A watch stays
-//! open without a leader, also if its client has asked to require one.
+//! Users and roles, TLS, and the v2 API.
 
+mod authority;
+pub(crate) mod backup;
 pub(crate) mod convert;
 mod error;
-mod large;
+mod http;
 mod service;
-mod watch;
+mod services;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::error::Error;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::TryFutureExt;
+use futures::{FutureExt, TryFutureExt};
 use hyper::body::Incoming;
-use hyper::server::conn::http2;
+use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
+use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use tokio::net::TcpListener;
-use tonic::codegen::Service;
+use tokio::io::AsyncReadExt;
+use tokio::net::{TcpListener, TcpStream};
+use tonic::body::Body;
 
-use self::api::etcdserverpb::{cluster_server, kv_server, lease_server, maintenance_server, watch_server};
+use self::authority::ClientStream;
 use crate::replica::{NodeId, Replica};
 use crate::runtime::connections;
 use crate::runtime::driver::Handle;
-use crate::stores::kv::api::{KvReply, KvRequest, MAX_REQUEST_BYTES};
+use crate::stores::kv::api::{KvReply, KvRequest};
 pub use error::status;
 use service::EtcdService;
 
-/// Messages and services of the API, generated from `proto/etcd.proto` by `make proto`.
+/// Messages and services of the API, generated from `proto/` by `make proto`.
 #[allow(missing_docs, clippy::all, clippy::pedantic, rustdoc::all)]
 pub mod api {
     include!("api/etcd.rs");
 }
 
-/// The maximal overhead of gRPC for a request, in bytes, as in etcd.
-const GRPC_OVERHEAD: usize = 512 << 10;
+/// The first bytes of a connection of HTTP/2 (RFC 9113, §3.4).
+const HTTP2_START: [u8; 3] = *b"PRI";
 /// The interval of keep-alive pings, and the time limit for their answers.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -53,7 +56,7 @@ const PING_INTERVAL: Duration = Duration::from_secs(10);
 pub struct Members {
     /// The name of the cluster. Its id is derived from it.
     pub cluster: String,
-    /// The addresses of each member: for peers, and for clients.
+    /// The addresses for peers and for clients of those members of which the replica was not told any.
     pub members: BTreeMap<NodeId, (SocketAddr, SocketAddr)>,
 }
 
@@ -67,34 +70,39 @@ where
 
 async fn serve_calls(service: EtcdService, listener: TcpListener) -> Infallible {
     let service = Arc::new(service);
-    let route = service_fn(move |call: http::Request<Incoming>| {
-        let service = Arc::clone(&service);
+    let serve = |stream, from| {
+        serve_connection(Arc::clone(&service), stream)
+            .unwrap_or_else(move |error| tracing::debug!(%from, %error, "connection lost"))
+    };
+    connections::accept(listener, connections::limit(), serve).await
+}
 
-        // The path of a gRPC call is `/SERVICE/METHOD`.
-        let response = match call.uri().path().split('/').nth(1) {
-            Some(watch_server::SERVICE_NAME) => watch_server::WatchServer::from_arc(service).call(call),
-            Some(lease_server::SERVICE_NAME) => lease_server::LeaseServer::from_arc(service).call(call),
-            Some(cluster_server::SERVICE_NAME) => cluster_server::ClusterServer::from_arc(service).call(call),
-            Some(maintenance_server::SERVICE_NAME) => {
-                maintenance_server::MaintenanceServer::from_arc(service).call(call)
-            }
-            // Like each of them, it answers `Unimplemented` to a path that is not its own.
-            _ => kv_server::KvServer::from_arc(service)
-                .max_decoding_message_size(MAX_REQUEST_BYTES + GRPC_OVERHEAD)
-                .call(call),
-        };
-        response.map_ok(large::stream_body)
-    });
+async fn serve_connection(service: Arc<EtcdService>, mut stream: TcpStream) -> Result<(), Box<dyn Error>> {
+    let mut first = [0; HTTP2_START.len()];
+    stream.read_exact(&mut first).await?;
+    let route = service_fn(move |request| respond(Arc::clone(&service), request).map(Ok::<_, Infallible>));
+
+    if first != HTTP2_START {
+        let stream = TokioIo::new(ClientStream::http1(stream, &first));
+        return Ok(http1::Builder::new().serve_connection(stream, route).await?);
+    }
 
     let mut http = http2::Builder::new(TokioExecutor::new());
     http.timer(TokioTimer::new()).keep_alive_interval(PING_INTERVAL).keep_alive_timeout(PING_INTERVAL);
 
     // A client sends all its calls and watches over one connection, so their number is not limited.
     http.max_concurrent_streams(None).auto_date_header(false);
+    Ok(http.serve_connection(TokioIo::new(ClientStream::http2(stream, &first)), route).await?)
+}
 
-    let serve = |stream, from| {
-        http.serve_connection(TokioIo::new(stream), route.clone())
-            .unwrap_or_else(move |error| tracing::debug!(%from, %error, "connection lost"))
-    };
-    connections::accept(listener, connections::limit(), serve).await
+async fn respond(service: Arc<EtcdService>, request: Request<Incoming>) -> Response<Body> {
+    // The path of a call begins with the name of its service, which has a dot after its package.
+    let is_call = request.uri().path().split('/').nth(1).is_some_and(|first| first.contains('.'));
+    let request = request.map(Body::new);
+
+    if is_call && request.version() == hyper::Version::HTTP_2 {
+        services::call(service, request).await
+    } else {
+        http::respond(service, request).boxed().await
+    }
 }

@@ -6,12 +6,14 @@
 use std::collections::BTreeSet;
 
 use super::Raft;
-use super::message::{MessageBody, RaftEffect, RaftMessage};
+use super::joining::Standing;
+use super::message::MessageBody;
 use super::role::RoleState;
 use crate::replica::NodeId;
 use crate::replica::bugs::Bug;
 use crate::replica::failpoint::Failpoint;
-use crate::replica::replicated_log::{Position, Term};
+use crate::replica::replicated_log::{Position, ReplicatedLog, Term};
+use crate::replica::roster::MemberId;
 
 impl Raft {
     /// Returns true for a leader, and for a member that heard from a leader within the minimum election timeout
@@ -23,26 +25,38 @@ impl Raft {
         }
     }
 
+    /// Returns true for a voter, and for a member that was one before a change that may not be committed. The others
+    /// may lack that change, and then only this member can be elected (dissertation §4.2.2).
+    pub(super) fn may_campaign(&self) -> bool {
+        let Standing::Member(own) = self.standing else { return false };
+        let latest = self.log.rosters.latest();
+        latest.is_voter(own) || (latest.version > self.commit && self.log.rosters.at(latest.version - 1).is_voter(own))
+    }
+
+    /// Returns true if these members include a majority of the voters.
+    fn is_majority(&self, members: &BTreeSet<MemberId>) -> bool {
+        self.log.rosters.latest().reached_by_majority(|id, _| members.contains(&id))
+    }
+
     /// Starts a pre-vote, which finds out if this member could win an election.
     pub(super) fn start_pre_vote(&mut self) {
         self.set_leader(None);
         self.reset_election_deadline();
-        self.state = RoleState::PreCandidate(BTreeSet::from([self.id]));
 
-        if self.quorum() == 1 {
-            return self.start_election();
+        let granted = BTreeSet::from_iter(self.member());
+        if self.is_majority(&granted) {
+            return self.start_election(false);
         }
+        self.state = RoleState::PreCandidate(granted);
 
         // The request names the next term, but this member stays in its own. If it is cut off, its term does not grow,
         // and it disturbs no leader when it returns (dissertation §9.6).
-        let message = RaftMessage { term: self.term + 1, body: MessageBody::PreVote { last: self.log.last() } };
-        self.broadcast(&message);
+        self.ask_voters(self.term + 1, &MessageBody::PreVote { last: self.log.last() });
     }
 
-    fn broadcast(&mut self, message: &RaftMessage) {
-        for &to in &self.others {
-            self.output.push_after_write(RaftEffect::Send { to, message: message.clone() });
-        }
+    fn ask_voters(&mut self, term: Term, body: &MessageBody) {
+        let voters: Vec<NodeId> = self.log.rosters.latest().voters().map(|(_, node)| node).collect();
+        voters.into_iter().for_each(|to| self.send_in(term, to, body.clone()));
     }
 
     /// Grants a pre-vote if [`Raft::on_vote`] would grant the vote and no leader is known.
@@ -53,13 +67,11 @@ impl Raft {
         // Nothing is recorded, so several members can get a pre-vote for the same term. An approval names that term; a
         // refusal names this member's, from which a sender that is behind catches up.
         let reply_term = if granted { term } else { self.term };
-        let message = RaftMessage { term: reply_term, body: MessageBody::PreVoteReply { granted } };
-        self.output.push_after_write(RaftEffect::Send { to: from, message });
+        self.send_in(reply_term, from, MessageBody::PreVoteReply { granted });
     }
 
     /// Counts a pre-vote, and starts the election once a majority would vote for this member.
-    pub(super) fn on_pre_vote_granted(&mut self, from: NodeId, term: Term) {
-        let quorum = self.quorum();
+    pub(super) fn on_pre_vote_granted(&mut self, voter: MemberId, term: Term) {
         let RoleState::PreCandidate(granted) = &mut self.state else { return };
 
         // The approval answers a pre-vote for another term.
@@ -67,14 +79,14 @@ impl Raft {
             return;
         }
 
-        granted.insert(from);
-        if granted.len() >= quorum {
-            self.start_election();
+        granted.insert(voter);
+        if self.log.rosters.latest().reached_by_majority(|id, _| granted.contains(&id)) {
+            self.start_election(false);
         }
     }
 
     /// Begins a new term and becomes a candidate in it (§5.2).
-    fn start_election(&mut self) {
+    pub(super) fn start_election(&mut self, is_transfer: bool) {
         // A candidate votes for itself. The requests wait until that is durable, so it cannot vote again in this term
         // after a crash.
         self.term += 1;
@@ -83,13 +95,14 @@ impl Raft {
 
         // If the votes split, this timeout starts another attempt.
         self.reset_election_deadline();
-        self.state = RoleState::Candidate(BTreeSet::from([self.id]));
 
-        if self.quorum() == 1 {
+        let votes = BTreeSet::from_iter(self.member());
+        if self.is_majority(&votes) {
             return self.become_leader();
         }
 
-        self.broadcast(&RaftMessage { term: self.term, body: MessageBody::Vote { last: self.log.last() } });
+        self.state = RoleState::Candidate(votes);
+        self.ask_voters(self.term, &MessageBody::Vote { last: self.log.last(), is_transfer });
     }
 
     /// Handles RequestVote of the current term.
@@ -121,16 +134,15 @@ impl Raft {
     }
 
     /// Counts a vote of the current term.
-    pub(super) fn on_vote_reply(&mut self, from: NodeId, granted: bool) {
-        let quorum = self.quorum();
+    pub(super) fn on_vote_reply(&mut self, voter: MemberId, granted: bool) {
         let RoleState::Candidate(votes) = &mut self.state else { return };
 
         if granted {
-            votes.insert(from);
+            votes.insert(voter);
         }
 
         // A majority elects the leader (§5.2). The votes are a set, so a repeated reply counts once.
-        if votes.len() >= quorum {
+        if self.log.rosters.latest().reached_by_majority(|id, _| votes.contains(&id)) {
             self.become_leader();
         }
     }
@@ -146,7 +158,7 @@ impl Raft {
     }
 
     /// Becomes a follower without a leader.
-    fn step_down(&mut self) {
+    pub(super) fn step_down(&mut self) {
         // A follower keeps its deadline: a new term alone is no sign of a leader.
         if !matches!(self.state, RoleState::Follower) {
             self.state = RoleState::Follower;
@@ -174,6 +186,18 @@ impl Raft {
         }
     }
 
+    /// Handles the news that a large message is arriving. The sender learns that this member lives, since the answers to
+    /// its heartbeats will be late.
+    pub(super) fn on_arriving(&mut self, from: NodeId) {
+        self.on_keep_alive(from);
+
+        // The message may be the first of a new leader.
+        if self.leader.is_none_or(|leader| leader == from) && matches!(self.state, RoleState::Follower) {
+            self.reset_election_deadline();
+            self.send(from, MessageBody::KeepAlive);
+        }
+    }
+
     /// Steps down if no majority was heard for the maximum election timeout. Another member may lead by now, and
     /// clients should ask there (dissertation §6.2).
     pub(super) fn check_quorum(&mut self) {
@@ -182,8 +206,7 @@ impl Raft {
             return;
         }
 
-        let RoleState::Leader(leadership) = &self.state else { return };
-        let heard = self.reached_by_quorum(self.now, leadership.followers.values().map(|progress| progress.last_heard));
+        let heard = self.reached_by_quorum(self.now, |progress| progress.last_heard);
         if self.now > heard + self.timeouts.election_max {
             self.step_down();
         }

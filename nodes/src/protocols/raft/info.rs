@@ -12,6 +12,8 @@ pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
         Bug::RaftVoteLost,
         Bug::RaftCommitOldTerm,
         Bug::RaftReadidReuse,
+        Bug::RaftMemberNoNoop,
+        Bug::RaftMemberOverlap,
         Bug::KvIndexEarly,
         Bug::WatchSnapshot,
         Bug::WatchSkipCompacted,
@@ -26,5 +28,5 @@ pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
         Failpoint::RaftSnapshotInstalled,
         Failpoint::LeaseOver,
     ],
-    ..ReplicaInfo::WITH_LEADER
+    ..ReplicaInfo::WITH_LOG
 };

@@ -4,7 +4,8 @@
 //! digest (Log Matching, §5.3), so the invariant costs one comparison instead of a scan.
 
 use super::message::RaftRecord;
-use crate::replica::replicated_log::{Entry, Index, Position, Snapshot, Term, mix};
+use super::rosters::Rosters;
+use crate::replica::replicated_log::{Entry, Index, MAX_KEPT_BYTES, Position, Snapshot, Term, mix};
 
 /// The log of a member. Terms never decrease, so a term is found by binary search.
 #[derive(Debug, Default)]
@@ -13,6 +14,7 @@ pub struct RaftLog {
     base_chain: u64,
     slots: Vec<LogSlot>,
     snapshot: Option<Snapshot>,
+    pub(super) rosters: Rosters,
 }
 
 #[derive(Debug)]
@@ -29,9 +31,6 @@ const ENTRY_OVERHEAD: usize = 24;
 fn size(entry: &Entry) -> usize {
     entry.data.len() + ENTRY_OVERHEAD
 }
-
-/// Maximum size in bytes of the entries that stay in memory although a snapshot contains them.
-const MAX_KEPT_BYTES: usize = 16 << 20;
 
 impl RaftLog {
     /// Returns the position of the last entry, or the base if there is none.
@@ -91,6 +90,7 @@ impl RaftLog {
 
         let before = self.slots.last().map_or(self.base_chain, |slot| slot.chain);
         let chain = mix(before, entry.digest());
+        self.rosters.push(&entry);
         self.slots.push(LogSlot { entry, chain, offset: self.offset_after(self.last().index) });
     }
 
@@ -108,6 +108,7 @@ impl RaftLog {
     pub(crate) fn truncate_after(&mut self, index: Index) {
         let keep = usize::try_from(index.saturating_sub(self.base.index)).unwrap_or(usize::MAX);
         self.slots.truncate(keep);
+        self.rosters.truncate_after(index);
     }
 
     /// Returns entries from an index on, of at most `max_bytes` together, but at least one if there is one.
@@ -148,10 +149,12 @@ impl RaftLog {
         self.slots.drain(..usize::try_from(cut - self.base.index).expect("a log fits in memory"));
         self.base = base;
         self.base_chain = chain;
+        self.rosters.rebase(snapshot.last.index, self.rosters.at(snapshot.last.index).clone());
         self.snapshot = Some(snapshot);
     }
 
-    /// Replaces the log by a snapshot. The entries after it stay if the log has the snapshot's last entry.
+    /// Replaces the log by a snapshot. The entries after it stay if the log has the snapshot's last entry. The caller
+    /// sets the members of the snapshot, unless they are the founders.
     pub(crate) fn install(&mut self, snapshot: Snapshot) {
         if self.has(snapshot.last) && self.base.index <= snapshot.last.index {
             self.compact(snapshot, 0);
@@ -159,15 +162,21 @@ impl RaftLog {
         }
 
         // The log ends before the snapshot or conflicts with it, so none of its entries is of use (Fig. 13).
-        *self =
-            RaftLog { base: snapshot.last, base_chain: snapshot.chain, slots: Vec::new(), snapshot: Some(snapshot) };
+        self.truncate_after(0);
+        self.base = snapshot.last;
+        self.base_chain = snapshot.chain;
+        self.snapshot = Some(snapshot);
     }
 
     /// Returns the records from which this log can be restored.
     pub(crate) fn records(&self) -> impl Iterator<Item = RaftRecord> {
         let after = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.last.index);
         let entries = self.slots.iter().map(|slot| &slot.entry).filter(move |entry| entry.at.index > after);
-        self.snapshot.iter().cloned().map(RaftRecord::Snapshot).chain(entries.cloned().map(RaftRecord::Entry))
+        let snapshot = self.snapshot.clone().map(RaftRecord::Snapshot);
+
+        // The founders are not recorded, since each start may give them other addresses.
+        let roster = Some(self.rosters.base()).filter(|roster| roster.version > 0).cloned().map(RaftRecord::Roster);
+        snapshot.into_iter().chain(roster).chain(entries.cloned().map(RaftRecord::Entry))
     }
 
     /// Restores an entry from a record. It replaces any entry at its index and all after it.

@@ -4,7 +4,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::replica::NodeId;
+use crate::replica::address::HostPort;
 use crate::replica::replicated_log::{Entry, Index, LogEffect, Position, ReadId, Snapshot, Term};
+use crate::replica::request_id::RequestId;
+use crate::replica::roster::{ChangeRefusal, Holder, MemberChange, MemberId, Roster};
 
 /// A message between members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,6 +15,8 @@ pub struct RaftMessage {
     /// The sender's term. In a [`MessageBody::PreVote`] and in a reply that grants it, the term of the possible
     /// election.
     pub term: Term,
+    /// The member that the sender is; none while it asks to join.
+    pub member: Option<MemberId>,
     /// The contents.
     pub body: MessageBody,
 }
@@ -33,6 +38,8 @@ pub enum MessageBody {
     Vote {
         /// The last position in the sender's log.
         last: Position,
+        /// Set if the leader has told the sender to take over.
+        is_transfer: bool,
     },
     /// The reply to a [`MessageBody::Vote`].
     VoteReply {
@@ -54,6 +61,8 @@ pub enum MessageBody {
     Install {
         /// The snapshot.
         snapshot: Snapshot,
+        /// The members at its end.
+        roster: Roster,
         /// The leader's newest round of read confirmations.
         round: u64,
     },
@@ -82,8 +91,59 @@ pub enum MessageBody {
         /// The index that must be applied before the read is served.
         index: Index,
     },
-    /// Between a leader and a follower: the sender lives, but its other messages wait for its disk.
+    /// Between a leader and a follower: the sender lives, but its other messages wait for its disk or the network.
     KeepAlive,
+    /// The leader tells a follower that has its whole log to start an election at once (§3.10 of the dissertation).
+    TimeoutNow,
+    /// A change of the members, forwarded by a follower. Accepted only by the leader of the term in the message.
+    ChangeMembers {
+        /// The request.
+        id: RequestId,
+        /// The change.
+        change: MemberChange,
+    },
+    /// The leader's reply to a [`MessageBody::ChangeMembers`].
+    ChangeMembersReply {
+        /// The request.
+        id: RequestId,
+        /// The committed members.
+        result: Result<Roster, ChangeRefusal>,
+    },
+    /// A node asks to be the member that was added for its address. A follower passes it on to the leader.
+    Join {
+        /// The node.
+        holder: Holder,
+        /// Its address for peers.
+        address: HostPort,
+    },
+    /// The reply to a [`MessageBody::Join`].
+    JoinReply {
+        /// The token of the node that has asked.
+        token: u64,
+        /// The member that it is, by a committed entry.
+        result: Result<MemberId, JoinRefusal>,
+    },
+    /// A learner without a leader asks whether it is still a member.
+    Inquiry,
+    /// A committed entry has removed this member.
+    Removed(MemberId),
+}
+
+/// The reason for which a node cannot join.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum JoinRefusal {
+    /// No member has its address.
+    #[error("no member has its address: add one with `etcdctl member add NAME --peer-urls http://HOST:PORT`")]
+    NotAdded,
+    /// The member with its address has run with another data directory.
+    #[error(
+        "member {0} has its address, and has run with another data directory: `etcdctl member remove {0}`, and add it \
+         again"
+    )]
+    AddressTaken(MemberId),
+    /// Another member has its number.
+    #[error("member {0} has its number: choose another --id, or remove that member")]
+    NumberTaken(MemberId),
 }
 
 /// The result of adding entries to the receiver's log.
@@ -119,6 +179,12 @@ pub enum RaftRecord {
     Entry(Entry),
     /// The snapshot after which the log begins.
     Snapshot(Snapshot),
+    /// The members at the end of the snapshot, unless they are the founders.
+    Roster(Roster),
+    /// The node is no founder, and asks to join with this token.
+    Joining(u64),
+    /// The node has joined as this member.
+    Joined(MemberId),
 }
 
 /// An effect of Raft.

@@ -33,41 +33,53 @@
 //!   proposal of an earlier term can never be committed.
 //! - **Compaction**: the state machine provides a snapshot, and the write-ahead log is rewritten to the snapshot and
 //!   the entries after it. A follower whose next entry the leader no longer has gets the snapshot.
+//! - **Members** ([`membership`], [`joining`]): they change by one voter at a time, through entries of the log. Learners
+//!   get the log without a vote. The leader can hand its role to another voter ([`handover`]).
 //!
 //! # Not supported
 //!
-//! Membership changes, leadership transfer, and lease-based reads.
+//! Joint consensus, and lease-based reads.
+
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use crate::replica::address::HostPort;
 use crate::replica::bugs::Bug;
 use crate::replica::failpoint::Failpoint;
 use crate::replica::replicated_log::{
-    Index, LogConfig, LogTimeouts, NoLeader, Position, ReadId, ReplicatedLog, Snapshot, Term,
+    Entry, Index, LogConfig, LogTimeouts, NoLeader, Position, ReadId, ReplicatedLog, Snapshot, Term,
 };
+use crate::replica::request_id::RequestId;
+use crate::replica::roster::{ChangeRefusal, MemberChange, MemberId, Roster};
 use crate::replica::variant_name;
 use crate::replica::{NodeId, ReplicaEvent, Time};
 
 mod disk;
 mod election;
+mod handover;
 pub(crate) mod info;
 mod invariants;
+mod joining;
 mod log;
+mod membership;
 mod message;
 mod read_index;
 mod replication;
 mod role;
+mod rosters;
 #[cfg(test)]
 mod tests;
 
 pub use invariants::RaftInvariants;
 pub use log::RaftLog;
-pub use message::{AppendOutcome, MessageBody, RaftEffect, RaftMessage, RaftRecord};
+pub use message::{AppendOutcome, JoinRefusal, MessageBody, RaftEffect, RaftMessage, RaftRecord};
 pub use role::RaftRole;
 
 use disk::{StepOutput, WriteTracker};
+use joining::Standing;
 use role::RoleState;
 
 /// Maximum number of entries that one step applies, so that a long log does not delay heartbeats.
@@ -79,8 +91,11 @@ const MAX_BYTES_PER_STEP: usize = 2 << 20;
 #[derive(Debug)]
 pub struct Raft {
     id: NodeId,
-    /// All members but itself.
-    others: Vec<NodeId>,
+    standing: Standing,
+    /// Its address for peers, if it is known.
+    address: Option<HostPort>,
+    /// The nodes that it was told of at its start, which it asks to join.
+    contacts: BTreeSet<NodeId>,
     timeouts: LogTimeouts,
     bugs: Vec<Bug>,
     keep_entries: Index,
@@ -126,6 +141,10 @@ impl ReplicatedLog for Raft {
         let mut term = 0;
         let mut vote = None;
         let mut log = RaftLog::default();
+        let mut standing = match config.joining.filter(|_| records.is_empty()) {
+            Some(token) => Standing::joining(token),
+            None => Standing::Member(MemberId::founder(config.id)),
+        };
 
         for record in records {
             match record {
@@ -138,7 +157,15 @@ impl ReplicatedLog for Raft {
 
                 RaftRecord::Entry(entry) => log.replay(entry),
                 RaftRecord::Snapshot(snapshot) => log.install(snapshot),
+                RaftRecord::Roster(roster) => log.rosters.rebase(log.base().index, roster),
+                RaftRecord::Joining(token) => standing = Standing::joining(token),
+                RaftRecord::Joined(id) => standing = Standing::Member(id),
             }
+        }
+
+        // A node that has joined knows no members but those in its log.
+        if standing.record().is_none() && log.rosters.base().version == 0 {
+            log.rosters.rebase(0, config.founders());
         }
 
         // Each member and each incarnation has its own random timeouts, or the same votes would split again and again
@@ -147,16 +174,13 @@ impl ReplicatedLog for Raft {
         let mut rng = ChaCha8Rng::seed_from_u64(config.seed);
         rng.set_stream(config.id.0 << 32 | incarnation);
 
-        let mut others = config.peers;
-        others.retain(|peer| *peer != config.id);
-        others.sort_unstable();
-        others.dedup();
-
         // The commit index is volatile. Beyond the snapshot, a leader has to say again what is committed.
         let applied = log.snapshot().map_or(0, |snapshot| snapshot.last.index);
         let mut raft = Raft {
             id: config.id,
-            others,
+            standing,
+            address: config.addresses.get(&config.id).cloned(),
+            contacts: config.peers.into_iter().collect(),
             timeouts: config.timeouts,
             bugs: config.bugs,
             keep_entries: config.keep_entries,
@@ -178,10 +202,64 @@ impl ReplicatedLog for Raft {
             violation: None,
         };
 
+        // This record comes first, so that no crash leaves a node that joins with the log of a founder.
+        if let Standing::Joining(_) = raft.standing {
+            raft.output.records.extend(raft.standing.record());
+        }
+
         // The incarnation is written before any message is sent: the ids that contain it must be unique.
         raft.output.record(RaftRecord::Life(incarnation));
         raft.reset_election_deadline();
         raft
+    }
+
+    fn beginning_with(snapshot: Snapshot) -> Option<Vec<RaftRecord>> {
+        Some(vec![RaftRecord::HardState { term: snapshot.last.term, vote: None }, RaftRecord::Snapshot(snapshot)])
+    }
+
+    fn has_changed_members(records: &[RaftRecord]) -> bool {
+        records.iter().any(|record| match record {
+            RaftRecord::Entry(entry) => entry.data.first() == Some(&Entry::OWN),
+            RaftRecord::Roster(_) | RaftRecord::Joining(_) | RaftRecord::Joined(_) => true,
+            RaftRecord::Life(_) | RaftRecord::HardState { .. } | RaftRecord::Snapshot(_) => false,
+        })
+    }
+
+    fn member(&self) -> Option<MemberId> {
+        match self.standing {
+            Standing::Member(id) | Standing::Removed(id) => Some(id),
+            Standing::Joining(_) => None,
+        }
+    }
+
+    fn roster(&self) -> Option<&Roster> {
+        Some(self.log.rosters.at(self.commit))
+    }
+
+    fn take_new_roster(&mut self) -> Option<&Roster> {
+        std::mem::take(&mut self.log.rosters.is_new).then(|| self.log.rosters.latest())
+    }
+
+    fn is_removed(&self) -> bool {
+        matches!(self.standing, Standing::Removed(_))
+    }
+
+    fn change_members(&mut self, id: RequestId, change: MemberChange) -> Result<(), ChangeRefusal> {
+        match self.leader {
+            Some(leader) if leader != self.id => self.send(leader, MessageBody::ChangeMembers { id, change }),
+            _ => self.on_change_members(id, change),
+        }
+        Ok(())
+    }
+
+    fn transfer_lead(&mut self, now: Time, to: MemberId) -> Result<NodeId, ChangeRefusal> {
+        self.now = now;
+        self.begin_handover(to)
+    }
+
+    fn hears(&mut self, now: Time, from: NodeId) {
+        self.now = now;
+        self.on_arriving(from);
     }
 
     fn life(&self) -> u64 {
@@ -213,8 +291,8 @@ impl ReplicatedLog for Raft {
     }
 
     fn propose(&mut self, data: Bytes) -> Result<Term, NoLeader> {
-        if let RoleState::Leader(leadership) = &mut self.state {
-            leadership.proposals.push(data);
+        if self.is_leader() {
+            self.on_propose(data);
         } else {
             // Only the leader appends to the log (§5.3).
             let leader = self.leader.ok_or(NoLeader)?;
@@ -255,19 +333,32 @@ impl ReplicatedLog for Raft {
 
     fn receive(&mut self, now: Time, from: NodeId, message: RaftMessage) {
         self.now = now;
-        if !self.others.contains(&from) {
-            tracing::warn!(node = %self.id, %from, "dropped a message from somebody who is not a member");
-            return;
-        }
+        let RaftMessage { term, member, body } = message;
 
-        let RaftMessage { term, body } = message;
+        // These concern no term.
+        let body = match body {
+            MessageBody::Join { holder, address } => return self.on_join(from, holder, address),
+            MessageBody::JoinReply { token, result } => return self.on_join_reply(token, result),
+            MessageBody::Removed(id) => return self.on_removed(id),
+            MessageBody::ChangeMembersReply { id, result } => return self.on_change_members_reply(id, result),
+            body => body,
+        };
+
+        let Some(member) = member.filter(|member| self.takes_messages_of(from, *member)) else { return };
         match body {
+            MessageBody::Inquiry | MessageBody::PreVote { .. } | MessageBody::Vote { .. }
+                if self.was_removed(member) =>
+            {
+                return self.send(from, MessageBody::Removed(member));
+            }
+            MessageBody::Inquiry => return,
+
             // Neither a pre-vote nor its approval means that the term has begun (dissertation §9.6).
             MessageBody::PreVote { last } => return self.on_pre_vote(from, term, last),
-            MessageBody::PreVoteReply { granted: true } => return self.on_pre_vote_granted(from, term),
+            MessageBody::PreVoteReply { granted: true } => return self.on_pre_vote_granted(member, term),
 
             // An isolated member must not depose a leader that others hear (dissertation §4.2.3).
-            MessageBody::Vote { .. } if term > self.term && self.hears_leader() => return,
+            MessageBody::Vote { is_transfer: false, .. } if term > self.term && self.hears_leader() => return,
             _ => {}
         }
 
@@ -282,23 +373,32 @@ impl ReplicatedLog for Raft {
         }
 
         match body {
-            MessageBody::Vote { last } => self.on_vote(from, last),
-            MessageBody::VoteReply { granted } => self.on_vote_reply(from, granted),
+            MessageBody::Vote { last, .. } => self.on_vote(from, last),
+            MessageBody::VoteReply { granted } => self.on_vote_reply(member, granted),
             MessageBody::Append { prev, entries, commit, round } => self.on_append(from, prev, entries, commit, round),
-            MessageBody::Install { snapshot, round } => self.on_install(from, snapshot, round),
-            MessageBody::AppendReply { outcome, round } => self.on_append_reply(from, outcome, round),
+            MessageBody::Install { snapshot, roster, round } => self.on_install(from, snapshot, roster, round),
+            MessageBody::AppendReply { outcome, round } => self.on_append_reply(from, member, outcome, round),
             MessageBody::KeepAlive => self.on_keep_alive(from),
             MessageBody::Propose { data } => self.on_propose(data),
             MessageBody::ReadIndex { id } => self.on_read_index(id),
             MessageBody::ReadIndexReply { id, index } => self.on_read_index_reply(id, index),
-            MessageBody::PreVote { .. } | MessageBody::PreVoteReply { .. } => {}
+            MessageBody::TimeoutNow => self.on_timeout_now(),
+            MessageBody::ChangeMembers { id, change } => self.on_change_members(id, change),
+
+            // The rest was handled above.
+            _ => {}
         }
     }
 
     fn keep_alive(&self) -> Vec<(NodeId, RaftMessage)> {
         // A leader writes to all followers, and a follower to its leader.
-        let peers = self.others.iter().filter(|peer| self.is_leader() || self.leader == Some(**peer));
-        peers.map(|peer| (*peer, RaftMessage { term: self.term, body: MessageBody::KeepAlive })).collect()
+        let peers: Vec<NodeId> = match &self.state {
+            RoleState::Leader(leadership) => leadership.followers.keys().copied().collect(),
+            _ => self.leader.into_iter().collect(),
+        };
+
+        let message = RaftMessage { term: self.term, member: self.member(), body: MessageBody::KeepAlive };
+        peers.into_iter().map(|peer| (peer, message.clone())).collect()
     }
 
     fn tick(&mut self, now: Time) {
@@ -308,7 +408,7 @@ impl ReplicatedLog for Raft {
             self.schedule_heartbeats();
         } else if now >= self.election_deadline {
             // No leader was heard and no vote was granted for a whole election timeout (§5.2).
-            self.start_pre_vote();
+            if self.may_campaign() { self.start_pre_vote() } else { self.ask_for_standing() }
         }
     }
 
@@ -330,10 +430,13 @@ impl ReplicatedLog for Raft {
 
     fn drain(&mut self, out: &mut Vec<RaftEffect>) {
         // The order matters: the messages to the followers carry the new entries and the new read round.
+        self.advance_handover();
+        self.advance_changes();
         self.append_proposals();
         self.start_read_round();
         self.replicate_to_all();
         self.deliver();
+        self.leave_unless_voter();
 
         // Planted bug raft-no-fsync (etcd issue 14143): effects that must wait for the write are released before it.
         let acknowledge_early = self.has_bug(Bug::RaftNoFsync);
@@ -408,16 +511,17 @@ impl Raft {
         &self.log
     }
 
-    /// Returns the number of members that form a majority.
-    fn quorum(&self) -> usize {
-        self.others.len().div_ceil(2) + 1
-    }
+    /// Returns true if this node is a member, and the sender may be one. It need not be among the known members, since
+    /// this log may lack the entry that has added it (dissertation §4.1).
+    fn takes_messages_of(&self, from: NodeId, member: MemberId) -> bool {
+        let roster = self.log.rosters.latest();
+        let knows_all_founders = roster.version == 0 && !roster.seats.is_empty();
+        if from == self.id || (knows_all_founders && member.since() == 0 && roster.member_at(from) != Some(member)) {
+            tracing::warn!(node = %self.id, %from, "dropped a message from somebody who is not a member");
+            return false;
+        }
 
-    /// Returns the largest value that a majority has reached, where `own` is this member's value.
-    fn reached_by_quorum<T: Ord>(&self, own: T, others: impl Iterator<Item = T>) -> T {
-        let mut values: Vec<T> = others.chain([own]).collect();
-        values.sort_unstable();
-        values.swap_remove(values.len() - self.quorum())
+        self.member().is_some()
     }
 
     fn has_bug(&self, bug: Bug) -> bool {
@@ -448,7 +552,7 @@ impl Raft {
     /// Returns the records that replace the whole write-ahead log.
     fn all_records(&self) -> Vec<RaftRecord> {
         let state = [RaftRecord::Life(self.incarnation), self.hard_state()];
-        state.into_iter().chain(self.log.records()).collect()
+        state.into_iter().chain(self.standing.record()).chain(self.log.records()).collect()
     }
 
     /// Delivers committed entries to the state machine. They need not wait for this member's disk, since a majority has
@@ -467,7 +571,15 @@ impl Raft {
 
     /// Sends a message after everything recorded so far is durable.
     fn send(&mut self, to: NodeId, body: MessageBody) {
-        self.output.push_after_write(RaftEffect::Send { to, message: RaftMessage { term: self.term, body } });
+        self.send_in(self.term, to, body);
+    }
+
+    /// Sends a message that names this term, unless the receiver is this node.
+    fn send_in(&mut self, term: Term, to: NodeId, body: MessageBody) {
+        if to != self.id {
+            let message = RaftMessage { term, member: self.member(), body };
+            self.output.push_after_write(RaftEffect::Send { to, message });
+        }
     }
 
     /// Reports a failpoint after everything recorded so far is durable and all earlier effects have been released.

@@ -98,7 +98,7 @@ impl Raft {
         // A member that sends the round back was still in this term after the reads arrived. If a majority was, no
         // later leader had been elected by then.
         let round = leadership.reads.round;
-        let confirmed = self.reached_by_quorum(round, leadership.followers.values().map(|progress| progress.round));
+        let confirmed = self.reached_by_quorum(round, |progress| progress.round);
         if confirmed < round {
             return;
         }
@@ -114,7 +114,7 @@ impl Raft {
         for id in ids {
             if id.node == self.id {
                 self.output.push_before_write(RaftEffect::ReadReady { id, index });
-            } else if self.others.contains(&id.node) {
+            } else {
                 self.send(id.node, MessageBody::ReadIndexReply { id, index });
             }
         }

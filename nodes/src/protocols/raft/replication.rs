@@ -1,24 +1,30 @@
 //! Replication: AppendEntries at the leader and the followers, and the commit rule.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
+use super::membership::Changes;
 use super::message::{AppendOutcome, MessageBody, RaftEffect, RaftMessage, RaftRecord};
 use super::read_index::ReadRounds;
 use super::role::{RaftLeader, RoleState};
 use super::{Raft, RaftLog};
 use crate::replica::bugs::Bug;
 use crate::replica::failpoint::Failpoint;
-use crate::replica::replicated_log::{Entry, Index, Position, Snapshot};
+use crate::replica::replicated_log::{Entry, Index, MAX_BATCH_BYTES, Position, ReplicatedLog, Snapshot, WINDOW_BYTES};
+use crate::replica::roster::{MemberId, Roster};
 use crate::replica::{NodeId, ReplicaEvent, Time};
 
-/// Maximum size in bytes of the entries in one message.
-const MAX_BATCH_BYTES: usize = 1 << 20;
-/// No batch is sent to a follower to which so many bytes are in flight. Heartbeats queue behind them.
-const WINDOW_BYTES: usize = 2 << 20;
+/// The heartbeats after which a snapshot is offered again. A follower rejects all of them while it fetches the pieces.
+const HEARTBEATS_PER_OFFER: u8 = 4;
+/// A follower that rejects entries that it has acknowledged so many times in a row has lost them.
+const MAX_LATE_REJECTIONS: u8 = 16;
 
 /// A leader's view of a follower.
 #[derive(Debug)]
 pub(crate) struct Progress {
+    /// The member that the node is. Answers of an earlier one with the same number do not count.
+    member: MemberId,
     /// The index up to which the follower's log is durable and equal to the leader's (matchIndex).
     pub(crate) matched: Index,
     /// The next index to send (nextIndex).
@@ -32,6 +38,10 @@ pub(crate) struct Progress {
     last_sent: LeaderNews,
     /// A message must be sent even if there is nothing new.
     heartbeat_due: bool,
+    /// The heartbeats until the snapshot may be offered again.
+    offer_pause: u8,
+    /// The rejections of entries up to `matched` since the last acceptance.
+    late_rejections: u8,
 }
 
 /// The numbers that every AppendEntries carries. If one has grown, a message is sent even without entries.
@@ -50,6 +60,22 @@ enum ProgressMode {
 }
 
 impl Progress {
+    /// Assumes that a follower has the log up to `last`, and knows of no match yet (Fig. 2). A rejection corrects that.
+    fn new(member: MemberId, last: Index, now: Time) -> Progress {
+        Progress {
+            member,
+            matched: 0,
+            next: last + 1,
+            mode: ProgressMode::Stream,
+            last_heard: now,
+            round: 0,
+            last_sent: LeaderNews::default(),
+            heartbeat_due: true,
+            offer_pause: 0,
+            late_rejections: 0,
+        }
+    }
+
     /// Returns the messages to send to the follower now.
     fn next_messages(&mut self, log: &RaftLog, commit: Index, round: u64) -> Vec<MessageBody> {
         let mut bodies = Vec::new();
@@ -59,7 +85,8 @@ impl Progress {
             let snapshot = log.snapshot().expect("a log that does not begin at 1 has a snapshot").clone();
             self.next = snapshot.last.index + 1;
             self.mode = ProgressMode::Probe;
-            bodies.push(MessageBody::Install { snapshot, round });
+            self.offer_pause = HEARTBEATS_PER_OFFER;
+            bodies.push(MessageBody::Install { snapshot, roster: log.rosters.base().clone(), round });
         }
 
         // Batches are pipelined: `next` moves on before the reply (dissertation §10.2.2). If one is lost, the follower
@@ -93,11 +120,24 @@ impl Progress {
     fn on_accepted(&mut self, matched: Index) {
         // Replies can be reordered, and matchIndex never falls (Fig. 2).
         self.matched = self.matched.max(matched);
+        self.late_rejections = 0;
 
         // The follower has all that was sent, so a probe has found the common prefix.
         if self.matched + 1 >= self.next {
             self.next = self.matched + 1;
             self.mode = ProgressMode::Stream;
+            self.offer_pause = 0;
+        }
+    }
+
+    /// Counts a rejection by a follower whose log ends at `end`. One whose files were replaced by older ones would stay
+    /// behind for good if all its rejections were taken for late ones.
+    fn notice_loss(&mut self, end: Index) {
+        self.late_rejections += u8::from(end < self.matched);
+        if self.late_rejections >= MAX_LATE_REJECTIONS {
+            tracing::warn!(member = %self.member, "a follower has lost entries that it had acknowledged");
+            self.late_rejections = 0;
+            self.matched = 0;
         }
     }
 
@@ -106,7 +146,7 @@ impl Progress {
     fn on_rejected(&mut self, at: Index, last_possible_match: Index) {
         // An outdated reply: the follower has the entry by now, or another probe is in flight.
         let stale = at <= self.matched || (self.mode == ProgressMode::Probe && at + 1 != self.next);
-        if !stale {
+        if !stale && self.offer_pause == 0 {
             // The leader goes back until the logs agree (§5.3): at least one entry, but not into what is known to
             // match.
             self.mode = ProgressMode::Probe;
@@ -126,25 +166,19 @@ impl Raft {
         // entries as its own.
         let first_index = last + u64::from(!self.has_bug(Bug::RaftCommitOldTerm));
 
-        // The leader assumes that each follower has its whole log, and knows of no match yet (Fig. 2). A rejection
-        // corrects that.
-        let progress = || Progress {
-            matched: 0,
-            next: last + 1,
-            mode: ProgressMode::Stream,
-            last_heard: now,
-            round: 0,
-            last_sent: LeaderNews::default(),
-            heartbeat_due: true,
-        };
+        // Planted bug raft-member-no-noop: the members may change before an entry of this term is committed.
+        let changes = Changes::after(if self.has_bug(Bug::RaftMemberNoNoop) { 0 } else { first_index });
 
-        self.state = RoleState::Leader(RaftLeader {
+        self.state = RoleState::Leader(Box::new(RaftLeader {
             first_index,
-            followers: self.others.iter().map(|&peer| (peer, progress())).collect(),
+            followers: BTreeMap::new(),
             proposals: Vec::new(),
             heartbeat_at: now + self.timeouts.heartbeat,
             reads: ReadRounds::default(),
-        });
+            changes,
+            handover: None,
+        }));
+        self.track_members();
 
         self.output.push_before_write(RaftEffect::Event(ReplicaEvent::Reached(Failpoint::RaftElected)));
         self.set_leader(Some(self.id));
@@ -156,16 +190,42 @@ impl Raft {
         }
     }
 
+    /// Makes the latest members the leader's followers.
+    pub(super) fn track_members(&mut self) {
+        let RoleState::Leader(leadership) = &mut self.state else { return };
+        let roster = self.log.rosters.latest();
+        leadership.followers.retain(|node, progress| roster.member_at(*node) == Some(progress.member));
+
+        for (member, node) in roster.started().filter(|(_, node)| *node != self.id) {
+            leadership.followers.entry(node).or_insert_with(|| Progress::new(member, self.log.last().index, self.now));
+        }
+    }
+
+    /// Returns the leader's view of a follower.
+    pub(super) fn progress_of(&self, node: NodeId) -> Option<&Progress> {
+        let RoleState::Leader(leadership) = &self.state else { return None };
+        leadership.followers.get(&node)
+    }
+
+    /// Returns the largest value that a majority of the voters has reached, where `own` is this leader's value.
+    pub(super) fn reached_by_quorum<T: Ord + Default + Copy>(&self, own: T, value_of: fn(&Progress) -> T) -> T {
+        let reached = |_, node| if node == self.id { Some(own) } else { self.progress_of(node).map(value_of) };
+        self.log.rosters.latest().reached_by_majority(reached).unwrap_or_default()
+    }
+
     /// Appends an entry of the current term to the leader's own log.
-    fn append(&mut self, data: Bytes) {
+    pub(super) fn append(&mut self, data: Bytes) {
         let entry = Entry { at: Position { index: self.log.last().index + 1, term: self.term }, data };
         self.log.push(entry.clone());
         self.output.record(RaftRecord::Entry(entry));
     }
 
-    /// Queues a proposal that a follower has forwarded. A member that does not lead drops it.
+    /// Queues a proposal. A member that does not lead drops it.
     pub(super) fn on_propose(&mut self, data: Bytes) {
-        if let RoleState::Leader(leadership) = &mut self.state {
+        // No proposal may pass for a change of the members.
+        if let RoleState::Leader(leadership) = &mut self.state
+            && data.first() != Some(&Entry::OWN)
+        {
             leadership.proposals.push(data);
         }
     }
@@ -177,6 +237,12 @@ impl Raft {
         }
 
         let RoleState::Leader(leadership) = &mut self.state else { return };
+
+        // During a handover the log must not grow, or the successor would never have all of it.
+        if leadership.handover.is_some() {
+            return;
+        }
+
         for data in std::mem::take(&mut leadership.proposals) {
             self.append(data);
         }
@@ -187,19 +253,23 @@ impl Raft {
         let RoleState::Leader(leadership) = &mut self.state else { return };
         if self.now >= leadership.heartbeat_at {
             leadership.heartbeat_at = self.now + self.timeouts.heartbeat;
-            leadership.followers.values_mut().for_each(|progress| progress.heartbeat_due = true);
+            for progress in leadership.followers.values_mut() {
+                progress.heartbeat_due = true;
+                progress.offer_pause = progress.offer_pause.saturating_sub(1);
+            }
         }
     }
 
     /// Sends each follower the entries that it lacks. These messages need not wait for the leader's own write (§10.2.1
     /// of the dissertation).
     pub(super) fn replicate_to_all(&mut self) {
+        let member = self.member();
         let Raft { state, log, output, commit, term, .. } = self;
         let RoleState::Leader(leadership) = state else { return };
         let round = leadership.reads.round;
         for (&to, progress) in &mut leadership.followers {
             for body in progress.next_messages(log, *commit, round) {
-                output.push_before_write(RaftEffect::Send { to, message: RaftMessage { term: *term, body } });
+                output.push_before_write(RaftEffect::Send { to, message: RaftMessage { term: *term, member, body } });
             }
         }
     }
@@ -291,7 +361,7 @@ impl Raft {
     }
 
     /// Handles InstallSnapshot of the current term (§7).
-    pub(super) fn on_install(&mut self, from: NodeId, snapshot: Snapshot, round: u64) {
+    pub(super) fn on_install(&mut self, from: NodeId, snapshot: Snapshot, roster: Roster, round: u64) {
         if !self.accept_leader(from) {
             return;
         }
@@ -304,6 +374,12 @@ impl Raft {
             }
 
             self.log.install(snapshot.clone());
+            if roster.version > 0 {
+                self.log
+                    .rosters
+                    .rebase(snapshot.last.index, Roster { version: roster.version.min(snapshot.last.index), ..roster });
+            }
+
             self.commit = snapshot.last.index;
             self.delivered = snapshot.last.index;
 
@@ -319,10 +395,10 @@ impl Raft {
     }
 
     /// Handles a follower's reply to AppendEntries or InstallSnapshot.
-    pub(super) fn on_append_reply(&mut self, from: NodeId, outcome: AppendOutcome, round: u64) {
+    pub(super) fn on_append_reply(&mut self, from: NodeId, member: MemberId, outcome: AppendOutcome, round: u64) {
         let last = self.log.last().index;
         let RoleState::Leader(leadership) = &mut self.state else { return };
-        let Some(progress) = leadership.followers.get_mut(&from) else { return };
+        let Some(progress) = leadership.followers.get_mut(&from).filter(|it| it.member == member) else { return };
 
         // Even a rejection shows that the follower accepts this leader's term.
         progress.last_heard = self.now;
@@ -332,7 +408,10 @@ impl Raft {
             // An index beyond the leader's log is invalid.
             AppendOutcome::Accepted { matched } if matched > last => return,
             AppendOutcome::Accepted { matched } => progress.on_accepted(matched),
-            AppendOutcome::Rejected { at, hint } => progress.on_rejected(at, self.log.last_not_after(hint).index),
+            AppendOutcome::Rejected { at, hint } => {
+                progress.notice_loss(hint.index);
+                progress.on_rejected(at, self.log.last_not_after(hint).index);
+            }
         }
 
         self.advance_commit();
@@ -348,7 +427,7 @@ impl Raft {
         // Only durable copies count, the leader's too (dissertation §10.2.1). Planted bug raft-no-fsync: the leader
         // counts itself before its write is durable.
         let own = if self.has_bug(Bug::RaftNoFsync) { self.log.last().index } else { self.disk.durable() };
-        let reached = self.reached_by_quorum(own, leadership.followers.values().map(|progress| progress.matched));
+        let reached = self.reached_by_quorum(own, |progress| progress.matched);
 
         // An entry of an earlier term can still be overwritten although a majority has it (§5.4.2, Fig. 8). It is safe
         // only behind a committed entry of this term. Planted bug raft-commit-old-term: entries of any term are

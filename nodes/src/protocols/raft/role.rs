@@ -5,9 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::handover::Handover;
+use super::membership::Changes;
 use super::read_index::ReadRounds;
 use super::replication::Progress;
 use crate::replica::replicated_log::Index;
+use crate::replica::roster::MemberId;
 use crate::replica::{NodeId, Time};
 
 /// The role of a member (§5.1; the pre-candidate is from the dissertation's §9.6).
@@ -39,10 +42,10 @@ impl std::fmt::Display for RaftRole {
 pub(crate) enum RoleState {
     Follower,
     /// The members that would vote for it, itself included.
-    PreCandidate(BTreeSet<NodeId>),
+    PreCandidate(BTreeSet<MemberId>),
     /// The members that voted for it, itself included.
-    Candidate(BTreeSet<NodeId>),
-    Leader(RaftLeader),
+    Candidate(BTreeSet<MemberId>),
+    Leader(Box<RaftLeader>),
 }
 
 impl RoleState {
@@ -62,9 +65,12 @@ pub(crate) struct RaftLeader {
     /// The index of the first entry of its term. Until this entry is committed, the leader does not know the commit
     /// index (dissertation §6.4).
     pub(crate) first_index: Index,
+    /// The other members that have started, with or without a vote.
     pub(crate) followers: BTreeMap<NodeId, Progress>,
     /// Proposals that wait until the previous write is durable, and then are appended together.
     pub(crate) proposals: Vec<Bytes>,
     pub(crate) heartbeat_at: Time,
     pub(crate) reads: ReadRounds,
+    pub(crate) changes: Changes,
+    pub(crate) handover: Option<Handover>,
 }

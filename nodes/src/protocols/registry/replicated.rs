@@ -8,9 +8,7 @@ use serde::de::DeserializeOwned;
 
 use crate::protocols::raft::{Raft, RaftMessage, RaftRecord};
 use crate::replica::encoding::encode;
-use crate::replica::replicated_log::{
-    Entry, Index, LogConfig, LogEffect, LogTimeouts, Position, ReadId, ReplicatedLog, Snapshot,
-};
+use crate::replica::replicated_log::{Entry, Index, LogConfig, LogEffect, Position, ReadId, ReplicatedLog, Snapshot};
 use crate::replica::request_id::{AppliedRequests, RequestId};
 use crate::replica::{NodeId, ReplicaEvent};
 use crate::service::{HttpRequest, HttpResponse, Io, Service};
@@ -61,14 +59,8 @@ pub(super) fn no_leader() -> HttpResponse {
 
 impl<M: StateMachine> Replicated<M> {
     pub fn recover(io: &mut Io<impl Service>, records: Vec<RaftRecord>) -> Replicated<M> {
-        let config = LogConfig {
-            id: io.me,
-            peers: io.nodes.clone(),
-            timeouts: LogTimeouts::default(),
-            seed: io.config.seed,
-            bugs: Vec::new(),
-            keep_entries: KEEP_ENTRIES,
-        };
+        let config =
+            LogConfig { keep_entries: KEEP_ENTRIES, ..LogConfig::new(io.me, io.nodes.clone(), io.config.seed) };
 
         let mut replicated = Replicated {
             log: Raft::recover(config, io.now, records),
@@ -215,6 +207,9 @@ impl<M: StateMachine> Replicated<M> {
                         self.confirmed.insert((index, id), read);
                     }
                 }
+
+                // A service asks for no change of the members.
+                LogEffect::MembersChanged { .. } => {}
 
                 // The new leader knows nothing of these reads. They have changed nothing, so their clients can try
                 // again.

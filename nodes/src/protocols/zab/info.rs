@@ -2,7 +2,7 @@
 
 use crate::replica::bugs::Bug;
 use crate::replica::failpoint::Failpoint;
-use crate::replica::info::ReplicaInfo;
+use crate::replica::info::{DirectoryChecks, ReplicaInfo};
 
 pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
     systems: &["zab"],
@@ -32,5 +32,6 @@ pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
         Failpoint::ZabInStep,
         Failpoint::ZabSnapshotTaken,
     ],
+    directory: DirectoryChecks::Off,
     ..ReplicaInfo::WITH_LEADER
 };

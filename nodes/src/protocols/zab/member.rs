@@ -1,13 +1,12 @@
 //! A member of an ensemble, and its description in ZooKeeper's syntax: `host:port:port[:role][;[host:]port]`.
 
 use std::fmt;
-use std::net::SocketAddr;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The longest name of a host (RFC 1035).
-const MAX_HOST_BYTES: usize = 255;
+pub use crate::replica::address::HostPort;
+use crate::replica::address::split_host;
 
 /// The part that a member has in decisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,15 +15,6 @@ pub enum MemberRole {
     Participant,
     /// It learns committed transactions, and counts in no quorum.
     Observer,
-}
-
-/// A host's name or IP address, with a port.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HostPort {
-    /// The name or the address, without brackets.
-    pub host: String,
-    /// The port.
-    pub port: u16,
 }
 
 /// A member of an ensemble.
@@ -47,19 +37,6 @@ impl Member {
         // Clients refuse a member whose two ports are equal. ZooKeeper's customary ones are 2888 and 3888.
         let election_port = peer.port.checked_add(1000).unwrap_or_else(|| peer.port - 1000);
         Member { peer, election_port, role: MemberRole::Participant, client: None }
-    }
-}
-
-impl From<SocketAddr> for HostPort {
-    fn from(address: SocketAddr) -> HostPort {
-        HostPort { host: address.ip().to_string(), port: address.port() }
-    }
-}
-
-impl fmt::Display for HostPort {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let HostPort { host, port } = self;
-        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
     }
 }
 
@@ -121,20 +98,6 @@ impl FromStr for Member {
 fn client_address(text: &str) -> Result<HostPort, String> {
     let (host, rest) = if text.contains(':') { split_host(text)? } else { ("0.0.0.0".to_owned(), text) };
     Ok(HostPort { host, port: port(rest)? })
-}
-
-/// Splits a text at the colon after its host. An IPv6 address stands in brackets.
-fn split_host(text: &str) -> Result<(String, &str), String> {
-    let parts = text.strip_prefix('[').map_or_else(|| text.split_once(':'), |inner| inner.split_once("]:"));
-    let is_host = |host: &str| {
-        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:%".contains(c);
-        (1..=MAX_HOST_BYTES).contains(&host.len()) && host.chars().all(is_allowed)
-    };
-
-    match parts {
-        Some((host, rest)) if is_host(host) => Ok((host.to_owned(), rest)),
-        _ => Err(format!("expected a host and a colon at the start of {text:?}")),
-    }
 }
 
 fn port(text: &str) -> Result<u16, String> {

@@ -33,6 +33,8 @@ pub(super) struct Inbox<R: Replica> {
     pub(super) clients: ClientInbox<R>,
     pub(super) synced: mpsc::UnboundedReceiver<Result<u64, WalError>>,
     pub(super) asked: oneshot::Receiver<()>,
+    /// The reason for which the peers refuse this node.
+    pub(super) refused: mpsc::Receiver<String>,
     /// The messages of peers since the last request of a client.
     pub(super) messages_in_a_row: usize,
 }
@@ -62,7 +64,7 @@ enum WakeReason<R: Replica> {
     Client(FromClient<R>),
     Gone(ClientId),
     Synced(Result<u64, WalError>),
-    Asked,
+    Stop(StopReason),
 }
 
 /// The order of the sources is by urgency: completed writes release outputs, timers must be on time, and peers come
@@ -104,7 +106,8 @@ impl<R: Replica> Inbox<R> {
         let takes_messages = queued < MAX_OUTPUTS && !self.is_turn_of_clients(queued);
         tokio::select! {
             biased;
-            _ = &mut self.asked => WakeReason::Asked,
+            _ = &mut self.asked => WakeReason::Stop(StopReason::Asked),
+            Some(reason) = self.refused.recv() => WakeReason::Stop(StopReason::Excluded(reason)),
             Some(synced) = self.synced.recv() => WakeReason::Synced(synced),
             // A timer fires only when the runtime gets a turn.
             () = std::future::ready(()), if Instant::now() >= wake => WakeReason::Input(Input::Tick),
@@ -167,6 +170,7 @@ impl<R: Replica> ReplicaTask<R> {
         inbox: &mut Inbox<R>,
     ) -> Result<std::convert::Infallible, StopReason> {
         let mut replica = catch_panic(|| R::recover(config, Duration::ZERO, stored))?;
+        self.learn_addresses(&mut replica);
         self.started = Instant::now();
         let mut last_tick = self.started;
         let mut turn_began = self.started;
@@ -210,6 +214,9 @@ impl<R: Replica> ReplicaTask<R> {
                     if is_tick {
                         last_tick = Instant::now();
                     }
+                    if let Some(reason) = replica.retirement() {
+                        return Err(StopReason::Excluded(reason));
+                    }
                 }
                 WakeReason::Client(ClientMessage::Connect { client, replies }) => {
                     // The end of a short session can arrive before its beginning.
@@ -236,7 +243,7 @@ impl<R: Replica> ReplicaTask<R> {
                     durable = Some(upto);
                 }
                 WakeReason::Synced(Err(error)) => return Err(StopReason::Disk(error)),
-                WakeReason::Asked => return Err(StopReason::Asked),
+                WakeReason::Stop(reason) => return Err(reason),
             }
         }
     }
@@ -254,10 +261,7 @@ impl<R: Replica> ReplicaTask<R> {
         })?
         .map_err(StopReason::Broken)?;
 
-        if R::HAS_CHANGING_MEMBERS {
-            replica.take_addresses().into_iter().for_each(|(peer, addresses)| self.peers.learn(peer, addresses));
-        }
-
+        self.learn_addresses(replica);
         self.push(outputs.drain(..));
         self.outputs = outputs;
 
@@ -265,6 +269,10 @@ impl<R: Replica> ReplicaTask<R> {
             self.emit(ReadyOutput::Output(output));
         }
         Ok(())
+    }
+
+    fn learn_addresses(&mut self, replica: &mut R) {
+        replica.take_addresses().into_iter().for_each(|(peer, addresses)| self.peers.learn(peer, addresses));
     }
 
     fn push(&mut self, outputs: impl IntoIterator<Item = Output<R>>) {

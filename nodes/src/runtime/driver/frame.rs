@@ -6,6 +6,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt};
 
+use super::identity::Credentials;
 use crate::replica::NodeId;
 use crate::replica::encoding;
 
@@ -13,7 +14,7 @@ use crate::replica::encoding;
 const MAX_FRAME_BYTES: usize = 64 << 20;
 /// Maximum length of the first frame, whose sender is not known yet.
 const MAX_HANDSHAKE_BYTES: usize = 4 << 10;
-const MAGIC: [u8; 8] = *b"grudge/4";
+const MAGIC: [u8; 8] = *b"grudge/5";
 
 /// The first frame of a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,16 +25,19 @@ pub(crate) struct Handshake {
     pub(super) to: NodeId,
     /// A random number that identifies this life of the sender.
     pub(super) boot: u64,
+    /// The sender's address, for a receiver that has not learnt of this member yet.
+    pub(super) address: Option<String>,
+    pub(super) credentials: Option<Credentials>,
 }
 
 impl Handshake {
     pub(crate) fn new(cluster: String, from: NodeId, to: NodeId, boot: u64) -> Self {
-        Handshake { magic: MAGIC, cluster, from, to, boot }
+        Handshake { magic: MAGIC, cluster, from, to, boot, address: None, credentials: None }
     }
 
     /// Reads the first frame; `None` at the end of the stream.
     pub(crate) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Self>> {
-        get_at_most(stream, MAX_HANDSHAKE_BYTES).await
+        get_short(stream).await
     }
 
     /// Checks that the connection is meant for this replica.
@@ -72,8 +76,16 @@ pub(crate) fn put<T: Serialize>(bytes: &mut Vec<u8>, value: &T) -> Result<(), St
     Ok(())
 }
 
-/// Reads a frame; `None` at the end of the stream.
-pub(crate) async fn get<T: DeserializeOwned>(stream: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Option<T>> {
+/// Reads a frame that is as short as a handshake; `None` at the end of the stream.
+pub(super) async fn get_short<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<T>> {
+    get_at_most(stream, MAX_HANDSHAKE_BYTES, || {}).await
+}
+
+/// Reads a frame; `None` at the end of the stream. Calls `on_part` whenever bytes have come that do not complete it.
+pub(crate) async fn get<T: DeserializeOwned>(
+    stream: &mut (impl AsyncBufRead + Unpin),
+    on_part: impl FnMut(),
+) -> io::Result<Option<T>> {
     // Most frames are in the buffer as a whole, and need no copy.
     if let Some((length, rest)) = stream.fill_buf().await?.split_first_chunk()
         && let Some(body) = rest.get(..u32::from_le_bytes(*length) as usize)
@@ -84,12 +96,13 @@ pub(crate) async fn get<T: DeserializeOwned>(stream: &mut (impl AsyncBufRead + U
         return value.map(Some);
     }
 
-    get_at_most(stream, MAX_FRAME_BYTES).await
+    get_at_most(stream, MAX_FRAME_BYTES, on_part).await
 }
 
 async fn get_at_most<T: DeserializeOwned>(
     stream: &mut (impl AsyncRead + Unpin),
     max_bytes: usize,
+    mut on_part: impl FnMut(),
 ) -> io::Result<Option<T>> {
     let length = match stream.read_u32_le().await {
         Ok(length) => length as usize,
@@ -103,9 +116,14 @@ async fn get_at_most<T: DeserializeOwned>(
 
     // Beyond the usual sizes, memory is allocated for received bytes, not for the announced length.
     let mut body = Vec::with_capacity(length.min(2 << 20));
-    stream.take(length as u64).read_to_end(&mut body).await?;
-    if body.len() < length {
-        return Ok(None);
+    let mut rest = stream.take(length as u64);
+    while body.len() < length {
+        if rest.read_buf(&mut body).await? == 0 {
+            return Ok(None);
+        }
+        if body.len() < length {
+            on_part();
+        }
     }
 
     decode(&body).map(Some)

@@ -7,7 +7,8 @@
 //! - A *disk* thread owns the write-ahead log. It writes all queued records with a single fsync (group commit), and
 //!   then notifies the core (`disk.rs`).
 //! - Tasks send frames between peers over TCP. Since the network may lose messages, a full queue drops them, and a
-//!   stalled connection is replaced (`peers.rs`).
+//!   stalled connection is replaced (`peers.rs`, `listener.rs`).
+//! - The data directory knows its node, and the directories of its peers (`identity.rs`).
 //! - Another process can halt this one exactly at a [`Failpoint`](crate::replica::failpoint::Failpoint), which it
 //!   names in a file (`halt.rs`).
 //! - Front ends send requests through a [`Handle`]; they wait while its queue is full (`handle.rs`).
@@ -23,13 +24,15 @@ mod disk;
 pub(crate) mod frame;
 pub(crate) mod halt;
 mod handle;
+mod identity;
+mod listener;
 mod peers;
 mod secret;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
@@ -37,9 +40,11 @@ use tokio::sync::{mpsc, oneshot};
 use crate::replica::{NodeId, Replica};
 use crate::runtime::events::{self, EventsError};
 use crate::runtime::tasks;
-use crate::storage::wal::{Wal, WalError};
+use crate::storage::wal::{self, Wal, WalError};
 
 pub use handle::{ClientSession, Handle, Replies, Requests, Stopped};
+pub(crate) use identity::Charter;
+use identity::{IdentityError, IdentityFile, LogState};
 pub use secret::PeerSecret;
 
 /// Capacity of the queues to the core; senders wait while they are full.
@@ -62,6 +67,17 @@ pub struct DriverOptions {
     pub secret: Option<PeerSecret>,
     /// The file to which it appends its [events], if any.
     pub events: Option<PathBuf>,
+}
+
+/// Further options of a node that runs as a process of its own.
+#[derive(Debug, Default)]
+pub(crate) struct ProcessOptions {
+    /// The directory of the log's segments, if it is not the data directory.
+    pub(crate) segments: Option<PathBuf>,
+    /// The address at which its peers reach it.
+    pub(crate) address: Option<String>,
+    /// The identity that the data directory must have, if any.
+    pub(crate) charter: Option<Charter>,
 }
 
 /// A driver that could not start.
@@ -90,6 +106,14 @@ pub enum StartError {
         /// The difference, and how to correct it.
         difference: String,
     },
+    /// The identity of the data directory cannot be read or written.
+    #[error("cannot use the file `identity` in {data}")]
+    IdentityFile {
+        /// The directory.
+        data: PathBuf,
+        /// The error of the operating system.
+        source: io::Error,
+    },
     /// The event file cannot be written.
     #[error(transparent)]
     Events(#[from] EventsError),
@@ -110,6 +134,9 @@ pub enum StopReason {
     /// The replica broke an invariant or panicked.
     #[error("the replica failed: {0}")]
     Broken(String),
+    /// The node is no member of its cluster, or no longer.
+    #[error("{0}")]
+    Excluded(String),
 }
 
 /// A running replica.
@@ -142,22 +169,37 @@ pub async fn listen(whom: &'static str, address: SocketAddr) -> Result<TcpListen
 /// # Errors
 /// See [`StartError`].
 pub fn start<R: Replica>(options: DriverOptions, config: R::Config) -> Result<Driver<R>, StartError> {
-    let segments = options.data.clone();
-    start_with_log_in(&segments, options, config)
+    start_process(options, ProcessOptions::default(), config)
 }
 
-/// Starts a replica as [`start`] does, with the segments of its log in a directory of their own.
-///
-/// # Errors
-/// See [`StartError`].
-pub fn start_with_log_in<R: Replica>(
-    segments: &Path,
+/// Starts a replica as [`start`] does, with further options.
+pub(crate) fn start_process<R: Replica>(
     options: DriverOptions,
+    process: ProcessOptions,
     config: R::Config,
 ) -> Result<Driver<R>, StartError> {
-    let (wal, recovered) = Wal::<R::Record>::open_apart(&options.data, segments)?;
-    R::check_identity(&config, &recovered.records)
-        .map_err(|difference| StartError::Identity { data: options.data.clone(), difference })?;
+    let data = &options.data;
+    let differs = |difference| StartError::Identity { data: data.clone(), difference };
+
+    // To open the log would create it, and the member would go on without its promises.
+    let segments = process.segments.as_ref().unwrap_or(data);
+    if identity::exists(data) && !wal::exists(segments) {
+        return Err(differs("its log is missing: restore that, or replace the member".to_owned()));
+    }
+
+    let (wal, recovered) = Wal::<R::Record>::open_apart(data, segments)?;
+    R::check_identity(&config, &recovered.records).map_err(differs)?;
+
+    let log = match &recovered.records[..] {
+        [] => LogState::Empty,
+        records if R::has_changed_members(records) => LogState::Reconfigured,
+        _ => LogState::Written,
+    };
+    let identity = process.charter.map(|charter| IdentityFile::open(data, &charter, log)).transpose();
+    let identity = identity.map_err(|error| match error {
+        IdentityError::Differs(difference) => differs(difference),
+        IdentityError::Io(source) => StartError::IdentityFile { data: data.clone(), source },
+    })?;
 
     let id = options.id;
     tracing::info!(node = %id, records = recovered.records.len(), torn_bytes = recovered.torn, "recovered the log");
@@ -169,12 +211,13 @@ pub fn start_with_log_in<R: Replica>(
     let (handle, clients) = handle::channel(QUEUE_CAPACITY);
     let (synced_in, synced) = mpsc::unbounded_channel();
     let (ask, asked) = oneshot::channel();
+    let (refused_in, refused) = mpsc::channel(1);
 
     let writes = disk::start(wal, synced_in)?;
-    let (network, peers) = peers::start::<R>(options, messages_in);
+    let (network, peers) = peers::start::<R>(options, process.address, identity, messages_in, refused_in);
 
     let core = core::ReplicaTask::<R>::new(id, writes, peers, halt, events);
-    let inbox = core::Inbox { messages, clients, synced, asked, messages_in_a_row: 0 };
+    let inbox = core::Inbox { messages, clients, synced, asked, refused, messages_in_a_row: 0 };
     let stopped = tasks::spawn(core.run(config, recovered, inbox));
     Ok(Driver { handle, ask: Some(ask), stopped, network })
 }

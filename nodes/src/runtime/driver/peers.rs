@@ -16,14 +16,15 @@ use std::time::Duration;
 use futures::stream::{FuturesUnordered, StreamExt};
 use nix::sys::socket::{setsockopt, sockopt};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
-use super::frame::{self, Handshake, bad};
+use super::frame::{self, Handshake};
+use super::identity::{IdentityFile, Refusal};
+use super::listener::{MAX_CHANGING_MEMBERS, PeerListener};
 use super::{DriverOptions, PeerSecret};
 use crate::replica::{NodeId, Replica};
 use crate::runtime::limits::PEER_QUEUE;
@@ -32,20 +33,16 @@ use crate::runtime::tasks::{self, spawn_in};
 /// Time without an acknowledgement after which a connection is closed.
 const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time between the starts of two attempts to connect.
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// Time until the next attempt after a peer has refused this node.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(2);
 /// Timeout of one attempt to connect; longer than any realistic round trip.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum time that a message waits for a connection. Older ones are dropped, as the protocol has sent newer ones
 /// since.
 const MAX_MESSAGE_AGE: Duration = Duration::from_millis(200);
-/// Approximate size of a write to a connection in bytes.
-const WRITE_SIZE: usize = 64 << 10;
-/// Maximum time until the handshake of a new connection.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum number of connections beyond one for each peer; further ones wait.
-const MAX_EXTRA_CONNECTIONS: usize = 64;
-/// The number of peers for which there is room if members change.
-const MAX_CHANGING_MEMBERS: usize = 64;
+/// Approximate size of a read from a connection, and of a write to one.
+pub(super) const BUFFER_BYTES: usize = 64 << 10;
 /// A peer whose address was learnt may have left for good. If nothing has been sent to it for so long, attempts to
 /// connect pause until the next message.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(10);
@@ -63,13 +60,46 @@ impl PeerTasks {
     }
 }
 
+/// The facts about this node that all its connections share.
+#[derive(Debug)]
+pub(super) struct LocalNode {
+    /// The handshake, but for its receiver and the credentials.
+    pub(super) hello: Handshake,
+    pub(super) secret: Option<PeerSecret>,
+    pub(super) identity: Option<Arc<IdentityFile>>,
+    /// The addresses that peers have given in their handshakes. A node that is behind may know no other way to answer
+    /// its leader.
+    announced: Mutex<BTreeMap<NodeId, String>>,
+    /// Takes the reason for which the node has to stop.
+    refused: mpsc::Sender<String>,
+}
+
+impl LocalNode {
+    pub(super) fn note_address(&self, peer: NodeId, address: String) {
+        let mut announced = self.announced.lock().unwrap_or_else(PoisonError::into_inner);
+        if announced.len() >= MAX_CHANGING_MEMBERS && !announced.contains_key(&peer) {
+            announced.pop_first();
+        }
+        announced.insert(peer, address);
+    }
+
+    fn announced_by(&self, peer: NodeId) -> Option<String> {
+        self.announced.lock().unwrap_or_else(PoisonError::into_inner).get(&peer).cloned()
+    }
+
+    fn on_refusal(&self, peer: NodeId, refusal: Refusal) {
+        if let Some(reason) = self.identity.as_ref().and_then(|identity| identity.refused(peer, refusal)) {
+            // One reason is enough.
+            let _ = self.refused.try_send(reason);
+        }
+    }
+}
+
 /// The queues to the peers. Their tasks end when this is dropped.
 #[derive(Debug)]
 pub(super) struct PeerQueues<M> {
     queues: BTreeMap<NodeId, PeerQueue<M>>,
-    /// The handshake, but for its receiver.
-    hello: Handshake,
-    secret: Option<PeerSecret>,
+    local: Arc<LocalNode>,
 }
 
 #[derive(Debug)]
@@ -91,25 +121,28 @@ impl<M: Serialize + Send + 'static> PeerQueues<M> {
     }
 
     fn open(&mut self, to: NodeId, addresses: Vec<String>, max_idle_time: Duration) {
-        if to == self.hello.from {
+        if to == self.local.hello.from {
             return;
         }
 
         let (sender, queue) = mpsc::channel(PEER_QUEUE);
-        let hello = Handshake { to, ..self.hello.clone() };
-        let task = tasks::spawn(send_to_peer(hello, self.secret.clone(), addresses, max_idle_time, queue));
+        let task = tasks::spawn(send_to_peer(Arc::clone(&self.local), to, addresses, max_idle_time, queue));
         self.queues.insert(to, PeerQueue { sender, task: task.abort_handle() });
     }
 
     /// Queues a message, or drops it if the queue is full.
-    pub(super) fn send(&self, to: NodeId, message: M) {
+    pub(super) fn send(&mut self, to: NodeId, message: M) {
+        if !self.queues.contains_key(&to) && self.local.announced_by(to).is_some() {
+            self.learn(to, Vec::new());
+        }
+
         match self.queues.get(&to) {
             Some(queue) => {
                 if queue.sender.try_send((Instant::now(), message)).is_err() {
                     tracing::debug!(peer = %to, "queue full, message dropped");
                 }
             }
-            None => tracing::error!(peer = %to, "no address for a message to this peer: add one with --peer"),
+            None => tracing::debug!(peer = %to, "no address is known, message dropped"),
         }
     }
 
@@ -119,43 +152,63 @@ impl<M: Serialize + Send + 'static> PeerQueues<M> {
     }
 }
 
-/// Starts the listener and the connections to all peers.
+/// Starts the listener and the connections to all peers. `refused` gets a sentence if the peers refuse this node.
 pub(super) fn start<R: Replica>(
     options: DriverOptions,
+    address: Option<String>,
+    identity: Option<IdentityFile>,
     messages: mpsc::Sender<(NodeId, R::Message)>,
+    refused: mpsc::Sender<String>,
 ) -> (PeerTasks, PeerQueues<R::Message>) {
     let boot = RandomState::new().hash_one(0);
-    let hello = Handshake::new(options.cluster.clone(), options.id, options.id, boot);
-    let mut queues = PeerQueues { queues: BTreeMap::new(), hello, secret: options.secret.clone() };
+    let local = Arc::new(LocalNode {
+        hello: Handshake { address, ..Handshake::new(options.cluster, options.id, options.id, boot) },
+        secret: options.secret,
+        identity: identity.map(Arc::new),
+        announced: Mutex::default(),
+        refused,
+    });
+
+    let mut queues = PeerQueues { queues: BTreeMap::new(), local: Arc::clone(&local) };
     for (to, address) in &options.peers {
         queues.open(*to, vec![address.to_string()], Duration::MAX);
     }
 
-    let known = (!R::HAS_CHANGING_MEMBERS).then(|| queues.queues.keys().copied().collect());
-    let state = Arc::new(PeerListener {
-        cluster: options.cluster,
-        id: options.id,
-        known,
-        secret: options.secret,
-        connections_by_peer: Mutex::default(),
+    let listener = Arc::new(PeerListener {
+        local,
+        known: (!R::HAS_CHANGING_MEMBERS).then(|| queues.queues.keys().copied().collect()),
+        messages,
+        hang_up: R::hang_up,
+        arriving: R::arriving,
+        connections: Mutex::default(),
     });
 
     let mut tasks = JoinSet::new();
-    spawn_in(&mut tasks, accept_peers(state, options.listener, messages, R::hang_up));
+    spawn_in(&mut tasks, listener.accept(options.listener));
     (PeerTasks { tasks }, queues)
 }
 
 /// Sends all messages for one peer, with a new connection whenever one is lost. Never returns.
 async fn send_to_peer<M: Serialize>(
-    hello: Handshake,
-    secret: Option<PeerSecret>,
+    local: Arc<LocalNode>,
+    to: NodeId,
     addresses: Vec<String>,
     max_idle_time: Duration,
     mut queue: mpsc::Receiver<(Instant, M)>,
 ) -> Infallible {
     // The turns go on after a lost connection, since another node may listen at an address that is out of date.
-    let mut addresses = addresses.into_iter().cycle();
+    let mut turn = 0;
+    let mut addresses = std::iter::from_fn(|| {
+        let announced = local.announced_by(to).filter(|address| !addresses.contains(address));
+        let all: Vec<&String> = addresses.iter().chain(&announced).collect();
 
+        let next = all.get(turn % all.len().max(1));
+        turn += 1;
+        next.map(|address| (*address).clone())
+    });
+
+    // The message that has ended a pause.
+    let mut first = None;
     loop {
         let connected = tokio::select! {
             stream = connect(&mut addresses) => Some(stream),
@@ -163,20 +216,27 @@ async fn send_to_peer<M: Serialize>(
         };
 
         let Some(mut stream) = connected else {
-            // This message is lost, as any may be.
-            queue.recv().await;
+            first = queue.recv().await;
             continue;
         };
 
         let address = stream.peer_addr().ok();
-        tracing::debug!(peer = %hello.to, ?address, "connected");
-        let error = match greet(&mut stream, &hello, secret.as_ref()).await {
-            Ok(()) => write_frames(stream, &mut queue).await,
-            Err(error) => error,
+        tracing::debug!(peer = %to, ?address, "connected");
+        let ended = match greet(&mut stream, &local, to).await {
+            Ok(()) => write_frames(stream, first.take(), &mut queue).await,
+            Err(error) => Err(error),
         };
 
-        tracing::debug!(peer = %hello.to, ?address, %error, "connection lost");
-        sleep(RETRY_INTERVAL / 2).await;
+        match ended {
+            Ok(refusal) => {
+                local.on_refusal(to, refusal);
+                sleep(REFUSAL_PAUSE).await;
+            }
+            Err(error) => {
+                tracing::debug!(peer = %to, ?address, %error, "connection lost");
+                sleep(RETRY_INTERVAL / 2).await;
+            }
+        }
     }
 }
 
@@ -194,14 +254,17 @@ async fn expire<M>(queue: &mut mpsc::Receiver<(Instant, M)>, max_idle_time: Dura
 }
 
 /// Sends the handshake, and proves that this node knows the secret.
-async fn greet(stream: &mut TcpStream, hello: &Handshake, secret: Option<&PeerSecret>) -> io::Result<()> {
+async fn greet(stream: &mut TcpStream, local: &LocalNode, to: NodeId) -> io::Result<()> {
+    let credentials = local.identity.as_ref().map(|identity| identity.credentials());
+    let hello = Handshake { to, credentials, ..local.hello.clone() };
+
     tune(stream)?;
     let mut bytes = Vec::new();
-    append(&mut bytes, hello);
+    append(&mut bytes, &hello);
     stream.write_all(&bytes).await?;
 
-    let Some(secret) = secret else { return Ok(()) };
-    timeout(CONNECT_TIMEOUT, secret.prove(stream, hello)).await?
+    let Some(secret) = &local.secret else { return Ok(()) };
+    timeout(CONNECT_TIMEOUT, secret.prove(stream, &hello)).await?
 }
 
 /// Tries one `host:port` after the other until a connection is made. A name is resolved anew for each attempt.
@@ -224,33 +287,36 @@ async fn connect(addresses: &mut impl Iterator<Item = String>) -> TcpStream {
     }
 }
 
-/// Writes queued messages until the connection fails, and returns the error.
-async fn write_frames<M: Serialize>(stream: TcpStream, queue: &mut mpsc::Receiver<(Instant, M)>) -> io::Error {
+/// Writes `first` and the queued messages until the connection fails, or the peer refuses this node.
+async fn write_frames<M: Serialize>(
+    stream: TcpStream,
+    mut first: Option<(Instant, M)>,
+    queue: &mut mpsc::Receiver<(Instant, M)>,
+) -> io::Result<Refusal> {
     let connected = Instant::now();
     let (mut answers, mut stream) = stream.into_split();
     let mut bytes = Vec::new();
-    let mut nothing = [0; 1];
 
+    // A peer sends nothing on this connection but a refusal.
+    let mut answer = std::pin::pin!(frame::get_short(&mut answers));
     loop {
-        if let Err(error) = stream.write_all(&bytes).await {
-            return error;
+        while let Some((since, message)) = first.take() {
+            if connected.duration_since(since) < MAX_MESSAGE_AGE {
+                append(&mut bytes, &message);
+            }
+            if bytes.len() < BUFFER_BYTES {
+                first = queue.try_recv().ok();
+            }
         }
 
+        stream.write_all(&bytes).await?;
         bytes.clear();
+
         tokio::select! {
-            // A peer sends nothing on this connection, so it is closed when it becomes readable.
-            read = answers.read(&mut nothing) => {
-                return read.err().unwrap_or_else(|| io::Error::new(io::ErrorKind::UnexpectedEof, "closed by the peer"));
+            refusal = &mut answer => {
+                return refusal?.ok_or_else(|| io::Error::new(io::ErrorKind::UnexpectedEof, "closed by the peer"));
             }
-            Some(first) = queue.recv() => {
-                let mut next = Some(first);
-                while let Some((since, message)) = next {
-                    if connected.duration_since(since) < MAX_MESSAGE_AGE {
-                        append(&mut bytes, &message);
-                    }
-                    next = if bytes.len() < WRITE_SIZE { queue.try_recv().ok() } else { None };
-                }
-            }
+            Some(message) = queue.recv() => first = Some(message),
         }
     }
 }
@@ -268,120 +334,10 @@ fn tune(stream: &TcpStream) -> io::Result<()> {
     setsockopt(stream, sockopt::TcpUserTimeout, &ack_timeout).map_err(io::Error::from)
 }
 
-/// The state of the listener.
-struct PeerListener {
-    cluster: String,
-    id: NodeId,
-    /// The peers that may connect; all, if members change.
-    known: Option<Vec<NodeId>>,
-    secret: Option<PeerSecret>,
-    /// Each peer's latest life and the task of its connection. A new connection ends the previous one.
-    connections_by_peer: Mutex<BTreeMap<NodeId, PeerConnection>>,
-}
-
-/// An incoming connection whose handshake was accepted.
-struct PeerConnection {
-    /// The incarnation of the peer, from its handshake.
-    boot: u64,
-    task: AbortHandle,
-}
-
-/// Accepts the connections of all peers. Never returns.
-async fn accept_peers<M>(
-    state: Arc<PeerListener>,
-    listener: TcpListener,
-    messages: mpsc::Sender<(NodeId, M)>,
-    hang_up: fn() -> Option<M>,
-) -> Infallible
-where
-    M: DeserializeOwned + Send + 'static,
-{
-    let max_connections = state.known.as_ref().map_or(MAX_CHANGING_MEMBERS, Vec::len) + MAX_EXTRA_CONNECTIONS;
-    let mut connections = JoinSet::new();
-
-    loop {
-        tokio::select! {
-            accepted = listener.accept(), if connections.len() < max_connections => match accepted {
-                Ok((stream, address)) => {
-                    let state = Arc::clone(&state);
-                    let messages = messages.clone();
-                    let (abort_handle_in, abort_handle) = tokio::sync::oneshot::channel();
-                    let handle = spawn_in(&mut connections, async move {
-                        let Ok(abort_handle) = abort_handle.await else { return };
-                        match read_frames(&state, stream, abort_handle, messages, hang_up).await {
-                            Ok(()) => {}
-                            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                                tracing::warn!(%address, %error, "connection from a peer dropped");
-                            }
-                            Err(error) => tracing::debug!(%address, %error, "connection from a peer lost"),
-                        }
-                    });
-                    // The task is waiting for this handle.
-                    let _ = abort_handle_in.send(handle);
-                }
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept a connection from a peer; trying again");
-                    sleep(RETRY_INTERVAL).await;
-                }
-            },
-            Some(_) = connections.join_next() => {}
-        }
-    }
-}
-
-/// Checks the handshake of a connection, and passes its messages on to the core until it ends.
-async fn read_frames<M: DeserializeOwned>(
-    state: &PeerListener,
-    mut stream: TcpStream,
-    abort_handle: AbortHandle,
-    messages: mpsc::Sender<(NodeId, M)>,
-    hang_up: fn() -> Option<M>,
-) -> io::Result<()> {
-    let hello = timeout(HANDSHAKE_TIMEOUT, Handshake::read(&mut stream)).await;
-    let Some(hello) = hello.map_err(|_| bad("it sent no handshake in time".to_owned()))?? else { return Ok(()) };
-    hello.check(&state.cluster, state.id).map_err(bad)?;
-    if state.known.as_ref().is_some_and(|known| !known.contains(&hello.from)) {
-        return Err(bad(format!("node {} is not a member: add its address with --peer", hello.from)));
-    }
-
-    if let Some(secret) = &state.secret
-        && !matches!(timeout(HANDSHAKE_TIMEOUT, secret.verify(&mut stream, &hello)).await, Ok(Ok(())))
-    {
-        return Err(bad("it does not know the secret: give all members the same --peer-secret-file".to_owned()));
-    }
-
-    // Only a peer that has passed all checks may replace its earlier connection.
-    let before = {
-        let mut connections = state.connections_by_peer.lock().unwrap_or_else(PoisonError::into_inner);
-        connections.retain(|id, connection| *id == hello.from || !connection.task.is_finished());
-        connections.insert(hello.from, PeerConnection { boot: hello.boot, task: abort_handle })
-    };
-
-    match before {
-        Some(PeerConnection { boot, task: older }) => {
-            older.abort();
-            tracing::debug!(peer = %hello.from, restarted = boot != hello.boot, "peer reconnected");
-        }
-        None => tracing::debug!(peer = %hello.from, "peer connected"),
-    }
-
-    let mut stream = BufReader::with_capacity(WRITE_SIZE, stream);
-    while let Some(message) = frame::get(&mut stream).await? {
-        if messages.send((hello.from, message)).await.is_err() {
-            return Ok(());
-        }
-    }
-
-    // Only an orderly end counts. A connection that its sender has given up during a partition is reset instead.
-    if let Some(message) = hang_up() {
-        // The core may have stopped.
-        let _ = messages.send((hello.from, message)).await;
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
+    use tokio::net::TcpListener;
+
     use super::*;
 
     #[tokio::test]

@@ -69,6 +69,8 @@ pub(crate) struct Snapshots<S, M> {
     download: Option<Download<S, M>>,
     /// Until then a peer needs the current snapshot, or the entries after it.
     needed_until: Time,
+    /// The time at which a peer has last asked for a piece.
+    last_served: Time,
 }
 
 impl<S: SnapshotState, M> Snapshots<S, M> {
@@ -83,7 +85,15 @@ impl<S: SnapshotState, M> Snapshots<S, M> {
             FrozenState { position, state, first }
         });
 
-        Snapshots { piece_bytes, current, replaced: None, taken: false, download: None, needed_until: Time::ZERO }
+        Snapshots {
+            piece_bytes,
+            current,
+            replaced: None,
+            taken: false,
+            download: None,
+            needed_until: Time::ZERO,
+            last_served: Time::ZERO,
+        }
     }
 
     /// Returns the state of the log's snapshot, if that snapshot is at `position`.

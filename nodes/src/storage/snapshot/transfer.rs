@@ -18,6 +18,8 @@ const FETCH_TIMEOUTS: [Duration; 3] =
 /// [`STORED_BYTES_PER_SECOND`] bytes.
 const GRACE: Duration = Duration::from_secs(1);
 const STORED_BYTES_PER_SECOND: f64 = 50e6;
+/// The longest time between two requests of a peer that still counts as one transfer.
+const MAX_FETCH_TIME: Duration = Duration::from_secs(10);
 
 /// A message about the snapshot at a position of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,13 +140,26 @@ impl<S: SnapshotState, M> Snapshots<S, M> {
 
     /// Encodes the piece that a peer asks for. Returns `None` if the snapshot at `position` is gone.
     fn serve(&mut self, now: Time, position: u64, at: &Cursor) -> Option<Bytes> {
+        let is_first = at.is_empty();
         let state = self.state_at(position)?;
         let (piece, _) = encode_piece(state, at, self.piece_bytes);
 
         // The peer will need the entries after this snapshot, so the next one waits until it has stored this one.
+        // On a thin link, its next request takes as long as the last one.
+        let time_to_fetch = 2 * now.saturating_sub(self.last_served).min(MAX_FETCH_TIME);
         let time_to_store = Duration::from_secs_f64(state.size() as f64 / STORED_BYTES_PER_SECOND);
-        self.needed_until = now + GRACE + time_to_store;
+        self.needed_until = now + GRACE + time_to_store + if is_first { Duration::ZERO } else { time_to_fetch };
+        self.last_served = now;
         Some(piece)
+    }
+
+    /// Notes that a large message of this peer is arriving. It is the piece or lies before it, so nothing is lost yet.
+    pub(crate) fn hears(&mut self, now: Time, from: NodeId) {
+        if let Some(Download { offer: Some((sender, _)), deadline: Some(deadline), .. }) = &mut self.download
+            && *sender == from
+        {
+            *deadline = (*deadline).max(now + FETCH_TIMEOUTS[1]);
+        }
     }
 
     /// Returns the time for the next [`Snapshots::tick`], while pieces are being fetched.

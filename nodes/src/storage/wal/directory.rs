@@ -144,6 +144,11 @@ pub(crate) struct DiskUse {
     pub(crate) segments: u64,
 }
 
+/// Returns true if a directory has the active segment of a log, or the file that is about to become it.
+pub(crate) fn exists(segments: &Path) -> bool {
+    [LOG, NEW_LOG].iter().any(|name| segments.join(name).exists())
+}
+
 /// Adds up the files of a log. Those that cannot be read count as empty.
 pub(crate) fn disk_use(dir: &Path, segments: &Path) -> DiskUse {
     let bytes = |dir: &Path, kind: &str| {

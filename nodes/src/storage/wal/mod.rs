@@ -42,7 +42,7 @@ use serde::de::DeserializeOwned;
 pub use crate::replica::Recovered;
 use crate::storage::snapshot::Checkpoint;
 use directory::{Directory, LOG, NEW_LOG, NEW_SNAPSHOT, SNAPSHOT};
-pub(crate) use directory::{DiskUse, disk_use};
+pub(crate) use directory::{DiskUse, disk_use, exists};
 pub use error::WalError;
 use error::{corrupt, io_error};
 use file_system::RealFiles;

@@ -2,6 +2,7 @@
 //!
 //! They are independent of gRPC; the front end converts them. [`Error`] has the texts of etcd.
 
+mod cluster;
 mod watch;
 
 use std::cell::Cell;
@@ -10,10 +11,13 @@ use bytes::Bytes;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
+pub use self::cluster::{AdminRequest, AdminResponse, Alarm, AlarmKind, KvMember, MemberList, MemberProfile};
 pub use self::watch::{KvEvent, StreamRequest, StreamResponse, WatchOptions, WatchSpec};
 use crate::replica::NodeId;
+use crate::replica::roster::{ChangeRefusal, MemberId};
 
-/// The maximum number of operations or comparisons in one list of a transaction, as in etcd.
+/// The maximum number of operations or comparisons in one list of a transaction. As in etcd, a nested
+/// transaction has only what the longest list around it leaves.
 pub const MAX_TXN_OPS: usize = 128;
 /// The largest request that is accepted, in encoded bytes, as in etcd.
 pub const MAX_REQUEST_BYTES: usize = 1_572_864;
@@ -128,6 +132,29 @@ pub enum Consistency {
     Serializable,
 }
 
+/// The revisions that the keys of a read must have. A bound of 0 is none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RevisionFilter {
+    /// The lowest revision of the last change.
+    pub min_mod: i64,
+    /// The highest revision of the last change.
+    pub max_mod: i64,
+    /// The lowest create revision.
+    pub min_create: i64,
+    /// The highest create revision.
+    pub max_create: i64,
+}
+
+impl RevisionFilter {
+    /// Returns true if a pair passes.
+    #[must_use]
+    pub fn admits(&self, pair: &KvPair) -> bool {
+        let within = |revision, min, max| revision >= min && (max == 0 || revision <= max);
+        within(pair.mod_revision, self.min_mod, self.max_mod)
+            && within(pair.create_revision, self.min_create, self.max_create)
+    }
+}
+
 /// A read of keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KvRangeRequest {
@@ -145,6 +172,9 @@ pub struct KvRangeRequest {
     pub order: SortDirection,
     /// The field to sort by.
     pub target: SortField,
+    /// The keys to leave out. It is not written to the log, since only the replica that has the request reads.
+    #[serde(skip)]
+    pub filter: RevisionFilter,
 }
 
 impl KvRangeRequest {
@@ -159,6 +189,7 @@ impl KvRangeRequest {
             projection: Projection::default(),
             order: SortDirection::default(),
             target: SortField::default(),
+            filter: RevisionFilter::default(),
         }
     }
 }
@@ -296,6 +327,16 @@ impl KvTxnRequest {
             TxnOp::Put(_) | TxnOp::DeleteRange(_) => false,
         })
     }
+
+    /// Returns true if either branch contains a put.
+    #[must_use]
+    pub fn has_put(&self) -> bool {
+        self.success.iter().chain(&self.failure).any(|op| match op {
+            TxnOp::Put(_) => true,
+            TxnOp::Txn(inner) => inner.has_put(),
+            TxnOp::Range(_) | TxnOp::DeleteRange(_) => false,
+        })
+    }
 }
 
 /// A request of a client.
@@ -344,6 +385,8 @@ pub enum KvRequest {
     Status,
     /// A request on the client's stream of watches, which has any number of responses.
     Watch(StreamRequest),
+    /// A request about the members, or for maintenance.
+    Admin(AdminRequest),
 }
 
 /// The header of each response.
@@ -351,6 +394,8 @@ pub enum KvRequest {
 pub struct KvHeader {
     /// The replica that answers.
     pub member: NodeId,
+    /// The member that it is; 0 while it asks to join.
+    pub member_id: MemberId,
     /// The revision of the store at the time of the response.
     pub revision: i64,
     /// The Raft term of that replica.
@@ -407,7 +452,7 @@ pub struct KvTxnResponse {
 }
 
 /// The status of a replica.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KvStatus {
     /// True if it leads.
     pub is_leader: bool,
@@ -423,6 +468,24 @@ pub struct KvStatus {
     pub applied_index: u64,
     /// The store's revision.
     pub revision: i64,
+    /// The member that the leader is.
+    pub leader_id: Option<MemberId>,
+    /// True if it is a member without a vote.
+    pub is_learner: bool,
+    /// The number of leaders that it has seen since its start.
+    pub leaders_seen: u64,
+    /// The oldest revision that can be read.
+    pub compacted: i64,
+    /// The memory of the store in bytes, estimated.
+    pub size: usize,
+    /// The number of keys that have a version.
+    pub keys: usize,
+    /// The number of its watches.
+    pub watches: usize,
+    /// The number of its proposals without an answer.
+    pub pending: usize,
+    /// The alarms.
+    pub alarms: Vec<Alarm>,
 }
 
 /// The response to a successful request.
@@ -471,6 +534,8 @@ pub enum KvResponse {
     Status(KvStatus),
     /// A response on a stream of watches.
     Watch(StreamResponse),
+    /// The response to [`KvRequest::Admin`].
+    Admin(AdminResponse),
 }
 
 /// The response to a successful request, with its header.
@@ -533,4 +598,19 @@ pub enum Error {
     /// gRPC: OutOfRange.
     #[error("etcdserver: too large lease TTL")]
     LeaseTtlTooLarge,
+    /// gRPC: InvalidArgument.
+    #[error("etcdserver: txn request looks at the same keys too often")]
+    TxnTooCostly,
+    /// The alarm [`AlarmKind::NoSpace`] is raised. gRPC: ResourceExhausted.
+    #[error("etcdserver: mvcc: database space exceeded")]
+    NoSpace,
+    /// The alarm [`AlarmKind::Corrupt`] is raised. gRPC: DataLoss.
+    #[error("etcdserver: corrupt cluster")]
+    Corrupt,
+    /// gRPC: ResourceExhausted.
+    #[error("etcdserver: too many alarms")]
+    TooManyAlarms,
+    /// The members or the leader were not changed.
+    #[error("etcdserver: {0}")]
+    Members(ChangeRefusal),
 }

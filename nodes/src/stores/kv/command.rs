@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::api::{KvDeleteRequest, KvPutRequest, KvTxnRequest};
+use super::api::{Alarm, KvDeleteRequest, KvPutRequest, KvTxnRequest, MemberProfile};
 use crate::replica::request_id::RequestId;
+use crate::replica::roster::MemberId;
 
 /// An upper bound on the bytes that follow the value in an encoded put.
 const AFTER_VALUE: usize = 16;
@@ -21,10 +22,33 @@ pub(crate) struct Command {
 pub(crate) enum Operation {
     Put(KvPutRequest),
     DeleteRange(KvDeleteRequest),
+    /// A transaction of format versions 1 and 2. It is replayed whatever it costs, since it was acknowledged.
+    UnboundedTxn(KvTxnRequest),
+    Compact {
+        revision: i64,
+    },
+    LeaseGrant {
+        id: i64,
+        ttl: i64,
+    },
+    LeaseRevoke {
+        id: i64,
+    },
     Txn(KvTxnRequest),
-    Compact { revision: i64 },
-    LeaseGrant { id: i64, ttl: i64 },
-    LeaseRevoke { id: i64 },
+    Raise(Alarm),
+    Clear(Alarm),
+    Publish(MemberId, MemberProfile),
+}
+
+impl Operation {
+    /// Returns true if it is refused while the store has no space.
+    pub(crate) fn takes_space(&self) -> bool {
+        match self {
+            Operation::Put(_) | Operation::LeaseGrant { .. } => true,
+            Operation::Txn(request) | Operation::UnboundedTxn(request) => request.has_put(),
+            _ => false,
+        }
+    }
 }
 
 impl Command {

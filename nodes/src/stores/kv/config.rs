@@ -1,11 +1,14 @@
 //! The configuration of a replica of the key-value store.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::HistoryLimit;
+use super::api::MemberProfile;
 use crate::replica::NodeId;
+use crate::replica::address::HostPort;
 use crate::replica::bugs::Bug;
-use crate::replica::replicated_log::LogTimeouts;
+use crate::replica::replicated_log::{LogConfig, LogTimeouts};
 
 /// The configuration of a replica.
 #[derive(Clone, Debug)]
@@ -14,6 +17,14 @@ pub struct KvConfig {
     pub id: NodeId,
     /// The numbers of all members of the cluster, with or without its own.
     pub peers: Vec<NodeId>,
+    /// The addresses of the members for their peers, as far as they are known.
+    pub addresses: BTreeMap<NodeId, HostPort>,
+    /// A random number, if a replica with an empty log shall join a cluster that exists.
+    pub joining: Option<u64>,
+    /// The description that it publishes in the list of members.
+    pub profile: Option<MemberProfile>,
+    /// The size of the store in bytes at which it raises an alarm.
+    pub quota: Option<usize>,
     /// The seed of its random timeouts.
     pub seed: u64,
     /// Time limits.
@@ -35,12 +46,30 @@ impl KvConfig {
         KvConfig {
             id,
             peers,
+            addresses: BTreeMap::new(),
+            joining: None,
+            profile: None,
+            quota: None,
             seed,
             timeouts: KvTimeouts::default(),
             bugs: Vec::new(),
             compaction: Compaction::default(),
             piece_bytes: crate::storage::snapshot::PIECE_BYTES,
             history: None,
+        }
+    }
+
+    /// Returns the configuration of its replicated log.
+    pub(super) fn log(&self) -> LogConfig {
+        LogConfig {
+            id: self.id,
+            peers: self.peers.clone(),
+            addresses: self.addresses.clone(),
+            joining: self.joining,
+            timeouts: self.timeouts.log,
+            seed: self.seed,
+            bugs: self.bugs.clone(),
+            keep_entries: self.compaction.keep_entries,
         }
     }
 }

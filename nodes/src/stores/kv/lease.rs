@@ -5,6 +5,7 @@
 //! 15247). An expired lease is revoked through the log, in the term of the leader, so a deposed leader revokes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -33,6 +34,15 @@ impl Leases {
 
     pub(crate) fn ids(&self) -> impl Iterator<Item = i64> {
         self.leases.keys().copied()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.leases.len()
+    }
+
+    /// Iterates over the leases from `start` on, each with its seconds to live.
+    pub(crate) fn ttls_from(&self, start: Bound<i64>) -> impl Iterator<Item = (i64, i64)> {
+        self.leases.range((start, Bound::Unbounded)).map(|(id, lease)| (*id, lease.ttl))
     }
 
     /// Adds a lease. Returns false if the number is taken.

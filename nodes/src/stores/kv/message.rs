@@ -29,6 +29,8 @@ pub enum KvMessage<M = RaftMessage> {
     },
     /// A part of the transfer of a snapshot.
     Transfer(TransferMessage),
+    /// A large message of the sender is arriving. This one is made by the receiver.
+    Arriving,
 }
 
 /// A request about the time of a lease, which only the leader tracks.

@@ -17,15 +17,18 @@
 //!   no effect; otherwise an unanswered proposal ends with a timeout.
 //! - Keys keep their former values until compaction ([`mvcc`]). Only the leader counts leases down ([`lease`]).
 //! - Each replica serves [`watch`]es from its own store, so their events are ordered and complete, but may be late.
+//! - The cost of a request is bounded by its size and that of the store ([`cost`]). Only the replica at which a client
+//!   waits builds a result.
 //!
 //! # Not supported
 //!
-//! Membership changes, users and roles, alarms.
+//! Users and roles.
 
 pub mod api;
 mod auto_compaction;
 mod command;
 mod config;
+mod cost;
 mod lease;
 mod message;
 mod mvcc;
@@ -43,5 +46,7 @@ pub use auto_compaction::HistoryLimit;
 pub(crate) use command::Command;
 pub use config::{Compaction, CompactionTrigger, KvConfig, KvTimeouts};
 pub use message::{KvMessage, LeaseRequest, LeaseResponse};
+pub(crate) use mvcc::{Revision, StoredVersion};
 pub use replica::KvReplica;
 pub use state::KvState;
+pub(crate) use state::StateBuilder;

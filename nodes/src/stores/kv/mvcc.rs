@@ -19,7 +19,7 @@ use crate::storage::snapshot::{SharedMap, SnapshotState, entries_from};
 /// The number of changes whose old versions one call of [`Mvcc::purge`] frees.
 const PURGE_BATCH: usize = 1_000;
 /// The approximate memory of a version, without its key and value.
-const VERSION_OVERHEAD: usize = 160;
+pub(super) const VERSION_OVERHEAD: usize = 160;
 
 /// Keys up to this length are copied for a response or a change; longer ones are shared.
 const SHORT_KEY: usize = 20;
@@ -28,7 +28,7 @@ const SHORT_KEY: usize = 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Revision {
     pub main: i64,
-    sub: i64,
+    pub sub: i64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +44,35 @@ pub(crate) struct LiveValue {
     create_revision: i64,
     version: i64,
     lease: i64,
+}
+
+impl LiveValue {
+    /// Wraps bytes that belong to no key.
+    pub(super) fn bare(value: Bytes) -> LiveValue {
+        LiveValue { value, create_revision: 0, version: 0, lease: 0 }
+    }
+
+    pub(super) fn value(&self) -> &Bytes {
+        &self.value
+    }
+
+    pub(super) fn lease(&self) -> i64 {
+        self.lease
+    }
+}
+
+impl From<KvPair> for LiveValue {
+    fn from(KvPair { value, create_revision, version, lease, .. }: KvPair) -> LiveValue {
+        LiveValue { value, create_revision, version, lease }
+    }
+}
+
+/// A version of a key, as a backup has it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct StoredVersion {
+    pub at: Revision,
+    /// Of a deletion, only the key is set.
+    pub pair: KvPair,
 }
 
 impl KeyVersion {
@@ -129,6 +158,68 @@ impl Mvcc {
     /// Iterates over the keys that were changed from a revision on, in the order of the changes.
     pub(crate) fn changes_from(&self, revision: i64) -> impl Iterator<Item = (Revision, &ByteView)> {
         entries_from(&self.changes, Bound::Included(&Revision { main: revision, sub: 0 })).map(|(at, key)| (*at, key))
+    }
+
+    /// Returns the changes of one revision in a span, from the position `from` on, by way of the span's keys. Returns none
+    /// if the span has more keys than the revision has changes.
+    pub(crate) fn changes_within(&self, span: &KeySpan, from: Revision) -> Option<Vec<(Revision, &ByteView)>> {
+        let keys =
+            entries_from(&self.keys, Bound::Included(&span.start()[..])).take_while(|(key, _)| span.contains(key));
+        let mut changes = Vec::new();
+
+        for ((key, versions), sub) in keys.zip(0..) {
+            self.changes.get(&Revision { sub, ..from })?;
+            let later = &versions[versions.partition_point(|version| version.at < from)..];
+            changes
+                .extend(later.first().filter(|version| version.at.main == from.main).map(|version| (version.at, key)));
+        }
+
+        changes.sort_unstable();
+        Some(changes)
+    }
+
+    /// Returns the number of keys that have a version.
+    pub(crate) fn key_count(&self) -> usize {
+        self.keys.len()
+    }
+
+    /// Returns the lease of a key, 0 for none.
+    pub(crate) fn lease_of(&self, key: &[u8]) -> i64 {
+        self.keys.get(key).and_then(|versions| versions.last()?.live.as_ref()).map_or(0, LiveValue::lease)
+    }
+
+    /// Iterates over the sizes that the keys from `start` on have at a revision, as long as they are `wanted`. Deleted
+    /// keys count, too, since a read has to step over them.
+    pub(crate) fn sizes_from(
+        &self,
+        start: &[u8],
+        revision: i64,
+        wanted: impl Fn(&[u8]) -> bool,
+    ) -> impl Iterator<Item = usize> {
+        let revision = if revision > 0 { revision } else { i64::MAX };
+        let keys = entries_from(&self.keys, Bound::Included(start)).take_while(move |(key, _)| wanted(key));
+
+        keys.filter_map(move |(key, versions)| {
+            // Compacted versions are skipped, so that the result does not depend on how far the purge has come.
+            let versions = &versions[superseded(versions, self.compacted)..];
+            let count = versions.partition_point(|version| version.at.main <= revision);
+            versions.get(count.saturating_sub(1)).map(|version| version.size(key))
+        })
+    }
+
+    /// Iterates over all versions that are not compacted, by key.
+    pub(crate) fn versions(&self) -> impl Iterator<Item = StoredVersion> {
+        entries_from::<_, _, [u8]>(&self.keys, Bound::Unbounded).flat_map(|(key, versions)| {
+            versions[superseded(versions, self.compacted)..].iter().map(|version| {
+                let deletion = || KvPair { key: to_bytes(key), ..KvPair::default() };
+                StoredVersion { at: version.at, pair: version.key_value(key).unwrap_or_else(deletion) }
+            })
+        })
+    }
+
+    /// Creates a store without keys that has reached these revisions.
+    pub(crate) fn at(revision: i64, compacted: i64) -> Mvcc {
+        Mvcc { revision, compacted, ..Mvcc::default() }
     }
 
     /// Returns the event for one of the changes of [`Mvcc::changes_from`]. A deleted key has version 0.
@@ -274,12 +365,17 @@ impl Mvcc {
 
         let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
 
-        // A read in ascending order of keys can stop copying at the limit; any other order needs all pairs.
-        // The count ignores the limit in both cases.
+        // The count ignores both the limit and the filter, as in etcd.
+        let mut count = 0;
+        let pairs = found.by_ref().inspect(|_| count += 1).filter_map(|(key, version)| version.key_value(key));
+
+        // A read in ascending order of keys can stop copying once it knows that there are more; any other order needs
+        // all pairs.
         let in_key_order = request.target == SortField::Key && request.order != SortDirection::Descend;
-        let wanted = found.by_ref().take(if in_key_order { limit } else { usize::MAX });
-        let mut kvs: Vec<KvPair> = wanted.filter_map(|(key, version)| version.key_value(key)).collect();
-        let count = kvs.len() + found.count();
+        let wanted = if in_key_order { limit.saturating_add(1) } else { usize::MAX };
+        let mut kvs: Vec<KvPair> = pairs.filter(|pair| request.filter.admits(pair)).take(wanted).collect();
+        let more = kvs.len() > limit;
+        count += found.count();
 
         sort(&mut kvs, request.order, request.target);
         kvs.truncate(limit);
@@ -287,7 +383,7 @@ impl Mvcc {
             kvs.iter_mut().for_each(|kv| kv.value = Bytes::new());
         }
 
-        Ok(KvRangeResponse { kvs, more: count > limit, count: length(count) })
+        Ok(KvRangeResponse { kvs, more, count: length(count) })
     }
 
     /// Discards all versions superseded at or before a revision. If they are many, [`Mvcc::purge`] frees the rest.
@@ -295,7 +391,9 @@ impl Mvcc {
         if revision > self.revision {
             return Err(Error::FutureRevision);
         }
-        if revision <= self.compacted {
+
+        // As in etcd, a store that was never compacted can be compacted at 0.
+        if revision < self.compacted || (revision == self.compacted && revision > 0) {
             return Err(Error::Compacted);
         }
 
@@ -364,7 +462,7 @@ impl SnapshotState for Mvcc {
     }
 
     fn from_head(MvccHead { revision, compacted, keys, .. }: MvccHead) -> Option<Mvcc> {
-        let mut store = Mvcc { revision, compacted, ..Mvcc::default() };
+        let mut store = Mvcc::at(revision, compacted);
         for (key, versions) in keys {
             versions.into_iter().try_for_each(|version| store.insert((key.clone(), version.at), version.live))?;
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::api::{KvRangeRequest, KvTxnRequest};
-use super::message::LeaseRequest;
+use super::message::{LeaseRequest, LeaseResponse};
 use crate::replica::replicated_log::{Index, ReadId, Term};
 use crate::replica::request_id::RequestId;
 use crate::replica::{ClientId, NodeId, Time};
@@ -14,6 +14,8 @@ pub(crate) struct Proposal {
     pub(crate) client: ClientId,
     /// The term of the proposal: once an entry of a later term is applied, it never will be.
     pub(crate) term: Term,
+    /// The request, if it is a transaction. The log lacks the filters of its reads.
+    pub(crate) txn: Option<Box<KvTxnRequest>>,
     pub(crate) deadline: Time,
 }
 
@@ -41,6 +43,10 @@ pub(crate) enum ReadRequest {
     Range(KvRangeRequest),
     Txn(KvTxnRequest),
     Leases,
+    /// The leader's answer about the time of a lease, to which its keys are added.
+    LeaseKeys(LeaseResponse),
+    Members,
+    Alarms,
     /// Answered by the leader only.
     Lease(LeaseRequest),
 }
@@ -49,6 +55,8 @@ pub(crate) enum ReadRequest {
 #[derive(Debug)]
 pub(crate) struct ForwardedRequest {
     pub(crate) client: ClientId,
+    /// Set if the client has asked for the keys of the lease.
+    pub(crate) wants_keys: bool,
     pub(crate) deadline: Time,
 }
 

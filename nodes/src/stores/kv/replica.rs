@@ -1,26 +1,30 @@
 //! A replica: the consensus and the state machine joined.
 
+mod admin;
 mod compaction;
 mod leases;
 
 use std::collections::BTreeMap;
 
-use super::api::Consistency;
+use self::admin::Administration;
 use super::api::{
-    Error, KvHeader, KvRangeRequest, KvReply, KvRequest, KvResponse, KvStatus, MAX_REQUEST_BYTES, ResponseWithHeader,
+    AdminResponse, Consistency, Error, KvHeader, KvRangeRequest, KvReply, KvRequest, KvResponse, MAX_REQUEST_BYTES,
+    ResponseWithHeader,
 };
 use super::auto_compaction::AutoCompaction;
 use super::command::{Command, Operation};
 use super::lease::Countdown;
 use super::message::{KvMessage, LeaseRequest, LeaseResponse};
 use super::pending::{ForwardedRequest, PendingRead, PendingReads, Proposal, ReadRequest, Requester};
+use super::state::Audience;
 use super::watch::Watchers;
 use super::{KvConfig, KvState, txn};
 use crate::protocols::raft::Raft;
 use crate::replica::bugs::Bug;
 use crate::replica::encoding::digest;
-use crate::replica::replicated_log::{Entry, Index, LogConfig, LogEffect, Position, ReplicatedLog, Term};
+use crate::replica::replicated_log::{Entry, Index, LogEffect, Position, ReplicatedLog, Term};
 use crate::replica::request_id::RequestId;
+use crate::replica::roster::MemberId;
 use crate::replica::variant_name;
 use crate::replica::{self, ClientId, Input, NodeId, ReplicaEvent, Time};
 use crate::storage::log_growth::LogGrowth;
@@ -55,6 +59,7 @@ pub struct KvReplica<L: ReplicatedLog = Raft> {
     restored: Option<u64>,
     snapshots: Snapshots<KvState, L::Message>,
     auto_compaction: AutoCompaction,
+    admin: Administration,
 }
 
 impl<L: ReplicatedLog> KvReplica<L> {
@@ -95,7 +100,9 @@ impl<L: ReplicatedLog> KvReplica<L> {
     }
 
     fn reply(&self, client: ClientId, result: Result<KvResponse, Error>, out: &mut Vec<KvOutput<L>>) {
-        let header = KvHeader { member: self.config.id, revision: self.state.revision(), term: self.log.term() };
+        let member_id = self.member().unwrap_or(MemberId(0));
+        let header =
+            KvHeader { member: self.config.id, member_id, revision: self.state.revision(), term: self.log.term() };
         let reply: KvReply = result.map(|response| ResponseWithHeader { header, response });
         out.push(KvOutput::Reply { client, reply });
     }
@@ -153,6 +160,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
             }
 
             KvRequest::Leases => return self.start_read(now, Requester::Client(client), ReadRequest::Leases),
+            KvRequest::Admin(request) => return self.begin_admin(now, client, request, out),
 
             // Watches and the status are served from the local state, even without a leader.
             KvRequest::Watch(request) => {
@@ -166,6 +174,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
             }
         };
 
+        self.check_quota(&operation)?;
         self.propose(now, client, operation)
     }
 
@@ -190,15 +199,23 @@ impl<L: ReplicatedLog> KvReplica<L> {
     /// Proposes a change. Its client is answered when the change is applied, is known to be lost, or times out.
     fn propose(&mut self, now: Time, client: ClientId, operation: Operation) -> Result<(), Error> {
         let id = self.next_request();
-        let data = Command { id, operation }.encode();
+        let command = Command { id, operation };
+        let data = command.encode();
         if data.len() > MAX_REQUEST_BYTES {
             return Err(Error::RequestTooLarge);
         }
 
         let term = self.log.propose(data).map_err(|_| Error::NoLeader)?;
         let deadline = now + self.config.timeouts.request;
-        self.proposals.insert(id.seq, Proposal { client, term, deadline });
+        let txn = if let Operation::Txn(request) = command.operation { Some(Box::new(request)) } else { None };
+        self.proposals.insert(id.seq, Proposal { client, term, txn, deadline });
         Ok(())
+    }
+
+    /// Proposes a change for which no client waits. Without a leader nothing happens.
+    fn propose_own(&mut self, operation: Operation) {
+        let command = Command { id: self.next_request(), operation };
+        let _ = self.log.propose(command.encode());
     }
 
     /// Requests a read index from the consensus, and queues the read.
@@ -217,6 +234,11 @@ impl<L: ReplicatedLog> KvReplica<L> {
                 self.transfer(now, effect, out);
             }
 
+            KvMessage::Arriving => {
+                self.log.hears(now, from);
+                self.snapshots.hears(now, from);
+            }
+
             KvMessage::LeaseRequest { id, request } => {
                 // A renewal waits for a read index, so a deposed leader grants none. If this replica does not lead, the
                 // request is dropped, and the sender's deadline ends it.
@@ -227,13 +249,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
                 }
             }
 
-            KvMessage::LeaseResponse { id, response } => {
-                if self.is_own(id)
-                    && let Some(forwarded) = self.forwarded.remove(&id.seq)
-                {
-                    self.reply(forwarded.client, Ok(response.into()), out);
-                }
-            }
+            KvMessage::LeaseResponse { id, response } => self.on_lease_response(now, id, response, out),
         }
     }
 
@@ -252,6 +268,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
                 LogEffect::Apply(entry) => self.apply(now, &entry, out),
                 LogEffect::Restore(snapshot) => self.restore(snapshot.last, out),
                 LogEffect::ReadReady { id, index } => self.reads.ready(id, index),
+                LogEffect::MembersChanged { id, result } => self.on_members_changed(id, result, out),
                 LogEffect::LeaderChanged => self.on_leader_change(now, out),
             }
         }
@@ -286,24 +303,27 @@ impl<L: ReplicatedLog> KvReplica<L> {
         out.push(KvOutput::Event(ReplicaEvent::Applied { position: entry.at.index, digest: entry.digest() }));
         self.begin_countdown(now, entry.at.term);
 
-        // A new leader's first entry has no command.
-        if entry.data.is_empty() {
+        // A new leader's first entry has no command, nor has a change of the members.
+        if !entry.is_command() {
             return;
         }
 
-        let Some(command) = Command::decode(&entry.data) else {
+        let Some(mut command) = Command::decode(&entry.data) else {
             tracing::error!(index = entry.at.index, "skipped a command that cannot be decoded");
             return;
         };
 
-        // A command that the network has duplicated has no second result.
-        let Some(result) = self.state.apply(&command) else { return };
-        self.update_countdown(now, &result, &command.operation);
-
         // Every replica applies the command, but only the one that received the request answers it.
-        if self.is_own(command.id)
-            && let Some(proposal) = self.proposals.remove(&command.id.seq)
-        {
+        let mut proposal = self.is_own(command.id).then(|| self.proposals.remove(&command.id.seq)).flatten();
+        let audience = if proposal.is_some() { Audience::Client } else { Audience::Nobody };
+        if let Some(request) = proposal.as_mut().and_then(|proposal| proposal.txn.take()) {
+            command.operation = Operation::Txn(*request);
+        }
+
+        // A command is skipped if the network has duplicated it, or too many later ones have overtaken it.
+        let result = self.state.apply(&command, audience).unwrap_or(Err(Error::Timeout));
+        self.update_countdown(now, &result, &command.operation);
+        if let Some(proposal) = proposal {
             self.reply(proposal.client, result, out);
         }
 
@@ -333,6 +353,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
     }
 
     fn on_leader_change(&mut self, now: Time, out: &mut Vec<KvOutput<L>>) {
+        self.admin.leaders_seen += u64::from(self.log.leader().is_some());
         self.stop_countdown(now);
 
         // A read that has its index stays valid under any leader. The others would wait for theirs in vain.
@@ -358,7 +379,10 @@ impl<L: ReplicatedLog> KvReplica<L> {
         let result = match &read.request {
             ReadRequest::Range(range) => self.state.range(range).map(KvResponse::Range),
             ReadRequest::Txn(request) => self.state.read_txn(request).map(KvResponse::Txn),
-            ReadRequest::Leases => Ok(KvResponse::Leases(self.state.leases().ids().collect())),
+            ReadRequest::Leases => Ok(self.lease_list()),
+            ReadRequest::LeaseKeys(response) => Ok(self.with_lease_keys(response.clone()).into()),
+            ReadRequest::Members => Ok(self.member_list(self.roster())),
+            ReadRequest::Alarms => Ok(KvResponse::Admin(AdminResponse::Alarms(self.state.alarms()))),
             ReadRequest::Lease(request) => match self.answer_lease(now, *request) {
                 Some(response) => return self.reply_lease(read.requester, response, out),
                 None => Err(Error::LeaderChanged),
@@ -412,18 +436,6 @@ impl<L: ReplicatedLog> KvReplica<L> {
             self.reply(client, Err(Error::Timeout), out);
         }
     }
-
-    fn status(&self) -> KvStatus {
-        KvStatus {
-            is_leader: self.log.is_leader(),
-            leader: self.log.leader(),
-            term: self.log.term(),
-            last_index: self.log.last_index(),
-            commit_index: self.log.commit(),
-            applied_index: self.applied.index,
-            revision: self.state.revision(),
-        }
-    }
 }
 
 impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
@@ -433,6 +445,24 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
     type Request = KvRequest;
     type Reply = KvReply;
 
+    const HAS_CHANGING_MEMBERS: bool = true;
+
+    fn has_changed_members(records: &[L::Record]) -> bool {
+        L::has_changed_members(records)
+    }
+
+    fn take_addresses(&mut self) -> Vec<(NodeId, Vec<String>)> {
+        self.new_addresses()
+    }
+
+    fn retirement(&self) -> Option<String> {
+        self.retirement_reason()
+    }
+
+    fn arriving() -> Option<Self::Message> {
+        Some(KvMessage::Arriving)
+    }
+
     fn message_name(&self, message: &Self::Message) -> String {
         match message {
             KvMessage::Log(message) => L::message_name(message),
@@ -441,14 +471,8 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
     }
 
     fn recover(config: KvConfig, now: Time, Recovered { records, pieces, .. }: Recovered<L::Record>) -> Self {
-        let log_config = LogConfig {
-            id: config.id,
-            peers: config.peers.clone(),
-            timeouts: config.timeouts.log,
-            seed: config.seed,
-            bugs: config.bugs.clone(),
-            keep_entries: config.compaction.keep_entries,
-        };
+        let log_config = config.log();
+        let admin = Administration::new(log_config.founders());
 
         let log = L::recover(log_config, now, records);
         let snapshot = log.snapshot();
@@ -472,6 +496,7 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
             countdown: None,
             snapshots,
             auto_compaction: AutoCompaction::default(),
+            admin,
         };
 
         if replica.restored.is_some() {
@@ -509,10 +534,13 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
             Input::Persisted(n) => self.log.persisted(n),
         }
 
+        self.publish_profile(now);
         self.perform(now, out);
+        self.retire_if_removed(now);
 
         // A compaction has effects of its own: the log is rewritten.
-        if self.compact(now) {
+        let wants_snapshot = self.settle_admin(now, out);
+        if (wants_snapshot && self.take_snapshot(now)) || self.compact(now) {
             self.perform(now, out);
         }
     }
@@ -522,6 +550,7 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
             self.proposals.first_key_value().map(|(_, proposal)| proposal.deadline),
             self.reads.deadline(),
             self.snapshots.wake(),
+            self.admin.wake(),
             // A purge frees a batch at each tick, so it asks for the next one at once.
             self.state.store().is_purging().then_some(Time::ZERO),
             self.forwarded.first_key_value().map(|(_, forwarded)| forwarded.deadline),

@@ -1,15 +1,35 @@
 //! The state machine: keys, leases and applied requests. It is deterministic.
 
+mod snapshot;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) use self::snapshot::StateBuilder;
 use super::api::{
-    Error, KeySpan, KvDeleteRequest, KvDeleteResponse, KvPutRequest, KvPutResponse, KvRangeRequest, KvRangeResponse,
-    KvResponse, KvTxnRequest, KvTxnResponse, MAX_LEASE_TTL, OpResponse,
+    AdminResponse, Alarm, AlarmKind, Error, KeySpan, KvDeleteRequest, KvDeleteResponse, KvPutRequest, KvPutResponse,
+    KvRangeRequest, KvRangeResponse, KvResponse, KvTxnRequest, KvTxnResponse, MAX_LEASE_TTL, MemberProfile, OpResponse,
 };
 use super::command::{Command, Operation};
+use super::cost::bounded_plan;
 use super::lease::Leases;
-use super::mvcc::{Mvcc, MvccHead, Replaced, WriteTxn};
+use super::mvcc::{Mvcc, Replaced, WriteTxn};
 use super::txn::{self, TxnPlan, TxnStep};
 use crate::replica::request_id::AppliedRequests;
-use crate::storage::snapshot::SnapshotState;
+use crate::replica::roster::MemberId;
+
+/// The most alarms that can be raised at once.
+const MAX_ALARMS: usize = 256;
+/// The most profiles that are kept.
+const MAX_PROFILES: usize = 256;
+
+/// Tells whether the result of a command is needed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Audience {
+    /// A client waits for it at this replica.
+    Client,
+    /// The reads of a transaction are skipped, and return nothing.
+    Nobody,
+}
 
 /// The replicated state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,6 +37,8 @@ pub struct KvState {
     store: Mvcc,
     leases: Leases,
     applied: AppliedRequests,
+    alarms: BTreeSet<Alarm>,
+    profiles: BTreeMap<MemberId, MemberProfile>,
 }
 
 impl KvState {
@@ -41,13 +63,37 @@ impl KvState {
         }
     }
 
+    pub(crate) fn alarms(&self) -> Vec<Alarm> {
+        self.alarms.iter().copied().collect()
+    }
+
+    /// Fails while an alarm of this kind is raised.
+    pub(crate) fn check_alarm(&self, kind: AlarmKind) -> Result<(), Error> {
+        match kind {
+            _ if self.alarms.iter().all(|alarm| alarm.kind != kind) => Ok(()),
+            AlarmKind::NoSpace => Err(Error::NoSpace),
+            AlarmKind::Corrupt => Err(Error::Corrupt),
+        }
+    }
+
+    pub(crate) fn profile(&self, member: MemberId) -> Option<&MemberProfile> {
+        self.profiles.get(&member)
+    }
+
     /// Applies a command; returns none if it was applied before.
-    pub(crate) fn apply(&mut self, command: &Command) -> Option<Result<KvResponse, Error>> {
-        self.applied.first_time(command.id).then(|| self.execute(&command.operation))
+    pub(crate) fn apply(&mut self, command: &Command, audience: Audience) -> Option<Result<KvResponse, Error>> {
+        self.applied.first_time(command.id).then(|| self.execute(&command.operation, audience))
     }
 
     /// Executes an operation. One that fails changes nothing.
-    pub(crate) fn execute(&mut self, operation: &Operation) -> Result<KvResponse, Error> {
+    pub(crate) fn execute(&mut self, operation: &Operation, audience: Audience) -> Result<KvResponse, Error> {
+        if !matches!(operation, Operation::Raise(_) | Operation::Clear(_) | Operation::Publish(..)) {
+            self.check_alarm(AlarmKind::Corrupt)?;
+        }
+        if operation.takes_space() {
+            self.check_alarm(AlarmKind::NoSpace)?;
+        }
+
         match operation {
             Operation::Put(put) => {
                 self.check_put(put)?;
@@ -56,11 +102,36 @@ impl KvState {
             Operation::DeleteRange(delete) => {
                 Ok(KvResponse::DeleteRange(self.transact(|state, write_txn| state.delete(write_txn, delete))))
             }
-            Operation::Txn(request) => self.txn(request).map(KvResponse::Txn),
+            Operation::Txn(request) => self.txn(bounded_plan(&self.store, request)?, audience),
+            Operation::UnboundedTxn(request) => self.txn(txn::plan(&self.store, request), audience),
             Operation::Compact { revision } => self.store.compact(*revision).map(|()| KvResponse::Compact),
             Operation::LeaseGrant { id, ttl } => self.grant(*id, *ttl),
             Operation::LeaseRevoke { id } => self.revoke(*id),
+            Operation::Raise(alarm) => self.raise(*alarm),
+            Operation::Clear(alarm) => {
+                Ok(KvResponse::Admin(AdminResponse::Alarms(Vec::from_iter(self.alarms.take(alarm)))))
+            }
+            Operation::Publish(member, profile) => Ok(self.publish(*member, profile)),
         }
+    }
+
+    fn raise(&mut self, alarm: Alarm) -> Result<KvResponse, Error> {
+        if self.alarms.len() >= MAX_ALARMS && !self.alarms.contains(&alarm) {
+            return Err(Error::TooManyAlarms);
+        }
+
+        self.alarms.insert(alarm);
+        Ok(KvResponse::Admin(AdminResponse::Alarms(vec![alarm])))
+    }
+
+    fn publish(&mut self, member: MemberId, profile: &MemberProfile) -> KvResponse {
+        // Most belong to members that were removed. The others publish theirs again.
+        if self.profiles.len() >= MAX_PROFILES {
+            self.profiles.retain(|other, _| other.since() == 0);
+        }
+
+        self.profiles.insert(member, profile.clone());
+        KvResponse::Admin(AdminResponse::Done)
     }
 
     /// Runs a closure whose changes share one revision.
@@ -121,19 +192,20 @@ impl KvState {
 
     /// Reads keys.
     pub(crate) fn range(&self, request: &KvRangeRequest) -> Result<KvRangeResponse, Error> {
+        self.check_alarm(AlarmKind::Corrupt)?;
         self.store.range(request)
     }
 
-    fn txn(&mut self, request: &KvTxnRequest) -> Result<KvTxnResponse, Error> {
+    fn txn(&mut self, plan: TxnPlan<'_>, audience: Audience) -> Result<KvResponse, Error> {
         // The store cannot roll back, so all that could fail is checked before the first write.
-        let plan = txn::plan(&self.store, request);
         self.check_plan(&plan)?;
-        self.transact(|state, write_txn| state.execute_plan(write_txn, plan))
+        self.transact(|state, write_txn| state.execute_plan(write_txn, plan, audience)).map(KvResponse::Txn)
     }
 
     /// Runs a transaction without writes.
     pub(crate) fn read_txn(&self, request: &KvTxnRequest) -> Result<KvTxnResponse, Error> {
-        self.read_plan(&txn::plan(&self.store, request))
+        self.check_alarm(AlarmKind::Corrupt)?;
+        self.read_plan(&bounded_plan(&self.store, request)?)
     }
 
     fn read_plan(&self, plan: &TxnPlan<'_>) -> Result<KvTxnResponse, Error> {
@@ -157,43 +229,23 @@ impl KvState {
         })
     }
 
-    fn execute_plan(&mut self, write_txn: &mut WriteTxn, plan: TxnPlan<'_>) -> Result<KvTxnResponse, Error> {
+    fn execute_plan(
+        &mut self,
+        write_txn: &mut WriteTxn,
+        plan: TxnPlan<'_>,
+        audience: Audience,
+    ) -> Result<KvTxnResponse, Error> {
         let mut responses = Vec::with_capacity(plan.steps.len());
         for step in plan.steps {
             responses.push(match step {
+                TxnStep::Range(_) if audience == Audience::Nobody => continue,
                 TxnStep::Range(range) => OpResponse::Range(self.range(range)?),
                 TxnStep::Put(put) => OpResponse::Put(self.put(write_txn, put)),
                 TxnStep::DeleteRange(delete) => OpResponse::DeleteRange(self.delete(write_txn, delete)),
-                TxnStep::Txn(inner) => OpResponse::Txn(self.execute_plan(write_txn, inner)?),
+                TxnStep::Txn(inner) => OpResponse::Txn(self.execute_plan(write_txn, inner, audience)?),
             });
         }
 
         Ok(KvTxnResponse { succeeded: plan.succeeded, responses })
-    }
-}
-
-impl SnapshotState for KvState {
-    type Head = (MvccHead, Leases, AppliedRequests);
-    type Key = <Mvcc as SnapshotState>::Key;
-    type Value = <Mvcc as SnapshotState>::Value;
-
-    fn head(&self) -> Self::Head {
-        (self.store.head(), self.leases.clone(), self.applied.clone())
-    }
-
-    fn from_head((store, leases, applied): Self::Head) -> Option<KvState> {
-        Some(KvState { store: Mvcc::from_head(store)?, leases, applied })
-    }
-
-    fn items_after(&self, key: Option<&Self::Key>) -> impl Iterator<Item = (Self::Key, Self::Value)> {
-        self.store.items_after(key)
-    }
-
-    fn insert(&mut self, key: Self::Key, value: Self::Value) -> Option<()> {
-        self.store.insert(key, value)
-    }
-
-    fn size(&self) -> usize {
-        self.store.size()
     }
 }

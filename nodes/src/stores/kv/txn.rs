@@ -9,21 +9,20 @@ use super::write_set::WriteSet;
 
 /// Checks all that does not depend on the state.
 pub(crate) fn validate(txn: &KvTxnRequest) -> Result<(), Error> {
-    branch_write_sets(txn).map(drop)
+    branch_write_sets(txn, MAX_TXN_OPS).map(drop)
 }
 
 /// Validates a transaction, and returns the write sets of its success and failure branches.
-fn branch_write_sets(txn: &KvTxnRequest) -> Result<(WriteSet, WriteSet), Error> {
-    if [txn.compare.len(), txn.success.len(), txn.failure.len()].iter().any(|count| *count > MAX_TXN_OPS) {
-        return Err(Error::TooManyOps);
-    }
+fn branch_write_sets(txn: &KvTxnRequest, max_ops: usize) -> Result<(WriteSet, WriteSet), Error> {
+    let longest = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
+    let max_nested = max_ops.checked_sub(longest).ok_or(Error::TooManyOps)?;
 
     txn.compare.iter().try_for_each(|compare| validate_span(&compare.span))?;
-    Ok((write_set(&txn.success)?, write_set(&txn.failure)?))
+    Ok((write_set(&txn.success, max_nested)?, write_set(&txn.failure, max_nested)?))
 }
 
 /// Validates the operations of a branch, and collects the keys that they write.
-fn write_set(ops: &[TxnOp]) -> Result<WriteSet, Error> {
+fn write_set(ops: &[TxnOp], max_nested: usize) -> Result<WriteSet, Error> {
     let mut all = WriteSet::default();
     for op in ops {
         match op {
@@ -37,7 +36,7 @@ fn write_set(ops: &[TxnOp]) -> Result<WriteSet, Error> {
                 all.delete(&delete.span)?;
             }
             TxnOp::Txn(inner) => {
-                let (success, failure) = branch_write_sets(inner)?;
+                let (success, failure) = branch_write_sets(inner, max_nested)?;
                 all.merge_branches(&success, &failure)?;
             }
         }

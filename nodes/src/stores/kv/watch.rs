@@ -4,15 +4,17 @@
 //! had all events: then it waits in an index by key. A change moves it to the backlog of its stream, from which it
 //! reads on as far as the stream's window allows. So a client that does not read costs no more than its window.
 
+mod synced;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use bytes::Bytes;
+use byteview::ByteView;
 
+use self::synced::SyncedWatches;
 use super::api::{KeySpan, KvEvent, StreamRequest, StreamResponse, WatchSpec};
-use super::mvcc::Mvcc;
+use super::mvcc::{Mvcc, Revision};
 use crate::replica::ClientId;
 use crate::replica::bugs::Bug;
 
@@ -21,6 +23,8 @@ const WINDOW: usize = 8;
 /// A response ends with the revision in which it reaches this size, or has looked at this number of changes.
 const BATCH_BYTES: usize = 1 << 20;
 const BATCH_CHANGES: usize = 10_000;
+/// If a revision has more changes, a watch of few keys looks at those instead.
+const MANY_CHANGES: i64 = 32;
 
 /// Identifies a watch among those of all streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,42 +58,14 @@ struct WatchStream {
     progress_requested: bool,
 }
 
-/// The synced watches. A change costs a lookup, and a comparison with each watch of a range.
-#[derive(Debug, Default)]
-struct SyncedWatches {
-    keys: BTreeSet<(Bytes, WatchKey)>,
-    ranges: BTreeMap<WatchKey, KeySpan>,
-}
-
-impl SyncedWatches {
-    fn insert(&mut self, watch: WatchKey, span: &KeySpan) {
-        match span {
-            KeySpan::Key(key) => drop(self.keys.insert((key.clone(), watch))),
-            range => drop(self.ranges.insert(watch, range.clone())),
-        }
-    }
-
-    /// Returns true if the watch was synced.
-    fn remove(&mut self, watch: WatchKey, span: &KeySpan) -> bool {
-        self.keys.remove(&(span.start().clone(), watch)) || self.ranges.remove(&watch).is_some()
-    }
-
-    /// Returns the watches whose span contains `key`.
-    fn watching(&self, key: &[u8]) -> Vec<WatchKey> {
-        let first = (Bytes::copy_from_slice(key), WatchKey { client: ClientId(0), id: i64::MIN });
-        let single = self.keys.range(first..).take_while(|(watched, _)| *watched == key);
-        let ranges = self.ranges.iter().filter(|(_, span)| span.contains(key));
-        single.map(|(_, watch)| *watch).chain(ranges.map(|(watch, _)| *watch)).collect()
-    }
-
-    fn all(&self) -> Vec<WatchKey> {
-        self.keys.iter().map(|(_, watch)| *watch).chain(self.ranges.keys().copied()).collect()
-    }
-}
-
 impl Watchers {
     pub(super) fn new(bugs: Vec<Bug>) -> Watchers {
         Watchers { bugs, ..Watchers::default() }
+    }
+
+    /// Returns the number of watches.
+    pub(super) fn count(&self) -> usize {
+        self.streams.values().map(|stream| stream.watches.len()).sum()
     }
 
     /// Handles a request. [`Watchers::responses`] must have been called since the store last changed.
@@ -146,9 +122,8 @@ impl Watchers {
         }
 
         // A change only wakes the watches of its key. They read their events from the history themselves.
-        for (_, key) in store.changes_from(self.revision + 1) {
-            self.fall_behind(self.synced.watching(key));
-        }
+        let changed = store.changes_from(self.revision + 1).map(|(_, key)| &key[..]);
+        self.fall_behind(self.synced.watching(changed.collect()));
         self.revision = store.revision();
 
         while let Some(client) = self.ready.pop_first() {
@@ -241,13 +216,34 @@ impl WatchStream {
     }
 }
 
+/// Iterates over the changes from a revision on. Of a large revision, it may leave out those beyond the span.
+fn candidates<'a>(store: &'a Mvcc, span: &'a KeySpan, from: i64) -> impl Iterator<Item = (Revision, &'a ByteView)> {
+    let mut changes = store.changes_from(from);
+    let mut found = Vec::new().into_iter();
+
+    std::iter::from_fn(move || {
+        if let Some(change) = found.next() {
+            return Some(change);
+        }
+
+        let (at, key) = changes.next()?;
+        if at.sub == MANY_CHANGES
+            && let Some(rest) = store.changes_within(span, Revision { sub: at.sub + 1, ..at })
+        {
+            found = rest.into_iter();
+            changes = store.changes_from(at.main + 1);
+        }
+        Some((at, key))
+    })
+}
+
 /// Reads the events of one response, and moves the watch past them.
 fn read_batch(store: &Mvcc, watch: &mut WatchSpec) -> Vec<KvEvent> {
     let mut events = Vec::new();
     let mut bytes = 0;
     let mut last_revision = 0;
 
-    for (count, (at, key)) in store.changes_from(watch.start_revision).enumerate() {
+    for (count, (at, key)) in candidates(store, &watch.span, watch.start_revision).enumerate() {
         // A response ends only between revisions, so that a client sees a transaction as a whole.
         if at.main != last_revision && (bytes >= BATCH_BYTES || count >= BATCH_CHANGES) {
             watch.start_revision = at.main;

@@ -67,12 +67,12 @@ impl WriteSet {
 
 /// The upper end of a span.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum SpanEnd<'a> {
+pub(super) enum SpanEnd<'a> {
     At { key: &'a Bytes, included: bool },
     Unbounded,
 }
 
-fn end(span: &KeySpan) -> SpanEnd<'_> {
+pub(super) fn end(span: &KeySpan) -> SpanEnd<'_> {
     match span {
         KeySpan::Key(key) => SpanEnd::At { key, included: true },
         KeySpan::Range(_, key) => SpanEnd::At { key, included: false },

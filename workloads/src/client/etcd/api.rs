@@ -81,6 +81,12 @@ pub trait EtcdApi: ClientSession<Error = RequestError> {
         }
     }
 
+    /// Reads the version of the members, as this member knows it. etcd has none.
+    fn members_version(&mut self) -> impl Future<Output = Result<u64, RequestError>> + Send;
+
+    /// Makes these nodes the voters and all others learners, if the members have this version. etcd cannot do that.
+    fn set_voters(&mut self, nodes: Vec<u64>, version: u64) -> impl Future<Output = Result<(), RequestError>> + Send;
+
     /// Returns the time to live that leases of this client should have.
     fn ttl(&self) -> Duration;
 

@@ -24,7 +24,7 @@ pub(crate) struct Members;
 impl Membership for Members {
     async fn members(&self, asked: &Target) -> Result<Vec<Member>, String> {
         let ask = |mut cluster: ClusterClient<EtcdConnection>| async move {
-            cluster.member_list(pb::MemberListRequest {}).await
+            cluster.member_list(pb::MemberListRequest::default()).await
         };
         let answer = call_once(asked, Effect::None, ask).await?;
         answer.members.iter().map(member).collect()

@@ -22,6 +22,7 @@ mod multi;
 pub(crate) mod outcome;
 #[allow(missing_docs, clippy::all, clippy::pedantic, rustdoc::all, reason = "generated")]
 mod proto;
+mod reconfig;
 mod register;
 mod role;
 mod session;
@@ -60,6 +61,7 @@ pub fn operations<S: EtcdApi>(workload: &str, program: Program) -> Option<Box<dy
         "multi" => Box::new(multi::EtcdPairs),
         "lease" => Box::new(lease::LeaseOperations),
         "watch" => Box::<watch::EtcdWatch>::default(),
+        "reconfig" => Box::<reconfig::EtcdReconfig>::default(),
         _ => return program.operations::<S, coordinator::EtcdCoordination>(),
     })
 }

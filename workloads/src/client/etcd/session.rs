@@ -23,8 +23,8 @@ use super::proto::etcdserverpb::watch_client::WatchClient;
 use super::proto::etcdserverpb::watch_request::RequestUnion;
 use super::proto::etcdserverpb::{
     CompactionRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest,
-    PutRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest, WatchCreateRequest, WatchProgressRequest,
-    WatchRequest, WatchResponse,
+    MemberListRequest, MemberSetVotersRequest, PutRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest,
+    WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
 use super::proto::mvccpb;
 use super::role;
@@ -220,6 +220,17 @@ impl EtcdApi for Session {
                 }
             }
         });
+    }
+
+    async fn members_version(&mut self) -> Result<u64, RequestError> {
+        let mut cluster = self.cluster()?;
+        Ok(self.request(Effect::None, cluster.member_list(MemberListRequest::default())).await?.version)
+    }
+
+    async fn set_voters(&mut self, nodes: Vec<u64>, version: u64) -> Result<(), RequestError> {
+        let mut cluster = self.cluster()?;
+        let request = MemberSetVotersRequest { nodes, version: Some(version) };
+        self.request(Effect::Write, cluster.member_set_voters(request)).await.map(drop)
     }
 
     fn ttl(&self) -> Duration {

@@ -122,6 +122,15 @@ impl EtcdApi for Session {
         });
     }
 
+    /// Like etcd, this store has no version of its members, and cannot set its voters.
+    async fn members_version(&mut self) -> Result<u64, RequestError> {
+        Ok(0)
+    }
+
+    async fn set_voters(&mut self, _: Vec<u64>, _: u64) -> Result<(), RequestError> {
+        Err(RequestError::Rejected("unimplemented".to_owned()))
+    }
+
     fn ttl(&self) -> Duration {
         TTL
     }

@@ -5,3 +5,9 @@ pub mod etcdserverpb {
 pub mod mvccpb {
     include!("mvccpb.rs");
 }
+pub mod v3electionpb {
+    include!("v3electionpb.rs");
+}
+pub mod v3lockpb {
+    include!("v3lockpb.rs");
+}

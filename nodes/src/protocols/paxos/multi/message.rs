@@ -13,6 +13,13 @@ pub(crate) struct SlotValue {
     pub data: Bytes,
 }
 
+impl SlotValue {
+    /// Estimates its size in a message.
+    pub(super) fn size(&self) -> usize {
+        self.data.len() + size_of::<SlotValue>()
+    }
+}
+
 /// An acceptor's last vote in a slot.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct SlotVote {
@@ -25,12 +32,13 @@ pub(crate) struct SlotVote {
 pub(crate) enum MultiStep {
     /// Phase 1a, for all slots after this one.
     Prepare { after: Index },
-    /// Phase 1b.
-    Promise { after: Index, votes: Vec<(Index, SlotVote)> },
+    /// Phase 1b, with the first votes after that slot. If there are `more`, the candidate asks again after the last.
+    Promise { after: Index, votes: Vec<(Index, SlotVote)>, more: bool },
     /// Phase 2a for the slots after this one, and a heartbeat. Slots up to `commit` are chosen.
     Accept { after: Index, values: Vec<SlotValue>, commit: Index, round: u64 },
-    /// Phase 2b: each slot up to `through` has a vote of this ballot, or is known to be chosen.
-    Accepted { through: Index, round: u64 },
+    /// Phase 2b: each slot up to `through` has a vote of this ballot, or is known to be chosen. If the sender `lacks`
+    /// slots before those that it was sent, a message was lost.
+    Accepted { through: Index, round: u64, lacks: bool },
     /// The sender has promised the higher ballot of this message.
     Refused,
     /// The leader's snapshot, for an acceptor whose next slot the leader no longer has.
@@ -41,6 +49,8 @@ pub(crate) enum MultiStep {
     Read(ReadId),
     /// The read may be served once this slot is applied.
     ReadReady(ReadId, Index),
+    /// Between a leader and a follower: the sender lives, but its other messages wait for its disk or the network.
+    KeepAlive,
 }
 
 /// A step in a ballot.

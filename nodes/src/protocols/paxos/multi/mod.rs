@@ -20,6 +20,7 @@
 //!
 //! Changes of membership, and leases for reads.
 
+mod campaign;
 mod leader;
 mod message;
 
@@ -29,13 +30,15 @@ use bytes::Bytes;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use self::leader::{Campaign, Leadership};
+use self::campaign::Campaign;
+use self::leader::Leadership;
 use self::message::{MultiMessage, MultiRecord, MultiStep, SlotValue, SlotVote};
 use crate::replica::bugs::Bug;
 use crate::replica::failpoint::Failpoint;
 use crate::replica::info::ReplicaInfo;
 use crate::replica::replicated_log::{
-    Entry, Index, LogConfig, LogEffect, NoLeader, Position, ReadId, ReplicatedLog, Snapshot, Term,
+    Entry, Index, LogConfig, LogEffect, MAX_BATCH_BYTES, MAX_KEPT_BYTES, NoLeader, Position, ReadId, ReplicatedLog,
+    Snapshot, Term,
 };
 use crate::replica::{NodeId, ReplicaEvent, Time, variant_name};
 
@@ -43,7 +46,7 @@ pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
     systems: &["multi-paxos"],
     bugs: &[Bug::MultiPaxosOldVote],
     failpoints: &[Failpoint::MultiPaxosElected],
-    ..ReplicaInfo::WITH_LEADER
+    ..ReplicaInfo::WITH_LOG
 };
 
 /// An acceptor votes at most so far ahead of the slots that it knows to be chosen, which bounds the holes.
@@ -79,6 +82,15 @@ pub(crate) struct MultiPaxos {
     reads: u64,
     rng: ChaCha8Rng,
     effects: Vec<LogEffect<MultiMessage, MultiRecord>>,
+}
+
+/// Takes the votes for one message. The size is tested before a vote is added, so that even the largest one is sent.
+fn batch<'a>(votes: impl Iterator<Item = (&'a Index, &'a SlotVote)>) -> impl Iterator<Item = (Index, SlotVote)> {
+    votes.scan(0, |bytes, (slot, vote)| {
+        let fits = *bytes < MAX_BATCH_BYTES;
+        *bytes += vote.value.size();
+        fits.then(|| (*slot, vote.clone()))
+    })
 }
 
 impl MultiPaxos {
@@ -137,6 +149,19 @@ impl MultiPaxos {
         self.postpone_campaign(now);
     }
 
+    /// Postpones the timeout for this peer. It confirms no read, and makes no leader known.
+    fn on_keep_alive(&mut self, now: Time, from: NodeId) {
+        if let Some(leadership) = &mut self.leadership {
+            leadership.hears(now, from);
+        } else if self.leader == Some(from) {
+            self.leader_heard = now;
+            self.postpone_campaign(now);
+        } else if self.leader.is_none() && self.campaign.is_none() {
+            // The sender may be a candidate that is collecting votes.
+            self.postpone_campaign(now);
+        }
+    }
+
     /// Phase 1b: promises a candidate's ballot, which is at least the promised one, and reports the votes after
     /// `after`.
     fn on_prepare(&mut self, now: Time, from: NodeId, ballot: Term, after: Index) {
@@ -155,11 +180,16 @@ impl MultiPaxos {
 
         self.promise(ballot);
         self.postpone_campaign(now);
-        self.send(from, MultiStep::Promise { after, votes: self.votes_after(after).collect() });
+
+        let votes: Vec<_> = batch(self.votes.range(after.saturating_add(1)..)).collect();
+        let more = votes.last().is_some_and(|(slot, _)| *slot < self.last_index());
+        self.send(from, MultiStep::Promise { after, votes, more });
     }
 
-    /// Phase 2b: votes in the promised ballot for values in the slots after `after`.
-    fn vote(&mut self, after: Index, values: Vec<SlotValue>) {
+    /// Phase 2b: votes in the promised ballot for values in the slots after `after`. Returns the write, which has to
+    /// come before the votes are acknowledged or counted (§2.5).
+    #[must_use]
+    fn vote(&mut self, after: Index, values: Vec<SlotValue>) -> Option<LogEffect<MultiMessage, MultiRecord>> {
         let ballot = self.promised;
         let mut records = Vec::new();
 
@@ -172,17 +202,14 @@ impl MultiPaxos {
             }
         }
 
-        // The votes must be durable before they are acknowledged (§2.5).
-        if !records.is_empty() {
-            self.effects.push(LogEffect::Persist(records));
-        }
-
         // Only votes of this ballot are known to have the leader's values, and the acknowledgement stops at the first
         // hole. With the planted bug, older votes count too.
         let any_ballot = self.config.bugs.contains(&Bug::MultiPaxosOldVote);
         while self.votes.get(&(self.through + 1)).is_some_and(|vote| vote.ballot == ballot || any_ballot) {
             self.through += 1;
         }
+
+        (!records.is_empty()).then_some(LogEffect::Persist(records))
     }
 
     /// Applies the chosen slots of which this member has the leader's values.
@@ -199,10 +226,17 @@ impl MultiPaxos {
         }
     }
 
-    /// Replaces the log on disk up to a snapshot. The last `keep` slots that it covers stay in memory.
+    /// Replaces the log on disk up to a snapshot. The last `keep` slots that it covers stay in memory, as far as
+    /// [`MAX_KEPT_BYTES`] allows.
     fn store_snapshot(&mut self, snapshot: Snapshot, keep: u64) {
         let last = snapshot.last.index;
-        self.votes = self.votes.split_off(&(last.saturating_sub(keep) + 1));
+        let mut bytes = 0;
+        let kept = self.votes.range(..=last).rev().take_while(|(slot, vote)| {
+            bytes += vote.value.size();
+            last - **slot < keep && bytes <= MAX_KEPT_BYTES
+        });
+        let first_kept = kept.last().map_or(last + 1, |(slot, _)| *slot);
+        self.votes = self.votes.split_off(&first_kept);
 
         // The promise and the votes in open slots must survive the rewrite.
         let head = [
@@ -233,11 +267,12 @@ impl MultiPaxos {
     /// Handles phase 2a of a ballot that is at least the promised one.
     fn on_accept(&mut self, leader: NodeId, after: Index, values: Vec<SlotValue>, commit: Index, round: u64) {
         if after < self.applied.index + WINDOW {
-            self.vote(after, values);
+            let write = self.vote(after, values);
+            self.effects.extend(write);
         }
 
         // Acceptors answer only the leader, which tells all learners what is chosen (§2.3).
-        self.send(leader, MultiStep::Accepted { through: self.through, round });
+        self.send(leader, MultiStep::Accepted { through: self.through, round, lacks: self.through < after });
         self.learn(commit);
     }
 }
@@ -291,6 +326,30 @@ impl ReplicatedLog for MultiPaxos {
         member
     }
 
+    fn beginning_with(snapshot: Snapshot) -> Option<Vec<MultiRecord>> {
+        Some(vec![MultiRecord::Promised(snapshot.last.term), MultiRecord::Snapshot(snapshot)])
+    }
+
+    fn hears(&mut self, now: Time, from: NodeId) {
+        self.on_keep_alive(now, from);
+
+        // The message may be a part of a promise, or the first of a new leader.
+        if self.leader.is_none() {
+            self.postpone_campaign(now);
+        }
+
+        // The answers to the sender's heartbeats will be late. A candidate's acceptors must not start a campaign.
+        if self.leader.is_none_or(|leader| leader == from) {
+            self.effects.extend(self.keep_alive().into_iter().map(|(to, message)| LogEffect::Send { to, message }));
+        }
+    }
+
+    fn keep_alive(&self) -> Vec<(NodeId, MultiMessage)> {
+        // A follower writes to its leader, and any other member to all.
+        let is_due = |peer: &&NodeId| self.is_leader() || self.leader.is_none_or(|leader| leader == **peer);
+        self.config.peers.iter().filter(is_due).map(|peer| (*peer, (self.promised, MultiStep::KeepAlive))).collect()
+    }
+
     fn life(&self) -> u64 {
         self.incarnation
     }
@@ -321,7 +380,7 @@ impl ReplicatedLog for MultiPaxos {
 
     fn propose(&mut self, data: Bytes) -> Result<Term, NoLeader> {
         match self.leader.ok_or(NoLeader)? {
-            _ if self.is_leader() => self.replicate(vec![SlotValue { origin: self.promised, data }]),
+            _ if self.is_leader() => self.replicate(SlotValue { origin: self.promised, data }),
             leader => self.send(leader, MultiStep::Propose(data)),
         }
 
@@ -366,7 +425,8 @@ impl ReplicatedLog for MultiPaxos {
             }
 
             MultiStep::Prepare { after } => self.on_prepare(now, from, ballot, after),
-            MultiStep::Promise { after, votes } => self.on_promise(now, from, ballot, after, votes),
+            MultiStep::Promise { after, votes, more } => self.on_promise(now, from, ballot, after, votes, more),
+            MultiStep::KeepAlive => self.on_keep_alive(now, from),
 
             MultiStep::Accept { after, values, commit, round } => {
                 self.follow(now, ballot, from);
@@ -382,8 +442,10 @@ impl ReplicatedLog for MultiPaxos {
             MultiStep::Refused if self.is_leader() && ballot > self.promised => self.set_leader(None),
 
             // Votes, proposals and reads count only in the ballot for which they were sent.
-            MultiStep::Accepted { through, round } if leads => self.on_accepted(now, from, through, round),
-            MultiStep::Propose(data) if leads => self.replicate(vec![SlotValue { origin: ballot, data }]),
+            MultiStep::Accepted { through, round, lacks } if leads => {
+                self.on_accepted(now, from, through, round, lacks)
+            }
+            MultiStep::Propose(data) if leads => self.replicate(SlotValue { origin: ballot, data }),
             MultiStep::Read(id) if leads && id.node == from => self.confirm_read(id),
 
             // Reads are numbered anew after a restart, so an answer to an earlier incarnation must release none.

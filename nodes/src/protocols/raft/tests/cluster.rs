@@ -12,6 +12,9 @@
 //! - `slow n1` delays a member's writes until `flush n1`, which also makes it fast again
 //! - `crash n1` is a power loss, `restart n1` restarts the member from its durable records
 //! - `propose n1 x y z`, `read n1`, `compact n1`
+//! - `voters n1 n1 n2` asks the first to make the others the voters, `add n1 n4` and `remove n1 n3` to add and to remove
+//!   a member; `join n4` starts that node on an empty disk; `transfer n1 n2` hands the lead over
+//! - `quiet COMMAND` runs a command without output
 //! - `show` prints all members, `show n1` one
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -21,8 +24,11 @@ use bytes::Bytes;
 
 use super::show;
 use crate::protocols::raft::{Raft, RaftEffect, RaftInvariants, RaftMessage, RaftRecord};
+use crate::replica::address::HostPort;
 use crate::replica::bugs::Bug;
-use crate::replica::replicated_log::{LogConfig, LogTimeouts, ReplicatedLog};
+use crate::replica::replicated_log::{LogConfig, ReplicatedLog};
+use crate::replica::request_id::RequestId;
+use crate::replica::roster::{MemberChange, MemberId};
 use crate::replica::{NodeId, Time};
 
 #[derive(Debug, Default)]
@@ -30,6 +36,9 @@ pub(super) struct Cluster {
     now: Time,
     members: BTreeMap<NodeId, Member>,
     bugs: Vec<Bug>,
+    founders: u64,
+    /// The number of changes and of empty disks so far.
+    requests: u64,
     /// The messages in flight, oldest first.
     network: VecDeque<Envelope>,
     /// The members whose messages are dropped.
@@ -45,13 +54,15 @@ struct Envelope {
     message: RaftMessage,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Member {
     /// `None` while it is down.
     raft: Option<Raft>,
     durable: Vec<RaftRecord>,
     outputs: VecDeque<RaftEffect>,
     slow: bool,
+    /// Its token, if it is no founder.
+    joining: Option<u64>,
     writes: u64,
     applied: u64,
 }
@@ -133,6 +144,37 @@ impl Cluster {
                 self.drain(id)?;
             }
 
+            ["voters", id, voters @ ..] => {
+                let nodes = nodes(voters)?.into_iter().collect();
+                self.change(node(id)?, MemberChange::SetVoters { nodes, version: None })?;
+            }
+
+            ["add", id, new] => {
+                self.change(node(id)?, MemberChange::Add { addresses: vec![address(node(new)?)], is_learner: false })?;
+            }
+
+            ["remove", id, other] => {
+                let member = self.member_at(node(id)?, node(other)?)?;
+                self.change(node(id)?, MemberChange::Remove(member))?;
+            }
+
+            ["join", id] => {
+                self.requests += 1;
+                self.members.insert(node(id)?, Member { joining: Some(self.requests), ..Member::default() });
+                self.restart(node(id)?)?;
+            }
+
+            ["transfer", id, other] => {
+                let member = self.member_at(node(id)?, node(other)?)?;
+                let now = self.now;
+                if let Err(refusal) = self.raft(node(id)?)?.transfer_lead(now, member) {
+                    self.output.push(format!("{id} refuses: {refusal}"));
+                }
+                self.drain(node(id)?)?;
+            }
+
+            ["quiet", ..] => drop(self.command(&words[1..].join(" "))?),
+
             ["show"] => {
                 let lines: Vec<String> =
                     self.members.values().filter_map(|m| m.raft.as_ref()).map(show::member).collect();
@@ -151,17 +193,8 @@ impl Cluster {
     }
 
     fn start(&mut self, count: u64) {
-        for id in (1..=count).map(NodeId) {
-            let member = Member {
-                raft: None,
-                durable: Vec::new(),
-                outputs: VecDeque::new(),
-                slow: false,
-                writes: 0,
-                applied: 0,
-            };
-            self.members.insert(id, member);
-        }
+        self.founders = count;
+        self.members = (1..=count).map(|id| (NodeId(id), Member::default())).collect();
 
         for id in (1..=count).map(NodeId) {
             self.restart(id).expect("it was just made");
@@ -169,6 +202,19 @@ impl Cluster {
 
         // The output of the first start is the same in all scripts.
         self.output.clear();
+    }
+
+    fn change(&mut self, asked: NodeId, change: MemberChange) -> StepResult {
+        self.requests += 1;
+        let id = RequestId { node: asked, life: 1, seq: self.requests };
+        self.raft(asked)?.change_members(id, change).map_err(|refusal| refusal.to_string())?;
+        self.drain(asked)
+    }
+
+    /// Returns the member that `other` is, as `asked` knows it.
+    fn member_at(&mut self, asked: NodeId, other: NodeId) -> Result<MemberId, String> {
+        let member = self.raft(asked)?.roster().and_then(|roster| roster.member_at(other));
+        member.ok_or_else(|| format!("{asked} knows no member {other}"))
     }
 
     fn member(&mut self, id: NodeId) -> Result<&mut Member, String> {
@@ -180,13 +226,12 @@ impl Cluster {
     }
 
     fn restart(&mut self, id: NodeId) -> StepResult {
+        let peers: Vec<NodeId> = (1..=self.founders).map(NodeId).collect();
         let config = LogConfig {
-            id,
-            peers: self.members.keys().copied().collect(),
-            timeouts: LogTimeouts::default(),
-            seed: 7,
+            addresses: peers.iter().chain([&id]).map(|peer| (*peer, address(*peer))).collect(),
+            joining: self.member(id)?.joining,
             bugs: self.bugs.clone(),
-            keep_entries: 0,
+            ..LogConfig::new(id, peers, 7)
         };
 
         let now = self.now;
@@ -288,7 +333,7 @@ impl Cluster {
                 RaftEffect::Send { to, message } => sent.push(Envelope { from: id, to, message }),
                 RaftEffect::Apply(entry) => member.applied = entry.at.index,
                 RaftEffect::Restore(snapshot) => member.applied = snapshot.last.index,
-                RaftEffect::Event(_) | RaftEffect::ReadReady { .. } | RaftEffect::LeaderChanged => {}
+                _ => {}
             }
         }
 
@@ -316,6 +361,10 @@ fn concerns(between: &[NodeId], &Envelope { from, to, .. }: &Envelope) -> bool {
         [one] => from == *one || to == *one,
         [one, other, ..] => from == *one && to == *other,
     }
+}
+
+fn address(node: NodeId) -> HostPort {
+    HostPort { host: node.to_string(), port: 2380 }
 }
 
 fn number(word: &str) -> Result<u64, String> {

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use crate::protocols::raft::{AppendOutcome, MessageBody, Raft, RaftEffect, RaftMessage, RaftRecord};
 use crate::replica::ReplicaEvent;
 use crate::replica::replicated_log::{Entry, Position, ReplicatedLog};
+use crate::replica::roster::{Roster, Seat, Suffrage};
 
 pub(super) fn effect(effect: &RaftEffect) -> Option<String> {
     Some(match effect {
@@ -17,6 +18,8 @@ pub(super) fn effect(effect: &RaftEffect) -> Option<String> {
         RaftEffect::ReadReady { id, index } => format!("may serve read {} once {index} is applied", id.seq),
         RaftEffect::Persist(records) => format!("writes {}", list(records, record)),
         RaftEffect::Rewrite(records) => format!("rewrites {}", list(records, record)),
+        RaftEffect::MembersChanged { result: Ok(changed), .. } => format!("answers: {}", roster(changed)),
+        RaftEffect::MembersChanged { result: Err(refusal), .. } => format!("answers: {refusal}"),
         RaftEffect::Send { .. } | RaftEffect::LeaderChanged => return None,
     })
 }
@@ -25,13 +28,13 @@ pub(super) fn message(message: &RaftMessage) -> String {
     let body = match &message.body {
         MessageBody::PreVote { last } => format!("pre-vote, log ends {}", position(*last)),
         MessageBody::PreVoteReply { granted } => format!("pre-vote {}", yes_or_no(*granted)),
-        MessageBody::Vote { last } => format!("vote, log ends {}", position(*last)),
+        MessageBody::Vote { last, .. } => format!("vote, log ends {}", position(*last)),
         MessageBody::VoteReply { granted } => format!("vote {}", yes_or_no(*granted)),
         MessageBody::Append { prev, entries, commit, round } => {
             format!("append after {} {} commit {commit} round {round}", position(*prev), list(entries, entry))
         }
         MessageBody::KeepAlive => "keep-alive".to_owned(),
-        MessageBody::Install { snapshot, round } => format!("install {} round {round}", position(snapshot.last)),
+        MessageBody::Install { snapshot, round, .. } => format!("install {} round {round}", position(snapshot.last)),
         MessageBody::AppendReply { outcome: AppendOutcome::Accepted { matched }, round } => {
             format!("accepted {matched} round {round}")
         }
@@ -41,6 +44,13 @@ pub(super) fn message(message: &RaftMessage) -> String {
         MessageBody::Propose { data } => format!("propose {}", text(data)),
         MessageBody::ReadIndex { id } => format!("read {}", id.seq),
         MessageBody::ReadIndexReply { id, index } => format!("read {} at {index}", id.seq),
+        MessageBody::TimeoutNow => "timeout now".to_owned(),
+        MessageBody::ChangeMembers { change, .. } => format!("change {change:?}"),
+        MessageBody::ChangeMembersReply { result, .. } => format!("change {}", yes_or_no(result.is_ok())),
+        MessageBody::Join { holder, .. } => format!("let {} join", holder.node),
+        MessageBody::JoinReply { result, .. } => format!("join {result:x?}"),
+        MessageBody::Inquiry => "still a member?".to_owned(),
+        MessageBody::Removed(id) => format!("member {id} was removed"),
     };
     format!("t{} {body}", message.term)
 }
@@ -73,10 +83,27 @@ fn record(record: &RaftRecord) -> String {
         RaftRecord::HardState { term, vote: Some(vote) } => format!("t{term} vote {vote}"),
         RaftRecord::Entry(entry) => self::entry(entry),
         RaftRecord::Snapshot(snapshot) => format!("snapshot {}", position(snapshot.last)),
+        RaftRecord::Roster(members) => roster(members),
+        RaftRecord::Joining(_) => "joining".to_owned(),
+        RaftRecord::Joined(id) => format!("member {id}"),
     }
 }
 
+/// Formats members: a voter by its node, any other with its part, and one without a node by a question mark.
+fn roster(roster: &Roster) -> String {
+    let seat = |seat: &Seat| {
+        let node = seat.holder.map_or_else(|| "?".to_owned(), |holder| holder.node.to_string());
+        if seat.suffrage == Suffrage::Voter { node } else { format!("{node}/{:?}", seat.suffrage).to_lowercase() }
+    };
+    format!("{{{}}}", roster.seats.values().map(seat).collect::<Vec<_>>().join(" "))
+}
+
 fn entry(entry: &Entry) -> String {
+    if let Some((&Entry::OWN, seats)) = entry.data.split_first() {
+        let seats = postcard::from_bytes(seats).expect("a leader has encoded them");
+        return format!("{}:{}", position(entry.at), roster(&Roster { version: 0, seats }));
+    }
+
     if entry.data.is_empty() { position(entry.at) } else { format!("{}:{}", position(entry.at), text(&entry.data)) }
 }
 

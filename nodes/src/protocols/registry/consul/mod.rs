@@ -48,7 +48,7 @@ use crate::replica::{NodeId, Time};
 use crate::service::{Handled, HttpRequest, Io, Probe, Service};
 
 pub(crate) const INFO: ReplicaInfo =
-    ReplicaInfo { systems: &["consul-like"], bugs: &[Bug::ConsulStaleFallback], ..ReplicaInfo::WITH_LEADER };
+    ReplicaInfo { systems: &["consul-like"], bugs: &[Bug::ConsulStaleFallback], ..ReplicaInfo::WITH_LOG };
 
 /// Interval at which times to live and the health of members are looked at.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(100);

@@ -30,7 +30,7 @@ use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
 
 use crate::replica::bugs::Bug;
-use crate::replica::info::ReplicaInfo;
+use crate::replica::info::{DirectoryChecks, ReplicaInfo};
 use crate::replica::request_id::RequestId;
 use crate::replica::{NodeId, Time};
 use crate::service::{Handled, HttpRequest, Io, Json, Service};
@@ -39,6 +39,7 @@ pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
     systems: &["eureka-like"],
     bugs: &[Bug::EurekaIgnoreDirty],
     settings: &[("self-preservation", "true")],
+    directory: DirectoryChecks::Off,
     ..ReplicaInfo::LEADERLESS
 };
 

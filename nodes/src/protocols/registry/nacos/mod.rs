@@ -42,11 +42,8 @@ use crate::replica::variant_name;
 use crate::replica::{NodeId, Time};
 use crate::service::{Handled, HttpRequest, HttpResponse, Io, Probe, Service};
 
-pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
-    systems: &["nacos-like", "nacos-like-config"],
-    bugs: &[Bug::NacosNoVerify],
-    ..ReplicaInfo::WITH_LEADER
-};
+pub(crate) const INFO: ReplicaInfo =
+    ReplicaInfo { systems: &["nacos-like", "nacos-like-config"], bugs: &[Bug::NacosNoVerify], ..ReplicaInfo::WITH_LOG };
 
 #[derive(Clone, Debug, Serialize, Deserialize, derive_more::From)]
 pub(crate) enum NacosMessage {

@@ -11,6 +11,7 @@ use super::super::violation::ViolationKind;
 use super::failpoints::count_hit;
 use super::{Death, ProcessInput, SimEvent, SimNode, World, encode_and_decode, live, panic_message};
 use crate::replica::{Input, NodeId, Output, Replica, ReplicaEvent, Time};
+use crate::runtime::limits::ARRIVING_INTERVAL;
 use crate::runtime::outbox::{PushResult, ReadyOutput};
 
 /// Minimum time until a tick. Virtual time must advance even if a replica requests a tick at once.
@@ -203,6 +204,10 @@ impl<R: Replica> World<R> {
 
         let copies = self.network.copies(from, to);
 
+        if let Some(delay) = copies.first {
+            self.announce_arrival(from, to, sent + delay, on_wire);
+        }
+
         if let Some(delay) = copies.second {
             self.schedule(sent + delay, SimEvent::Deliver { from, to, message: message.clone(), bytes });
         }
@@ -210,6 +215,18 @@ impl<R: Replica> World<R> {
         match copies.first {
             Some(delay) => self.schedule(sent + delay, SimEvent::Deliver { from, to, message, bytes }),
             None => self.trace.note(self.now, Some(from), || TraceLine::Lost { to }),
+        }
+    }
+
+    /// Tells the receiver of a message that is long on the wire that it is arriving, as the driver does.
+    fn announce_arrival(&mut self, from: NodeId, to: NodeId, arrival: Time, on_wire: Duration) {
+        let mut remaining = on_wire;
+        while remaining > ARRIVING_INTERVAL
+            && let Some(message) = R::arriving()
+        {
+            remaining -= ARRIVING_INTERVAL;
+            let at = arrival.saturating_sub(remaining).max(self.now);
+            self.schedule(at, SimEvent::Deliver { from, to, message, bytes: 0 });
         }
     }
 

@@ -1,15 +1,25 @@
 //! The compaction of the log and of old revisions, and the snapshots that a replica takes and receives.
 
 use super::{KvOutput, KvReplica};
-use crate::replica::replicated_log::{Position, ReplicatedLog};
-use crate::replica::{NodeId, ReplicaEvent, Time};
+use crate::replica::replicated_log::{Position, ReplicatedLog, Snapshot};
+use crate::replica::{Checkpoint, NodeId, ReplicaEvent, Time};
 use crate::storage::log_growth::LogGrowth;
-use crate::storage::snapshot::{SnapshotState, TransferEffect};
+use crate::storage::snapshot::{SnapshotState, Snapshots, TransferEffect};
 use crate::stores::kv::api::Error;
-use crate::stores::kv::command::{Command, Operation};
-use crate::stores::kv::{CompactionTrigger, KvMessage};
+use crate::stores::kv::command::Operation;
+use crate::stores::kv::{CompactionTrigger, KvMessage, KvState};
 
 impl<L: ReplicatedLog> KvReplica<L> {
+    /// Returns the log of a member whose cluster begins with this state; none if its protocol has no such beginning.
+    pub(crate) fn first_checkpoint(state: KvState, piece_bytes: usize) -> Option<Checkpoint<L::Record>> {
+        let last = Position { index: 1, term: 1 };
+        let mut snapshots = Snapshots::<KvState, ()>::recover(piece_bytes, None, Vec::new());
+        let data = snapshots.take(last.index, state);
+
+        let records = L::beginning_with(Snapshot { last, chain: 0, data })?;
+        Some(Checkpoint { redundant: false, ..snapshots.checkpoint(records) })
+    }
+
     /// Replaces the log by a snapshot of the state if the log is large enough. Returns true if it did.
     pub(super) fn compact(&mut self, now: Time) -> bool {
         let snapshot_index = self.log.snapshot().map_or(0, |snapshot| snapshot.last.index);
@@ -18,7 +28,12 @@ impl<L: ReplicatedLog> KvReplica<L> {
             CompactionTrigger::Entries(max_entries) => self.applied.index >= snapshot_index.saturating_add(max_entries),
         };
 
-        if !due || !self.snapshots.may_take(now) {
+        due && self.take_snapshot(now)
+    }
+
+    /// Replaces the log by a snapshot of the state, unless a peer needs the last one. Returns true if it did.
+    pub(super) fn take_snapshot(&mut self, now: Time) -> bool {
+        if !self.snapshots.may_take(now) {
             return false;
         }
 
@@ -38,8 +53,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
             && let Some(revision) = self.auto_compaction.due(limit, now, self.state.revision())
             && revision > self.state.store().compacted()
         {
-            let command = Command { id: self.next_request(), operation: Operation::Compact { revision } };
-            self.log.propose(command.encode()).expect("this replica leads");
+            self.propose_own(Operation::Compact { revision });
         }
     }
 

@@ -3,10 +3,11 @@
 use super::{KvOutput, KvReplica};
 use crate::replica::bugs::Bug;
 use crate::replica::failpoint::Failpoint;
-use crate::replica::replicated_log::{ReplicatedLog, Term};
+use crate::replica::replicated_log::{ReplicatedLog, Term, mix};
+use crate::replica::request_id::RequestId;
 use crate::replica::{ClientId, ReplicaEvent, Time};
 use crate::stores::kv::api::{Error, KvResponse, MAX_LEASE_TTL};
-use crate::stores::kv::command::{Command, Operation};
+use crate::stores::kv::command::Operation;
 use crate::stores::kv::lease::Countdown;
 use crate::stores::kv::message::{KvMessage, LeaseRequest, LeaseResponse};
 use crate::stores::kv::pending::{ForwardedRequest, ReadRequest, Requester};
@@ -27,7 +28,10 @@ impl<L: ReplicatedLog> KvReplica<L> {
     /// Returns a unique number, made of the node, its incarnation and its next request.
     fn choose_lease_id(&self) -> i64 {
         let node = self.config.id.0 & 0x7f;
-        let incarnation = self.log.life() & 0xffff;
+
+        // A member that has joined counts its lives from a high number, whose upper bits have to count here, too.
+        let life = self.log.life();
+        let incarnation = life.wrapping_add(if life > 0xffff { mix(0, life >> 16) } else { 0 }) & 0xffff;
         let id = node << 56 | incarnation << 40 | (self.requests + 1);
         i64::try_from(id).expect("the highest bit is clear")
     }
@@ -46,9 +50,50 @@ impl<L: ReplicatedLog> KvReplica<L> {
 
         let to = self.log.leader().ok_or(Error::NoLeader)?;
         let id = self.next_request();
-        self.forwarded.insert(id.seq, ForwardedRequest { client, deadline: now + self.config.timeouts.request });
+        let deadline = now + self.config.timeouts.request;
+
+        // A lease can have any number of keys, so they are read here and do not travel.
+        let (request, wants_keys) = match request {
+            LeaseRequest::TimeToLive { id, keys } => (LeaseRequest::TimeToLive { id, keys: false }, keys),
+            renewal => (renewal, false),
+        };
+
+        self.forwarded.insert(id.seq, ForwardedRequest { client, wants_keys, deadline });
         out.push(KvOutput::Send { to, message: KvMessage::LeaseRequest { id, request } });
         Ok(())
+    }
+
+    /// Passes the leader's answer on to the client that has asked.
+    pub(super) fn on_lease_response(
+        &mut self,
+        now: Time,
+        id: RequestId,
+        response: LeaseResponse,
+        out: &mut Vec<KvOutput<L>>,
+    ) {
+        let Some(forwarded) = self.is_own(id).then(|| self.forwarded.remove(&id.seq)).flatten() else { return };
+        let client = forwarded.client;
+
+        if !forwarded.wants_keys {
+            self.reply(client, Ok(response.into()), out);
+        } else if let Err(error) = self.start_read(now, Requester::Client(client), ReadRequest::LeaseKeys(response)) {
+            self.reply(client, Err(error), out);
+        }
+    }
+
+    /// Adds the keys of a lease to an answer about its time.
+    pub(super) fn with_lease_keys(&self, mut response: LeaseResponse) -> LeaseResponse {
+        if let LeaseResponse::TimeToLive { id, ttl: 0.., keys, .. } = &mut response {
+            keys.extend(self.state.leases().get(*id).into_iter().flat_map(|lease| lease.keys.iter().cloned()));
+        }
+        response
+    }
+
+    /// Lists the leases. Negative numbers come last, as in etcd's database.
+    pub(super) fn lease_list(&self) -> KvResponse {
+        let mut ids: Vec<i64> = self.state.leases().ids().collect();
+        ids.sort_by_key(|id| id.cast_unsigned());
+        KvResponse::Leases(ids)
     }
 
     /// Starts the countdown, with the full time for all leases, when a leader has applied an entry of its own term.
@@ -66,6 +111,11 @@ impl<L: ReplicatedLog> KvReplica<L> {
         match (result, operation) {
             (Ok(KvResponse::LeaseGrant { id, ttl }), _) => countdown.set(now, *id, *ttl),
             (Ok(KvResponse::LeaseRevoke), Operation::LeaseRevoke { id }) => countdown.remove(*id),
+
+            // An alarm has refused the end of a lease, which is tried again.
+            (Err(Error::Corrupt), Operation::LeaseRevoke { id }) if countdown.remaining(now, *id).is_none() => {
+                self.state.leases().get(*id).into_iter().for_each(|lease| countdown.set(now, *id, lease.ttl));
+            }
             _ => {}
         }
     }
@@ -130,8 +180,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
     /// Takes each expired lease out of the countdown, and proposes to revoke it.
     fn propose_revocations(&mut self, now: Time) {
         while let Some(id) = self.countdown.as_mut().and_then(|countdown| countdown.take_expired(now)) {
-            let command = Command { id: self.next_request(), operation: Operation::LeaseRevoke { id } };
-            self.log.propose(command.encode()).expect("ends are proposed while a leader is known");
+            self.propose_own(Operation::LeaseRevoke { id });
         }
     }
 }

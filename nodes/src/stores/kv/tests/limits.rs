@@ -11,6 +11,7 @@ use crate::runtime::sim::{Crash, DiskFaults, ProcessorCost, SimOptions, Violatio
 use crate::storage::snapshot::{SnapshotState, encode_head};
 use crate::stores::kv::api::{Error, KvRequest};
 use crate::stores::kv::command::Operation;
+use crate::stores::kv::state::Audience;
 use crate::stores::kv::{HistoryLimit, KvConfig, KvReplica, KvState};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -137,10 +138,10 @@ fn a_snapshot_is_the_same_before_and_after_a_purge() {
     let mut state = KvState::default();
     for nth in 0..3_000 {
         let KvRequest::Put(put) = put(&(nth / 2).to_string(), "v") else { unreachable!() };
-        state.execute(&Operation::Put(put)).expect("a plain put");
+        state.execute(&Operation::Put(put), Audience::Client).expect("a plain put");
     }
 
-    state.execute(&Operation::Compact { revision: 3_000 }).expect("it has that revision");
+    state.execute(&Operation::Compact { revision: 3_000 }, Audience::Client).expect("it has that revision");
     let begun = state.clone();
 
     while state.store().is_purging() {

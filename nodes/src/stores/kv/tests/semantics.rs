@@ -8,6 +8,7 @@ use crate::storage::snapshot::{SnapshotState, decode_head, written_and_read};
 use crate::stores::kv::KvState;
 use crate::stores::kv::api::*;
 use crate::stores::kv::command::{Command, Operation};
+use crate::stores::kv::state::Audience;
 
 fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
@@ -52,13 +53,13 @@ fn at(span: KeySpan, revision: i64) -> KvRangeRequest {
 fn with(puts: &[(&str, &str)]) -> KvState {
     let mut state = KvState::default();
     for (key, value) in puts {
-        state.execute(&Operation::Put(put(key, value))).expect("a plain put works");
+        state.execute(&Operation::Put(put(key, value)), Audience::Client).expect("a plain put works");
     }
     state
 }
 
 fn ok(state: &mut KvState, operation: Operation) -> KvResponse {
-    state.execute(&operation).unwrap_or_else(|error| panic!("{operation:?}: {error}"))
+    state.execute(&operation, Audience::Client).unwrap_or_else(|error| panic!("{operation:?}: {error}"))
 }
 
 fn txn(state: &mut KvState, compare: Vec<TxnCondition>, success: Vec<TxnOp>, failure: Vec<TxnOp>) -> KvTxnResponse {
@@ -181,8 +182,8 @@ fn a_read_at_a_revision_never_changes_until_compaction() {
         }
     }
 
-    assert_eq!(state.execute(&Operation::Compact { revision: 5 }), Err(Error::Compacted));
-    assert_eq!(state.execute(&Operation::Compact { revision: 9 }), Err(Error::FutureRevision));
+    assert_eq!(state.execute(&Operation::Compact { revision: 5 }, Audience::Client), Err(Error::Compacted));
+    assert_eq!(state.execute(&Operation::Compact { revision: 9 }, Audience::Client), Err(Error::FutureRevision));
 }
 
 #[test]
@@ -212,17 +213,20 @@ fn a_put_can_keep_the_value_or_the_lease() {
     assert_eq!(all(&state), ["a=2 2/4/3 7"]);
 
     let missing = Operation::Put(KvPutRequest { ignore_value: true, ..put("b", "") });
-    assert_eq!(state.execute(&missing), Err(Error::KeyNotFound));
+    assert_eq!(state.execute(&missing, Audience::Client), Err(Error::KeyNotFound));
     let unleased = Operation::Put(KvPutRequest { lease: 9, ..put("b", "") });
-    assert_eq!(state.execute(&unleased), Err(Error::LeaseNotFound));
+    assert_eq!(state.execute(&unleased, Audience::Client), Err(Error::LeaseNotFound));
 }
 
 #[test]
 fn leases_take_their_keys_with_them_at_one_revision() {
     let mut state = KvState::default();
     ok(&mut state, Operation::LeaseGrant { id: 7, ttl: 10 });
-    assert_eq!(state.execute(&Operation::LeaseGrant { id: 7, ttl: 10 }), Err(Error::LeaseExists));
-    assert_eq!(state.execute(&Operation::LeaseGrant { id: 8, ttl: MAX_LEASE_TTL + 1 }), Err(Error::LeaseTtlTooLarge));
+    assert_eq!(state.execute(&Operation::LeaseGrant { id: 7, ttl: 10 }, Audience::Client), Err(Error::LeaseExists));
+    assert_eq!(
+        state.execute(&Operation::LeaseGrant { id: 8, ttl: MAX_LEASE_TTL + 1 }, Audience::Client),
+        Err(Error::LeaseTtlTooLarge)
+    );
 
     for name in ["a", "b", "c", "d"] {
         ok(&mut state, Operation::Put(KvPutRequest { lease: 7, ..put(name, "") }));
@@ -236,7 +240,7 @@ fn leases_take_their_keys_with_them_at_one_revision() {
     ok(&mut state, Operation::LeaseRevoke { id: 7 });
     assert_eq!(state.revision(), before + 1);
     assert_eq!(all(&state), ["b=free 3/6/2 0", "c=new 8/8/1 0"]);
-    assert_eq!(state.execute(&Operation::LeaseRevoke { id: 7 }), Err(Error::LeaseNotFound));
+    assert_eq!(state.execute(&Operation::LeaseRevoke { id: 7 }, Audience::Client), Err(Error::LeaseNotFound));
 }
 
 #[test]
@@ -324,7 +328,7 @@ fn a_transaction_happens_as_a_whole_or_not_at_all() {
         ),
     ] {
         let request = KvTxnRequest { success: vec![first(), last.clone()], ..KvTxnRequest::default() };
-        assert_eq!(state.execute(&Operation::Txn(request)), Err(error), "{last:?}");
+        assert_eq!(state.execute(&Operation::Txn(request), Audience::Client), Err(error), "{last:?}");
         assert_eq!(state, before, "{last:?} left something behind");
     }
 }
@@ -349,11 +353,11 @@ fn a_state_survives_its_encoding_and_repeated_commands() {
     let id = |seq| RequestId { node: NodeId(1), life: 1, seq };
     let mut state = with(&[("a", "1"), ("b", "2")]);
     let command = Command { id: id(1), operation: Operation::Put(put("a", "3")) };
-    assert!(matches!(state.apply(&command), Some(Ok(_))));
+    assert!(matches!(state.apply(&command, Audience::Client), Some(Ok(_))));
 
     let mut again = written_and_read(&state);
     assert_eq!(again, state);
-    assert_eq!(again.apply(&command), None, "the snapshot has the applied requests, too");
+    assert_eq!(again.apply(&command, Audience::Client), None, "the snapshot has the applied requests, too");
     assert_eq!(again, state);
     assert_eq!(decode_head::<KvState>(b"\xff\xff"), None);
 }

@@ -1,5 +1,5 @@
-//! Large responses, which are encoded while they are sent. tonic would encode one as a whole, which stops the replica
-//! meanwhile, and keeps a copy of all its values for a client that does not read.
+//! The responses of the KV service. A large one is encoded while it is sent: to encode it as a whole would stop the
+//! replica meanwhile, and keep a copy of all its values for a client that does not read.
 //!
 //! In protobuf the fields of a message may come in any order. So the items of a list are sent first, then the rest.
 
@@ -8,7 +8,8 @@ use std::iter::{from_fn, once};
 use std::mem::take;
 
 use bytes::{Bytes, BytesMut};
-use http::{HeaderMap, HeaderValue};
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, HeaderValue, Response};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use prost::Message;
@@ -16,49 +17,60 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 use tonic::Status;
 use tonic::body::Body;
 
-use super::api::etcdserverpb::response_op::Response as AnyResponse;
-use super::api::mvccpb::KeyValue;
+use crate::frontends::etcd::api::etcdserverpb::response_op::Response as AnyResponse;
+use crate::frontends::etcd::api::mvccpb::KeyValue;
 
 /// The size of a response that counts as large, and of its chunks. Larger values are not copied.
 const CHUNK: usize = 16 << 10;
 
-/// The real message of a response. It travels past tonic as an extension of the HTTP response.
-#[derive(Clone)]
-struct LargeResponse {
-    message: AnyResponse,
-    /// The encoded length of the message in bytes.
-    length: i32,
-}
+/// The length of gRPC's prefix of a message: a flag for compression, and the length.
+pub(in crate::frontends::etcd) const PREFIX_BYTES: usize = 5;
 
-/// Wraps a message in a response. A large one is left to [`stream_body`].
-pub(super) fn respond<T: Message + Default>(
-    message: T,
-    any: fn(T) -> AnyResponse,
-) -> Result<tonic::Response<T>, Status> {
-    let length = message.encoded_len();
-    if length <= CHUNK {
-        return Ok(tonic::Response::new(message));
+/// Returns the response that has this message.
+pub(super) fn respond(message: AnyResponse) -> Result<Response<Body>, Status> {
+    let length = match &message {
+        AnyResponse::ResponseRange(it) => it.encoded_len(),
+        AnyResponse::ResponsePut(it) => it.encoded_len(),
+        AnyResponse::ResponseDeleteRange(it) => it.encoded_len(),
+        AnyResponse::ResponseTxn(it) => it.encoded_len(),
+    };
+
+    match message {
+        AnyResponse::ResponseRange(it) if length <= CHUNK => Ok(respond_small(&it)),
+        AnyResponse::ResponseDeleteRange(it) if length <= CHUNK => Ok(respond_small(&it)),
+        AnyResponse::ResponseTxn(it) if length <= CHUNK => Ok(respond_small(&it)),
+        large => {
+            let too_large = |_| Status::resource_exhausted("the response is larger than 2 GiB: set a limit");
+            let prefix = [&[0][..], &i32::try_from(length).map_err(too_large)?.to_be_bytes()].concat();
+            Ok(response_of(chunks(once(prefix.into()).chain(parts(large)))))
+        }
     }
-
-    let length = i32::try_from(length)
-        .map_err(|_| Status::resource_exhausted("the response is larger than 2 GiB: set a limit"))?;
-
-    // tonic encodes an empty message, whose body is replaced later.
-    let mut response = tonic::Response::new(T::default());
-    response.extensions_mut().insert(LargeResponse { message: any(message), length });
-    Ok(response)
 }
 
-/// Gives a large response its body.
-pub(super) fn stream_body(mut response: http::Response<Body>) -> http::Response<Body> {
-    let Some(LargeResponse { message, length }) = response.extensions_mut().remove() else { return response };
+/// Returns the response that has this message, encoded as a whole.
+pub(super) fn respond_small(message: &impl Message) -> Response<Body> {
+    response_of(once(prefixed(message)))
+}
 
-    // gRPC puts a flag for compression and the length before a message, and the status after it.
-    let prefix = [&[0][..], &length.to_be_bytes()].concat().into();
+/// Encodes a message with its prefix.
+pub(in crate::frontends::etcd) fn prefixed(message: &impl Message) -> Bytes {
+    let length = message.encoded_len();
+    let mut bytes = Vec::with_capacity(PREFIX_BYTES + length);
+    bytes.push(0);
+    bytes.extend((length as u32).to_be_bytes());
+
+    message.encode(&mut bytes).expect("a vector grows");
+    bytes.into()
+}
+
+/// Returns a response with these bytes, and the status of success after them.
+fn response_of(bytes: impl Iterator<Item = Bytes> + Send + 'static) -> Response<Body> {
     let ok = HeaderMap::from_iter([(Status::GRPC_STATUS, HeaderValue::from_static("0"))]);
+    let frames = bytes.map(Frame::data).chain([Frame::trailers(ok)]).map(Ok::<_, Infallible>);
 
-    let frames = chunks(once(prefix).chain(parts(message))).map(Frame::data).chain([Frame::trailers(ok)]);
-    response.map(|_| Body::new(StreamBody::new(tokio_stream::iter(frames.map(Ok::<_, Infallible>)))))
+    let mut response = Response::new(Body::new(StreamBody::new(futures::stream::iter(frames))));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    response
 }
 
 /// Joins small parts into chunks. A part that is larger than a chunk passes through without a copy.

@@ -1,0 +1,307 @@
+//! etcd's gateway for JSON. Each request becomes a gRPC call of this process, so it behaves as that does.
+//!
+//! Messages have protobuf's mapping to JSON, with the field names of the API. A stream is a sequence of objects, and
+//! each response in it is a line `{"result": …}`.
+
+use std::sync::{Arc, LazyLock};
+
+use bytes::{Buf, Bytes, BytesMut};
+use futures::{StreamExt, stream};
+use http::{HeaderMap, HeaderName, Method, Request, Response, StatusCode};
+use http_body_util::{BodyExt, StreamBody};
+use hyper::body::Frame;
+use prost_reflect::{
+    DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor, MethodDescriptor, SerializeOptions,
+};
+use serde_json::{Value, json};
+use tonic::body::Body;
+use tonic::{Code, Status};
+
+use super::{JSON, of_json, refusal, response};
+use crate::frontends::etcd::service::EtcdService;
+use crate::frontends::etcd::services::{self, PREFIX_BYTES, prefixed, refuse_auth};
+
+/// The largest request. Base64 makes a value a third longer.
+const MAX_REQUEST_BYTES: usize = 3 << 20;
+/// The largest response, as protobuf. It is converted as a whole, and takes several times that in memory.
+const MAX_RESPONSE_BYTES: usize = 128 << 20;
+/// A longer message is converted on another thread, so that the replica goes on meanwhile.
+const MAX_INLINE_BYTES: usize = 64 << 10;
+/// The prefix of a header that is metadata of the call.
+const METADATA_PREFIX: &str = "grpc-metadata-";
+
+/// The paths after `/v3/`, each with its service and method.
+const ROUTES: &[(&str, &str, &str)] = &[
+    ("kv/range", "KV", "Range"),
+    ("kv/put", "KV", "Put"),
+    ("kv/deleterange", "KV", "DeleteRange"),
+    ("kv/txn", "KV", "Txn"),
+    ("kv/compaction", "KV", "Compact"),
+    ("watch", "Watch", "Watch"),
+    ("lease/grant", "Lease", "LeaseGrant"),
+    ("lease/revoke", "Lease", "LeaseRevoke"),
+    ("kv/lease/revoke", "Lease", "LeaseRevoke"),
+    ("lease/keepalive", "Lease", "LeaseKeepAlive"),
+    ("lease/timetolive", "Lease", "LeaseTimeToLive"),
+    ("kv/lease/timetolive", "Lease", "LeaseTimeToLive"),
+    ("lease/leases", "Lease", "LeaseLeases"),
+    ("kv/lease/leases", "Lease", "LeaseLeases"),
+    ("cluster/member/add", "Cluster", "MemberAdd"),
+    ("cluster/member/remove", "Cluster", "MemberRemove"),
+    ("cluster/member/update", "Cluster", "MemberUpdate"),
+    ("cluster/member/list", "Cluster", "MemberList"),
+    ("cluster/member/promote", "Cluster", "MemberPromote"),
+    ("cluster/member/set-voters", "Cluster", "MemberSetVoters"),
+    ("maintenance/alarm", "Maintenance", "Alarm"),
+    ("maintenance/status", "Maintenance", "Status"),
+    ("maintenance/defragment", "Maintenance", "Defragment"),
+    ("maintenance/hash", "Maintenance", "Hash"),
+    ("maintenance/hashkv", "Maintenance", "HashKV"),
+    ("maintenance/snapshot", "Maintenance", "Snapshot"),
+    ("maintenance/transfer-leadership", "Maintenance", "MoveLeader"),
+    ("lock/lock", "Lock", "Lock"),
+    ("lock/unlock", "Lock", "Unlock"),
+    ("election/campaign", "Election", "Campaign"),
+    ("election/proclaim", "Election", "Proclaim"),
+    ("election/leader", "Election", "Leader"),
+    ("election/observe", "Election", "Observe"),
+    ("election/resign", "Election", "Resign"),
+];
+
+static API: LazyLock<DescriptorPool> = LazyLock::new(|| {
+    DescriptorPool::decode(&include_bytes!("../api/descriptors.pb")[..]).expect("`make proto` has written it")
+});
+
+fn method_at(path: &str) -> Option<MethodDescriptor> {
+    let (_, service, method) = ROUTES.iter().find(|(route, ..)| *route == path)?;
+    API.services().find(|it| it.name() == *service)?.methods().find(|it| it.name() == *method)
+}
+
+/// Answers a request whose path continues with `path` after `/v3/`.
+pub(super) async fn respond(service: Arc<EtcdService>, path: &str, request: Request<Body>) -> Response<Body> {
+    match method_at(path) {
+        None if path == "auth/authenticate" => failure(&refuse_auth("Authenticate")),
+        None if path.starts_with("auth/") => failure(&refuse_auth(path)),
+        None => refusal(StatusCode::NOT_FOUND),
+        Some(_) if request.method() != Method::POST => refusal(StatusCode::METHOD_NOT_ALLOWED),
+        Some(method) => relay(service, &method, request).await.unwrap_or_else(|status| failure(&status)),
+    }
+}
+
+async fn relay(
+    service: Arc<EtcdService>,
+    method: &MethodDescriptor,
+    request: Request<Body>,
+) -> Result<Response<Body>, Status> {
+    let (head, body) = request.into_parts();
+    let mut requests = JsonRequests { body, kind: method.input(), buffer: BytesMut::new() };
+
+    // An empty body stands for a message without fields.
+    let first = requests.next().await?.unwrap_or_else(|| prefixed(&()));
+    let rest = stream::try_unfold(requests, async |mut requests| Ok(requests.next().await?.map(|it| (it, requests))));
+    let rest = rest.take(if method.is_client_streaming() { usize::MAX } else { 0 });
+    let frames = stream::iter([Ok::<_, Status>(first)]).chain(rest).map(|message| message.map(Frame::data));
+
+    let mut call = Request::new(Body::new(StreamBody::new(frames)));
+    let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
+    *call.uri_mut() = path.parse().expect("the names of the API are a valid path");
+    *call.headers_mut() = metadata(&head.headers);
+
+    let (head, body) = services::call(service, call).await.into_parts();
+    check(&head.headers)?;
+    let mut responses = GrpcResponses { body, kind: method.output(), buffer: BytesMut::new() };
+
+    match method.is_server_streaming() {
+        true => Ok(response(StatusCode::OK, JSON, "").map(|_| lines(responses))),
+        false => Ok(response(StatusCode::OK, JSON, responses.next().await?.unwrap_or_default())),
+    }
+}
+
+fn metadata(headers: &HeaderMap) -> HeaderMap {
+    let renamed = |name: &HeaderName| name.as_str().strip_prefix(METADATA_PREFIX)?.parse::<HeaderName>().ok();
+    headers.iter().filter_map(|(name, value)| Some((renamed(name)?, value.clone()))).collect()
+}
+
+/// Fails if headers or trailers have the status of an error.
+fn check(headers: &HeaderMap) -> Result<(), Status> {
+    Status::from_header_map(headers).filter(|status| status.code() != Code::Ok).map_or(Ok(()), Err)
+}
+
+/// Returns the body of a stream. An error is its last line.
+fn lines(responses: GrpcResponses) -> Body {
+    let lines = stream::unfold(Some(responses), async |responses| {
+        let mut responses = responses?;
+        match responses.next().await {
+            Ok(message) => Some(([b"{\"result\":", &message?[..], b"}\n"].concat(), Some(responses))),
+            Err(status) => {
+                let http = http_status(status.code());
+                let error = json!({
+                    "grpc_code": status.code() as i32,
+                    "http_code": http.as_u16(),
+                    "message": status.message(),
+                    "http_status": http.canonical_reason(),
+                });
+                Some((format!("{}\n", json!({ "error": error })).into(), None))
+            }
+        }
+    });
+
+    Body::new(StreamBody::new(lines.map(|line| Ok::<_, Status>(Frame::data(Bytes::from(line))))))
+}
+
+fn failure(status: &Status) -> Response<Body> {
+    let error = json!({ "error": status.message(), "message": status.message(), "code": status.code() as i32 });
+    of_json(http_status(status.code()), &error)
+}
+
+/// Returns the status of HTTP that etcd's gateway has for a code of gRPC.
+fn http_status(code: Code) -> StatusCode {
+    match code {
+        Code::InvalidArgument | Code::OutOfRange => StatusCode::BAD_REQUEST,
+        Code::NotFound => StatusCode::NOT_FOUND,
+        Code::FailedPrecondition => StatusCode::PRECONDITION_FAILED,
+        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+        Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        _ => StatusCode::INTERNAL_SERVER_ERROR,
+    }
+}
+
+/// Runs the conversion of a message of this length.
+async fn convert<T: Send + 'static>(
+    length: usize,
+    work: impl FnOnce() -> Result<T, Status> + Send + 'static,
+) -> Result<T, Status> {
+    if length <= MAX_INLINE_BYTES {
+        return work();
+    }
+    tokio::task::spawn_blocking(work).await.map_err(|error| Status::internal(error.to_string()))?
+}
+
+/// The objects in the body of a request.
+struct JsonRequests {
+    body: Body,
+    kind: MessageDescriptor,
+    buffer: BytesMut,
+}
+
+impl JsonRequests {
+    /// Returns the next object as a message of gRPC.
+    async fn next(&mut self) -> Result<Option<Bytes>, Status> {
+        let mut scanner = ObjectScanner::default();
+        let length = loop {
+            if let Some(length) = scanner.end_in(&self.buffer) {
+                break length;
+            }
+            if self.buffer.len() > MAX_REQUEST_BYTES {
+                return Err(Status::resource_exhausted(format!("the request has more than {MAX_REQUEST_BYTES} bytes")));
+            }
+
+            match self.body.frame().await.transpose()? {
+                Some(frame) => self.buffer.extend_from_slice(frame.data_ref().map_or(&[], |data| data)),
+                None if self.buffer.trim_ascii().is_empty() => return Ok(None),
+                None => break self.buffer.len(),
+            }
+        };
+
+        let text = self.buffer.split_to(length);
+        let kind = self.kind.clone();
+        let parse = move || {
+            let options = DeserializeOptions::new().deny_unknown_fields(false);
+            let message = serde_json::from_slice::<Value>(&text)
+                .and_then(|value| DynamicMessage::deserialize_with_options(kind, value, &options));
+            message.map(|it| Some(prefixed(&it))).map_err(|error| Status::invalid_argument(error.to_string()))
+        };
+        convert(length, parse).await
+    }
+}
+
+/// Finds the end of a JSON object whose text arrives in parts, and looks at each byte once.
+#[derive(Default)]
+struct ObjectScanner {
+    scanned: usize,
+    depth: usize,
+    is_in_string: bool,
+    is_escaped: bool,
+}
+
+impl ObjectScanner {
+    fn end_in(&mut self, text: &[u8]) -> Option<usize> {
+        for byte in &text[self.scanned..] {
+            self.scanned += 1;
+            match byte {
+                _ if self.is_escaped => self.is_escaped = false,
+                b'\\' => self.is_escaped = self.is_in_string,
+                b'"' => self.is_in_string = !self.is_in_string,
+                _ if self.is_in_string => {}
+                b'{' => self.depth += 1,
+                b'}' if self.depth <= 1 => return Some(self.scanned),
+                b'}' => self.depth -= 1,
+                _ => {}
+            }
+        }
+        None
+    }
+}
+
+/// The messages in the body of a response of gRPC.
+struct GrpcResponses {
+    body: Body,
+    kind: MessageDescriptor,
+    buffer: BytesMut,
+}
+
+impl GrpcResponses {
+    /// Returns the next message as JSON.
+    async fn next(&mut self) -> Result<Option<Vec<u8>>, Status> {
+        let length = loop {
+            match self.buffer.get(1..PREFIX_BYTES).map(|mut length| length.get_u32() as usize) {
+                Some(length) if length > MAX_RESPONSE_BYTES => {
+                    let text =
+                        format!("the response has more than {MAX_RESPONSE_BYTES} bytes: set a limit, or use gRPC");
+                    return Err(Status::resource_exhausted(text));
+                }
+                Some(length) if self.buffer.len() >= PREFIX_BYTES + length => break length,
+                _ => {}
+            }
+
+            let Some(frame) = self.body.frame().await.transpose()? else { return Ok(None) };
+            frame.trailers_ref().map_or(Ok(()), check)?;
+            self.buffer.extend_from_slice(frame.data_ref().map_or(&[], |data| data));
+
+            // The parts of a large response are always ready, and would keep the replica from its thread.
+            tokio::task::coop::consume_budget().await;
+        };
+
+        let message = self.buffer.split_to(PREFIX_BYTES + length).freeze().slice(PREFIX_BYTES..);
+        let kind = self.kind.clone();
+        let print = move || {
+            let message = DynamicMessage::decode(kind, message).map_err(|error| Status::internal(error.to_string()))?;
+            let mut printer = serde_json::Serializer::new(Vec::new());
+            let printed =
+                message.serialize_with_options(&mut printer, &SerializeOptions::new().use_proto_field_name(true));
+            printed.map(|()| Some(printer.into_inner())).map_err(|error| Status::internal(error.to_string()))
+        };
+        convert(length, print).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_method_of_the_api_has_a_route() {
+        let routed: Vec<MethodDescriptor> = ROUTES.iter().map(|(path, ..)| method_at(path).expect(path)).collect();
+        for service in API.services() {
+            service.methods().for_each(|method| assert!(routed.contains(&method), "{}", method.full_name()));
+        }
+    }
+
+    #[test]
+    fn an_object_ends_at_its_own_brace_however_it_is_split() {
+        let text = br#" {"a": {"b": "}\"}\\"}} {"next": 1}"#;
+        let mut scanner = ObjectScanner::default();
+        assert_eq!((0..text.len()).find_map(|length| scanner.end_in(&text[..length])), Some(23));
+    }
+}

@@ -1,0 +1,280 @@
+//! The identity of a data directory, and what a node remembers of the directories of its peers.
+//!
+//! A log counts in quorums only for the member and the cluster for which it was written. And a member that starts on
+//! an empty directory has forgotten its votes and its entries, so its peers must not take it for the one they knew.
+//! The file `identity` has both: it is checked at the start, and against the handshake of each peer.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use serde::{Deserialize, Serialize};
+
+use crate::replica::NodeId;
+use crate::replica::encoding::{digest, encode};
+
+const FILE: &str = "identity";
+const NEW_FILE: &str = "identity.new";
+
+/// The node for which a data directory is to be used.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Charter {
+    pub(crate) protocol: &'static str,
+    pub(crate) cluster: String,
+    pub(crate) node: NodeId,
+    pub(crate) members: BTreeSet<NodeId>,
+    /// Set if an empty directory joins a cluster that exists.
+    pub(crate) is_joining: bool,
+    /// Set if the directories of peers are checked, too.
+    pub(crate) checks_peers: bool,
+    /// The digest of the snapshot from which the directory was restored.
+    pub(crate) restored: Option<u64>,
+}
+
+/// The state of a log at the start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LogState {
+    Empty,
+    Written,
+    /// It has a change of members, so that the given ones may differ from the founders.
+    Reconfigured,
+}
+
+/// The contents of the file.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Identity {
+    protocol: String,
+    cluster: String,
+    node: NodeId,
+    founders: BTreeSet<NodeId>,
+    credentials: Credentials,
+    /// The directory with which each other founder has first connected.
+    peers: BTreeMap<NodeId, u64>,
+}
+
+/// The part of an identity that a node shows to its peers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Credentials {
+    /// A random number that tells this directory from all others.
+    pub(super) directory: u64,
+    /// A digest of the founders and of the data with which they began. A node that joins takes it from its peers.
+    origin: Option<u64>,
+    /// Set unless the node is a founder. The replicated log then knows its directory.
+    has_joined: bool,
+}
+
+/// The reason for which a peer is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub(super) enum Refusal {
+    #[error(
+        "has run with another data directory, and has forgotten the promises in that. Bring that directory back. \
+         With raft, you can also remove the member, add it again, and start it on an empty directory with --join"
+    )]
+    OtherDirectory,
+    #[error(
+        "began with other members or other data. Give all founders the same numbers in --peer and the same --restore; \
+         a later member of raft needs an empty directory and --join"
+    )]
+    OtherOrigin,
+}
+
+/// A directory that cannot be used.
+#[derive(Debug)]
+pub(super) enum IdentityError {
+    /// A sentence with the difference, and how to correct it.
+    Differs(String),
+    Io(io::Error),
+}
+
+impl From<io::Error> for IdentityError {
+    fn from(error: io::Error) -> IdentityError {
+        IdentityError::Io(error)
+    }
+}
+
+/// The identity of a node that runs.
+#[derive(Debug)]
+pub(super) struct IdentityFile {
+    data: PathBuf,
+    checks_peers: bool,
+    /// Set if the node has started on an empty log.
+    is_new: bool,
+    identity: Mutex<Identity>,
+    writing: Mutex<()>,
+    /// The peers that have refused this node.
+    refusers: Mutex<BTreeSet<NodeId>>,
+    /// The number of the given members.
+    members: usize,
+}
+
+/// Returns true if a directory has an identity. Its log was created before that.
+pub(super) fn exists(data: &Path) -> bool {
+    data.join(FILE).exists()
+}
+
+impl IdentityFile {
+    /// Checks the identity of a directory, or gives it one.
+    pub(super) fn open(data: &Path, charter: &Charter, log: LogState) -> Result<IdentityFile, IdentityError> {
+        let identity = match fs::read_to_string(data.join(FILE)) {
+            Ok(text) => Identity::parse(&text).ok_or_else(damaged)?,
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => return Err(damaged()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                let identity = Identity::new(charter, log)?;
+                identity.write(data)?;
+                identity
+            }
+            Err(error) => return Err(error.into()),
+        };
+        identity.check(charter, log).map_err(IdentityError::Differs)?;
+
+        Ok(IdentityFile {
+            data: data.to_owned(),
+            checks_peers: charter.checks_peers,
+            is_new: log == LogState::Empty,
+            identity: Mutex::new(identity),
+            writing: Mutex::default(),
+            refusers: Mutex::default(),
+            members: charter.members.len(),
+        })
+    }
+
+    pub(super) fn credentials(&self) -> Credentials {
+        lock(&self.identity).credentials
+    }
+
+    /// Checks a peer that has connected, and remembers it. It may wait for the disk.
+    pub(super) fn meet(&self, peer: NodeId, shown: Credentials) -> Result<(), Refusal> {
+        if !self.checks_peers {
+            return Ok(());
+        }
+
+        // The identity itself is not locked during the write, since the network's thread reads it.
+        let _writing = lock(&self.writing);
+        let mut identity = lock(&self.identity).clone();
+        let own_origin = identity.credentials.origin;
+        if own_origin.zip(shown.origin).is_some_and(|(own, other)| own != other) {
+            return Err(Refusal::OtherOrigin);
+        }
+
+        let known = identity.peers.get(&peer).copied();
+        if !shown.has_joined && known.is_some_and(|known| known != shown.directory) {
+            return Err(Refusal::OtherDirectory);
+        }
+
+        let is_new_founder = !shown.has_joined && known.is_none();
+        if is_new_founder {
+            identity.peers.insert(peer, shown.directory);
+        }
+        identity.credentials.origin = own_origin.or(shown.origin);
+
+        lock(&self.identity).clone_from(&identity);
+
+        // A full or broken disk is no reason to refuse the peer.
+        if (is_new_founder || identity.credentials.origin != own_origin)
+            && let Err(error) = identity.write(&self.data)
+        {
+            tracing::warn!(%error, "cannot record the data directory of {peer}");
+        }
+        Ok(())
+    }
+
+    /// Notes that a peer has refused this node. Returns a sentence if the node has to stop.
+    pub(super) fn refused(&self, peer: NodeId, refusal: Refusal) -> Option<String> {
+        let sentence = format!("{peer} refuses this node, since it {refusal}");
+        let mut refusers = lock(&self.refusers);
+        if refusers.insert(peer) {
+            tracing::warn!("{sentence}");
+        }
+
+        // One peer alone may itself be in the wrong cluster, and must not end a node that has data.
+        let has_lost_disk = refusal == Refusal::OtherDirectory && self.is_new;
+        (has_lost_disk || 2 * refusers.len() > self.members).then_some(sentence)
+    }
+}
+
+impl Identity {
+    fn new(charter: &Charter, log: LogState) -> io::Result<Identity> {
+        // A log without an identity was written by an earlier release, as were those of the other members.
+        let is_inherited = log != LogState::Empty && charter.restored.is_none();
+        let has_joined = charter.is_joining && log == LogState::Empty;
+        let origin = digest(&encode(&(&charter.members, is_inherited, charter.restored)));
+
+        Ok(Identity {
+            protocol: charter.protocol.to_owned(),
+            cluster: charter.cluster.clone(),
+            node: charter.node,
+            founders: charter.members.clone(),
+            credentials: Credentials {
+                directory: getrandom::u64().map_err(io::Error::other)?,
+                origin: (!has_joined).then_some(origin),
+                has_joined,
+            },
+            peers: BTreeMap::new(),
+        })
+    }
+
+    fn check(&self, charter: &Charter, log: LogState) -> Result<(), String> {
+        let Identity { protocol, cluster, node, founders, .. } = self;
+        if protocol != charter.protocol {
+            return Err(format!("it was made for {protocol}, not for {}: use another --data", charter.protocol));
+        }
+        if *node != charter.node {
+            return Err(format!("it belongs to node {}, not to {}: correct --id or --data", node.0, charter.node.0));
+        }
+        if *cluster != charter.cluster {
+            let given = &charter.cluster;
+            return Err(format!(
+                "it belongs to the cluster {cluster:?}, not to {given:?}: correct --cluster or --data"
+            ));
+        }
+
+        if *founders != charter.members && log != LogState::Reconfigured && !self.credentials.has_joined {
+            return Err(format!(
+                "it was made for the members {}, not for {}: start it with those. The members of raft are changed with \
+                 `etcdctl member`, and a node learns of the changes that it has missed",
+                listed(founders),
+                listed(&charter.members)
+            ));
+        }
+
+        match self.credentials.has_joined && log == LogState::Empty && !charter.is_joining {
+            true => Err("it was made for a node that joins: add --join".to_owned()),
+            false => Ok(()),
+        }
+    }
+
+    /// Parses a line of JSON, and its checksum in a second line.
+    fn parse(text: &str) -> Option<Identity> {
+        let (json, checksum) = text.split_once('\n')?;
+        (checksum == checksum_line(json)).then(|| serde_json::from_str(json).ok())?
+    }
+
+    /// Replaces the file, atomically and durably.
+    fn write(&self, data: &Path) -> io::Result<()> {
+        let json = serde_json::to_string(self)?;
+        let mut file = File::create(data.join(NEW_FILE))?;
+        file.write_all(format!("{json}\n{}", checksum_line(&json)).as_bytes())?;
+        file.sync_all()?;
+
+        fs::rename(data.join(NEW_FILE), data.join(FILE))?;
+        File::open(data)?.sync_all()
+    }
+}
+
+fn checksum_line(json: &str) -> String {
+    format!("{:08x}\n", crc32fast::hash(json.as_bytes()))
+}
+
+fn damaged() -> IdentityError {
+    IdentityError::Differs(format!("its file `{FILE}` is damaged: restore that, or replace the member"))
+}
+
+fn listed(nodes: &BTreeSet<NodeId>) -> String {
+    nodes.iter().map(|node| node.0.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
