@@ -169,8 +169,8 @@ test-setup: nextest iptables python
 # Not every Debian has it.
 	@.ci/need vagrant vagrant || echo "no vagrant: the Vagrantfile stays untested" >&2
 
-.PHONY: test-long-setup kazoo-source
-test-long-setup: kazoo-source
+.PHONY: test-long-setup kazoo-source etcd3-source
+test-long-setup: kazoo-source etcd3-source
 	@.ci/need javac default-jdk-headless
 	@.ci/need "test -e /usr/share/java/curator-recipes.jar" libcurator-recipes-java
 	@.ci/need "test -e /usr/share/java/curator-x-discovery.jar" libcurator-discovery-java
@@ -183,12 +183,20 @@ kazoo-source: python
 	  && bin/pip download --quiet --no-deps --no-binary kazoo $(KAZOO) \
 	  && tar xf kazoo-*.tar.gz && mv kazoo-*/ source; }
 
+# So do those of python-etcd3.
+ETCD3 := etcd3==0.12.0
+etcd3-source: python
+	@test -e target/etcd3/source || { python3 -m venv target/etcd3 && cd target/etcd3 \
+	  && bin/pip install --quiet $(ETCD3) 'protobuf<3.21' 'tenacity<6.3' pytest pytest-timeout mock hypothesis \
+	  && bin/pip download --quiet --no-deps --no-binary etcd3 $(ETCD3) \
+	  && tar xf etcd3-*.tar.gz && mv etcd3-*/ source; }
+
 # With the profile of the tests, the lints use the macros and build scripts that were compiled for those.
 lint: fmt clippy alone doc ruff mypy
 
 ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/explore.py harness/tests/integration/zoo nodes/systems/programs \
-	  harness/benches/locks.py harness/tests/integration/zookeeper
+	  harness/benches/locks.py harness/tests/integration/zookeeper harness/tests/integration/etcd
 
 # The programs that are part of the binary.
 mypy: python

@@ -8,6 +8,7 @@ mod architecture;
 mod check;
 mod cli;
 mod docs_complete;
+mod etcd;
 mod explore;
 mod foreign;
 mod formation;

@@ -25,11 +25,17 @@ macro_rules! scripts {
 }
 
 scripts! {
+    a_change_waits_for_the_first_entry_of_the_term,
     a_deposed_leader_serves_no_reads,
+    a_leader_that_removes_itself_hands_over,
     a_leader_without_a_majority_gives_up,
+    a_lost_disk_comes_back_as_another_member,
+    a_new_member_votes_once_it_has_caught_up,
     a_restart_keeps_promises,
+    bug_raft_member_overlap,
     bug_raft_no_fsync,
     bug_raft_stale_read,
+    changes_are_made_one_at_a_time,
     conflict,
     election,
     entries_of_older_terms_are_not_committed_by_counting,
@@ -39,6 +45,7 @@ scripts! {
     reads_need_a_round,
     replication,
     snapshot,
+    the_lead_is_handed_over,
     the_leader_counts_itself_when_its_write_is_durable,
     votes_wait_for_the_disk,
 }

@@ -3,6 +3,7 @@
 mod bugs;
 mod chaos;
 mod cluster;
+mod costs;
 mod failpoint_scripts;
 mod history;
 mod lease_clients;

@@ -361,3 +361,19 @@ fn a_state_survives_its_encoding_and_repeated_commands() {
     assert_eq!(again, state);
     assert_eq!(decode_head::<KvState>(b"\xff\xff"), None);
 }
+
+#[test]
+fn filters_leave_keys_out_before_the_limit_but_not_of_the_count() {
+    let state = with(&[("a", "1"), ("b", "2"), ("c", "3"), ("a", "4")]);
+    let filtered = |filter| {
+        let request = KvRangeRequest { filter, limit: 1, ..KvRangeRequest::new(KeySpan::From(bytes("a"))) };
+        let response = state.range(&request).expect("it is allowed");
+        (response.kvs[0].key.clone(), response.more, response.count)
+    };
+
+    let none = RevisionFilter::default();
+    assert_eq!(filtered(RevisionFilter { min_mod: 5, ..none }), (bytes("a"), false, 3));
+    assert_eq!(filtered(RevisionFilter { max_mod: 4, ..none }), (bytes("b"), true, 3));
+    assert_eq!(filtered(RevisionFilter { min_create: 4, ..none }), (bytes("c"), false, 3));
+    assert_eq!(filtered(RevisionFilter { max_create: 2, ..none }), (bytes("a"), false, 3));
+}

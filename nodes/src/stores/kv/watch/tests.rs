@@ -172,3 +172,30 @@ fn a_long_history_is_cut_between_revisions() {
     }
     assert_eq!(watched.watch_from(1), "Created(0); a@10001 b@10001; a@10002");
 }
+
+#[test]
+fn each_watch_gets_its_own_keys_of_a_large_revision_in_their_order() {
+    use crate::stores::kv::api::KvPutRequest;
+
+    let span = |start: &str, end: &str| KeySpan::from_wire(start.to_owned().into(), end.to_owned().into());
+    let spans = [span("1", "2"), span("42", ""), span("05", "95"), span("77", "\0"), span("x", "y"), span("3", "35")];
+    let keys: Vec<String> = (0..100).map(|number| format!("{:02}", number * 37 % 100)).collect();
+
+    let mut watched = Watched::default();
+    for span in spans.clone() {
+        watched.ask(StreamRequest::Create(WatchSpec { id: 0, span, start_revision: 0, options: Default::default() }));
+    }
+
+    let mut txn = watched.store.begin();
+    keys.iter().for_each(|key| _ = watched.store.put(&mut txn, &KvPutRequest::new(key.clone(), "v")));
+    watched.store.commit(txn);
+
+    let mut seen = vec![Vec::new(); spans.len()];
+    for (_, response) in watched.watchers.responses(&watched.store) {
+        let StreamResponse::Events { id, events, .. } = response else { panic!("{response:?}") };
+        seen[id as usize].extend(events.into_iter().map(|event| event.kv.key));
+    }
+
+    let expected = spans.map(|span| Vec::from_iter(keys.iter().filter(|key| span.contains(key.as_bytes())).cloned()));
+    assert_eq!(seen, expected);
+}
