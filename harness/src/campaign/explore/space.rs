@@ -26,6 +26,9 @@ const BASIC_WORKLOADS: [&str; 10] =
     ["lease", "watch", "session", "multi", "lock", "log", "list-append", "container", "ttl", "persistent-watch"];
 /// The sizes of clusters with their weights. Most defects need only three nodes, and show soonest with them.
 const NODES: [(usize, u32); 3] = [(3, 16), (4, 1), (5, 3)];
+/// The weight of four nodes if the voters change. Only an even number of voters can fall into two halves that are each a
+/// majority after a single change.
+const FOUR_WITH_CHANGES: u32 = 24;
 
 /// Operations a second, with their weights. A simulation costs by its operations, so each of its ranges gets about
 /// the same processor time. A real run costs mostly by its length.
@@ -262,7 +265,11 @@ impl SearchSpace {
             return spec;
         }
 
-        spec.nodes = self.nodes.choose_weighted(rng, |(_, weight)| *weight).map_or(spec.nodes, |(nodes, _)| *nodes);
+        let changes_voters = spec.workload == "reconfig";
+        let weight =
+            |&(nodes, usual): &(usize, u32)| if changes_voters && nodes == 4 { FOUR_WITH_CHANGES } else { usual };
+
+        spec.nodes = self.nodes.choose_weighted(rng, weight).map_or(spec.nodes, |(nodes, _)| *nodes);
         spec.concurrency = (spec.nodes * log_uniform(rng, 2, 7) as usize).max(4);
         spec.rate = Some(self.draw_rate(scale, rng));
 

@@ -59,7 +59,6 @@ as_etcd! {
     members_have_their_own_client_addresses,
     a_single_node_grows_and_leaves_its_data_to_the_new_ones,
     a_learner_is_promoted_only_once_it_runs,
-    a_member_with_a_new_disk_stops_until_it_is_replaced,
     the_lead_is_moved,
     a_lock_of_the_service_waits_for_etcdctls,
     a_waiter_that_gives_up_leaves_the_queue,
@@ -75,6 +74,7 @@ as_etcd! {
 
 cases! {
     "raft":
+    a_member_with_a_new_disk_stops_until_it_is_replaced,
     a_backup_of_etcd_is_restored,
     a_member_without_the_backup_of_the_others_stops,
     a_directory_knows_its_node_its_cluster_and_its_members,

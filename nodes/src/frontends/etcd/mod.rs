@@ -80,7 +80,9 @@ async fn serve_calls(service: EtcdService, listener: TcpListener) -> Infallible 
 async fn serve_connection(service: Arc<EtcdService>, mut stream: TcpStream) -> Result<(), Box<dyn Error>> {
     let mut first = [0; HTTP2_START.len()];
     stream.read_exact(&mut first).await?;
-    let route = service_fn(move |request| respond(Arc::clone(&service), request).map(Ok::<_, Infallible>));
+
+    // hyper moves the future of a request several times, which costs more than one allocation.
+    let route = service_fn(move |request| respond(Arc::clone(&service), request).boxed().map(Ok::<_, Infallible>));
 
     if first != HTTP2_START {
         let stream = TokioIo::new(ClientStream::http1(stream, &first));

@@ -356,6 +356,9 @@ impl<L: ReplicatedLog> KvReplica<L> {
         self.admin.leaders_seen += u64::from(self.log.leader().is_some());
         self.stop_countdown(now);
 
+        // The answer of a leader that has handed over may still be on its way.
+        self.admin.give_up_changes(now + self.config.timeouts.log.heartbeat);
+
         // A read that has its index stays valid under any leader. The others would wait for theirs in vain.
         for read in self.reads.take_unready() {
             self.fail_read(&read, Error::LeaderChanged, out);

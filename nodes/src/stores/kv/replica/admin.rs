@@ -16,6 +16,8 @@ use crate::stores::kv::pending::{ReadRequest, Requester};
 
 /// The time after which a replica publishes its profile again, if the state still lacks it.
 const PUBLISH_INTERVAL: Time = Time::from_secs(1);
+/// The most requests of administrators that wait at once. Each step looks at all of them.
+const MAX_WAITING: usize = 64;
 /// The time for which a member that was removed goes on, so that its last replies reach their clients.
 const FAREWELL: Time = Time::from_secs(1);
 
@@ -23,7 +25,7 @@ const FAREWELL: Time = Time::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Administration {
     founders: Roster,
-    /// The requests that wait, by their number, which is also the order of their deadlines.
+    /// The requests that wait, by their number.
     waiting: BTreeMap<u64, Waiting>,
     /// The addresses that the driver was told for each peer.
     addresses: BTreeMap<NodeId, Vec<String>>,
@@ -70,8 +72,15 @@ impl Administration {
 
     /// Returns the latest time for the next tick.
     pub(super) fn wake(&self) -> Option<Time> {
-        let deadline = self.waiting.first_key_value().map(|(_, waiting)| waiting.deadline);
-        deadline.into_iter().chain(self.retires_at.filter(|_| !self.is_retired)).min()
+        let deadlines = self.waiting.values().map(|waiting| waiting.deadline);
+        deadlines.chain(self.retires_at.filter(|_| !self.is_retired)).min()
+    }
+
+    /// Lets the changes of members time out by `deadline`, since the leader that could answer them is gone.
+    pub(super) fn give_up_changes(&mut self, deadline: Time) {
+        for waiting in self.waiting.values_mut().filter(|waiting| waiting.until == Goal::Answer) {
+            waiting.deadline = waiting.deadline.min(deadline);
+        }
     }
 }
 
@@ -112,12 +121,11 @@ impl<L: ReplicatedLog> KvReplica<L> {
 
             AdminRequest::MoveLeader(to) => {
                 let successor = self.log.transfer_lead(now, to).map_err(Error::Members)?;
-                self.wait(now, client, Goal::Leader(successor));
-                return Ok(());
+                return self.wait(now, client, Goal::Leader(successor)).map(drop);
             }
             AdminRequest::Purge | AdminRequest::Defragment => {
-                self.wait(now, client, Goal::Purged { takes_snapshot: request == AdminRequest::Defragment });
-                return Ok(());
+                let takes_snapshot = request == AdminRequest::Defragment;
+                return self.wait(now, client, Goal::Purged { takes_snapshot }).map(drop);
             }
         };
 
@@ -128,17 +136,21 @@ impl<L: ReplicatedLog> KvReplica<L> {
     fn change_members(&mut self, now: Time, client: ClientId, change: MemberChange) -> Result<(), Error> {
         self.log.leader().ok_or(Error::NoLeader)?;
 
-        let id = self.wait(now, client, Goal::Answer);
+        let id = self.wait(now, client, Goal::Answer)?;
         self.log.change_members(id, change).map_err(|refusal| {
             self.admin.waiting.remove(&id.seq);
             Error::Members(refusal)
         })
     }
 
-    fn wait(&mut self, now: Time, client: ClientId, until: Goal) -> RequestId {
+    fn wait(&mut self, now: Time, client: ClientId, until: Goal) -> Result<RequestId, Error> {
+        if self.admin.waiting.len() >= MAX_WAITING {
+            return Err(Error::Members(ChangeRefusal::TooManyRequests));
+        }
+
         let id = self.next_request();
         self.admin.waiting.insert(id.seq, Waiting { client, until, deadline: now + self.config.timeouts.request });
-        id
+        Ok(id)
     }
 
     /// Passes the leader's answer on to the client that has asked for a change.
