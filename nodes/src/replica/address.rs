@@ -61,6 +61,9 @@ impl FromStr for HostPort {
     fn from_str(text: &str) -> Result<HostPort, String> {
         let (host, port) = split_host(text)?;
         let port = port.parse().map_err(|_| format!("expected HOST:PORT, not {text:?}"))?;
+
+        // The case of a name does not count (RFC 4343), but that of an interface after an IPv6 address does.
+        let host = if host.contains('%') { host } else { host.to_ascii_lowercase() };
         Ok(HostPort { host, port })
     }
 }

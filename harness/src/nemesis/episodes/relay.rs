@@ -10,7 +10,7 @@ use rand::RngExt;
 use super::cues::Occasion;
 use super::sketch::{Sketch, Wait, occasion_after};
 use super::{Approach, Tempo};
-use crate::fault::{FaultKind, Targets};
+use crate::fault::{Fault, FaultKind, PartitionFault, PartitionShape, Targets};
 
 /// Draws a relay of two to five legs.
 pub(super) fn relay(sketch: &mut Sketch<'_>) {
@@ -82,6 +82,12 @@ fn hand_over(sketch: &mut Sketch<'_>, moment: Wait, kind: Option<FaultKind>) -> 
         return leave(sketch, Wait::AT_ONCE, kind, &Targets::One);
     }
 
+    // Among four or more nodes a leader can also be cut off in company, and go on with those that are with it.
+    let can_split = sketch.palette.nodes >= 4 && sketch.outage_among(|kind| kind == FaultKind::Partition).is_some();
+    if can_split && sketch.chance(35) {
+        return stay_away(sketch, moment, PartitionFault(PartitionShape::Halves).into());
+    }
+
     let targets = sketch.targets(&[(Targets::AtTrigger, here), (Targets::Leader, 4), (Targets::One, 1)]);
     let away = leave(sketch, moment, kind, &targets);
     if sketch.chance(35) {
@@ -96,7 +102,10 @@ fn leave(sketch: &mut Sketch<'_>, moment: Wait, kind: Option<FaultKind>, targets
         Some(kind) => sketch.fault_on(kind, targets),
         None => sketch.outage(targets),
     };
+    stay_away(sketch, moment, fault)
+}
 
+fn stay_away(sketch: &mut Sketch<'_>, moment: Wait, fault: Fault) -> usize {
     let hold = sketch.time(sketch.recovery(), 150, 300);
     sketch.push(moment, fault, hold);
     sketch.steps.len() - 1

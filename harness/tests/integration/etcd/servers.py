@@ -159,7 +159,7 @@ def an_endpoint_can_be_a_url(cluster):
 
 def the_gateway_refuses_bad_requests(cluster):
     cluster.start(1)
-    bodies = ["{", '{"key": "a"}', '{"key": 1}', "{}", "[]"]
+    bodies = ["{", '{"key": "a"}', '{"key": 1}', "{}", "[]", '{"key": "YQ==", "sort_order": "descend"}']
     assert [cluster.request(1, "POST", "/v3/kv/range", body)[0] for body in bodies] == [400] * len(bodies)
     assert [cluster.request(1, "GET", path)[0] for path in ["/v3/kv/range", "/v3/nothing"]] == [405, 404]
 
@@ -282,6 +282,36 @@ def a_member_that_was_away_follows_a_leader_that_it_does_not_know(cluster):
     cluster.members = [1, 2, 3]
     cluster.launch(3)
     assert cluster.get(3, "key") == "late"
+
+
+def a_stale_directory_does_not_end_a_cluster_that_works(cluster):
+    cluster.start(3)
+    cluster.kill(3)
+    cluster.wipe(1)
+    cluster.wipe(2)
+    cluster.launch(1)
+    cluster.launch(2)
+    cluster.put(1, "key", "new")
+    assert cluster.get(2, "key") == "new"
+
+    cluster.launch(3)
+    until("it refuses another", lambda: any("n3 refuses" in cluster.log(it) for it in (1, 2)) or cluster.processes[3].poll())
+    cluster.end_of(3)
+    assert "error" not in cluster.put(1, "key")
+
+
+def a_large_revision_reaches_a_watch_whole(cluster):
+    cluster.start(1)
+    for number in range(20):
+        cluster.put(1, f"name/{number}", "v" * 10000)
+
+    request = {"create_request": {"key": encode("name/"), "range_end": encode("name0"), "prev_kv": True}}
+    watch = cluster.open(1, "POST", "/v3/watch", json.dumps(request)).getresponse()
+    assert json.loads(watch.readline())["result"]["created"]
+
+    cluster.call(1, "kv/deleterange", key=encode("name/"), range_end=encode("name0"))
+    events = json.loads(watch.readline())["result"]["events"]
+    assert [(it["type"], decode(it["prev_kv"]["value"])) for it in events] == [("DELETE", "v" * 10000)] * 20
 
 
 def the_quota_raises_an_alarm(cluster):

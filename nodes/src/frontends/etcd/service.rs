@@ -20,7 +20,7 @@ use crate::stores::kv::api::{
 pub(super) const ETCD_VERSION: &str = "3.4.0";
 /// The bytes of unanswered writes at which further ones wait. It bounds a write to the log, which heartbeats wait for.
 const MAX_PENDING_WRITE_BYTES: usize = 4 << 20;
-/// The most hashes and snapshots that are made at once. Each has a thread, and keeps old values in memory.
+/// The most hashes that are made at once, and the most backups. Each has a thread, and keeps old values in memory.
 const MAX_STATE_COPIES: usize = 8;
 /// The interval at which a stream that requires a leader looks for one.
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -31,7 +31,8 @@ const LEADERLESS_CHECKS: usize = 3;
 pub(super) struct EtcdService {
     pub handle: Handle<KvReplica>,
     pub members: Arc<Members>,
-    pub state_copies: Arc<Semaphore>,
+    pub hashes: Arc<Semaphore>,
+    pub backups: Arc<Semaphore>,
     cluster_id: u64,
     writes: Arc<Semaphore>,
 }
@@ -44,7 +45,8 @@ impl EtcdService {
         EtcdService {
             handle,
             members: Arc::new(members),
-            state_copies: Arc::new(Semaphore::new(MAX_STATE_COPIES)),
+            hashes: Arc::new(Semaphore::new(MAX_STATE_COPIES)),
+            backups: Arc::new(Semaphore::new(MAX_STATE_COPIES)),
             cluster_id,
             writes: Arc::new(Semaphore::new(MAX_PENDING_WRITE_BYTES)),
         }

@@ -173,9 +173,8 @@ impl RaftLog {
         let after = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.last.index);
         let entries = self.slots.iter().map(|slot| &slot.entry).filter(move |entry| entry.at.index > after);
         let snapshot = self.snapshot.clone().map(RaftRecord::Snapshot);
-
-        // The founders are not recorded, since each start may give them other addresses.
-        let roster = Some(self.rosters.base()).filter(|roster| roster.version > 0).cloned().map(RaftRecord::Roster);
+        let roster =
+            Some(self.rosters.base()).filter(|roster| !roster.seats.is_empty()).cloned().map(RaftRecord::Roster);
         snapshot.into_iter().chain(roster).chain(entries.cloned().map(RaftRecord::Entry))
     }
 

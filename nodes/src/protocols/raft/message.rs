@@ -179,7 +179,7 @@ pub enum RaftRecord {
     Entry(Entry),
     /// The snapshot after which the log begins.
     Snapshot(Snapshot),
-    /// The members at the end of the snapshot, unless they are the founders.
+    /// The members at the end of the snapshot, or the founders if there is none.
     Roster(Roster),
     /// The node is no founder, and asks to join with this token.
     Joining(u64),

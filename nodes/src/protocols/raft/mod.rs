@@ -163,9 +163,14 @@ impl ReplicatedLog for Raft {
             }
         }
 
-        // A node that has joined knows no members but those in its log.
-        if standing.record().is_none() && log.rosters.base().version == 0 {
+        // The founders are those of the first start, whatever is given now: a change that is in the log may yet be
+        // removed. Only their addresses are taken anew. A node that has joined knows no members but those in its log.
+        let base = log.rosters.base();
+        let is_first_start = standing.record().is_none() && base.seats.is_empty();
+        if is_first_start {
             log.rosters.rebase(0, config.founders());
+        } else if base.version == 0 {
+            log.rosters.rebase(0, Roster::of_founders(base.started().map(|(_, node)| node), &config.addresses));
         }
 
         // Each member and each incarnation has its own random timeouts, or the same votes would split again and again
@@ -209,6 +214,10 @@ impl ReplicatedLog for Raft {
 
         // The incarnation is written before any message is sent: the ids that contain it must be unique.
         raft.output.record(RaftRecord::Life(incarnation));
+        if is_first_start {
+            raft.output.record(RaftRecord::Roster(raft.log.rosters.base().clone()));
+        }
+
         raft.reset_election_deadline();
         raft
     }
@@ -220,7 +229,8 @@ impl ReplicatedLog for Raft {
     fn has_changed_members(records: &[RaftRecord]) -> bool {
         records.iter().any(|record| match record {
             RaftRecord::Entry(entry) => entry.data.first() == Some(&Entry::OWN),
-            RaftRecord::Roster(_) | RaftRecord::Joining(_) | RaftRecord::Joined(_) => true,
+            RaftRecord::Roster(roster) => roster.version > 0,
+            RaftRecord::Joining(_) | RaftRecord::Joined(_) => true,
             RaftRecord::Life(_) | RaftRecord::HardState { .. } | RaftRecord::Snapshot(_) => false,
         })
     }
@@ -346,7 +356,10 @@ impl ReplicatedLog for Raft {
 
         let Some(member) = member.filter(|member| self.takes_messages_of(from, *member)) else { return };
         match body {
-            MessageBody::Inquiry | MessageBody::PreVote { .. } | MessageBody::Vote { .. }
+            MessageBody::Inquiry
+            | MessageBody::PreVote { .. }
+            | MessageBody::Vote { .. }
+            | MessageBody::AppendReply { .. }
                 if self.was_removed(member) =>
             {
                 return self.send(from, MessageBody::Removed(member));

@@ -57,6 +57,7 @@ pub(super) struct ReplicaTask<R: Replica> {
     failpoint_file: FailpointFile,
     /// The event file, if any.
     events: Option<events::EventWriter>,
+    has_had_leader: bool,
 }
 
 enum WakeReason<R: Replica> {
@@ -64,7 +65,8 @@ enum WakeReason<R: Replica> {
     Client(FromClient<R>),
     Gone(ClientId),
     Synced(Result<u64, WalError>),
-    Stop(StopReason),
+    Asked,
+    Refused(String),
 }
 
 /// The order of the sources is by urgency: completed writes release outputs, timers must be on time, and peers come
@@ -106,8 +108,8 @@ impl<R: Replica> Inbox<R> {
         let takes_messages = queued < MAX_OUTPUTS && !self.is_turn_of_clients(queued);
         tokio::select! {
             biased;
-            _ = &mut self.asked => WakeReason::Stop(StopReason::Asked),
-            Some(reason) = self.refused.recv() => WakeReason::Stop(StopReason::Excluded(reason)),
+            _ = &mut self.asked => WakeReason::Asked,
+            Some(reason) = self.refused.recv() => WakeReason::Refused(reason),
             Some(synced) = self.synced.recv() => WakeReason::Synced(synced),
             // A timer fires only when the runtime gets a turn.
             () = std::future::ready(()), if Instant::now() >= wake => WakeReason::Input(Input::Tick),
@@ -142,6 +144,7 @@ impl<R: Replica> ReplicaTask<R> {
             askers: BTreeMap::new(),
             failpoint_file,
             events,
+            has_had_leader: false,
         }
     }
 
@@ -243,7 +246,11 @@ impl<R: Replica> ReplicaTask<R> {
                     durable = Some(upto);
                 }
                 WakeReason::Synced(Err(error)) => return Err(StopReason::Disk(error)),
-                WakeReason::Stop(reason) => return Err(reason),
+                WakeReason::Asked => return Err(StopReason::Asked),
+
+                // A majority has accepted this node, so those that refuse it are the odd ones.
+                WakeReason::Refused(_) if self.has_had_leader => {}
+                WakeReason::Refused(reason) => return Err(StopReason::Excluded(reason)),
             }
         }
     }
@@ -315,6 +322,8 @@ impl<R: Replica> ReplicaTask<R> {
 
     fn report(&mut self, event: &ReplicaEvent) {
         log(self.id, event);
+        self.has_had_leader |= matches!(event, ReplicaEvent::Leading { .. } | ReplicaEvent::Following { .. });
+
         if let Some(events) = &mut self.events {
             events.note(event);
         }

@@ -50,12 +50,10 @@ struct Identity {
     node: NodeId,
     founders: BTreeSet<NodeId>,
     credentials: Credentials,
-    /// The directory with which each other founder has first connected.
-    peers: BTreeMap<NodeId, u64>,
 }
 
 /// The part of an identity that a node shows to its peers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Credentials {
     /// A random number that tells this directory from all others.
     pub(super) directory: u64,
@@ -63,6 +61,35 @@ pub(crate) struct Credentials {
     origin: Option<u64>,
     /// Set unless the node is a founder. The replicated log then knows its directory.
     has_joined: bool,
+    /// The first directory of each founder, as far as this node has heard of them. Peers pass them on, so they also
+    /// tell apart two clusters that were started with the same options.
+    marks: BTreeMap<NodeId, u64>,
+}
+
+impl Credentials {
+    /// Checks the credentials that a peer shows against these.
+    fn check(&self, peer: NodeId, shown: &Credentials) -> Result<(), Refusal> {
+        if self.origin.zip(shown.origin).is_some_and(|(own, other)| own != other) {
+            return Err(Refusal::OtherOrigin);
+        }
+        if !shown.has_joined && self.marks.get(&peer).is_some_and(|mark| *mark != shown.directory) {
+            return Err(Refusal::OtherDirectory);
+        }
+
+        // Two members may disagree about a third, which has lost its disk. Strangers agree about no founder.
+        let common = shown.marks.iter().filter_map(|(node, mark)| Some(self.marks.get(node)? == mark));
+        match common.reduce(|one, other| one || other) {
+            Some(false) => Err(Refusal::OtherOrigin),
+            Some(true) | None => Ok(()),
+        }
+    }
+
+    fn learn_from(&mut self, shown: Credentials) {
+        self.origin = self.origin.or(shown.origin);
+        for (node, mark) in shown.marks {
+            self.marks.entry(node).or_insert(mark);
+        }
+    }
 }
 
 /// The reason for which a peer is refused.
@@ -74,7 +101,7 @@ pub(super) enum Refusal {
     )]
     OtherDirectory,
     #[error(
-        "began with other members or other data. Give all founders the same numbers in --peer and the same --restore; \
+        "belongs to a cluster that began with other members or other data. Give all founders the same numbers in --peer and the same --restore; \
          a later member of raft needs an empty directory and --join"
     )]
     OtherOrigin,
@@ -141,7 +168,7 @@ impl IdentityFile {
     }
 
     pub(super) fn credentials(&self) -> Credentials {
-        lock(&self.identity).credentials
+        lock(&self.identity).credentials.clone()
     }
 
     /// Checks a peer that has connected, and remembers it. It may wait for the disk.
@@ -153,26 +180,14 @@ impl IdentityFile {
         // The identity itself is not locked during the write, since the network's thread reads it.
         let _writing = lock(&self.writing);
         let mut identity = lock(&self.identity).clone();
-        let own_origin = identity.credentials.origin;
-        if own_origin.zip(shown.origin).is_some_and(|(own, other)| own != other) {
-            return Err(Refusal::OtherOrigin);
-        }
+        identity.credentials.check(peer, &shown)?;
 
-        let known = identity.peers.get(&peer).copied();
-        if !shown.has_joined && known.is_some_and(|known| known != shown.directory) {
-            return Err(Refusal::OtherDirectory);
-        }
-
-        let is_new_founder = !shown.has_joined && known.is_none();
-        if is_new_founder {
-            identity.peers.insert(peer, shown.directory);
-        }
-        identity.credentials.origin = own_origin.or(shown.origin);
-
+        let before = identity.credentials.clone();
+        identity.credentials.learn_from(shown);
         lock(&self.identity).clone_from(&identity);
 
         // A full or broken disk is no reason to refuse the peer.
-        if (is_new_founder || identity.credentials.origin != own_origin)
+        if identity.credentials != before
             && let Err(error) = identity.write(&self.data)
         {
             tracing::warn!(%error, "cannot record the data directory of {peer}");
@@ -180,7 +195,8 @@ impl IdentityFile {
         Ok(())
     }
 
-    /// Notes that a peer has refused this node. Returns a sentence if the node has to stop.
+    /// Notes that a peer has refused this node. Returns a sentence if the node has to stop, unless it has found
+    /// a leader.
     pub(super) fn refused(&self, peer: NodeId, refusal: Refusal) -> Option<String> {
         let sentence = format!("{peer} refuses this node, since it {refusal}");
         let mut refusers = lock(&self.refusers);
@@ -190,7 +206,7 @@ impl IdentityFile {
 
         // One peer alone may itself be in the wrong cluster, and must not end a node that has data.
         let has_lost_disk = refusal == Refusal::OtherDirectory && self.is_new;
-        (has_lost_disk || 2 * refusers.len() > self.members).then_some(sentence)
+        (has_lost_disk || refusers.len() > (self.members / 2).max(1)).then_some(sentence)
     }
 }
 
@@ -200,6 +216,7 @@ impl Identity {
         let is_inherited = log != LogState::Empty && charter.restored.is_none();
         let has_joined = charter.is_joining && log == LogState::Empty;
         let origin = digest(&encode(&(&charter.members, is_inherited, charter.restored)));
+        let directory = getrandom::u64().map_err(io::Error::other)?;
 
         Ok(Identity {
             protocol: charter.protocol.to_owned(),
@@ -207,11 +224,11 @@ impl Identity {
             node: charter.node,
             founders: charter.members.clone(),
             credentials: Credentials {
-                directory: getrandom::u64().map_err(io::Error::other)?,
+                directory,
                 origin: (!has_joined).then_some(origin),
                 has_joined,
+                marks: BTreeMap::from_iter((!has_joined).then_some((charter.node, directory))),
             },
-            peers: BTreeMap::new(),
         })
     }
 

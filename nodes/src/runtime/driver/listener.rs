@@ -115,7 +115,7 @@ impl<M: DeserializeOwned + Send + 'static> PeerListener<M> {
         }
 
         let Some(identity) = self.local.identity.clone() else { return Ok(()) };
-        let shown = hello.credentials.ok_or_else(|| bad(format!("node {peer} runs another protocol")))?;
+        let shown = hello.credentials.clone().ok_or_else(|| bad(format!("node {peer} runs another protocol")))?;
         let Err(refusal) = spawn_blocking(move || identity.meet(peer, shown)).await? else { return Ok(()) };
 
         let mut answer = Vec::new();
@@ -132,7 +132,7 @@ impl<M: DeserializeOwned + Send + 'static> PeerListener<M> {
             self.local.note_address(hello.from, address);
         }
 
-        let sender = Sender { node: hello.from, directory: hello.credentials.map(|shown| shown.directory) };
+        let sender = Sender { node: hello.from, directory: hello.credentials.as_ref().map(|shown| shown.directory) };
         let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
         connections.retain(|other, connection| *other == sender || !connection.task.is_finished());
 

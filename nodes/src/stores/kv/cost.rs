@@ -2,7 +2,8 @@
 //!
 //! A read of all keys is legal, so a request may cost as much as the store is large. But a transaction can name the
 //! same keys thousands of times. So its conditions, and its operations, may each look at every key twice; all further
-//! looks together have a budget. The check takes no longer than that budget, and has the same result at all replicas.
+//! looks together have a budget. So have the values that its puts keep, each of which a snapshot stores again.
+//! The check takes no longer than that budget, and has the same result at all replicas.
 
 use std::collections::BTreeMap;
 
@@ -15,6 +16,8 @@ use super::write_set::end;
 
 /// The size of the pairs that a transaction may look at for the third time or more often.
 const BUDGET_BYTES: usize = 64 << 20;
+/// The size of the values that a transaction may keep: about as much as it could bring along.
+const MAX_KEPT_BYTES: usize = 2 << 20;
 
 /// A span that is read at a revision.
 struct Look<'a> {
@@ -27,6 +30,8 @@ struct Look<'a> {
 struct Looks<'a> {
     looks: Vec<Look<'a>>,
     puts: BTreeMap<&'a Bytes, usize>,
+    /// The size of the values that are put again by `ignore_value`.
+    kept: usize,
 }
 
 /// Evaluates the conditions of a transaction, unless they or the chosen operations cost too much.
@@ -37,7 +42,7 @@ pub(super) fn bounded_plan<'a>(store: &Mvcc, request: &'a KvTxnRequest) -> Resul
 
     let plan = txn::plan(store, request);
     let mut operations = Looks::default();
-    operations.add_steps(&plan);
+    operations.add_steps(store, &plan);
     operations.check(store)?;
     Ok(plan)
 }
@@ -53,15 +58,19 @@ impl<'a> Looks<'a> {
         }
     }
 
-    fn add_steps(&mut self, plan: &TxnPlan<'a>) {
+    fn add_steps(&mut self, store: &Mvcc, plan: &TxnPlan<'a>) {
         for step in &plan.steps {
             match step {
                 TxnStep::Range(range) => self.looks.push(Look { span: &range.span, revision: range.revision }),
                 TxnStep::DeleteRange(delete) => self.looks.push(Look { span: &delete.span, revision: 0 }),
                 TxnStep::Put(put) => {
-                    self.puts.insert(&put.key, put.key.len() + put.value.len() + VERSION_OVERHEAD);
+                    let kept = put.ignore_value.then(|| store.sizes_from(&put.key, 0, |key| key == put.key).next());
+                    let kept = kept.flatten().unwrap_or(0);
+
+                    self.kept += kept;
+                    self.puts.insert(&put.key, put.key.len() + put.value.len() + kept + VERSION_OVERHEAD);
                 }
-                TxnStep::Txn(inner) => self.add_steps(inner),
+                TxnStep::Txn(inner) => self.add_steps(store, inner),
             }
         }
     }
@@ -72,6 +81,9 @@ impl<'a> Looks<'a> {
         self.looks.sort_by_key(|look| look.span.start());
         let mut furthest: Vec<&KeySpan> = Vec::new();
         let mut budget = BUDGET_BYTES;
+        if self.kept > MAX_KEPT_BYTES {
+            return Err(Error::RequestTooLarge);
+        }
 
         for Look { span, revision } in self.looks {
             if let Some(second) = furthest.get(1) {

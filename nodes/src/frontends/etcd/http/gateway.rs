@@ -10,21 +10,23 @@ use futures::{StreamExt, stream};
 use http::{HeaderMap, HeaderName, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
-use prost_reflect::{
-    DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor, MethodDescriptor, SerializeOptions,
-};
-use serde_json::{Value, json};
+use prost_reflect::{DescriptorPool, MessageDescriptor, MethodDescriptor};
+use serde_json::json;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tonic::body::Body;
 use tonic::{Code, Status};
 
+use super::transcode::{to_json, to_protobuf};
 use super::{JSON, of_json, refusal, response};
 use crate::frontends::etcd::service::EtcdService;
-use crate::frontends::etcd::services::{self, PREFIX_BYTES, prefixed, refuse_auth};
+use crate::frontends::etcd::services::{self, PREFIX_BYTES, refuse_auth};
 
 /// The largest request. Base64 makes a value a third longer.
 const MAX_REQUEST_BYTES: usize = 3 << 20;
 /// The largest response, as protobuf. It is converted as a whole, and takes several times that in memory.
-const MAX_RESPONSE_BYTES: usize = 128 << 20;
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
+/// The room for all large responses that are being converted or wait for their clients.
+static ROOM: Semaphore = Semaphore::const_new(2 * MAX_RESPONSE_BYTES);
 /// A longer message is converted on another thread, so that the replica goes on meanwhile.
 const MAX_INLINE_BYTES: usize = 64 << 10;
 /// The prefix of a header that is metadata of the call.
@@ -97,10 +99,11 @@ async fn relay(
     let mut requests = JsonRequests { body, kind: method.input(), buffer: BytesMut::new() };
 
     // An empty body stands for a message without fields.
-    let first = requests.next().await?.unwrap_or_else(|| prefixed(&()));
+    let empty = (!method.is_client_streaming()).then(|| Bytes::from_static(&[0; PREFIX_BYTES]));
+    let first = requests.next().await?.or(empty);
     let rest = stream::try_unfold(requests, async |mut requests| Ok(requests.next().await?.map(|it| (it, requests))));
     let rest = rest.take(if method.is_client_streaming() { usize::MAX } else { 0 });
-    let frames = stream::iter([Ok::<_, Status>(first)]).chain(rest).map(|message| message.map(Frame::data));
+    let frames = stream::iter(first.map(Ok::<_, Status>)).chain(rest).map(|message| message.map(Frame::data));
 
     let mut call = Request::new(Body::new(StreamBody::new(frames)));
     let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
@@ -109,9 +112,10 @@ async fn relay(
 
     let (head, body) = services::call(service, call).await.into_parts();
     check(&head.headers)?;
-    let mut responses = GrpcResponses { body, kind: method.output(), buffer: BytesMut::new() };
+    let mut responses =
+        GrpcResponses { body, kind: method.output(), is_stream: method.is_server_streaming(), buffer: BytesMut::new() };
 
-    match method.is_server_streaming() {
+    match responses.is_stream {
         true => Ok(response(StatusCode::OK, JSON, "").map(|_| lines(responses))),
         false => Ok(response(StatusCode::OK, JSON, responses.next().await?.unwrap_or_default())),
     }
@@ -132,7 +136,7 @@ fn lines(responses: GrpcResponses) -> Body {
     let lines = stream::unfold(Some(responses), async |responses| {
         let mut responses = responses?;
         match responses.next().await {
-            Ok(message) => Some(([b"{\"result\":", &message?[..], b"}\n"].concat(), Some(responses))),
+            Ok(message) => Some((message?, Some(responses))),
             Err(status) => {
                 let http = http_status(status.code());
                 let error = json!({
@@ -146,7 +150,7 @@ fn lines(responses: GrpcResponses) -> Body {
         }
     });
 
-    Body::new(StreamBody::new(lines.map(|line| Ok::<_, Status>(Frame::data(Bytes::from(line))))))
+    Body::new(StreamBody::new(lines.map(|line| Ok::<_, Status>(Frame::<Bytes>::data(line)))))
 }
 
 fn failure(status: &Status) -> Response<Body> {
@@ -207,10 +211,12 @@ impl JsonRequests {
         let text = self.buffer.split_to(length);
         let kind = self.kind.clone();
         let parse = move || {
-            let options = DeserializeOptions::new().deny_unknown_fields(false);
-            let message = serde_json::from_slice::<Value>(&text)
-                .and_then(|value| DynamicMessage::deserialize_with_options(kind, value, &options));
-            message.map(|it| Some(prefixed(&it))).map_err(|error| Status::invalid_argument(error.to_string()))
+            let mut message = vec![0; PREFIX_BYTES];
+            to_protobuf(&kind, &text, &mut message).map_err(|error| Status::invalid_argument(error.to_string()))?;
+
+            let length = (message.len() - PREFIX_BYTES) as u32;
+            message[1..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
+            Ok(Some(message.into()))
         };
         convert(length, parse).await
     }
@@ -248,42 +254,77 @@ impl ObjectScanner {
 struct GrpcResponses {
     body: Body,
     kind: MessageDescriptor,
+    is_stream: bool,
     buffer: BytesMut,
 }
 
-impl GrpcResponses {
-    /// Returns the next message as JSON.
-    async fn next(&mut self) -> Result<Option<Vec<u8>>, Status> {
-        let length = loop {
-            match self.buffer.get(1..PREFIX_BYTES).map(|mut length| length.get_u32() as usize) {
-                Some(length) if length > MAX_RESPONSE_BYTES => {
-                    let text =
-                        format!("the response has more than {MAX_RESPONSE_BYTES} bytes: set a limit, or use gRPC");
-                    return Err(Status::resource_exhausted(text));
-                }
-                Some(length) if self.buffer.len() >= PREFIX_BYTES + length => break length,
-                _ => {}
-            }
+/// The text of a response, which keeps its room until it is sent.
+struct Printed {
+    text: Vec<u8>,
+    _room: Option<SemaphorePermit<'static>>,
+}
 
-            let Some(frame) = self.body.frame().await.transpose()? else { return Ok(None) };
+impl AsRef<[u8]> for Printed {
+    fn as_ref(&self) -> &[u8] {
+        &self.text
+    }
+}
+
+impl GrpcResponses {
+    /// Returns the next message as JSON; that of a stream as a line.
+    async fn next(&mut self) -> Result<Option<Bytes>, Status> {
+        if !self.fill(PREFIX_BYTES).await? {
+            return Ok(None);
+        }
+
+        let length = (&self.buffer[1..]).get_u32() as usize;
+        let _room = reserve(length)?;
+        if !self.fill(PREFIX_BYTES + length).await? {
+            return Ok(None);
+        }
+
+        // The rest is copied, so that a large buffer is freed with its message.
+        let rest = BytesMut::from(&self.buffer[PREFIX_BYTES + length..]);
+        let message = std::mem::replace(&mut self.buffer, rest);
+        let kind = self.kind.clone();
+        let (start, end) = if self.is_stream { ("{\"result\":", "}\n") } else { ("", "") };
+
+        let print = move || {
+            let mut text = Vec::from(start);
+            let printed = to_json(&kind, &message[PREFIX_BYTES..][..length], &mut text);
+            printed.ok_or_else(|| Status::internal("the response has no form in JSON"))?;
+
+            text.extend(end.bytes());
+            Ok(Some(Bytes::from_owner(Printed { text, _room })))
+        };
+        convert(length, print).await
+    }
+
+    /// Reads until the buffer has this length. Returns false if the body ends before.
+    async fn fill(&mut self, length: usize) -> Result<bool, Status> {
+        self.buffer.reserve(length.saturating_sub(self.buffer.len()));
+
+        while self.buffer.len() < length {
+            let Some(frame) = self.body.frame().await.transpose()? else { return Ok(false) };
             frame.trailers_ref().map_or(Ok(()), check)?;
             self.buffer.extend_from_slice(frame.data_ref().map_or(&[], |data| data));
 
             // The parts of a large response are always ready, and would keep the replica from its thread.
             tokio::task::coop::consume_budget().await;
-        };
-
-        let message = self.buffer.split_to(PREFIX_BYTES + length).freeze().slice(PREFIX_BYTES..);
-        let kind = self.kind.clone();
-        let print = move || {
-            let message = DynamicMessage::decode(kind, message).map_err(|error| Status::internal(error.to_string()))?;
-            let mut printer = serde_json::Serializer::new(Vec::new());
-            let printed =
-                message.serialize_with_options(&mut printer, &SerializeOptions::new().use_proto_field_name(true));
-            printed.map(|()| Some(printer.into_inner())).map_err(|error| Status::internal(error.to_string()))
-        };
-        convert(length, print).await
+        }
+        Ok(true)
     }
+}
+
+/// Takes room for a response. It does not wait, since clients that do not read may hold theirs for ever.
+fn reserve(length: usize) -> Result<Option<SemaphorePermit<'static>>, Status> {
+    if length > MAX_RESPONSE_BYTES {
+        let text = format!("the response has more than {MAX_RESPONSE_BYTES} bytes: set a limit, or use gRPC");
+        return Err(Status::resource_exhausted(text));
+    }
+
+    let no_room = |_| Status::unavailable("too many large responses wait for their clients: try again, or use gRPC");
+    (length > MAX_INLINE_BYTES).then(|| ROOM.try_acquire_many(length as u32)).transpose().map_err(no_room)
 }
 
 #[cfg(test)]

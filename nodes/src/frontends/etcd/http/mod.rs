@@ -2,6 +2,7 @@
 
 mod gateway;
 mod metrics;
+mod transcode;
 
 use std::sync::Arc;
 use std::time::Duration;

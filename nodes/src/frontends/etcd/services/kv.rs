@@ -5,6 +5,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use http::Response;
 use http_body_util::BodyExt;
 use prost::Message;
+use prost::encoding::{WireType, decode_key, decode_varint};
 use tonic::Status;
 use tonic::body::Body;
 
@@ -14,11 +15,14 @@ use crate::frontends::etcd::api::etcdserverpb::response_op::Response::{
 };
 use crate::frontends::etcd::api::etcdserverpb::{self as wire, kv_server};
 use crate::frontends::etcd::convert;
+use crate::frontends::etcd::error::status;
 use crate::frontends::etcd::service::{EtcdService, mismatch};
-use crate::stores::kv::api::{AdminRequest, KvRequest, KvResponse, MAX_REQUEST_BYTES};
+use crate::stores::kv::api::{AdminRequest, Error, KvRequest, KvResponse, MAX_REQUEST_BYTES};
 
 /// The largest message: a request, and the overhead that etcd allows for gRPC.
 const MAX_MESSAGE_BYTES: usize = MAX_REQUEST_BYTES + (512 << 10);
+/// The most conditions and operations of a transaction, with all nested ones. Two bytes of one become hundreds.
+const MAX_TXN_PARTS: usize = 1 << 16;
 
 impl EtcdService {
     pub(super) async fn call_kv(&self, method: &str, body: Body) -> Result<Response<Body>, Status> {
@@ -26,7 +30,10 @@ impl EtcdService {
             "Range" => |message| Ok(KvRequest::Range(convert::range(decode(message)?))),
             "Put" => |message| Ok(KvRequest::Put(convert::put(decode(message)?))),
             "DeleteRange" => |message| Ok(KvRequest::DeleteRange(convert::delete_range(decode(message)?))),
-            "Txn" => |message| Ok(KvRequest::Txn(convert::txn(decode(message)?)?)),
+            "Txn" => |message| {
+                check_parts(&message)?;
+                Ok(KvRequest::Txn(convert::txn(decode(message)?)?))
+            },
             "Compact" => return self.compact(decode(read_message(body).await?)?).await,
             _ => return Err(super::unknown_method(kv_server::SERVICE_NAME, method)),
         };
@@ -97,6 +104,47 @@ fn announced_length(received: &[u8]) -> Result<Option<usize>, Status> {
     } else {
         Ok(Some(length))
     }
+}
+
+/// Counts the parts of a transaction before it is decoded. What is malformed is left to the decoder.
+fn check_parts(txn: &[u8]) -> Result<(), Status> {
+    const CONDITION: u32 = 1;
+    const NESTED: u32 = 4;
+
+    if txn.len() <= 2 * MAX_TXN_PARTS {
+        return Ok(());
+    }
+
+    let mut parts = 0;
+    let mut waiting = vec![txn];
+    while let Some(txn) = waiting.pop() {
+        for (number, part) in nested_fields(txn) {
+            parts += 1;
+            if parts > MAX_TXN_PARTS {
+                return Err(status(Error::TooManyOps));
+            }
+
+            if number != CONDITION {
+                waiting.extend(nested_fields(part).filter(|(number, _)| *number == NESTED).map(|(_, txn)| txn));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Iterates over the fields of a message, each with its number, and with its bytes if it has a length.
+fn nested_fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    std::iter::from_fn(move || {
+        let (number, kind) = decode_key(&mut message).ok()?;
+        let length = match kind {
+            WireType::LengthDelimited => usize::try_from(decode_varint(&mut message).ok()?).ok()?,
+            WireType::Varint => decode_varint(&mut message).map(|_| 0).ok()?,
+            WireType::ThirtyTwoBit => 4,
+            WireType::SixtyFourBit => 8,
+            WireType::StartGroup | WireType::EndGroup => 0,
+        };
+        Some((number, message.split_off(..length)?))
+    })
 }
 
 fn decode<T: Message + Default>(message: Bytes) -> Result<T, Status> {

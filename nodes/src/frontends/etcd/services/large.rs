@@ -1,4 +1,4 @@
-//! The responses of the KV service. A large one is encoded while it is sent: to encode it as a whole would stop the
+//! The responses of the KV and Watch services. A large one is encoded while it is sent: to encode it as a whole would stop the
 //! replica meanwhile, and keep a copy of all its values for a client that does not read.
 //!
 //! In protobuf the fields of a message may come in any order. So the items of a list are sent first, then the rest.
@@ -8,6 +8,7 @@ use std::iter::{from_fn, once};
 use std::mem::take;
 
 use bytes::{Bytes, BytesMut};
+use futures::{Stream, StreamExt};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Response};
 use http_body_util::StreamBody;
@@ -17,6 +18,7 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 use tonic::Status;
 use tonic::body::Body;
 
+use crate::frontends::etcd::api::etcdserverpb::WatchResponse;
 use crate::frontends::etcd::api::etcdserverpb::response_op::Response as AnyResponse;
 use crate::frontends::etcd::api::mvccpb::KeyValue;
 
@@ -39,11 +41,7 @@ pub(super) fn respond(message: AnyResponse) -> Result<Response<Body>, Status> {
         AnyResponse::ResponseRange(it) if length <= CHUNK => Ok(respond_small(&it)),
         AnyResponse::ResponseDeleteRange(it) if length <= CHUNK => Ok(respond_small(&it)),
         AnyResponse::ResponseTxn(it) if length <= CHUNK => Ok(respond_small(&it)),
-        large => {
-            let too_large = |_| Status::resource_exhausted("the response is larger than 2 GiB: set a limit");
-            let prefix = [&[0][..], &i32::try_from(length).map_err(too_large)?.to_be_bytes()].concat();
-            Ok(response_of(chunks(once(prefix.into()).chain(parts(large)))))
-        }
+        large => Ok(response_of(chunks(once(prefix(length)?).chain(parts(large))))),
     }
 }
 
@@ -52,8 +50,28 @@ pub(super) fn respond_small(message: &impl Message) -> Response<Body> {
     response_of(once(prefixed(message)))
 }
 
+fn prefix(length: usize) -> Result<Bytes, Status> {
+    let too_large = |_| Status::resource_exhausted("the response is larger than 2 GiB: ask for less at a time");
+    Ok([&[0][..], &i32::try_from(length).map_err(too_large)?.to_be_bytes()].concat().into())
+}
+
+/// Encodes a message of a stream of watches lazily, with its prefix.
+pub(super) fn watch_chunks(mut message: WatchResponse) -> Result<Box<dyn Iterator<Item = Bytes> + Send>, Status> {
+    let length = message.encoded_len();
+    if length <= CHUNK {
+        return Ok(Box::new(once(prefixed(&message))));
+    }
+
+    let events = take(&mut message.events).into_iter().flat_map(|mut event| {
+        let start = field(11, event.encoded_len());
+        let both = pairs(2, Vec::from_iter(event.kv.take())).chain(pairs(3, Vec::from_iter(event.prev_kv.take())));
+        [start, whole(&event)].into_iter().chain(both)
+    });
+    Ok(Box::new(chunks([prefix(length)?, whole(&message)].into_iter().chain(events))))
+}
+
 /// Encodes a message with its prefix.
-pub(in crate::frontends::etcd) fn prefixed(message: &impl Message) -> Bytes {
+fn prefixed(message: &impl Message) -> Bytes {
     let length = message.encoded_len();
     let mut bytes = Vec::with_capacity(PREFIX_BYTES + length);
     bytes.push(0);
@@ -66,9 +84,12 @@ pub(in crate::frontends::etcd) fn prefixed(message: &impl Message) -> Bytes {
 /// Returns a response with these bytes, and the status of success after them.
 fn response_of(bytes: impl Iterator<Item = Bytes> + Send + 'static) -> Response<Body> {
     let ok = HeaderMap::from_iter([(Status::GRPC_STATUS, HeaderValue::from_static("0"))]);
-    let frames = bytes.map(Frame::data).chain([Frame::trailers(ok)]).map(Ok::<_, Infallible>);
+    response_with(futures::stream::iter(bytes.map(Frame::data).chain([Frame::trailers(ok)])))
+}
 
-    let mut response = Response::new(Body::new(StreamBody::new(futures::stream::iter(frames))));
+/// Returns a response with these frames.
+pub(super) fn response_with(frames: impl Stream<Item = Frame<Bytes>> + Send + 'static) -> Response<Body> {
+    let mut response = Response::new(Body::new(StreamBody::new(frames.map(Ok::<_, Infallible>))));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     response
 }

@@ -31,8 +31,11 @@ struct StateCopy {
 }
 
 impl EtcdService {
-    async fn copy_state(&self) -> Result<StateCopy, Status> {
-        let _permit = Arc::clone(&self.state_copies).acquire_owned().await.expect("it is never closed");
+    async fn copy_to_hash(&self) -> Result<StateCopy, Status> {
+        self.copy_state(Arc::clone(&self.hashes).acquire_owned().await.expect("it is never closed")).await
+    }
+
+    async fn copy_state(&self, _permit: OwnedSemaphorePermit) -> Result<StateCopy, Status> {
         match self.administer(AdminRequest::State).await? {
             (header, AdminResponse::State(state)) => Ok(StateCopy { header, state, _permit }),
             (_, other) => Err(mismatch(&other)),
@@ -142,13 +145,13 @@ impl wire::maintenance_server::Maintenance for EtcdService {
     }
 
     async fn hash(&self, _: Request<wire::HashRequest>) -> GrpcResult<wire::HashResponse> {
-        let copy = self.copy_state().await?;
+        let copy = self.copy_to_hash().await?;
         let header = Some(copy.header);
         Ok(Response::new(wire::HashResponse { header, hash: copy.hash(KvState::digest).await? }))
     }
 
     async fn hash_kv(&self, call: Request<wire::HashKvRequest>) -> GrpcResult<wire::HashKvResponse> {
-        let copy = self.copy_state().await?;
+        let copy = self.copy_to_hash().await?;
         let header = Some(copy.header);
         let compacted = copy.state.compacted();
 
@@ -167,7 +170,9 @@ impl wire::maintenance_server::Maintenance for EtcdService {
     type SnapshotStream = ReceiverStream<SnapshotPart>;
 
     async fn snapshot(&self, _: Request<wire::SnapshotRequest>) -> GrpcResult<Self::SnapshotStream> {
-        let copy = self.copy_state().await?;
+        // A backup lasts as long as its client likes, so no further one waits for it.
+        let too_many = |_| Status::resource_exhausted("etcdserver: too many snapshots are being sent");
+        let copy = self.copy_state(Arc::clone(&self.backups).try_acquire_owned().map_err(too_many)?).await?;
         let (parts, stream) = mpsc::channel(4);
 
         // It fails only if the client has gone.

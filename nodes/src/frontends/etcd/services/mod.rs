@@ -21,7 +21,7 @@ use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::{Code, Status};
 
-pub(super) use self::large::{PREFIX_BYTES, prefixed};
+pub(super) use self::large::PREFIX_BYTES;
 use super::api::etcdserverpb::{cluster_server, kv_server, lease_server, maintenance_server, watch_server};
 use super::api::v3electionpb::election_server;
 use super::api::v3lockpb::lock_server;
@@ -81,7 +81,10 @@ async fn route(service: Arc<EtcdService>, call: Request<Body>) -> Response<Body>
         kv_server::SERVICE_NAME => {
             return service.call_kv(method, call.into_body()).await.unwrap_or_else(Status::into_http);
         }
-        watch_server::SERVICE_NAME => watch_server::WatchServer::from_arc(service).call(call),
+        watch_server::SERVICE_NAME if method == "Watch" => {
+            return service.call_watch(call.into_body()).await.unwrap_or_else(Status::into_http);
+        }
+        watch_server::SERVICE_NAME => return unknown_method(name, method).into_http(),
         lease_server::SERVICE_NAME => lease_server::LeaseServer::from_arc(service).call(call),
         cluster_server::SERVICE_NAME => cluster_server::ClusterServer::from_arc(service).call(call),
         maintenance_server::SERVICE_NAME => maintenance_server::MaintenanceServer::from_arc(service).call(call),

@@ -87,7 +87,8 @@ impl EtcdService {
     /// Puts the key of a waiter. If it has one already, it keeps its place.
     async fn enqueue(&self, name: &[u8], lease: i64, value: Bytes) -> Result<KvPair, Status> {
         let lease = if lease == 0 { self.grant_default_lease().await? } else { lease };
-        let key = Bytes::from([name, format!("/{lease:x}").as_bytes()].concat());
+        let sign = if lease < 0 { "-" } else { "" };
+        let key = Bytes::from([name, format!("/{sign}{:x}", lease.unsigned_abs()).as_bytes()].concat());
 
         let _permit = self.admit(key.len() + value.len()).await;
         let read = TxnOp::Range(KvRangeRequest::new(KeySpan::Key(key.clone())));

@@ -3,15 +3,21 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::{StreamExt, stream};
+use hyper::body::Frame;
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, interval_at};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::body::Body;
+use tonic::codec::Codec;
+use tonic::{Status, Streaming};
+use tonic_prost::ProstCodec;
 
+use super::large::{response_with, watch_chunks};
 use crate::frontends::etcd::api::etcdserverpb::watch_create_request::FilterType;
 use crate::frontends::etcd::api::etcdserverpb::watch_request::RequestUnion;
-use crate::frontends::etcd::api::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse, watch_server};
+use crate::frontends::etcd::api::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::frontends::etcd::api::mvccpb::{Event, event::EventType};
 use crate::frontends::etcd::convert::key_value;
 use crate::frontends::etcd::error::{status, stopped};
@@ -31,11 +37,12 @@ const NO_WATCH: i64 = -1;
 
 type Outgoing = Result<WatchResponse, Status>;
 
-#[tonic::async_trait]
-impl watch_server::Watch for EtcdService {
-    type WatchStream = ReceiverStream<Outgoing>;
+impl EtcdService {
+    /// Opens a stream. Its responses are encoded while they are sent, since one revision can have any size.
+    pub(super) async fn call_watch(&self, body: Body) -> Result<http::Response<Body>, Status> {
+        let decoder = ProstCodec::<WatchResponse, WatchRequest>::default().decoder();
+        let requests = Streaming::new_request(decoder, body, None, None);
 
-    async fn watch(&self, call: Request<Streaming<WatchRequest>>) -> Result<Response<Self::WatchStream>, Status> {
         let service = self.clone();
         let mut session = self.handle.connect().await.map_err(stopped)?;
 
@@ -43,7 +50,7 @@ impl watch_server::Watch for EtcdService {
         // the replica's events.
         let (responses, stream) = mpsc::channel(1);
         tasks::spawn(async move {
-            let relayed = service.relay(call.into_inner(), &mut session, &responses).await;
+            let relayed = service.relay(requests, &mut session, &responses).await;
 
             // The replica or the client may be gone already.
             let _ = session.requests.send(KvRequest::Watch(StreamRequest::Close)).await;
@@ -52,11 +59,13 @@ impl watch_server::Watch for EtcdService {
             }
         });
 
-        Ok(Response::new(ReceiverStream::new(stream)))
+        let frames = |message: Outgoing| match message.and_then(watch_chunks) {
+            Ok(chunks) => stream::iter(chunks.map(Frame::data)).boxed(),
+            Err(status) => stream::iter([Frame::trailers(super::trailers(&status))]).boxed(),
+        };
+        Ok(response_with(ReceiverStream::new(stream).flat_map(frames)))
     }
-}
 
-impl EtcdService {
     /// Passes requests and responses on until the client has gone. It may close its own direction earlier.
     async fn relay(
         &self,

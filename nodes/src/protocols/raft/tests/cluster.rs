@@ -14,6 +14,7 @@
 //! - `propose n1 x y z`, `read n1`, `compact n1`
 //! - `voters n1 n1 n2` asks the first to make the others the voters, `add n1 n4` and `remove n1 n3` to add and to remove
 //!   a member; `join n4` starts that node on an empty disk; `transfer n1 n2` hands the lead over
+//! - `founders 2` changes the members that are given at later starts
 //! - `quiet COMMAND` runs a command without output
 //! - `show` prints all members, `show n1` one
 
@@ -173,6 +174,7 @@ impl Cluster {
                 self.drain(node(id)?)?;
             }
 
+            ["founders", count] => self.founders = number(count)?,
             ["quiet", ..] => drop(self.command(&words[1..].join(" "))?),
 
             ["show"] => {

@@ -45,6 +45,7 @@ scripts! {
     reads_need_a_round,
     replication,
     snapshot,
+    the_founders_outlast_other_options,
     the_lead_is_handed_over,
     the_leader_counts_itself_when_its_write_is_durable,
     votes_wait_for_the_disk,

@@ -68,6 +68,16 @@ fn conditions_have_the_same_limit() {
 }
 
 #[test]
+fn a_small_transaction_cannot_put_many_large_values_again() {
+    let keep = |key| TxnOp::Put(KvPutRequest { ignore_value: true, ..KvPutRequest::new(format!("k{key}"), "") });
+    let run = |keys| {
+        let request = KvTxnRequest { success: (0..keys).map(keep).collect(), ..Default::default() };
+        filled(3).execute(&Operation::Txn(request), Audience::Nobody).err()
+    };
+    assert_eq!([1, 3].map(run), [None, Some(Error::RequestTooLarge)]);
+}
+
+#[test]
 fn spans_that_do_not_overlap_cost_nothing() {
     let spans = (0..10).map(|digit| KeySpan::Range(format!("k{digit}").into(), format!("k{digit}~").into()));
     assert!(filled(100).execute(&Operation::Txn(reading(spans)), Audience::Client).is_ok());
