@@ -77,6 +77,37 @@ pub(crate) enum QuorumMessage {
     Stored(RequestId),
     /// W nodes have this version. Sent if R < W, where the answers of a read cannot show that.
     Confirm(String, CopyVersion),
+    /// The answer to `Store` from a node that knows that W nodes have the copy, or a newer one.
+    Settled(RequestId),
+}
+
+/// A copy, or the news that W nodes have it.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct QuorumRecord {
+    key: String,
+    /// Empty in a confirmation.
+    value: String,
+    kind: RecordKind,
+}
+
+/// The first two are encoded as a [`CopyVersion`] is, with which a record ends in older logs.
+#[derive(Serialize, Deserialize)]
+enum RecordKind {
+    Unversioned,
+    Versioned(u64, RequestId),
+    /// W nodes have the copy that the log has for the key.
+    Confirmation,
+}
+
+impl QuorumRecord {
+    fn copy(key: &str, Stamped { value, version }: &Stamped) -> QuorumRecord {
+        let kind = version.map_or(RecordKind::Unversioned, |(counter, write)| RecordKind::Versioned(counter, write));
+        QuorumRecord { key: key.to_owned(), value: value.clone(), kind }
+    }
+
+    fn confirmation(key: &str) -> QuorumRecord {
+        QuorumRecord { key: key.to_owned(), value: String::new(), kind: RecordKind::Confirmation }
+    }
 }
 
 #[derive(Debug)]
@@ -179,19 +210,34 @@ impl Quorum {
 
 impl Service for Quorum {
     type Message = QuorumMessage;
-    type Record = (String, Stamped);
+    type Record = QuorumRecord;
     type Timer = RequestId;
 
     fn recover(io: &mut Io<Self>, records: Vec<Self::Record>) -> Result<Self, String> {
         let mut copies = BTreeMap::new();
-        copies.extend(records);
+        let mut confirmed = BTreeSet::new();
+
+        for QuorumRecord { key, value, kind } in records {
+            let version = match kind {
+                RecordKind::Unversioned => None,
+                RecordKind::Versioned(counter, write) => Some((counter, write)),
+                RecordKind::Confirmation => {
+                    confirmed.insert(key);
+                    continue;
+                }
+            };
+
+            confirmed.remove(&key);
+            copies.insert(key, Stamped { value, version });
+        }
+
         Ok(Quorum {
             w: io.config.node_count("w")?,
             r: io.config.node_count("r")?,
             versions: io.config.switch("versions")?,
             read_repair: io.config.switch("read-repair")?,
             copies,
-            confirmed: BTreeSet::new(),
+            confirmed,
             rounds: BTreeMap::new(),
         })
     }
@@ -234,17 +280,20 @@ impl Service for Quorum {
             QuorumMessage::Store(id, key, copy) => {
                 // A late Store must not replace a newer copy.
                 if !self.versions || self.copies.get(&key).is_none_or(|own| own.version < copy.version) {
-                    io.persist([(key.clone(), copy.clone())]);
+                    io.persist([QuorumRecord::copy(&key, &copy)]);
                     self.confirmed.remove(&key);
-                    self.copies.insert(key, copy);
+                    self.copies.insert(key.clone(), copy);
                 }
 
                 // The answer waits for the write. A node that has a newer copy answers, too.
-                io.send(from, QuorumMessage::Stored(id));
+                let is_settled = self.confirmed.contains(&key);
+                io.send(from, if is_settled { QuorumMessage::Settled(id) } else { QuorumMessage::Stored(id) });
             }
 
             QuorumMessage::Confirm(key, version) => {
-                if self.copies.get(&key).is_some_and(|own| own.version == version) {
+                // Without the record, a read after a restart would need W nodes again.
+                if self.copies.get(&key).is_some_and(|own| own.version == version) && !self.confirmed.contains(&key) {
+                    io.persist([QuorumRecord::confirmation(&key)]);
                     self.confirmed.insert(key);
                 }
             }
@@ -262,6 +311,14 @@ impl Service for Quorum {
             QuorumMessage::Stored(id) => {
                 if let Some(round) = self.rounds.get_mut(&id).filter(|round| round.storing.is_some()) {
                     round.answered.insert(from);
+                    self.advance(io, id);
+                }
+            }
+
+            QuorumMessage::Settled(id) => {
+                // This node may have missed the confirmation. One that has it spares the wait for the others.
+                if let Some(round) = self.rounds.get_mut(&id).filter(|round| round.storing.is_some()) {
+                    round.needed = 0;
                     self.advance(io, id);
                 }
             }
@@ -290,6 +347,22 @@ impl Service for Quorum {
     }
 
     fn checkpoint(&self) -> Option<Vec<Self::Record>> {
-        Some(self.copies.clone().into_iter().collect())
+        let copies = self.copies.iter().map(|(key, copy)| QuorumRecord::copy(key, copy));
+        let confirmations = self.confirmed.iter().map(|key| QuorumRecord::confirmation(key));
+        Some(copies.chain(confirmations).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replica::encoding::encode;
+
+    #[test]
+    fn a_copy_is_stored_as_in_older_logs() {
+        for version in [None, Some((7, RequestId { node: NodeId(1), life: 2, seq: 3 }))] {
+            let copy = Stamped { value: "a".to_owned(), version };
+            assert_eq!(encode(&QuorumRecord::copy("x", &copy)), encode(&("x", copy)));
+        }
     }
 }

@@ -55,6 +55,8 @@ scripts! {
     three_phase_splits_under_a_partition,
     a_primary_waits_for_every_backup,
     waro_reads_alone_and_writes_with_all,
+    waro_reads_after_a_restart,
+    waro_asks_for_a_confirmation_that_it_has_missed,
     a_quorum_needs_versions,
     a_quorum_reads_backwards_without_repair,
     read_repair_keeps_what_was_read,
