@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `POST /transfers` with `{"id": 7, "from": 0, "to": 1, "amount": 5}` | 200 if committed; 409 or 503 if aborted |
 //! | `GET /accounts` | the balances of all nodes at one moment; 409 if a transfer was under way |
-//! | `GET /audit?after=N` | this node's decisions after its first N, and its transfers in doubt |
+//! | `GET /audit?after=N` | this node's decisions after its first N, and the transfers that are still open |
 //!
 //! Decisions are kept for audits, so the log is never compacted.
 
@@ -25,6 +25,8 @@ use crate::service::{Handled, HttpRequest, HttpResponse, Io, Service};
 const COORDINATOR_TIMEOUT: Duration = Duration::from_millis(300);
 /// Time after which a participant in doubt turns to others, and again. By then the coordinator has given up.
 const PARTICIPANT_TIMEOUT: Duration = Duration::from_millis(400);
+/// Interval at which a coordinator repeats a commit that is not acknowledged.
+const REPEAT_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum number of decisions in one audit.
 const AUDIT_PAGE_SIZE: usize = 1000;
 
@@ -39,7 +41,7 @@ pub(crate) enum CommitStep {
     No(String),
     /// Only in three-phase commit: all have voted yes.
     PreCommit,
-    /// The participant has logged PreCommit.
+    /// The participant has logged PreCommit, or in two-phase commit the commit.
     Ack,
     Decided(Decision),
     /// A participant in doubt asks for the decision.
@@ -68,6 +70,8 @@ pub(crate) enum CommitTimer {
     Coordinator(RequestId),
     /// The decision is overdue.
     Participant(RequestId),
+    /// The acknowledgements of a commit are overdue.
+    Repeat(RequestId),
 }
 
 /// The rules of a commit protocol, from the last yes on.
@@ -78,8 +82,8 @@ pub(crate) trait CommitRules: Debug + Default + Send + 'static {
     /// Runs the termination protocol at a participant that has waited too long for the decision.
     fn on_decision_overdue(bank: &mut Bank<Self>, io: &mut Io<Bank<Self>>, txn: RequestId, doubt: InDoubt);
 
-    /// Handles the messages that only this protocol has.
-    fn receive(_: &mut Bank<Self>, _: &mut Io<Bank<Self>>, _from: NodeId, _txn: RequestId, _: CommitStep) {}
+    /// Handles the messages in which the protocols differ. A decision has been taken over by then.
+    fn receive(bank: &mut Bank<Self>, io: &mut Io<Bank<Self>>, from: NodeId, txn: RequestId, step: CommitStep);
 }
 
 /// A node: coordinator of its clients' transfers, and participant in those of its accounts.
@@ -92,6 +96,8 @@ pub(crate) struct Bank<P> {
     /// The transactions that this node coordinates, while votes are missing.
     voting: BTreeMap<RequestId, Tally>,
     reads: BTreeMap<RequestId, BalanceRead>,
+    /// The commits that were forgotten since the last write.
+    forgotten: Vec<RequestId>,
 }
 
 /// The participants of a transaction, and those that have not answered.
@@ -132,8 +138,27 @@ struct BalanceRead {
 impl<P: CommitRules> Bank<P> {
     /// Logs a step, and applies it.
     pub(super) fn log(&mut self, io: &mut Io<Self>, txn: RequestId, step: LedgerStep) {
-        io.persist([(txn, step)]);
+        let forgotten = self.forgotten.drain(..).map(|txn| (txn, LedgerStep::Forgotten));
+        io.persist(forgotten.chain([(txn, step.clone())]));
         self.ledger.apply(txn, step);
+    }
+
+    /// Sends a commit to the participants that have not acknowledged it, and forgets it if there are none.
+    pub(super) fn announce_commit(&mut self, io: &mut Io<Self>, txn: RequestId) {
+        self.forget_if_acknowledged(txn);
+
+        if let Some(missing) = self.ledger.unacknowledged.get(&txn) {
+            io.multicast(missing.iter().copied(), (txn, CommitStep::Decided(Decision::Commit)));
+            io.after(REPEAT_INTERVAL, CommitTimer::Repeat(txn));
+        }
+    }
+
+    pub(super) fn forget_if_acknowledged(&mut self, txn: RequestId) {
+        // The record is not worth a write of its own: if a crash loses it, the commit is only announced once more.
+        if self.ledger.unacknowledged.get(&txn).is_some_and(BTreeSet::is_empty) {
+            self.ledger.apply(txn, LedgerStep::Forgotten);
+            self.forgotten.push(txn);
+        }
     }
 
     /// Decides, unless this node has done so before. Returns the decision that stands.
@@ -236,7 +261,8 @@ impl<P: CommitRules> Bank<P> {
         }
     }
 
-    /// Lists a page of this node's decisions after its first `after`, and its transfers in doubt.
+    /// Lists a page of this node's decisions after its first `after`, its transfers in doubt, and the number of its
+    /// commits that are not acknowledged.
     fn audit(&self, after: usize) -> HttpResponse {
         let journal = &self.ledger.journal;
         let next = journal.len().min(after.saturating_add(AUDIT_PAGE_SIZE));
@@ -251,6 +277,7 @@ impl<P: CommitRules> Bank<P> {
             "committed": decided(Decision::Commit),
             "aborted": decided(Decision::Abort),
             "in-doubt": Vec::from_iter(self.ledger.in_doubt.values().map(|doubt| doubt.transfer.id)),
+            "unacknowledged": self.ledger.unacknowledged.len(),
             "next": next,
             "complete": next == journal.len(),
         }))
@@ -279,7 +306,18 @@ impl<P: CommitRules> Service for Bank<P> {
             io.after(PARTICIPANT_TIMEOUT, CommitTimer::Participant(*txn));
         }
 
-        Ok(Bank { rules: P::default(), ledger, recovered, voting: BTreeMap::new(), reads: BTreeMap::new() })
+        for txn in ledger.unacknowledged.keys() {
+            io.after(Duration::ZERO, CommitTimer::Repeat(*txn));
+        }
+
+        Ok(Bank {
+            rules: P::default(),
+            ledger,
+            recovered,
+            voting: BTreeMap::new(),
+            reads: BTreeMap::new(),
+            forgotten: Vec::new(),
+        })
     }
 
     fn request(&mut self, io: &mut Io<Self>, id: RequestId, request: &HttpRequest) -> Handled {
@@ -315,7 +353,9 @@ impl<P: CommitRules> Service for Bank<P> {
 
             CommitStep::Decided(decision) => {
                 self.decide(io, txn, decision);
+                P::receive(self, io, from, txn, step);
             }
+
             CommitStep::Inquire => self.answer_inquiry(io, from, txn),
 
             CommitStep::Collect(pass) => {
@@ -340,6 +380,8 @@ impl<P: CommitRules> Service for Bank<P> {
 
             // A vote that is late counts as a no.
             CommitTimer::Coordinator(txn) => self.abort(io, txn, HttpResponse::unavailable("no-vote")),
+
+            CommitTimer::Repeat(txn) => self.announce_commit(io, txn),
 
             // A participant keeps trying for as long as it is in doubt.
             CommitTimer::Participant(txn) => {

@@ -39,11 +39,15 @@ pub(crate) enum Decision {
 }
 
 /// A step of a transaction at one node.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum LedgerStep {
     Prepared(Transfer),
     Precommitted,
     Decided(Decision),
+    /// The coordinator has decided to commit, and these participants have to acknowledge that.
+    Committed(BTreeSet<NodeId>),
+    /// All have acknowledged it, so none needs the coordinator's decision any more.
+    Forgotten,
 }
 
 /// A transfer for which this node has voted yes, and whose decision it does not know. It locks its accounts.
@@ -64,8 +68,10 @@ pub(super) struct JournalEntry {
 pub(super) struct Ledger {
     pub balances: BTreeMap<u32, u64>,
     pub in_doubt: BTreeMap<RequestId, InDoubt>,
-    /// All decisions that it knows, as participant or coordinator.
+    /// The decisions that it knows, as participant or coordinator.
     pub decisions: BTreeMap<RequestId, Decision>,
+    /// The commits that it coordinates, each with the participants that have not acknowledged it.
+    pub unacknowledged: BTreeMap<RequestId, BTreeSet<NodeId>>,
     /// The transfers that were in doubt, in the order of their decisions.
     pub journal: Vec<JournalEntry>,
 }
@@ -74,7 +80,13 @@ impl Ledger {
     pub fn new(me: NodeId, nodes: &[NodeId]) -> Ledger {
         let own = (0..ACCOUNTS).filter(|account| owner(*account, nodes) == me);
         let balances = own.map(|account| (account, OPENING_BALANCE)).collect();
-        Ledger { balances, in_doubt: BTreeMap::new(), decisions: BTreeMap::new(), journal: Vec::new() }
+        Ledger {
+            balances,
+            in_doubt: BTreeMap::new(),
+            decisions: BTreeMap::new(),
+            unacknowledged: BTreeMap::new(),
+            journal: Vec::new(),
+        }
     }
 
     /// Returns the reason to vote no, if there is one.
@@ -100,6 +112,16 @@ impl Ledger {
             }
             LedgerStep::Precommitted => {
                 self.in_doubt.entry(txn).and_modify(|doubt| doubt.precommitted = true);
+            }
+
+            LedgerStep::Committed(participants) => {
+                self.unacknowledged.insert(txn, participants);
+                self.apply(txn, LedgerStep::Decided(Decision::Commit));
+            }
+
+            LedgerStep::Forgotten => {
+                self.unacknowledged.remove(&txn);
+                self.decisions.remove(&txn);
             }
 
             LedgerStep::Decided(decision) => {

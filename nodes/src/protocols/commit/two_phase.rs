@@ -11,14 +11,18 @@
 //! logs its decision to commit, and then announces it. A participant that does not hear it asks the coordinator and
 //! the other participant. A coordinator without a record has not committed, and says abort.
 //!
+//! Each participant *acknowledges* a commit when it has logged it. The coordinator repeats the commit until all have,
+//! also after a restart, and then forgets it: nobody is left in doubt who could be told abort. An abort needs no
+//! acknowledgement, since forgetting it changes no answer.
+//!
 //! # Left out
 //!
-//! The acknowledgement of the decision, which only serves to forget it.
+//! Participants do not forget, because the other one may ask them, and audits list their decisions.
 
 use std::collections::BTreeSet;
 
 use super::bank::{Bank, CommitRules, CommitStep};
-use super::ledger::{Decision, InDoubt};
+use super::ledger::{Decision, InDoubt, LedgerStep};
 use crate::replica::bugs::Bug;
 use crate::replica::failpoint::Failpoint;
 use crate::replica::info::ReplicaInfo;
@@ -39,23 +43,44 @@ pub(crate) type TwoPhase = Bank<TwoPhaseRules>;
 pub(crate) struct TwoPhaseRules;
 
 impl CommitRules for TwoPhaseRules {
-    fn on_all_voted_yes(bank: &mut TwoPhase, io: &mut Io<TwoPhase>, txn: RequestId, participants: BTreeSet<NodeId>) {
+    fn on_all_voted_yes(
+        bank: &mut TwoPhase,
+        io: &mut Io<TwoPhase>,
+        txn: RequestId,
+        mut participants: BTreeSet<NodeId>,
+    ) {
         io.report(ReplicaEvent::Reached(Failpoint::TwoPhaseVoted));
 
+        // If this node has logged an abort meanwhile, that stands.
+        if bank.ledger.decisions.get(&txn) == Some(&Decision::Abort) {
+            io.multicast(participants, (txn, CommitStep::Decided(Decision::Abort)));
+            return io.reply(txn, HttpResponse::unavailable("no-vote"));
+        }
+
         // This is the commit point: the transaction is committed once the record is durable, and the messages wait for
-        // it. If this node has logged an abort meanwhile, that stands.
-        let decision = bank.decide(io, txn, Decision::Commit);
-        let response = match decision {
-            Decision::Commit => {
-                io.report(ReplicaEvent::Reached(Failpoint::TwoPhaseDecided));
-                HttpResponse::ok("")
+        // it. The same record books this node's own side.
+        participants.remove(&io.me);
+        bank.log(io, txn, LedgerStep::Committed(participants));
+        io.report(ReplicaEvent::Reached(Failpoint::TwoPhaseDecided));
+
+        bank.announce_commit(io, txn);
+        io.reply(txn, HttpResponse::ok(""));
+    }
+
+    fn receive(bank: &mut TwoPhase, io: &mut Io<TwoPhase>, from: NodeId, txn: RequestId, step: CommitStep) {
+        match step {
+            // The acknowledgement waits for the record. A repeated commit gets one, too, since the first may be lost.
+            CommitStep::Decided(Decision::Commit) => io.send(txn.node, (txn, CommitStep::Ack)),
+
+            CommitStep::Ack => {
+                if let Some(missing) = bank.ledger.unacknowledged.get_mut(&txn) {
+                    missing.remove(&from);
+                    bank.forget_if_acknowledged(txn);
+                }
             }
 
-            Decision::Abort => HttpResponse::unavailable("no-vote"),
-        };
-
-        io.multicast(participants, (txn, CommitStep::Decided(decision)));
-        io.reply(txn, response);
+            _ => {}
+        }
     }
 
     fn on_decision_overdue(bank: &mut TwoPhase, io: &mut Io<TwoPhase>, txn: RequestId, doubt: InDoubt) {

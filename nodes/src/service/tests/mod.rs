@@ -51,6 +51,7 @@ scripts! {
     multi_paxos_sends_a_snapshot,
     two_phase_commits_or_aborts,
     two_phase_blocks_without_its_coordinator,
+    two_phase_repeats_a_commit_until_it_is_acknowledged,
     three_phase_ends_without_its_coordinator,
     three_phase_splits_under_a_partition,
     a_primary_waits_for_every_backup,
