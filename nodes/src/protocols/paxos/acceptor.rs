@@ -66,6 +66,8 @@ pub(super) enum PaxosStep {
     Refused { ballot: Ballot, promised: Ballot },
     /// Nothing but the news in `chosen`.
     Learn,
+    /// A learner asks whether it has missed a decision.
+    Inquire,
 }
 
 /// The durable state of a register. Only the instance after `chosen` is open: a request for an earlier one is answered

@@ -15,6 +15,8 @@
 //! Two proposers can go on for ever, each preparing before the other's *Accept* arrives (§2.4). Nothing wrong is
 //! chosen, but nothing at all. A random pause before the next ballot ends that; `--set backoff=false` leaves it out.
 //!
+//! With `--set learners=N`, the last N nodes are [learners](super::roles) without a vote.
+//!
 //! # Left out
 //!
 //! Changes of membership, and reads that need no instance of their own.
@@ -24,9 +26,9 @@ use crate::replica::bugs::Bug;
 use crate::replica::info::ReplicaInfo;
 
 pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
-    systems: &["paxos"],
+    systems: &["paxos", "paxos-learners"],
     bugs: &[Bug::PaxosOwnValue],
-    settings: &[("backoff", "true")],
+    settings: &[("backoff", "true"), ("learners", "0")],
     ..ReplicaInfo::LEADERLESS
 };
 

@@ -26,7 +26,7 @@ use crate::replica::info::ReplicaInfo;
 pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
     systems: &["fast-paxos"],
     bugs: &[Bug::FastPaxosIgnoreVotes],
-    settings: &[("backoff", "true")],
+    settings: &[("backoff", "true"), ("learners", "0")],
     ..ReplicaInfo::LEADERLESS
 };
 

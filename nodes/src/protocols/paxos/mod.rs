@@ -6,3 +6,4 @@ pub(crate) mod basic;
 pub(crate) mod fast;
 pub(crate) mod multi;
 mod proposer;
+mod roles;

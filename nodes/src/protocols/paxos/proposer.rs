@@ -1,11 +1,13 @@
-//! A node of single-decree Paxos: proposer, learner, and the owner of the acceptors.
+//! A node of single-decree Paxos: proposer, learner and, unless it only learns, the owner of the acceptors.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use rand::RngExt;
+use rand::seq::IndexedRandom;
 
 use super::acceptor::{Acceptor, Ballot, Chosen, Decree, PaxosMessage, PaxosStep, Vote};
+use super::roles::Roles;
 use crate::replica::NodeId;
 use crate::replica::bugs::Bug;
 use crate::replica::request_id::RequestId;
@@ -25,6 +27,8 @@ const MAX_DOUBLINGS: u32 = 4;
 pub(crate) struct SingleDecree<const FAST: bool> {
     /// Set if a proposer pauses for a random time after a refusal.
     backoff: bool,
+    roles: Roles,
+    /// The state of each register. At a learner it has only what was chosen.
     acceptors: BTreeMap<String, Acceptor>,
     /// The operations of this node's clients, by key. Only the first is proposed.
     queues: BTreeMap<String, VecDeque<(RequestId, RegisterOp)>>,
@@ -143,11 +147,12 @@ impl<const FAST: bool> SingleDecree<FAST> {
         };
         self.attempts.insert(key.to_owned(), attempt);
 
-        io.broadcast(self.message(key, step));
+        io.multicast(self.roles.acceptors().iter().copied(), self.message(key, step));
         io.after(BALLOT_TIMEOUT * growth(retries), (key.to_owned(), number));
     }
 
-    /// Closes an instance. That need not be durable: after a crash, the next ballot finds the same value in the votes.
+    /// Closes an instance. At an acceptor that need not be durable: after a crash, the next ballot finds the same value
+    /// in the votes.
     fn learn(&mut self, io: &mut Io<Self>, key: &str, chosen: Chosen) {
         if let Some(attempt) = self.attempts.remove(key)
             && chosen.decree.last.get(&io.me) == Some(&attempt.request)
@@ -155,15 +160,35 @@ impl<const FAST: bool> SingleDecree<FAST> {
             io.reply(attempt.request, attempt.response);
         }
 
+        // A learner has no votes, so without this record it would start empty.
+        let state = Acceptor::after(chosen);
+        if !self.roles.is_acceptor(io.me) {
+            io.persist([(key.to_owned(), state.clone())]);
+        }
+
         // An operation that has lost this instance is still first in its queue, and competes for the next one.
-        self.acceptors.insert(key.to_owned(), Acceptor::after(chosen));
+        self.acceptors.insert(key.to_owned(), state);
         self.propose(io, key);
+    }
+
+    /// Returns the last value that this node has learned, without waiting for another.
+    fn read_learned(&self, io: &mut Io<Self>, key: String) -> HttpResponse {
+        let chosen = self.acceptors.get(&key).map(|state| state.chosen.clone()).unwrap_or_default();
+        let response = HttpResponse::ok(chosen.decree.value.clone());
+
+        // A decision is announced only once. In case that was lost, an acceptor is asked for the sake of later reads.
+        if let Some(acceptor) = self.roles.acceptors().choose(&mut io.rng) {
+            io.send(*acceptor, PaxosMessage { key, chosen, step: PaxosStep::Inquire });
+        }
+
+        response
     }
 
     /// Handles an acceptor's answer about the open instance.
     fn on_answer(&mut self, io: &mut Io<Self>, key: &str, from: NodeId, step: PaxosStep) {
-        let Some(attempt) = self.attempts.get_mut(key) else { return };
-        let needed = quorum(attempt.ballot, io.nodes.len());
+        let Some(attempt) = self.attempts.get_mut(key).filter(|_| self.roles.is_acceptor(from)) else { return };
+        let acceptors = self.roles.acceptors().len();
+        let needed = quorum(attempt.ballot, acceptors);
 
         match (step, &mut attempt.phase) {
             (_, ProposerPhase::BackingOff) => {}
@@ -182,7 +207,10 @@ impl<const FAST: bool> SingleDecree<FAST> {
                     let decree = maybe_chosen(&votes).unwrap_or(&attempt.decree).clone();
 
                     attempt.phase = ProposerPhase::Accepting(decree.clone(), BTreeSet::new());
-                    io.broadcast(self.message(key, PaxosStep::Accept(ballot, decree)));
+                    io.multicast(
+                        self.roles.acceptors().iter().copied(),
+                        self.message(key, PaxosStep::Accept(ballot, decree)),
+                    );
                 }
             }
 
@@ -205,7 +233,7 @@ impl<const FAST: bool> SingleDecree<FAST> {
                 attempt.refused.insert(from);
 
                 // A fast ballot can bear a few other votes; a classic one has met a higher ballot.
-                if ballot == Ballot::FAST && attempt.refused.len() + needed <= io.nodes.len() {
+                if ballot == Ballot::FAST && attempt.refused.len() + needed <= acceptors {
                     return;
                 }
 
@@ -235,16 +263,31 @@ impl<const FAST: bool> Service for SingleDecree<FAST> {
 
     fn recover(io: &mut Io<Self>, records: Vec<Self::Record>) -> Result<Self, String> {
         let backoff = io.config.switch("backoff")?;
+        let roles = Roles::new(&io.config)?;
 
         // Each record is the whole state of an acceptor, so the last one for a key counts.
         let mut acceptors = BTreeMap::new();
         acceptors.extend(records);
 
-        Ok(SingleDecree { backoff, acceptors, queues: BTreeMap::new(), attempts: BTreeMap::new(), ballots_begun: 0 })
+        Ok(SingleDecree {
+            backoff,
+            roles,
+            acceptors,
+            queues: BTreeMap::new(),
+            attempts: BTreeMap::new(),
+            ballots_begun: 0,
+        })
     }
 
     fn request(&mut self, io: &mut Io<Self>, id: RequestId, request: &HttpRequest) -> Handled {
         let (key, operation) = RegisterOp::parse(request)?;
+        if request.flag("stale")? == Some(true) {
+            return match operation {
+                RegisterOp::Read => Ok(Some(self.read_learned(io, key))),
+                _ => Err(HttpResponse::bad_request("only a read can be `stale`")),
+            };
+        }
+
         self.queues.entry(key.clone()).or_default().push_back((id, operation));
 
         // A node runs one ballot for a key at a time, so that its clients do not compete with each other.
@@ -266,7 +309,8 @@ impl<const FAST: bool> Service for SingleDecree<FAST> {
         let closed = instance < acceptor.chosen.instance;
         let answer = match step {
             // The votes of a decided instance are forgotten, so the proposer gets the result instead.
-            PaxosStep::Prepare(_) | PaxosStep::Accept(..) if closed => PaxosStep::Learn,
+            PaxosStep::Prepare(_) | PaxosStep::Accept(..) | PaxosStep::Inquire if closed => PaxosStep::Learn,
+            PaxosStep::Prepare(_) | PaxosStep::Accept(..) if !self.roles.is_acceptor(io.me) => return,
             PaxosStep::Prepare(ballot) => acceptor.prepare(ballot),
             PaxosStep::Accept(ballot, decree) => acceptor.accept(ballot, decree),
             _ if closed => return,

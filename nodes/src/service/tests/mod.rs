@@ -44,6 +44,8 @@ scripts! {
     paxos_takes_two_phases,
     paxos_duels_without_backoff,
     paxos_backoff_ends_the_duel,
+    paxos_learners_do_not_vote,
+    paxos_learners_keep_what_was_chosen,
     fast_paxos_saves_a_round_trip,
     fast_paxos_recovers_from_a_collision,
     multi_paxos_prepares_once,
