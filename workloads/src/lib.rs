@@ -8,6 +8,7 @@
 
 mod bank;
 pub mod check;
+mod churn;
 pub mod client;
 pub mod client_binding;
 mod collection;

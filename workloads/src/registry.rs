@@ -10,7 +10,7 @@ use crate::client::{ClientOption, Connect, Program, SqlIsolation, http};
 use crate::client_binding::ClientBinding;
 use crate::workload::{Behaviour, Options, Setup, Workload, WorkloadInfo};
 use crate::{
-    bank, collection, integrity, lease, lock, log, members, persistent_watch, recipes, reconfig, register,
+    bank, churn, collection, integrity, lease, lock, log, members, persistent_watch, recipes, reconfig, register,
     register_eventual, session, set_eventual, sweep, transactions, watch,
 };
 
@@ -59,6 +59,7 @@ const WORKLOADS: &[WorkloadInfo] = &[
     transactions::adya_g2::ADYA_G2,
     bank::BANK,
     members::MEMBERS,
+    churn::CHURN,
 ];
 
 /// The reason why a workload cannot be built.

@@ -11,7 +11,7 @@ use crate::client::{ClientOptions, Connect, Program, Protocol, Reads};
 use crate::generator::{Boxed, Build, Bursts, Generator, Rhythm};
 pub use crate::integrity::MaxLoss;
 use crate::operation::Invocation;
-use crate::{lock, members, persistent_watch, reconfig, register, register_eventual, sweep};
+use crate::{churn, lock, members, persistent_watch, reconfig, register, register_eventual, sweep};
 
 /// Choices of a user about a workload.
 #[derive(Clone, Debug, Default)]
@@ -101,7 +101,7 @@ impl WorkloadInfo {
         let is_one_of = |workloads: &[WorkloadInfo]| workloads.iter().any(|workload| workload.name == self.name);
         match self {
             _ if is_one_of(&[register::UNSYNCED, lock::UNFENCED]) => Demand::Impossible,
-            _ if is_one_of(&[register_eventual::EVENTUAL, members::MEMBERS]) => Demand::Eventual,
+            _ if is_one_of(&[register_eventual::EVENTUAL, members::MEMBERS, churn::CHURN]) => Demand::Eventual,
             _ => Demand::Strong,
         }
     }

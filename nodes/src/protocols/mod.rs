@@ -6,5 +6,6 @@ pub(crate) mod paxos;
 pub mod raft;
 pub(crate) mod registry;
 pub(crate) mod replication;
+mod running_clock;
 pub(crate) mod swim;
 pub mod zab;

@@ -45,6 +45,7 @@ pub(super) struct Lockstep<R: Scripted> {
     config: Box<dyn Fn(NodeArgs, Time) -> R::Config>,
     now: Time,
     up: BTreeMap<NodeId, RunningNode<R>>,
+    paused: BTreeMap<NodeId, RunningNode<R>>,
     disks: BTreeMap<NodeId, Vec<R::Record>>,
     in_flight: Vec<InFlight<R::Message>>,
     cut: BTreeSet<(NodeId, NodeId)>,
@@ -70,6 +71,7 @@ impl<R: Scripted> Lockstep<R> {
             config: Box::new(config),
             now: Time::ZERO,
             up: BTreeMap::new(),
+            paused: BTreeMap::new(),
             disks: BTreeMap::new(),
             in_flight: Vec::new(),
             cut: BTreeSet::new(),
@@ -102,6 +104,13 @@ impl<R: Scripted> Lockstep<R> {
             ["trace", words @ ..] => self.traced = words.iter().map(ToString::to_string).collect(),
             ["kill", nodes @ ..] => nodes.iter().for_each(|word| drop(self.up.remove(&node(word)))),
             ["start", nodes @ ..] => nodes.iter().for_each(|word| self.start(node(word))),
+            ["pause", nodes @ ..] => {
+                self.paused.extend(nodes.iter().filter_map(|word| self.up.remove_entry(&node(word))))
+            }
+            ["resume", nodes @ ..] => {
+                self.up.extend(nodes.iter().filter_map(|word| self.paused.remove_entry(&node(word))));
+                nodes.iter().for_each(|word| self.step(node(word), Input::Tick));
+            }
             ["cut", one, others @ ..] => {
                 self.cut.extend(others.iter().flat_map(|other| [(node(one), node(other)), (node(other), node(one))]))
             }
@@ -129,7 +138,9 @@ impl<R: Scripted> Lockstep<R> {
     fn advance(&mut self) {
         self.now += STEP;
 
-        let arrived = Vec::from_iter(self.in_flight.extract_if(.., |sent| sent.arrival <= self.now));
+        let is_held =
+            |sent: &InFlight<_>| self.paused.contains_key(&sent.to) && !self.cut.contains(&(sent.from, sent.to));
+        let arrived = Vec::from_iter(self.in_flight.extract_if(.., |sent| sent.arrival <= self.now && !is_held(sent)));
         for InFlight { from, to, mut message, .. } in arrived {
             if let Some(rng) = self.damage.as_mut()
                 && rng.random_ratio(1, 8)

@@ -10,6 +10,7 @@
 //! | `slow WORD` | messages that contain this word take 4 ms instead of 1 |
 //! | `cut n1 n2 n3`, `heal` | cuts the first node off from the others; restores all links |
 //! | `kill n1`, `start n1` | stops nodes; starts them from their logs |
+//! | `pause n1`, `resume n1` | nodes stand still, and their messages wait; they go on, with their timers first |
 
 mod lockstep;
 
@@ -65,6 +66,8 @@ scripts! {
     read_repair_keeps_what_was_read,
     swim_probes_through_others,
     swim_suspects_buries_and_revives,
+    swim_members_join_and_leave,
+    swim_buries_nobody_after_its_own_pause,
     eureka_replicates_once,
     eureka_repairs_by_renewals,
     eureka_preserves_itself,

@@ -3,13 +3,13 @@
 use async_trait::async_trait;
 
 use super::connect::clients;
-use super::{RestApi, RestOperations};
+use super::{RestApi, RestOperations, done};
 use crate::client::RequestError;
 use crate::client::protocol_info::ProtocolInfo;
 use crate::operation::{Invocation, Outcome};
 
 pub(in crate::client) const PROTOCOL: ProtocolInfo = ProtocolInfo {
-    clients: |workload, _| (workload == "members").then(|| clients(&RestMembers)),
+    clients: |workload, _| matches!(workload, "members" | "churn").then(|| clients(&RestMembers)),
     command_line: |one, _| format!("curl http://{one}/members"),
     ..ProtocolInfo::named("members")
 };
@@ -21,6 +21,10 @@ impl RestOperations for RestMembers {
     async fn perform(&self, api: &mut dyn RestApi, invocation: &Invocation) -> Result<Outcome, RequestError> {
         match invocation.f {
             "members" => Ok(Outcome::ok(api.get_json("/members").await?, None)),
+            "join" | "leave" => {
+                api.update("POST", &format!("/{}", invocation.f), String::new()).await?;
+                Ok(done(invocation))
+            }
             _ => Ok(Outcome::fail("unsupported")),
         }
     }

@@ -42,7 +42,7 @@ const LOCKS: &[&str] =
 /// Returns the workloads that a key-value store can run. `members` only asks nodes about each other, and the extensions
 /// need features of ZooKeeper.
 fn workloads() -> impl Iterator<Item = &'static WorkloadInfo> {
-    registry::list().iter().filter(|info| info.name != "members" && !info.is_extension())
+    registry::list().iter().filter(|info| !["members", "churn"].contains(&info.name) && !info.is_extension())
 }
 
 /// Lists the anomalies that were found. One that is known only by the operation that shows it has the name of its

@@ -149,7 +149,7 @@ impl Consul {
         for (member, health) in self.swim.view() {
             let status = match health {
                 Health::Alive => CheckStatus::Passing,
-                Health::Dead => CheckStatus::Critical,
+                Health::Dead | Health::Left => CheckStatus::Critical,
                 // A suspicion may still be refuted, and a failed check would end the member's sessions for good.
                 Health::Suspect => continue,
             };

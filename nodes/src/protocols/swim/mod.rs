@@ -14,9 +14,14 @@
 //! In the paper death is final. As in HashiCorp's memberlist, a higher incarnation revives a member here, and now and
 //! then two members exchange their whole views, which joins the sides of a healed partition.
 //!
+//! A node *joins* or *leaves* by raising its incarnation, and sending its view to a few others. One that has left
+//! probes nobody, and is neither probed nor suspected. The group begins with the first `founders` of the nodes.
+//!
 //! # Left out
 //!
-//! Joining and leaving: the group is that of the command line. Messages go over TCP, not UDP.
+//! Nodes that the command line does not name: it is the address book. Messages go over TCP, not UDP.
+
+mod service;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,17 +29,18 @@ use std::time::Duration;
 
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
+pub(crate) use self::service::SwimService;
+use super::running_clock::RunningClock;
 use crate::replica::NodeId;
 use crate::replica::bugs::Bug;
 use crate::replica::info::{DirectoryChecks, ReplicaInfo};
-use crate::replica::request_id::RequestId;
-use crate::service::{Handled, HttpRequest, HttpResponse, Io, Service};
+use crate::service::{Io, Service};
 
 pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
     systems: &["swim"],
     bugs: &[Bug::SwimSameIncarnation],
+    settings: &[("founders", "all")],
     directory: DirectoryChecks::Off,
     ..ReplicaInfo::LEADERLESS
 };
@@ -59,13 +65,21 @@ pub(crate) enum Health {
     Alive,
     Suspect,
     Dead,
+    /// It has said that it is no member any more.
+    Left,
 }
 
 /// A member's incarnation and health. The greater of two states overrides the other (adapted from §4.2).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct MemberState {
+pub(crate) struct MemberState {
     incarnation: u64,
     health: Health,
+}
+
+impl MemberState {
+    const FOUNDER: MemberState = MemberState { incarnation: 0, health: Health::Alive };
+    /// The state of a node that has never joined.
+    const STRANGER: MemberState = MemberState { incarnation: 0, health: Health::Left };
 }
 
 /// Keeps the lines of a transcript short.
@@ -105,8 +119,13 @@ pub(crate) enum SwimTimer {
     Period,
     /// The target of this period has had its time to answer directly.
     NoAck,
-    /// The suspicion of this member in this incarnation has run out.
-    Suspicion(NodeId, u64),
+    /// The suspicion of a member in one incarnation has run out, unless this node was paused.
+    Suspicion {
+        node: NodeId,
+        incarnation: u64,
+        /// Its end by the running clock.
+        until: Duration,
+    },
 }
 
 /// A service that runs SWIM, with or without other protocols.
@@ -117,6 +136,9 @@ impl<S: Service<Message: From<Gossip>, Timer: From<SwimTimer>>> Gossiping for S 
 /// One member's view of the group.
 #[derive(Debug)]
 pub(crate) struct Swim {
+    /// The number of nodes that are members without having joined.
+    founders: usize,
+    /// The state of every node, whether it is a member or not.
     members: BTreeMap<NodeId, MemberState>,
     /// The members whose state is news, with the number of messages that will still carry it.
     news: BTreeMap<NodeId, u32>,
@@ -125,31 +147,87 @@ pub(crate) struct Swim {
     period: u64,
     /// The target of this period, until it has answered.
     unanswered: Option<NodeId>,
+    /// Set once another member is known to have this node's last join or leave.
+    is_announced: bool,
+    clock: RunningClock,
+}
+
+/// Returns what a node knows before it has heard from others.
+fn first_view(nodes: &[NodeId], founders: usize) -> BTreeMap<NodeId, MemberState> {
+    let state = |rank| if rank < founders { MemberState::FOUNDER } else { MemberState::STRANGER };
+    nodes.iter().enumerate().map(|(rank, node)| (*node, state(rank))).collect()
 }
 
 impl Swim {
+    /// Starts a member of a group to which all nodes belong.
     pub fn start(io: &mut Io<impl Gossiping>) -> Swim {
-        io.after(PERIOD, SwimTimer::Period);
-        let members =
-            io.nodes.iter().map(|node| (*node, MemberState { incarnation: 0, health: Health::Alive })).collect();
-        Swim { members, news: BTreeMap::new(), to_probe: Vec::new(), period: 0, unanswered: None }
+        Swim::with_founders(io, io.nodes.len())
     }
 
-    /// Returns all members in ascending order, with their health.
+    fn with_founders(io: &mut Io<impl Gossiping>, founders: usize) -> Swim {
+        io.after(PERIOD, SwimTimer::Period);
+        Swim {
+            founders,
+            members: first_view(&io.nodes, founders),
+            news: BTreeMap::new(),
+            to_probe: Vec::new(),
+            period: 0,
+            unanswered: None,
+            is_announced: false,
+            clock: RunningClock::new(io.now, 2 * PERIOD),
+        }
+    }
+
+    /// Returns all that are or have been members in ascending order, with their health.
     pub fn view(&self) -> impl Iterator<Item = (NodeId, Health)> {
-        self.members.iter().map(|(node, state)| (*node, state.health))
+        let known = self.members.iter().filter(|(_, state)| **state != MemberState::STRANGER);
+        known.map(|(node, state)| (*node, state.health))
+    }
+
+    fn has_left(&self, node: NodeId) -> bool {
+        self.members[&node].health == Health::Left
     }
 
     /// Returns the other members that are not dead, in random order.
     fn shuffled(&self, io: &mut Io<impl Gossiping>) -> Vec<NodeId> {
         let mut others = io.peers();
-        others.retain(|node| self.members[node].health != Health::Dead);
+        others.retain(|node| self.members[node].health < Health::Dead);
         others.shuffle(&mut io.rng);
         others
     }
 
+    /// Joins or leaves, in a new incarnation.
+    fn change_own_state(&mut self, io: &Io<impl Gossiping>, health: Health) {
+        let incarnation = self.members[&io.me].incarnation.saturating_add(1);
+
+        // A node outside the group follows no news, so what it knew would be wrong by the time that it is back.
+        self.members = first_view(&io.nodes, self.founders);
+        self.news.clear();
+        self.to_probe.clear();
+        self.unanswered = None;
+
+        self.is_announced = false;
+        self.spread(io, io.me, MemberState { incarnation, health });
+    }
+
+    /// Tells a few random nodes of this node's join or leave. Gossip takes it to the rest.
+    fn announce(&mut self, io: &mut Io<impl Gossiping>) {
+        let mut anyone = io.peers();
+        anyone.shuffle(&mut io.rng);
+        self.is_announced |= anyone.is_empty();
+
+        for contact in anyone.into_iter().take(HELPERS) {
+            self.send(io, contact, SwimStep::Push);
+        }
+    }
+
     /// Sends a step, together with news or with the whole view.
     fn send(&mut self, io: &mut Io<impl Gossiping>, to: NodeId, step: SwimStep) {
+        // Whoever still turns to a node that has left has missed that.
+        if self.has_left(io.me) {
+            return io.send(to, Gossip(step, vec![(io.me, self.members[&io.me])]));
+        }
+
         if matches!(step, SwimStep::Push | SwimStep::Pull) {
             return io.send(to, Gossip(step, self.members.clone().into_iter().collect()));
         }
@@ -166,34 +244,56 @@ impl Swim {
         self.news.retain(|_, left| *left > 0);
     }
 
-    /// Adopts a member's state if it is newer, and spreads it. Bad news about this member is refuted instead.
-    fn merge(&mut self, io: &mut Io<impl Gossiping>, node: NodeId, state: MemberState) {
+    /// Adopts a member's state if it is newer, and spreads it. Wrong news about this node is refuted instead.
+    fn merge(&mut self, io: &mut Io<impl Gossiping>, node: NodeId, mut state: MemberState) {
         // Within an incarnation, suspect overrides alive, and dead both (§4.2). A higher incarnation overrides any
         // state: unlike in the paper, even dead.
-        let Some(known) = self.members.get_mut(&node).filter(|known| **known < state) else { return };
-        *known = state;
+        let is_newer = self.members.get(&node).is_some_and(|known| *known < state);
+        if !is_newer || (self.has_left(io.me) && node != io.me) {
+            return;
+        }
 
-        if node == io.me && state.health != Health::Alive {
+        let own_health = self.members[&io.me].health;
+        if node == io.me && state.health != own_health {
             // Only a member itself raises its incarnation (§4.2). With the planted bug it does not, and the refutation
             // overrides nothing.
             let increment = u64::from(!io.has_bug(Bug::SwimSameIncarnation));
-            *known = MemberState { incarnation: state.incarnation.saturating_add(increment), health: Health::Alive };
+            state = MemberState { incarnation: state.incarnation.saturating_add(increment), health: own_health };
         } else if state.health == Health::Suspect {
-            io.after(SUSPICION_TIMEOUT, SwimTimer::Suspicion(node, state.incarnation));
+            let until = self.clock.now() + SUSPICION_TIMEOUT;
+            io.after(SUSPICION_TIMEOUT, SwimTimer::Suspicion { node, incarnation: state.incarnation, until });
         }
+
+        self.spread(io, node, state);
+    }
+
+    /// Sets a node's state, and makes it news.
+    fn spread(&mut self, io: &Io<impl Gossiping>, node: NodeId, state: MemberState) {
+        self.members.insert(node, state);
 
         // If each member repeats an item a multiple of log n times, it reaches all with high probability (§4.1).
         self.news.insert(node, 3 * (io.nodes.len().ilog2() + 1));
     }
 
+    fn advance_clock(&mut self, io: &Io<impl Gossiping>) {
+        // The target may well have answered while this node was paused.
+        if self.clock.advance(io.now) {
+            self.unanswered = None;
+        }
+    }
+
     pub fn receive(&mut self, io: &mut Io<impl Gossiping>, from: NodeId, Gossip(step, news): Gossip) {
+        self.advance_clock(io);
+
         let whole_view = matches!(step, SwimStep::Push | SwimStep::Pull);
         for (node, mut state) in news {
             // The other side of a partition has declared this whole side dead: its members get the chance to refute.
-            if whole_view {
-                state.health = state.health.min(Health::Suspect);
+            if whole_view && state.health == Health::Dead {
+                state.health = Health::Suspect;
             }
+
             self.merge(io, node, state);
+            self.is_announced |= node == io.me && state == self.members[&io.me];
         }
 
         match step {
@@ -212,12 +312,18 @@ impl Swim {
     }
 
     pub fn timer(&mut self, io: &mut Io<impl Gossiping>, timer: SwimTimer) {
+        self.advance_clock(io);
+
         match timer {
+            SwimTimer::Period if self.has_left(io.me) => io.after(PERIOD, SwimTimer::Period),
             SwimTimer::Period => self.next_period(io),
+
+            // A pause of this node does not count, since a refutation could not reach it.
+            SwimTimer::Suspicion { until, .. } if self.clock.now() < until => io.after(until - self.clock.now(), timer),
 
             // A suspect that times out is declared dead (§4.2). If it has refuted the suspicion, its higher incarnation
             // overrides this verdict.
-            SwimTimer::Suspicion(node, incarnation) => {
+            SwimTimer::Suspicion { node, incarnation, .. } => {
                 self.merge(io, node, MemberState { incarnation, health: Health::Dead })
             }
 
@@ -240,8 +346,8 @@ impl Swim {
             self.merge(io, target, MemberState { health: Health::Suspect, ..self.members[&target] });
         }
 
-        // Views are exchanged with a random member, and with a dead one. The dead are not probed, so nothing else would
-        // join the sides of a healed partition.
+        // Views are exchanged with a random node, which may have joined unnoticed, and with a dead one. The dead are
+        // not probed, so nothing else would join the sides of a healed partition.
         if self.period.is_multiple_of(EXCHANGE_EVERY) {
             let mut anyone = io.peers();
             anyone.shuffle(&mut io.rng);
@@ -253,6 +359,7 @@ impl Swim {
 
         // Going through a shuffled list, unlike drawing each target anew, bounds the time until a failure is detected
         // (§4.3).
+        self.to_probe.retain(|node| self.members[node].health != Health::Left);
         if self.to_probe.is_empty() {
             self.to_probe = self.shuffled(io);
         }
@@ -265,36 +372,5 @@ impl Swim {
             io.after(ACK_TIMEOUT, SwimTimer::NoAck);
         }
         io.after(PERIOD, SwimTimer::Period);
-    }
-}
-
-/// SWIM by itself. `GET /members` returns a node's view: `{"n1": "alive", "n2": "suspect", "n3": "dead"}`.
-#[derive(Debug)]
-pub(crate) struct SwimService(Swim);
-
-impl Service for SwimService {
-    type Message = Gossip;
-    type Record = ();
-    type Timer = SwimTimer;
-
-    fn recover(io: &mut Io<Self>, _: Vec<()>) -> Result<Self, String> {
-        Ok(SwimService(Swim::start(io)))
-    }
-
-    fn request(&mut self, _: &mut Io<Self>, _: RequestId, request: &HttpRequest) -> Handled {
-        if request.route() != ("GET", vec!["members"]) {
-            return Err(request.unknown());
-        }
-
-        let view: Value = self.0.view().map(|(node, health)| (node.to_string(), json!(health))).collect();
-        Ok(Some(HttpResponse::json(view)))
-    }
-
-    fn receive(&mut self, io: &mut Io<Self>, from: NodeId, gossip: Gossip) {
-        self.0.receive(io, from, gossip);
-    }
-
-    fn timer(&mut self, io: &mut Io<Self>, timer: SwimTimer) {
-        self.0.timer(io, timer);
     }
 }

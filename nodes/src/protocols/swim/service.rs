@@ -1,0 +1,114 @@
+//! SWIM by itself, with an HTTP API.
+//!
+//! | request | response |
+//! |---|---|
+//! | `GET /members` | the node's view: `{"n1": "alive", "n2": "suspect", "n3": "dead", "n4": "left"}` |
+//! | `POST /join`, `POST /leave` | 200 once another member knows it |
+
+use serde_json::{Value, json};
+
+use super::{Gossip, Health, MemberState, Swim, SwimTimer};
+use crate::replica::request_id::RequestId;
+use crate::replica::{NodeId, Time};
+use crate::service::{Handled, HttpRequest, HttpResponse, Io, Service};
+
+#[derive(Debug)]
+pub(crate) struct SwimService {
+    me: NodeId,
+    swim: Swim,
+    /// The requests for the last join or leave, until another member knows of it.
+    waiting: Vec<RequestId>,
+}
+
+impl SwimService {
+    /// Joins the group with [`Health::Alive`], or leaves it with [`Health::Left`].
+    fn announce(&mut self, io: &mut Io<Self>, id: RequestId, health: Health) {
+        if self.swim.members[&io.me].health != health {
+            // These requests have had their effect here, but others may never learn of it.
+            for overtaken in self.waiting.drain(..) {
+                io.reply(overtaken, HttpResponse::text(504, "overtaken"));
+            }
+
+            // A node that has left must not be back after a restart, so the news waits for the record.
+            self.swim.change_own_state(io, health);
+            io.persist([self.swim.members[&io.me]]);
+        }
+
+        self.swim.announce(io);
+        self.waiting.retain(|id| io.is_waiting(*id));
+        self.waiting.push(id);
+    }
+
+    fn view(&self) -> Value {
+        // A node outside the group gets no news, so it speaks only for itself.
+        if self.swim.has_left(self.me) {
+            return json!({ self.me.to_string(): Health::Left });
+        }
+
+        self.swim.view().map(|(node, health)| (node.to_string(), json!(health))).collect()
+    }
+}
+
+impl Service for SwimService {
+    type Message = Gossip;
+    /// The node's own state after it has joined or left.
+    type Record = MemberState;
+    type Timer = SwimTimer;
+
+    fn recover(io: &mut Io<Self>, records: Vec<MemberState>) -> Result<Self, String> {
+        let founders = io.config.node_count("founders")?;
+        let mut swim = Swim::with_founders(io, founders);
+
+        if let Some(own) = records.last() {
+            swim.spread(io, io.me, *own);
+        }
+
+        Ok(SwimService { me: io.me, swim, waiting: Vec::new() })
+    }
+
+    fn request(&mut self, io: &mut Io<Self>, id: RequestId, request: &HttpRequest) -> Handled {
+        if let Some((name, _)) = request.query.first() {
+            return Err(HttpResponse::bad_request(format!("there is no parameter `{name}`")));
+        }
+
+        let (method, path) = request.route();
+        match (method, &path[..]) {
+            ("GET", ["members"]) => return Ok(Some(HttpResponse::json(self.view()))),
+            ("POST", ["join"]) => self.announce(io, id, Health::Alive),
+            ("POST", ["leave"]) => self.announce(io, id, Health::Left),
+            _ => return Err(request.unknown()),
+        }
+
+        Ok(None)
+    }
+
+    fn receive(&mut self, io: &mut Io<Self>, from: NodeId, gossip: Gossip) {
+        self.swim.receive(io, from, gossip);
+    }
+
+    fn timer(&mut self, io: &mut Io<Self>, timer: SwimTimer) {
+        if matches!(timer, SwimTimer::Period) {
+            // An announcement may be lost, or go to nodes that are no members. It is repeated while a client waits.
+            self.waiting.retain(|id| io.is_waiting(*id));
+            if !self.waiting.is_empty() {
+                self.swim.announce(io);
+            }
+        }
+
+        self.swim.timer(io, timer);
+    }
+
+    fn settle(&mut self, io: &mut Io<Self>) -> Time {
+        if self.swim.is_announced {
+            for id in self.waiting.drain(..) {
+                io.reply(id, HttpResponse::ok(""));
+            }
+        }
+
+        Time::MAX
+    }
+
+    fn checkpoint(&self) -> Option<Vec<MemberState>> {
+        Some(vec![self.swim.members[&self.me]])
+    }
+}
