@@ -54,6 +54,14 @@ systems! {
     nacos_config: "nacos-like-config", "all";
 }
 
+/// These differ from a system above only in their workload or a setting.
+#[test]
+fn seeds_of_the_variants_are_valid() {
+    for variant in ["paxos-learners", "swim --workload churn", "nacos-like-cluster", "nacos-like-dns"] {
+        run("", &format!("sim {variant} --nodes 4 --rate 30 --time 10s --seeds 0..3 --faults all"), 0);
+    }
+}
+
 #[test]
 fn unsupported_options_are_refused_with_advice() {
     let quorum = |setting: &str| format!("like = 'quorum'\nname = 'q'\nsettings = ['{setting}']");
@@ -172,6 +180,22 @@ fn nacos_keeps_a_persistent_instance_that_fails() {
     node.request_until("GET /nacos/v1/ns/instance/list?serviceName=web", "", r#""healthy":true"#);
     drop(service);
     node.request_until("GET /nacos/v1/ns/instance/list?serviceName=web", "", r#""healthy":false"#);
+}
+
+#[test]
+fn nacos_checks_a_cluster_by_http() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let node = LoneNode::start("nacos-like", folder.path());
+    let instance = format!("serviceName=web&ip={}&port=1&ephemeral=false&healthy=false", node.address.ip());
+    let cluster = format!(
+        "serviceName=web&clusterName=DEFAULT&useInstancePort4Check=false&checkPort={}&healthChecker={}",
+        node.address.port(),
+        r#"{"type":"HTTP","path":"/missing","expectedResponseCode":404}"#
+    );
+
+    node.request_until("PUT /nacos/v1/ns/cluster", &cluster, "200 OK");
+    node.request_until("POST /nacos/v1/ns/instance", &instance, "200 OK");
+    node.request_until("GET /nacos/v1/ns/instance/list?serviceName=web", "", r#""healthy":true"#);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! is left out.
 
 pub(crate) mod commit;
+mod parts;
 pub(crate) mod paxos;
 pub mod raft;
 pub(crate) mod registry;

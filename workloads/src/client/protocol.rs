@@ -73,6 +73,12 @@ protocols! {
     Members = rest::members::PROTOCOL,
     /// The protocol of NATS, with JetStream.
     Nats = nats::PROTOCOL,
+    /// The health checkers of clusters in the HTTP API of Nacos.
+    #[serde(rename = "nacos-cluster")]
+    NacosCluster = rest::nacos::CLUSTER,
+    /// Ephemeral instances of `nacos-like`, which are read as DNS answers.
+    #[serde(rename = "nacos-dns")]
+    NacosDns = rest::nacos::DNS,
 }
 
 impl Protocol {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use grudge_nodes::replica::{Replica, Time};
 use grudge_nodes::service::{HttpReplica, HttpRequest};
-use grudge_workloads::client::rest::{HEADERS, RestApi, RestResponse};
+use grudge_workloads::client::rest::{RestApi, RestResponse, headers_for};
 use grudge_workloads::client::{ClientSession, Effect, RequestError};
 
 use super::client_io::{ClientIo, ConnectionId, Received};
@@ -75,8 +75,9 @@ impl RestApi for RequestSession<HttpReplica> {
         target: &str,
         body: String,
     ) -> Result<RestResponse, RequestError> {
+        let headers = headers_for(&body);
         let mut request = HttpRequest::new(method, target, body);
-        request.headers.extend(HEADERS.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        request.headers.extend(headers.map(|(name, value)| (name.to_owned(), value.to_owned())));
         self.exchange(effect, request).await.map(|response| (response.status, response.body.into()))
     }
 }

@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::protocols::parts;
 use crate::replica::bugs::Bug;
 use crate::replica::encoding::encode;
 use crate::replica::info::ReplicaInfo;
@@ -57,6 +58,8 @@ pub(crate) enum BackupRecord {
     Update(Update),
     /// The updates up to this number are applied.
     Applied(u64),
+    /// Keys and values of the checkpoint before it, so that no record grows with the state.
+    Values(Vec<(String, String)>),
 }
 
 /// The state that all nodes reach by applying the same updates.
@@ -119,7 +122,7 @@ impl PrimaryBackup {
         let after = self.backups[&backup];
         if after < self.last() {
             let acknowledged = (after - self.state.applied) as usize;
-            let updates = self.logged.iter().skip(acknowledged).take(MAX_BATCH).cloned().collect();
+            let updates = parts::take(self.logged.iter().skip(acknowledged).take(MAX_BATCH).cloned());
             io.send(backup, BackupMessage::Copy { after, updates });
         }
     }
@@ -175,6 +178,7 @@ impl Service for PrimaryBackup {
                     node.state = state;
                 }
 
+                BackupRecord::Values(values) => node.state.values.extend(values),
                 BackupRecord::Update(update) => node.logged.push_back(update),
                 BackupRecord::Applied(through) => node.apply(io, through),
             }
@@ -244,7 +248,10 @@ impl Service for PrimaryBackup {
     }
 
     fn checkpoint(&self) -> Option<Vec<BackupRecord>> {
+        let mut state = self.state.clone();
+        let values = parts::split(std::mem::take(&mut state.values).into_iter()).map(BackupRecord::Values);
         let logged = self.logged.iter().cloned().map(BackupRecord::Update);
-        Some([BackupRecord::Checkpoint(self.state.clone())].into_iter().chain(logged).collect())
+
+        Some([BackupRecord::Checkpoint(state)].into_iter().chain(values).chain(logged).collect())
     }
 }

@@ -12,6 +12,7 @@
 //! | `kill n1`, `start n1` | stops nodes; starts them from their logs |
 //! | `pause n1`, `resume n1` | nodes stand still, and their messages wait; they go on, with their timers first |
 
+mod large_states;
 mod lockstep;
 
 use std::path::Path;
@@ -70,6 +71,8 @@ scripts! {
     swim_buries_nobody_after_its_own_pause,
     eureka_replicates_once,
     eureka_repairs_by_renewals,
+    eureka_evicts_nothing_for_its_own_pause,
+    eureka_takes_xml,
     eureka_preserves_itself,
     consul_reads_in_three_modes,
     consul_queries_block_until_a_change,
@@ -78,6 +81,10 @@ scripts! {
     nacos_is_available_for_ephemeral_instances,
     nacos_removes_only_ephemeral_instances,
     nacos_tells_listeners_of_a_change,
+    nacos_catches_up_after_a_pause,
+    nacos_keeps_what_a_minority_has_expired,
+    nacos_answers_dns_queries,
+    nacos_honours_or_refuses_parameters,
 }
 
 #[test]

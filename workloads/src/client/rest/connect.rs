@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use http::Request;
 use http::header::HOST;
 
-use super::{HEADERS, RestApi, RestOperations, RestResponse};
+use super::{RestApi, RestOperations, RestResponse, headers_for};
 use crate::client::http::session::{Redirects, Session};
 use crate::client::operations::{Clients, RealSession};
 use crate::client::{Client, Connect, Effect, RequestError, Role, Target};
@@ -49,7 +49,7 @@ impl RestApi for Session {
         body: String,
     ) -> Result<RestResponse, RequestError> {
         let mut head = Request::builder().method(method).uri(target).header(HOST, self.target().address.to_string());
-        for (name, value) in HEADERS {
+        for (name, value) in headers_for(&body) {
             head = head.header(name, value);
         }
         let request = head.body(body).map_err(|_| RequestError::Rejected("bad-request".to_owned()))?;

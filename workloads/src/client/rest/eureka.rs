@@ -22,6 +22,27 @@ const APP: &str = "/eureka/apps/GRUDGE";
 /// The duration of a lease, long enough that no register is evicted during a run.
 const LEASE_SECONDS: u32 = 1_000_000;
 
+fn as_json(invocation: &Invocation) -> String {
+    let instance = json!({
+        "instanceId": invocation.key, "app": "GRUDGE", "hostName": "localhost", "ipAddr": "127.0.0.1",
+        "dataCenterInfo": { "@class": "com.netflix.appinfo.MyDataCenterInfo", "name": "MyOwn" },
+        "leaseInfo": { "durationInSecs": LEASE_SECONDS },
+        "metadata": { "value": invocation.value.to_string() },
+    });
+
+    json!({ "instance": instance }).to_string()
+}
+
+fn as_xml(key: &str, value: u64) -> String {
+    format!(
+        "<?xml version='1.0'?><instance>\
+         <instanceId>{key}</instanceId><app>GRUDGE</app><hostName>localhost</hostName><ipAddr>127.0.0.1</ipAddr>\
+         <dataCenterInfo class='com.netflix.appinfo.MyDataCenterInfo'><name>MyOwn</name></dataCenterInfo>\
+         <leaseInfo><durationInSecs>{LEASE_SECONDS}</durationInSecs></leaseInfo>\
+         <metadata><value>{value}</value></metadata></instance>"
+    )
+}
+
 struct EurekaRegister;
 
 #[async_trait]
@@ -37,15 +58,14 @@ impl RestOperations for EurekaRegister {
             }
 
             "write" => {
-                let body = json!({ "instance": {
-                    "instanceId": invocation.key, "app": "GRUDGE", "hostName": "localhost", "ipAddr": "127.0.0.1",
-                    "dataCenterInfo": { "@class": "com.netflix.appinfo.MyDataCenterInfo", "name": "MyOwn" },
-                    "leaseInfo": { "durationInSecs": LEASE_SECONDS },
-                    "metadata": { "value": invocation.value.to_string() },
-                } });
+                // Both forms of a registration are used, so that each is replicated and replaces the other.
+                let body = match invocation.value.as_u64() {
+                    Some(value) if value % 2 == 1 => as_xml(&key(invocation), value),
+                    _ => as_json(invocation),
+                };
 
                 // Registering an instance again replaces its metadata.
-                api.update("POST", APP, body.to_string()).await?;
+                api.update("POST", APP, body).await?;
                 Ok(done(invocation))
             }
             _ => Ok(Outcome::fail("unsupported")),

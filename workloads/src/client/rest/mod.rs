@@ -18,8 +18,15 @@ use super::http::{STRANGE, percent_encode};
 use super::{ClientSession, Effect, Operations, RequestError, Role};
 use crate::operation::{Invocation, Outcome};
 
-/// The headers of every request.
+/// The headers of a request whose body is JSON, or empty.
 pub const HEADERS: [(&str, &str); 2] = [("accept", "application/json"), ("content-type", "application/json")];
+
+/// Returns the headers of a request with this body.
+#[must_use]
+pub fn headers_for(body: &str) -> [(&'static str, &'static str); 2] {
+    let [accept, _] = HEADERS;
+    if body.starts_with("<?xml") { [accept, ("content-type", "application/xml")] } else { HEADERS }
+}
 
 /// The status and the body of a response.
 pub type RestResponse = (u16, Vec<u8>);

@@ -1,4 +1,5 @@
-//! Registers in Nacos. A key is a Data ID, or a service with one ephemeral instance whose metadata has the value.
+//! Registers in Nacos. A key is a Data ID; or a service with one ephemeral instance whose metadata has the value; or a
+//! service with one cluster whose health checker has it.
 
 use async_trait::async_trait;
 use serde_json::json;
@@ -26,30 +27,64 @@ pub(in crate::client) const CONFIG: ProtocolInfo = ProtocolInfo {
     ..ProtocolInfo::named("nacos-config")
 };
 
+pub(in crate::client) const CLUSTER: ProtocolInfo = ProtocolInfo {
+    clients: |workload, _| {
+        matches!(workload, "register" | "register-eventual").then(|| clients(&NacosRegister::Cluster))
+    },
+    command_line: |one, _| format!("curl 'http://{one}/nacos/v1/ns/service?serviceName=web'"),
+    ..ProtocolInfo::named("nacos-cluster")
+};
+
+pub(in crate::client) const DNS: ProtocolInfo = ProtocolInfo {
+    clients: |workload, _| matches!(workload, "register" | "register-eventual").then(|| clients(&NacosRegister::Dns)),
+    command_line: |one, _| format!("curl 'http://{one}/grudge/dns?name=web&type=SRV'"),
+    is_ephemeral: true,
+    ..ProtocolInfo::named("nacos-dns")
+};
+
 /// Milliseconds without a heartbeat that an instance survives: longer than a run.
 const NO_TIMEOUT: &str = "2000000000";
 
 enum NacosRegister {
     Instance,
     Config,
+    Cluster,
+    /// An instance that is read from the answer to a DNS query.
+    Dns,
 }
 
-#[async_trait]
-impl RestOperations for NacosRegister {
-    async fn perform(&self, api: &mut dyn RestApi, invocation: &Invocation) -> Result<Outcome, RequestError> {
-        let key = key(invocation);
-        let value = invocation.value.to_string();
-        let config_target = || format!("/nacos/v1/cs/configs?group=grudge&dataId=register-{key}");
+impl NacosRegister {
+    async fn read(&self, api: &mut dyn RestApi, key: &str) -> Result<Outcome, RequestError> {
+        match self {
+            NacosRegister::Config => api.get(&config_target(key)).await.map(found),
 
-        let target = match (invocation.f, self) {
-            ("read", NacosRegister::Config) => return api.get(&config_target()).await.map(found),
-            ("read", NacosRegister::Instance) => {
+            NacosRegister::Instance => {
                 let list = api.get_json(&format!("/nacos/v1/ns/instance/list?serviceName=register-{key}")).await?;
-                return Ok(found(list["hosts"][0]["metadata"]["value"].as_str()));
+                Ok(found(list["hosts"][0]["metadata"]["value"].as_str()))
             }
 
-            ("write", NacosRegister::Config) => format!("{}&content={}", config_target(), http::percent_encode(&value)),
-            ("write", NacosRegister::Instance) => {
+            NacosRegister::Cluster => {
+                let service = api.get_json(&format!("/nacos/v1/ns/service?serviceName=register-{key}")).await?;
+                let headers = service["clusters"][0]["healthChecker"]["headers"].as_str();
+                Ok(found(headers.and_then(|headers| headers.strip_prefix("Value:"))))
+            }
+
+            NacosRegister::Dns => {
+                let answer = api.get_json(&format!("/grudge/dns?name=register-{key}&type=TXT")).await?;
+                let records = answer["answers"].as_array().ok_or_else(|| unreadable(Effect::None))?;
+                Ok(found(records.iter().find_map(|record| record["data"]["txt"].as_str()?.strip_prefix("value="))))
+            }
+        }
+    }
+
+    async fn write(&self, api: &mut dyn RestApi, key: &str, value: &str) -> Result<Vec<u8>, RequestError> {
+        match self {
+            NacosRegister::Config => {
+                let target = format!("{}&content={}", config_target(key), http::percent_encode(value));
+                api.update("POST", &target, String::new()).await
+            }
+
+            NacosRegister::Instance | NacosRegister::Dns => {
                 // Nobody sends heartbeats for the instance, so its timeouts must outlast the run.
                 let metadata = json!({
                     "value": value,
@@ -57,14 +92,39 @@ impl RestOperations for NacosRegister {
                     "preserved.ip.delete.timeout": NO_TIMEOUT,
                 });
                 let metadata = http::percent_encode(&metadata.to_string());
-                format!("/nacos/v1/ns/instance?serviceName=register-{key}&ip=127.0.0.1&port=1&metadata={metadata}")
+                let target =
+                    format!("/nacos/v1/ns/instance?serviceName=register-{key}&ip=127.0.0.1&port=1&metadata={metadata}");
+                api.update("POST", &target, String::new()).await
             }
-            _ => return Ok(Outcome::fail("unsupported")),
-        };
 
-        match api.update("POST", &target, String::new()).await?.trim_ascii() {
-            b"ok" | b"true" => Ok(done(invocation)),
-            _ => Err(unreadable(Effect::Write)),
+            NacosRegister::Cluster => {
+                let checker = json!({ "type": "HTTP", "headers": format!("Value:{value}") });
+                let checker = http::percent_encode(&checker.to_string());
+                let target = format!(
+                    "/nacos/v1/ns/cluster?serviceName=register-{key}&clusterName=DEFAULT&checkPort=80\
+                     &useInstancePort4Check=true&healthChecker={checker}"
+                );
+                api.update("PUT", &target, String::new()).await
+            }
+        }
+    }
+}
+
+fn config_target(key: &str) -> String {
+    format!("/nacos/v1/cs/configs?group=grudge&dataId=register-{key}")
+}
+
+#[async_trait]
+impl RestOperations for NacosRegister {
+    async fn perform(&self, api: &mut dyn RestApi, invocation: &Invocation) -> Result<Outcome, RequestError> {
+        let key = key(invocation);
+        match invocation.f {
+            "read" => self.read(api, &key).await,
+            "write" => match self.write(api, &key, &invocation.value.to_string()).await?.trim_ascii() {
+                b"ok" | b"true" => Ok(done(invocation)),
+                _ => Err(unreadable(Effect::Write)),
+            },
+            _ => Ok(Outcome::fail("unsupported")),
         }
     }
 

@@ -4,21 +4,17 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{Eureka, EurekaMessage, InstanceKey, InstanceLease, Registration, xml};
+use super::registration::{self, Applicant, MAX_INSTANCE_BYTES, number};
+use super::{Eureka, EurekaMessage, InstanceKey, InstanceLease, Registration, compression, xml};
 use crate::service::{HttpRequest, HttpResponse, Io, Json};
 
-const STATUSES: [&str; 5] = ["UP", "DOWN", "STARTING", "OUT_OF_SERVICE", "UNKNOWN"];
-const DEFAULT_LEASE_SECONDS: u32 = 90;
+/// The size of all instances beyond which a node lets no client add to them. It bounds the cost of listing them.
+const MAX_REGISTRY_BYTES: usize = 128 << 20;
 
 type Answer = Result<HttpResponse, HttpResponse>;
 
 fn not_found() -> HttpResponse {
     HttpResponse::text(404, "")
-}
-
-/// Reads a number, which clients send as a number or as a text.
-fn number(value: &Value) -> Option<u64> {
-    value.as_u64().or_else(|| value.as_str()?.parse().ok())
 }
 
 impl InstanceLease {
@@ -35,6 +31,10 @@ impl InstanceLease {
         let mut instance = document.clone();
         instance["status"] = self.status().into();
         instance["overriddenstatus"] = overridden.as_deref().unwrap_or("UNKNOWN").into();
+        if let Some(other_spelling) = instance.get_mut("overriddenStatus") {
+            *other_spelling = overridden.as_deref().unwrap_or("UNKNOWN").into();
+        }
+
         instance["actionType"] = action.into();
         instance["lastDirtyTimestamp"] = dirty.last_dirty.to_string().into();
         instance["lastUpdatedTimestamp"] = dirty.updated.to_string().into();
@@ -55,15 +55,28 @@ impl Eureka {
         let (["eureka", "v2", path @ ..] | ["eureka", path @ ..]) = &path[..] else { return Err(request.unknown()) };
 
         match (method, path) {
-            ("GET", _) => {
-                let (root, value) = self.query(path).ok_or_else(not_found)?;
-                Ok(match request.header("accept").is_some_and(|accept| accept.contains("json")) {
-                    true => HttpResponse::json(Value::from_iter([(root, value)])),
-                    false => HttpResponse::ok(xml::document(root, &value)).with("content-type", "application/xml"),
-                })
+            ("GET", _) if request.param("regions").is_some_and(|regions| !regions.is_empty()) => {
+                Err(HttpResponse::bad_request("there are no remote regions"))
             }
 
-            ("POST", ["apps", app]) => self.register(io, app.to_uppercase(), request.json()?),
+            // Instances that are gone count here, too. Upon this status a client fetches the whole registry instead.
+            ("GET", ["apps", "delta"])
+                if self.changes().map(|(_, lease, _)| lease.bytes).sum::<usize>() > MAX_REGISTRY_BYTES =>
+            {
+                Err(HttpResponse::text(403, "the delta is too large"))
+            }
+
+            ("GET", _) => {
+                let (root, value) = self.query(path).ok_or_else(not_found)?;
+                let response = match request.header("accept").is_some_and(|accept| accept.contains("json")) {
+                    true => HttpResponse::json(Value::from_iter([(root, value)])),
+                    false => HttpResponse::ok(xml::document(root, &value)).with("content-type", "application/xml"),
+                };
+
+                Ok(compression::encode(request, response))
+            }
+
+            ("POST", ["apps", app]) => self.register(io, Applicant::parse(app.to_uppercase(), request)?),
 
             (_, ["apps", app, id, rest @ ..]) => {
                 let key = InstanceKey { app: app.to_uppercase(), id: (*id).to_owned() };
@@ -74,45 +87,33 @@ impl Eureka {
         }
     }
 
-    /// Validates and completes an instance's document, and registers it.
-    fn register(&mut self, io: &mut Io<Self>, app: String, mut body: Value) -> Answer {
-        let mut instance = body.get_mut("instance").map(Value::take).unwrap_or_default();
-        let text = |pointer: &str| {
-            let text = instance.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty());
-            text.ok_or_else(|| HttpResponse::bad_request(format!("the instance has no {}", &pointer[1..])))
-        };
-
-        // These fields are required, although only the host name is used here.
-        let host = text("/hostName")?;
-        text("/ipAddr")?;
-        text("/dataCenterInfo/name")?;
-
-        if text("/app")?.to_uppercase() != app {
-            return Err(HttpResponse::bad_request(format!("the instance is not of the application {app}")));
+    /// Refuses a new document of an instance if there is no room for it.
+    fn admit(&self, key: &InstanceKey, document: &Json) -> Result<(), HttpResponse> {
+        let bytes = registration::size(document);
+        if bytes > MAX_INSTANCE_BYTES {
+            return Err(HttpResponse::text(413, format!("an instance may have {MAX_INSTANCE_BYTES} bytes")));
         }
 
-        let id = text("/instanceId").or_else(|_| text("/dataCenterInfo/metadata/instance-id")).unwrap_or(host);
-        let key = InstanceKey { app, id: id.to_owned() };
-        instance["app"] = key.app.clone().into();
-
-        // A port may come as a plain number, but clients expect the form with an attribute.
-        for (name, enabled) in [("port", "true"), ("securePort", "false")] {
-            if let Some(port) = number(&instance[name]) {
-                instance[name] = json!({ "$": port, "@enabled": enabled });
-            }
+        let replaced = self.leases.get(key).map_or(0, |lease| lease.bytes);
+        if bytes > replaced && self.bytes + bytes - replaced > MAX_REGISTRY_BYTES {
+            return Err(HttpResponse::unavailable("registry-full"));
         }
 
-        if let class @ Value::Null = &mut instance["dataCenterInfo"]["@class"] {
-            *class = "com.netflix.appinfo.InstanceInfo$DefaultDataCenterInfo".into();
-        }
+        Ok(())
+    }
 
-        let seconds = number(&instance["leaseInfo"]["durationInSecs"]).and_then(|seconds| u32::try_from(seconds).ok());
-        let last_dirty = number(&instance["lastDirtyTimestamp"]).unwrap_or_else(|| io.wall_ms());
+    fn register(&mut self, io: &mut Io<Self>, applicant: Applicant) -> Answer {
+        let Applicant { key, last_dirty, overridden, lease_seconds, document } = applicant;
+
+        self.admit(&key, &document)?;
+
+        // A status that an operator has set comes before the one that the instance brings.
+        let by_operator = self.leases.get(&key).and_then(|lease| lease.registration.overridden.clone());
         let registration = Registration {
-            dirty: self.next_dirty(io, &key, last_dirty),
-            overridden: self.leases.get(&key).and_then(|lease| lease.registration.overridden.clone()),
-            lease_seconds: seconds.filter(|seconds| *seconds > 0).unwrap_or(DEFAULT_LEASE_SECONDS),
-            document: Json(instance),
+            dirty: self.next_dirty(io, &key, last_dirty.unwrap_or_else(|| io.wall_ms())),
+            overridden: by_operator.or(overridden),
+            lease_seconds,
+            document,
         };
 
         self.replicate(io, &key, registration.dirty, EurekaMessage::Register(key.clone(), registration));
@@ -124,8 +125,6 @@ impl Eureka {
         // An unknown instance gets 404, upon which a client that renews registers again.
         let old = &self.leases.get(&key).ok_or_else(not_found)?.registration;
         let dirty = self.next_dirty(io, &key, old.dirty.last_dirty);
-        let overriding =
-            |overridden| EurekaMessage::Register(key.clone(), Registration { dirty, overridden, ..old.clone() });
 
         let change = match route {
             // The client has changed since, and shall register again.
@@ -139,27 +138,55 @@ impl Eureka {
             }
 
             ("DELETE", []) => EurekaMessage::Cancel(key.clone(), dirty),
-            ("PUT", ["status"]) => match request.param("value").filter(|status| STATUSES.contains(status)) {
-                Some(status) => overriding(Some(status.to_owned())),
-                None => {
-                    return Err(HttpResponse::bad_request(format!("`value` must be one of {}", STATUSES.join(", "))));
-                }
-            },
-            ("DELETE", ["status"]) => overriding(None),
-
-            ("PUT", ["metadata"]) => {
-                let mut new = Registration { dirty, ..old.clone() };
-                let mut metadata = new.document.0["metadata"].as_object().cloned().unwrap_or_default();
-                metadata.extend(request.query.iter().map(|(name, value)| (name.clone(), json!(value))));
-                new.document.0["metadata"] = metadata.into();
-                EurekaMessage::Register(key.clone(), new)
-            }
-
-            _ => return Err(request.unknown()),
+            _ => EurekaMessage::Register(
+                key.clone(),
+                self.edit(&key, Registration { dirty, ..old.clone() }, route, request)?,
+            ),
         };
 
         self.replicate(io, &key, dirty, change);
         Ok(HttpResponse::ok(""))
+    }
+
+    /// Returns a registration with another status or more metadata.
+    fn edit(
+        &self,
+        key: &InstanceKey,
+        mut new: Registration,
+        route: (&str, &[&str]),
+        request: &HttpRequest,
+    ) -> Result<Registration, HttpResponse> {
+        match route {
+            ("PUT", ["status"]) => {
+                new.overridden = Some(registration::status(request.param("value").unwrap_or_default())?)
+            }
+
+            ("DELETE", ["status"]) => {
+                new.overridden = None;
+                if let Some(status) = request.param("value") {
+                    new.document.0["status"] = registration::status(status)?.into();
+                }
+            }
+
+            ("PUT", ["metadata"]) => {
+                let mut metadata = new.document.0["metadata"].as_object().cloned().unwrap_or_default();
+                metadata.extend(request.query.iter().map(|(name, value)| (name.clone(), json!(value))));
+                new.document.0["metadata"] = metadata.into();
+                self.admit(key, &new.document)?;
+            }
+
+            _ => return Err(request.unknown()),
+        }
+
+        Ok(new)
+    }
+
+    /// Returns the instances that have changed recently, each with its action.
+    fn changes(&self) -> impl Iterator<Item = (&InstanceKey, &InstanceLease, &str)> {
+        self.recent.iter().filter_map(|(key, change)| match &change.removed {
+            Some(lease) => Some((key, lease, "DELETED")),
+            None => Some((key, self.leases.get(key)?, "ADDED")),
+        })
     }
 
     /// Returns the name and the content of the answer to a query, or `None` if there is no such thing.
@@ -167,14 +194,7 @@ impl Eureka {
         let all = self.leases.iter().map(|(key, lease)| (key, lease, "ADDED"));
         Some(match *path {
             ["apps"] => ("applications", self.applications(all)),
-
-            ["apps", "delta"] => {
-                let changes = self.recent.iter().filter_map(|(key, change)| match &change.removed {
-                    Some(lease) => Some((key, lease, "DELETED")),
-                    None => Some((key, self.leases.get(key)?, "ADDED")),
-                });
-                ("applications", self.applications(changes))
-            }
+            ["apps", "delta"] => ("applications", self.applications(self.changes())),
 
             [kind @ ("vips" | "svips"), address] => {
                 let field = if kind == "vips" { "vipAddress" } else { "secureVipAddress" };

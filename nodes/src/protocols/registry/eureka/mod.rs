@@ -9,18 +9,20 @@
 //!
 //! A node answers first, and then replicates to all peers, which do not pass it on. Of two registrations the one with
 //! the later `lastDirtyTimestamp` wins. Renewals are replicated with that timestamp, so each shows which side is
-//! behind, and repairs it. Nothing is written to disk: a node that starts copies the registry of its peers.
+//! behind, and repairs it. Nothing is written to disk: a node that starts copies the registry of its peers, in parts.
 //!
 //! Once a minute, instances whose leases have ended are evicted: at most 15 % of all, chosen at random. If no more than
 //! 85 % of the expected renewals have arrived in that minute, the node suspects the network and evicts nothing. This is
-//! *self-preservation*; `--set self-preservation=false` turns it off.
+//! *self-preservation*; `--set self-preservation=false` turns it off. Leases do not age while the node is paused.
 //!
 //! # Left out
 //!
-//! The response cache, regions, and registrations in XML. A lease ends after its duration, not after twice that, and
-//! renewals are expected from exactly the instances that are registered.
+//! The response cache and regions. A lease ends after its duration, not after twice that, and renewals are expected
+//! from exactly the instances that are registered.
 
 mod api;
+mod compression;
+mod registration;
 mod xml;
 
 use std::collections::BTreeMap;
@@ -29,6 +31,8 @@ use std::time::Duration;
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
 
+use crate::protocols::parts::{self, MapPart};
+use crate::protocols::running_clock::RunningClock;
 use crate::replica::bugs::Bug;
 use crate::replica::info::{DirectoryChecks, ReplicaInfo};
 use crate::replica::request_id::RequestId;
@@ -80,8 +84,12 @@ pub(crate) struct Registration {
 #[derive(Clone, Debug)]
 struct InstanceLease {
     registration: Registration,
-    /// Milliseconds since 1970.
+    /// The size of its document.
+    bytes: usize,
+    /// The last renewal in milliseconds since 1970, for clients.
     renewed: u64,
+    /// The same by the running clock, for eviction.
+    heard: Duration,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -93,8 +101,9 @@ pub(crate) enum EurekaMessage {
     Renew(InstanceKey, Dirty),
     /// The answer to a renewal of an instance that is unknown or older here.
     NotFound(InstanceKey),
-    CopyRequest,
-    Copy(Vec<(InstanceKey, Registration)>),
+    /// Asks for the part of the registry after this instance, or for the first.
+    CopyRequest(Option<InstanceKey>),
+    Copy(MapPart<InstanceKey, Registration>),
 }
 
 #[derive(Debug)]
@@ -118,18 +127,23 @@ struct ReplicationTask {
     change: EurekaMessage,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Eureka {
     self_preservation: bool,
     leases: BTreeMap<InstanceKey, InstanceLease>,
+    /// The size of all their documents.
+    bytes: usize,
+    clock: RunningClock,
     /// The last change of each instance that has changed recently, for the delta.
     recent: BTreeMap<InstanceKey, RecentChange>,
     /// The last change of each instance that a peer has not acknowledged.
     unacknowledged: BTreeMap<(NodeId, InstanceKey), ReplicationTask>,
     /// Renewals since the last eviction.
     renewals: usize,
-    /// Set once a peer has sent its registry.
-    copied: bool,
+    /// The peers whose registries are still being copied, each with the last instance that has come from it.
+    copying: BTreeMap<NodeId, Option<InstanceKey>>,
+    /// Set once one of them has sent its last part.
+    has_copy: bool,
 }
 
 impl Eureka {
@@ -139,12 +153,17 @@ impl Eureka {
         let newer = self.leases.get(&key).is_none_or(|lease| lease.registration.dirty < registration.dirty);
         if newer || io.has_bug(Bug::EurekaIgnoreDirty) {
             self.recent.insert(key.clone(), RecentChange { at: io.now, removed: None });
-            self.leases.insert(key, InstanceLease { registration, renewed: io.wall_ms() });
+
+            let bytes = registration::size(&registration.document);
+            let lease = InstanceLease { registration, bytes, renewed: io.wall_ms(), heard: self.clock.now() };
+            self.bytes += bytes;
+            self.bytes -= self.leases.insert(key, lease).map_or(0, |replaced| replaced.bytes);
         }
     }
 
     fn remove(&mut self, io: &Io<Self>, key: &InstanceKey) {
         if let Some(lease) = self.leases.remove(key) {
+            self.bytes -= lease.bytes;
             self.recent.insert(key.clone(), RecentChange { at: io.now, removed: Some(lease) });
         }
     }
@@ -173,6 +192,7 @@ impl Eureka {
         let Some(lease) = self.leases.get_mut(&key) else { return io.send(from, EurekaMessage::NotFound(key)) };
 
         lease.renewed = io.wall_ms();
+        lease.heard = self.clock.now();
         self.renewals += 1;
 
         if lease.registration.dirty == dirty || io.has_bug(Bug::EurekaIgnoreDirty) {
@@ -188,6 +208,26 @@ impl Eureka {
         io.send(from, repair);
     }
 
+    /// Stores a part of a peer's registry, and asks for the next.
+    fn on_copy(&mut self, io: &mut Io<Self>, from: NodeId, part: MapPart<InstanceKey, Registration>) {
+        // A part that comes twice must not double the requests for the rest.
+        if self.copying.get(&from) != Some(&part.after) {
+            return;
+        }
+
+        if let Some(last) = part.continues_after() {
+            self.copying.insert(from, Some(last.clone()));
+            io.send(from, EurekaMessage::CopyRequest(Some(last.clone())));
+        } else {
+            self.copying.remove(&from);
+            self.has_copy = true;
+        }
+
+        for (key, registration) in part.entries {
+            self.store(io, key, registration);
+        }
+    }
+
     /// Removes instances whose leases have ended. Each node does this for itself; evictions are not replicated.
     fn evict(&mut self, io: &mut Io<Self>) {
         self.recent.retain(|_, change| io.now < change.at + DELTA_RETENTION);
@@ -201,8 +241,9 @@ impl Eureka {
             return;
         }
 
-        let has_ended =
-            |lease: &InstanceLease| io.wall_ms() > lease.renewed + 1000 * u64::from(lease.registration.lease_seconds);
+        let has_ended = |lease: &InstanceLease| {
+            self.clock.now() > lease.heard + Duration::from_secs(lease.registration.lease_seconds.into())
+        };
         let mut expired: Vec<InstanceKey> =
             self.leases.iter().filter(|(_, lease)| has_ended(lease)).map(|(key, _)| key.clone()).collect();
 
@@ -224,14 +265,28 @@ impl Service for Eureka {
     fn recover(io: &mut Io<Self>, _: Vec<()>) -> Result<Self, String> {
         io.after(EVICTION_INTERVAL, EurekaTimer::Evict);
         io.after(Duration::ZERO, EurekaTimer::Retry);
-        Ok(Eureka { self_preservation: io.config.switch("self-preservation")?, ..Eureka::default() })
+
+        Ok(Eureka {
+            self_preservation: io.config.switch("self-preservation")?,
+            leases: BTreeMap::new(),
+            bytes: 0,
+            clock: RunningClock::new(io.now, 2 * RETRY_INTERVAL),
+            recent: BTreeMap::new(),
+            unacknowledged: BTreeMap::new(),
+            renewals: 0,
+            copying: io.peers().into_iter().map(|peer| (peer, None)).collect(),
+            has_copy: false,
+        })
     }
 
     fn request(&mut self, io: &mut Io<Self>, _: RequestId, request: &HttpRequest) -> Handled {
+        self.clock.advance(io.now);
         self.route(io, request).map(Some)
     }
 
     fn receive(&mut self, io: &mut Io<Self>, from: NodeId, message: EurekaMessage) {
+        self.clock.advance(io.now);
+
         match message {
             // A replicated change is not replicated again: its origin sends it to every peer.
             EurekaMessage::Register(key, registration) => {
@@ -263,21 +318,19 @@ impl Service for Eureka {
                 }
             }
 
-            EurekaMessage::CopyRequest => {
-                let all = self.leases.iter().map(|(key, lease)| (key.clone(), lease.registration.clone()));
-                io.send(from, EurekaMessage::Copy(all.collect()));
+            EurekaMessage::CopyRequest(after) => {
+                let rest = self.leases.range(parts::keys_after(after.as_ref()));
+                let rest = rest.map(|(key, lease)| (key.clone(), lease.registration.clone()));
+                io.send(from, EurekaMessage::Copy(MapPart::new(after, rest)));
             }
 
-            EurekaMessage::Copy(all) => {
-                self.copied = true;
-                for (key, registration) in all {
-                    self.store(io, key, registration);
-                }
-            }
+            EurekaMessage::Copy(part) => self.on_copy(io, from, part),
         }
     }
 
     fn timer(&mut self, io: &mut Io<Self>, timer: EurekaTimer) {
+        self.clock.advance(io.now);
+
         match timer {
             EurekaTimer::Evict => {
                 self.evict(io);
@@ -285,9 +338,11 @@ impl Service for Eureka {
             }
 
             EurekaTimer::Retry => {
-                // The registry is only in memory, so a node that starts copies it from its peers.
-                if !self.copied {
-                    io.multicast(io.peers(), EurekaMessage::CopyRequest);
+                // The registry is only in memory, so a node that starts copies it from its peers. With one copy it
+                // stops waiting for those that are silent: much later, they could bring back what was cancelled since.
+                self.copying.retain(|_, after| after.is_some() || !self.has_copy);
+                for (peer, after) in &self.copying {
+                    io.send(*peer, EurekaMessage::CopyRequest(after.clone()));
                 }
 
                 // A change is given up after a while. If its instance is alive, the next renewal repairs the peer.

@@ -4,14 +4,17 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::state::{ConfigKey, NacosCommand};
-use super::{Nacos, required};
+use super::Nacos;
+use super::params::{page, refuse, required, within_limit};
+use super::state::{ConfigKey, ConfigLabels, NacosCommand};
 use crate::replica::request_id::RequestId;
 use crate::service::{Handled, HttpRequest, HttpResponse, Io};
 
 /// A long poll ends so much before the client's timeout, as in Nacos, and lasts at most so long.
 const POLL_MARGIN: Duration = Duration::from_millis(500);
 const MAX_POLL: Duration = Duration::from_secs(600);
+/// Maximum number of configurations of one listener. The stock clients begin another poll at that number.
+const MAX_LISTENED: usize = 3000;
 /// The separators of fields and of lines in a listener's list.
 const FIELD: char = '\u{2}';
 const LINE: char = '\u{1}';
@@ -27,6 +30,10 @@ fn key(request: &HttpRequest) -> Result<ConfigKey, HttpResponse> {
 /// Parses the configurations of a listener, each with the MD5 that it has.
 fn listened(request: &HttpRequest) -> Result<Vec<(ConfigKey, &str)>, HttpResponse> {
     let lines = required(request, "Listening-Configs")?.split_terminator(LINE);
+    if lines.clone().count() > MAX_LISTENED {
+        return Err(HttpResponse::bad_request(format!("a listener may name {MAX_LISTENED} configurations")));
+    }
+
     lines
         .map(|line| match line.split(FIELD).collect::<Vec<_>>()[..] {
             [id, group, md5, ref tenant @ ..] if tenant.len() <= 1 => {
@@ -37,6 +44,24 @@ fn listened(request: &HttpRequest) -> Result<Vec<(ConfigKey, &str)>, HttpRespons
         .collect()
 }
 
+fn publication(request: &HttpRequest) -> Result<NacosCommand, HttpResponse> {
+    let label = |name| request.param(name).map(str::to_owned);
+    let labels = ConfigLabels { format: label("type"), application: label("appName"), description: label("desc") };
+
+    // The format comes back as a header.
+    if labels.format.as_ref().is_some_and(|format| !format.bytes().all(|byte| byte.is_ascii_graphic())) {
+        return Err(HttpResponse::bad_request("`type` must be one word of ASCII"));
+    }
+
+    let expected_md5 = request.param("casMd5").or(request.header("casmd5")).filter(|md5| !md5.is_empty());
+    Ok(NacosCommand::Publish {
+        key: key(request)?,
+        content: required(request, "content")?.to_owned(),
+        labels,
+        expected_md5: expected_md5.map(str::to_owned),
+    })
+}
+
 impl Nacos {
     pub(super) fn config_request(
         &mut self,
@@ -45,15 +70,13 @@ impl Nacos {
         route: (&str, &[&str]),
         request: &HttpRequest,
     ) -> Handled {
+        // Each would publish or read another version for some clients only, or change the meaning of the content.
+        refuse(request, &["tag", "beta", "betaIps", "config_tags", "encryptedDataKey"])?;
+
         match route {
             ("GET", ["configs"]) => self.raft.read(id, request)?,
 
-            ("POST", ["configs"]) => {
-                let key = key(request)?;
-                let content = required(request, "content")?.to_owned();
-                self.raft.propose(id, &NacosCommand::Config(key, Some(content)))?;
-            }
-
+            ("POST", ["configs"]) => self.raft.propose(id, &publication(request)?)?,
             ("DELETE", ["configs"]) => self.raft.propose(id, &NacosCommand::Config(key(request)?, None))?,
 
             ("POST", ["configs", "listener"]) => {
@@ -99,21 +122,45 @@ impl Nacos {
 
     /// Reads one configuration, or with `search=accurate` a page of them.
     pub(super) fn read_config(&self, request: &HttpRequest) -> Result<HttpResponse, HttpResponse> {
-        let configs = &self.raft.state.configs;
-        if request.param("search") != Some("accurate") {
-            let item = configs.get(&key(request)?).ok_or_else(|| HttpResponse::text(404, "config data not exist"))?;
-            return Ok(HttpResponse::ok(item.content.clone()).with("content-md5", &item.md5));
+        match request.param("search") {
+            Some("accurate") => return self.search_configs(request),
+            Some(_) => return Err(HttpResponse::bad_request("only `search=accurate` is supported")),
+            None => {}
         }
 
-        let fits = |name, value: &str| request.param(name).is_none_or(|wanted| wanted == value);
-        let namespace = request.param("tenant").unwrap_or_default();
-        let found = configs
-            .iter()
-            .filter(|(key, _)| key.tenant == namespace && fits("group", &key.group) && fits("dataId", &key.data_id));
+        let key = key(request)?;
+        let item = self.raft.state.configs.get(&key).ok_or_else(|| HttpResponse::text(404, "config data not exist"))?;
+        let format = self.labels(&key).format.as_deref().unwrap_or("text");
 
-        let items = super::page(request, found.clone())?.map(|(ConfigKey { tenant, group, data_id }, item)| {
-            json!({ "tenant": tenant, "group": group, "dataId": data_id, "content": item.content, "md5": item.md5 })
+        Ok(HttpResponse::ok(item.content.clone()).with("content-md5", &item.md5).with("config-type", format))
+    }
+
+    fn labels(&self, key: &ConfigKey) -> &ConfigLabels {
+        static NONE: ConfigLabels = ConfigLabels { format: None, application: None, description: None };
+        self.raft.state.labels.get(key).unwrap_or(&NONE)
+    }
+
+    fn search_configs(&self, request: &HttpRequest) -> Result<HttpResponse, HttpResponse> {
+        let namespace = request.param("tenant").unwrap_or_default();
+        let group = request.param("group");
+        let data_id = request.param("dataId");
+        let application = request.param("appName");
+
+        let found = self.raft.state.configs.iter().filter(|(key, _)| {
+            key.tenant == namespace
+                && group.is_none_or(|group| group == key.group)
+                && data_id.is_none_or(|data_id| data_id == key.data_id)
+                && (application.is_none() || application == self.labels(key).application.as_deref())
         });
-        Ok(HttpResponse::json(json!({ "totalCount": found.count(), "pageItems": Vec::from_iter(items) })))
+
+        let items = page(request, found.clone())?.map(|(key, item)| {
+            let labels = self.labels(key);
+            json!({
+                "tenant": key.tenant, "group": key.group, "dataId": key.data_id, "content": item.content,
+                "md5": item.md5, "type": labels.format, "appName": labels.application, "desc": labels.description,
+            })
+        });
+
+        Ok(HttpResponse::json(json!({ "totalCount": found.count(), "pageItems": within_limit(items)? })))
     }
 }

@@ -10,26 +10,33 @@
 //!
 //! # How
 //!
-//! Ephemeral instances send heartbeats; the leader probes persistent ones over TCP. Lists of instances come from the
-//! node that is asked, and may be old. Configuration is linearizable. A listener sends the MD5 of what it has, and gets
-//! its answer when that is out of date.
+//! Ephemeral instances send heartbeats; the leader [probes](health) persistent ones by TCP, HTTP or MySQL. Lists of
+//! instances, by HTTP or by [DNS](dns), come from the node that is asked, and may be old. Configuration is
+//! linearizable, as are the settings of a cluster. A listener sends the MD5 of what it has, and gets its answer when
+//! that is out of date.
 //!
 //! # Left out
 //!
-//! The gRPC API of Nacos 2, pushes over UDP, users, the history of a configuration, and the protection threshold.
-//! Nacos serves configuration from each node's cache, and has its own failure detector where this has
-//! [SWIM](crate::protocols::swim).
+//! The gRPC API of Nacos 2, pushes over UDP, users, the history of a configuration and its releases to some clients,
+//! and the protection threshold. Nacos serves configuration from each node's cache, and has its own failure detector
+//! where this has [SWIM](crate::protocols::swim).
 
+mod cluster_api;
 mod config_api;
 mod distro;
+mod dns;
+mod health;
 mod naming_api;
+mod params;
 mod state;
+mod stored;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use self::distro::{Distro, DistroMessage, DistroTimer};
-use self::state::{ConfigKey, NacosState};
+use self::health::Cluster;
+use self::state::{ConfigKey, InstanceKey, NacosState};
 use super::replicated::Replicated;
 use super::watchers::Watchers;
 use crate::protocols::raft::{RaftMessage, RaftRecord};
@@ -40,10 +47,15 @@ use crate::replica::replicated_log::ReplicatedLog;
 use crate::replica::request_id::RequestId;
 use crate::replica::variant_name;
 use crate::replica::{NodeId, Time};
+use crate::service::dns::DnsQuestion;
 use crate::service::{Handled, HttpRequest, HttpResponse, Io, Probe, Service};
 
-pub(crate) const INFO: ReplicaInfo =
-    ReplicaInfo { systems: &["nacos-like", "nacos-like-config"], bugs: &[Bug::NacosNoVerify], ..ReplicaInfo::WITH_LOG };
+pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
+    systems: &["nacos-like", "nacos-like-config", "nacos-like-cluster", "nacos-like-dns"],
+    bugs: &[Bug::NacosNoVerify],
+    settings: &[("dns-port", "off")],
+    ..ReplicaInfo::WITH_LOG
+};
 
 #[derive(Clone, Debug, Serialize, Deserialize, derive_more::From)]
 pub(crate) enum NacosMessage {
@@ -67,17 +79,6 @@ pub(crate) struct Nacos {
     listeners: Watchers<ConfigKey>,
 }
 
-fn required<'a>(request: &'a HttpRequest, name: &str) -> Result<&'a str, HttpResponse> {
-    request.param(name).ok_or_else(|| HttpResponse::bad_request(format!("the parameter `{name}` is missing")))
-}
-
-/// Returns the items on the requested page. The first page has the number 1.
-fn page<I: Iterator>(request: &HttpRequest, items: I) -> Result<impl Iterator<Item = I::Item>, HttpResponse> {
-    let number: usize = request.parsed("pageNo")?.unwrap_or(1);
-    let size: usize = request.parsed("pageSize")?.unwrap_or(100);
-    Ok(items.skip(number.saturating_sub(1).saturating_mul(size)).take(size))
-}
-
 impl Service for Nacos {
     type Message = NacosMessage;
     type Record = RaftRecord;
@@ -95,6 +96,8 @@ impl Service for Nacos {
     }
 
     fn request(&mut self, io: &mut Io<Self>, id: RequestId, request: &HttpRequest) -> Handled {
+        self.distro.advance_clock(io);
+
         // Parameters come in the query or as a form, and an empty one counts as missing.
         let mut request = request.clone();
         request.query.extend(form_urlencoded::parse(&std::mem::take(&mut request.body)).into_owned());
@@ -116,7 +119,13 @@ impl Service for Nacos {
         }
     }
 
+    fn resolve(&mut self, io: &mut Io<Self>, _: RequestId, question: &DnsQuestion) -> Handled {
+        Ok(Some(self.answer_dns(io, question).into()))
+    }
+
     fn receive(&mut self, io: &mut Io<Self>, from: NodeId, message: NacosMessage) {
+        self.distro.advance_clock(io);
+
         match message {
             NacosMessage::Raft(message) => self.raft.receive(io, from, message),
             NacosMessage::Swim(gossip) => self.distro.swim.receive(io, from, gossip),
@@ -125,6 +134,8 @@ impl Service for Nacos {
     }
 
     fn timer(&mut self, io: &mut Io<Self>, timer: NacosTimer) {
+        self.distro.advance_clock(io);
+
         match timer {
             NacosTimer::Swim(timer) => self.distro.swim.timer(io, timer),
             NacosTimer::Distro(timer) => self.distro.timer(io, timer),
@@ -133,9 +144,13 @@ impl Service for Nacos {
     }
 
     fn settle(&mut self, io: &mut Io<Self>) -> Time {
+        self.distro.follow_gossip(io);
+
         let news = self.raft.settle(io);
         for (id, request) in news.reads {
-            io.reply(id, self.read_config(&request).unwrap_or_else(|refusal| refusal));
+            let (_, path) = request.route();
+            let read = if path.ends_with(&["service"]) { Nacos::read_service } else { Nacos::read_config };
+            io.reply(id, read(self, &request).unwrap_or_else(|refusal| refusal));
         }
 
         // After a snapshot, any configuration may have changed.
@@ -150,11 +165,17 @@ impl Service for Nacos {
 
     fn probes(&self, _: &Io<Self>) -> Vec<Probe> {
         // Persistent instances send no heartbeats. Only the leader probes them, so that their health has one judge.
-        let services = self.raft.state.persistent.0.iter().filter(|_| self.raft.is_established());
-        services
-            .flat_map(|(service, all)| {
-                all.iter().map(|(address, instance)| naming_api::probe(service, address, instance))
-            })
-            .collect()
+        if !self.raft.is_established() {
+            return Vec::new();
+        }
+
+        let NacosState { persistent, clusters, .. } = &self.raft.state;
+        let default = Cluster::default();
+        let probes = persistent.after(None).filter_map(|(InstanceKey { service, address }, instance)| {
+            let cluster = clusters.get(&service).and_then(|clusters| clusters.get(&address.cluster));
+            cluster.unwrap_or(&default).probe(&service, &address, instance)
+        });
+
+        probes.collect()
     }
 }

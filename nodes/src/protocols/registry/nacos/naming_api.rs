@@ -1,39 +1,37 @@
 //! `/nacos/v1/ns`: instances of services.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeSet;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use super::state::{Instance, InstanceAddress, InstanceChange, NacosCommand, ServiceName};
-use super::{Nacos, page, required};
+use super::Nacos;
+use super::distro::{BEAT_INTERVAL, check_times};
+use super::params::{address, in_group, members, page, refuse, required_flag, service_name, within_limit};
+use super::state::{Instance, InstanceAddress, InstanceChange, InstanceKey, NacosCommand, ServiceName};
 use crate::replica::request_id::RequestId;
-use crate::service::{Handled, HttpCheck, HttpRequest, HttpResponse, Io, Probe};
+use crate::service::{Handled, HttpRequest, HttpResponse, Io};
 
-const BEAT_INTERVAL_MS: u64 = 5000;
 /// The codes in the answer to a heartbeat. After the second, a client registers again.
 const BEAT_OK: u32 = 10_200;
 const BEAT_UNKNOWN: u32 = 20_404;
-const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Completes a service's name with the request's namespace and group.
-fn in_group(request: &HttpRequest, name: &str) -> ServiceName {
-    let group = request.param("groupName").unwrap_or("DEFAULT_GROUP");
-    let grouped = if name.contains("@@") { name.to_owned() } else { format!("{group}@@{name}") };
-    ServiceName { namespace: request.param("namespaceId").unwrap_or("public").to_owned(), grouped }
+/// An instance of either kind.
+pub(super) struct Listed<'a> {
+    pub address: &'a InstanceAddress,
+    pub instance: &'a Instance,
+    is_ephemeral: bool,
 }
 
-fn address(request: &HttpRequest) -> Result<InstanceAddress, HttpResponse> {
-    let port = required(request, "port").and_then(|_| request.parsed("port"))?.unwrap_or_default();
-    let cluster = request.param("clusterName").or(request.param("cluster")).unwrap_or("DEFAULT");
-    Ok(InstanceAddress { ip: required(request, "ip")?.to_owned(), port, cluster: cluster.to_owned() })
-}
-
-/// Parses a parameter that is a JSON object, and returns its members as texts.
-fn members(request: &HttpRequest, name: &str) -> Result<BTreeMap<String, String>, HttpResponse> {
-    let object: Map<String, Value> = request.parsed(name)?.unwrap_or_default();
-    let text = |value: Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    Ok(object.into_iter().filter(|(_, value)| !value.is_null()).map(|(name, value)| (name, text(value))).collect())
+impl Listed<'_> {
+    fn render(&self, ServiceName { grouped: service, .. }: &ServiceName) -> Value {
+        let InstanceAddress { ip, port, cluster } = self.address;
+        let Instance { weight, enabled, healthy, metadata } = self.instance;
+        json!({
+            "instanceId": format!("{ip}#{port}#{cluster}#{service}"), "ip": ip, "port": port, "clusterName": cluster,
+            "serviceName": service, "weight": weight, "enabled": enabled, "healthy": healthy,
+            "ephemeral": self.is_ephemeral, "metadata": metadata,
+        })
+    }
 }
 
 fn instance(request: &HttpRequest) -> Result<Instance, HttpResponse> {
@@ -42,46 +40,15 @@ fn instance(request: &HttpRequest) -> Result<Instance, HttpResponse> {
         return Err(HttpResponse::bad_request("`weight` must be between 0 and 10000"));
     }
 
-    let enabled = request.flag("enabled")?.or(request.flag("enable")?).unwrap_or(true);
-    Ok(Instance {
+    let instance = Instance {
         weight,
-        enabled,
+        enabled: request.flag("enabled")?.or(request.flag("enable")?).unwrap_or(true),
         healthy: request.flag("healthy")?.unwrap_or(true),
         metadata: members(request, "metadata")?,
-    })
-}
+    };
 
-fn render(
-    ServiceName { grouped: service, .. }: &ServiceName,
-    InstanceAddress { ip, port, cluster }: &InstanceAddress,
-    instance: &Instance,
-    ephemeral: bool,
-) -> Value {
-    json!({
-        "instanceId": format!("{ip}#{port}#{cluster}#{service}"), "ip": ip, "port": port, "clusterName": cluster,
-        "serviceName": service, "weight": instance.weight, "enabled": instance.enabled, "healthy": instance.healthy,
-        "ephemeral": ephemeral, "metadata": instance.metadata,
-    })
-}
-
-/// Returns the health check of a persistent instance.
-pub(super) fn probe(
-    ServiceName { namespace, grouped: service }: &ServiceName,
-    InstanceAddress { ip, port, cluster }: &InstanceAddress,
-    instance: &Instance,
-) -> Probe {
-    let names = [("namespaceId", namespace), ("serviceName", service), ("ip", ip), ("clusterName", cluster)];
-    let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(names).finish();
-    let report = |healthy| format!("/nacos/v1/ns/health/instance?{query}&port={port}&healthy={healthy}");
-    Probe {
-        target: format!("{ip}:{port}"),
-        http: HttpCheck::default(),
-        interval: PROBE_INTERVAL,
-        timeout: PROBE_INTERVAL,
-        healthy: Some(instance.healthy),
-        on_success: report(true),
-        on_failure: report(false),
-    }
+    check_times(&instance)?;
+    Ok(instance)
 }
 
 impl Nacos {
@@ -92,12 +59,30 @@ impl Nacos {
         route: (&str, &[&str]),
         request: &HttpRequest,
     ) -> Handled {
-        let (method, path) = route;
-        if method == "GET" {
-            return self.read_instances(io, path, request).map(|found| Some(HttpResponse::json(found)));
-        }
+        let found = match route {
+            ("GET", ["service"]) => return self.raft.read(id, request).map(|()| None),
+            ("PUT", ["cluster"]) => return self.update_cluster(id, request).map(|()| None),
 
-        let service = in_group(request, required(request, "serviceName")?);
+            ("GET", ["service", "list"]) => self.list_services(request)?,
+            ("GET", ["instance"]) => self.read_instance(request)?,
+            ("GET", ["instance", "list"]) => self.list_instances(io, request)?,
+            ("GET", _) => return Err(request.unknown()),
+
+            _ => return self.change_instance(io, id, route, request),
+        };
+
+        Ok(Some(HttpResponse::json(found)))
+    }
+
+    fn change_instance(
+        &mut self,
+        io: &mut Io<Self>,
+        id: RequestId,
+        route: (&str, &[&str]),
+        request: &HttpRequest,
+    ) -> Handled {
+        let (_, path) = route;
+        let service = service_name(request)?;
         let ephemeral = path != ["health", "instance"] && request.flag("ephemeral")? != Some(false);
         let owner = self.distro.owner(&service);
 
@@ -109,13 +94,11 @@ impl Nacos {
         }
 
         let change = match route {
-            ("PUT", ["instance", "beat"]) if ephemeral => return self.beat(io, &service, request.clone()).map(Some),
+            ("PUT", ["instance", "beat"]) if ephemeral => return self.beat(io, service, request.clone()).map(Some),
             ("POST", ["instance"]) => InstanceChange::Register(instance(request)?),
             ("PUT", ["instance"]) => InstanceChange::Update(instance(request)?),
             ("DELETE", ["instance"]) => InstanceChange::Remove,
-            ("PUT", ["health", "instance"]) => {
-                InstanceChange::SetHealthy(required(request, "healthy").and_then(|_| instance(request))?.healthy)
-            }
+            ("PUT", ["health", "instance"]) => InstanceChange::SetHealthy(required_flag(request, "healthy")?),
             _ => return Err(request.unknown()),
         };
 
@@ -126,81 +109,94 @@ impl Nacos {
             return self.raft.propose(id, &NacosCommand::Instance(service, address, change)).map(|()| None);
         }
 
-        self.distro.note_beat(io, &service, &address);
-        Ok(Some(self.distro.change(io, &service, address, change)))
+        let key = InstanceKey { service, address };
+        self.distro.note_beat(key.clone());
+        Ok(Some(self.distro.change(io, key, change)))
     }
 
     /// Handles a heartbeat. One that describes its instance registers it if it is unknown.
     fn beat(
         &mut self,
         io: &mut Io<Self>,
-        service: &ServiceName,
+        service: ServiceName,
         mut request: HttpRequest,
     ) -> Result<HttpResponse, HttpResponse> {
         request.query.extend(members(&request, "beat")?);
-        let address = address(&request)?;
-        let (code, change) = match self.distro.services.instance(service, &address) {
-            Some(known) => (BEAT_OK, (!known.healthy).then_some(InstanceChange::SetHealthy(true))),
-            None if request.param("beat").is_some() => (BEAT_OK, Some(InstanceChange::Register(instance(&request)?))),
-            None => (BEAT_UNKNOWN, None),
+        let key = InstanceKey { service, address: address(&request)? };
+
+        let change = match self.distro.services.instance(&key.service, &key.address) {
+            Some(known) => (!known.healthy).then_some(InstanceChange::SetHealthy(true)),
+            None if request.param("beat").is_some() => Some(InstanceChange::Register(instance(&request)?)),
+            None => None,
         };
 
-        self.distro.note_beat(io, service, &address);
+        self.distro.note_beat(key.clone());
         if let Some(change) = change {
-            self.distro.change(io, service, address, change);
+            self.distro.change(io, key.clone(), change);
         }
 
+        let known = self.distro.services.instance(&key.service, &key.address);
+        let code = if known.is_some() { BEAT_OK } else { BEAT_UNKNOWN };
+        let interval = known.map_or(BEAT_INTERVAL.default, |known| BEAT_INTERVAL.of(known));
         Ok(HttpResponse::json(
-            json!({ "code": code, "clientBeatInterval": BEAT_INTERVAL_MS, "lightBeatEnabled": true }),
+            json!({ "code": code, "clientBeatInterval": interval.as_millis(), "lightBeatEnabled": true }),
         ))
     }
 
-    fn read_instances(&self, io: &Io<Self>, path: &[&str], request: &HttpRequest) -> Result<Value, HttpResponse> {
+    /// Returns the services that have instances. One with both kinds comes twice.
+    pub(super) fn service_names(&self) -> impl Iterator<Item = &ServiceName> {
+        self.distro.services.0.keys().chain(self.raft.state.persistent.0.keys())
+    }
+
+    /// Returns the instances of a service, the ephemeral ones first.
+    pub(super) fn instances<'a>(&'a self, service: &'a ServiceName) -> impl Iterator<Item = Listed<'a>> {
         let stores = [(&self.distro.services, true), (&self.raft.state.persistent, false)];
-        let service = || required(request, "serviceName").map(|name| in_group(request, name));
-        match path {
-            ["service", "list"] => {
-                let ServiceName { namespace, grouped: group } = in_group(request, "");
-                let all = stores
-                    .iter()
-                    .flat_map(|(store, _)| store.0.keys())
-                    .filter(|service| service.namespace == namespace);
-                let names: BTreeSet<&str> = all.filter_map(|service| service.grouped.strip_prefix(&group)).collect();
-                Ok(json!({ "count": names.len(), "doms": Vec::from_iter(page(request, names.iter())?) }))
-            }
+        stores.into_iter().flat_map(move |(store, is_ephemeral)| {
+            let all = store.0.get(service).into_iter().flatten();
+            all.map(move |(address, instance)| Listed { address, instance, is_ephemeral })
+        })
+    }
 
-            ["instance"] => {
-                let service = service()?;
-                let address = address(request)?;
-                let found = stores.iter().find_map(|(store, ephemeral)| {
-                    Some(render(&service, &address, store.instance(&service, &address)?, *ephemeral))
-                });
-                found.ok_or_else(|| HttpResponse::text(404, "there is no such instance"))
-            }
+    fn list_services(&self, request: &HttpRequest) -> Result<Value, HttpResponse> {
+        refuse(request, &["selector"])?;
 
-            ["instance", "list"] => {
-                let service = service()?;
-                let clusters = request.param("clusters").unwrap_or_default();
-                let only_healthy = request.flag("healthyOnly")? == Some(true);
-                let mut hosts = Vec::new();
+        let ServiceName { namespace, grouped: group } = in_group(request, "")?;
+        let all = self.service_names().filter(|service| service.namespace == namespace);
+        let names: BTreeSet<&str> = all.filter_map(|service| service.grouped.strip_prefix(&group)).collect();
 
-                for (store, ephemeral) in stores {
-                    for (address, instance) in store.0.get(&service).into_iter().flatten() {
-                        let in_cluster =
-                            clusters.is_empty() || clusters.split(',').any(|cluster| cluster == address.cluster);
-                        if in_cluster && instance.enabled && (instance.healthy || !only_healthy) {
-                            hosts.push(render(&service, address, instance, ephemeral));
-                        }
-                    }
-                }
+        let listed = page(request, names.iter())?.map(|name| json!(name));
+        Ok(json!({ "count": names.len(), "doms": within_limit(listed)? }))
+    }
 
-                Ok(json!({
-                    "name": service.grouped, "clusters": clusters, "hosts": hosts, "cacheMillis": 3000,
-                    "lastRefTime": io.wall_ms(),
-                }))
-            }
+    fn read_instance(&self, request: &HttpRequest) -> Result<Value, HttpResponse> {
+        let service = service_name(request)?;
+        let address = address(request)?;
+        let is_ephemeral = request.flag("ephemeral")?;
+        let only_healthy = request.flag("healthyOnly")? == Some(true);
 
-            _ => Err(request.unknown()),
-        }
+        let found = self.instances(&service).find(|listed| {
+            *listed.address == address
+                && is_ephemeral.is_none_or(|wanted| wanted == listed.is_ephemeral)
+                && (listed.instance.healthy || !only_healthy)
+        });
+        found.map(|listed| listed.render(&service)).ok_or_else(|| HttpResponse::text(404, "there is no such instance"))
+    }
+
+    fn list_instances(&self, io: &Io<Self>, request: &HttpRequest) -> Result<Value, HttpResponse> {
+        let service = service_name(request)?;
+        let clusters = request.param("clusters").unwrap_or_default();
+        let wanted: BTreeSet<&str> = clusters.split_terminator(',').collect();
+        let only_healthy = request.flag("healthyOnly")? == Some(true);
+
+        let found = self.instances(&service).filter(|Listed { address, instance, .. }| {
+            let in_cluster = wanted.is_empty() || wanted.contains(address.cluster.as_str());
+            in_cluster && instance.enabled && (instance.healthy || !only_healthy)
+        });
+        let hosts = within_limit(found.map(|listed| listed.render(&service)))?;
+
+        Ok(json!({
+            "name": service.grouped, "clusters": clusters, "hosts": hosts, "cacheMillis": 3000,
+            "lastRefTime": io.wall_ms(),
+        }))
     }
 }

@@ -1,10 +1,13 @@
 //! Instances of services, and the state that Raft replicates.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use md5::{Digest, Md5};
 use serde::{Deserialize, Serialize};
 
+use super::health::Cluster;
+use crate::protocols::parts::keys_after;
 use crate::protocols::registry::replicated::StateMachine;
 use crate::replica::replicated_log::Index;
 use crate::service::HttpResponse;
@@ -16,6 +19,12 @@ pub(crate) struct ServiceName {
     pub grouped: String,
 }
 
+impl ServiceName {
+    pub fn group_and_name(&self) -> (&str, &str) {
+        self.grouped.split_once("@@").unwrap_or(("", &self.grouped))
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct InstanceAddress {
     pub ip: String,
@@ -23,7 +32,13 @@ pub(crate) struct InstanceAddress {
     pub cluster: String,
 }
 
-pub(super) type Instances = BTreeMap<InstanceAddress, Instance>;
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct InstanceKey {
+    pub service: ServiceName,
+    pub address: InstanceAddress,
+}
+
+type Instances = BTreeMap<InstanceAddress, Instance>;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct ConfigKey {
@@ -57,6 +72,23 @@ pub(super) struct Services(pub BTreeMap<ServiceName, Instances>);
 impl Services {
     pub fn instance(&self, service: &ServiceName, address: &InstanceAddress) -> Option<&Instance> {
         self.0.get(service)?.get(address)
+    }
+
+    /// Returns the instances after one, or all, in ascending order.
+    pub fn after<'a>(&'a self, key: Option<&'a InstanceKey>) -> impl Iterator<Item = (InstanceKey, &'a Instance)> {
+        let first = key.map_or(Bound::Unbounded, |key| Bound::Included(&key.service));
+        self.0.range((first, Bound::Unbounded)).flat_map(move |(service, instances)| {
+            let address = key.filter(|key| key.service == *service).map(|key| &key.address);
+            let rest = instances.range(keys_after(address));
+            rest.map(|(address, instance)| {
+                (InstanceKey { service: service.clone(), address: address.clone() }, instance)
+            })
+        })
+    }
+
+    /// Stores an instance, or removes it.
+    pub fn set(&mut self, service: &ServiceName, address: InstanceAddress, instance: Option<Instance>) {
+        self.change(service, address, instance.map_or(InstanceChange::Remove, InstanceChange::Register));
     }
 
     /// Changes an instance. A service exists for as long as it has one.
@@ -100,17 +132,60 @@ pub(super) struct ConfigItem {
     pub md5: String,
 }
 
-#[derive(Serialize, Deserialize)]
-pub(super) enum NacosCommand {
-    /// Publishes a configuration, or removes it.
-    Config(ConfigKey, Option<String>),
-    Instance(ServiceName, InstanceAddress, InstanceChange),
+impl ConfigItem {
+    pub fn new(content: String) -> ConfigItem {
+        let md5 = format!("{:032x}", u128::from_be_bytes(Md5::digest(&content).into()));
+        ConfigItem { content, md5 }
+    }
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+/// What a publisher says about a configuration.
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct ConfigLabels {
+    /// Such as `yaml`.
+    pub format: Option<String>,
+    pub application: Option<String>,
+    pub description: Option<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum NacosCommand {
+    /// Removes a configuration. In older logs it also publishes one.
+    Config(ConfigKey, Option<String>),
+    Instance(ServiceName, InstanceAddress, InstanceChange),
+    Publish {
+        key: ConfigKey,
+        content: String,
+        labels: ConfigLabels,
+        /// The MD5 that the configuration must have if it exists.
+        expected_md5: Option<String>,
+    },
+    /// Replaces the settings of the cluster with this name.
+    Cluster(ServiceName, String, Cluster),
+}
+
+/// [`stored`](super::stored) has its encoding.
+#[derive(Debug, Default)]
 pub(super) struct NacosState {
     pub configs: BTreeMap<ConfigKey, ConfigItem>,
     pub persistent: Services,
+    /// The labels of the configurations that have any.
+    pub labels: BTreeMap<ConfigKey, ConfigLabels>,
+    /// The clusters whose settings a client has given, by their names.
+    pub clusters: BTreeMap<ServiceName, BTreeMap<String, Cluster>>,
+}
+
+impl NacosState {
+    /// Publishes a configuration without labels, or removes it.
+    fn set_config(&mut self, key: ConfigKey, content: Option<String>, changes: &mut Vec<ConfigKey>) {
+        // Publishing the same content again wakes no listener.
+        if self.configs.remove(&key).map(|old| old.content) != content {
+            changes.push(key.clone());
+        }
+
+        self.labels.remove(&key);
+        self.configs.extend(content.map(|content| (key, ConfigItem::new(content))));
+    }
 }
 
 impl StateMachine for NacosState {
@@ -121,16 +196,23 @@ impl StateMachine for NacosState {
         match command {
             NacosCommand::Instance(service, address, change) => self.persistent.change(&service, address, change),
 
+            NacosCommand::Cluster(service, name, cluster) => {
+                self.clusters.entry(service).or_default().insert(name, cluster);
+                HttpResponse::ok("ok")
+            }
+
             NacosCommand::Config(key, content) => {
-                // Publishing the same content again wakes no listener.
-                if self.configs.remove(&key).map(|old| old.content) != content {
-                    changes.push(key.clone());
+                self.set_config(key, content, changes);
+                HttpResponse::ok("true")
+            }
+
+            NacosCommand::Publish { key, content, labels, expected_md5 } => {
+                if self.configs.get(&key).zip(expected_md5).is_some_and(|(item, expected)| item.md5 != expected) {
+                    return HttpResponse::text(409, "mismatch");
                 }
 
-                if let Some(content) = content {
-                    let md5 = format!("{:032x}", u128::from_be_bytes(Md5::digest(&content).into()));
-                    self.configs.insert(key, ConfigItem { content, md5 });
-                }
+                self.set_config(key.clone(), Some(content), changes);
+                self.labels.extend((labels != ConfigLabels::default()).then_some((key, labels)));
                 HttpResponse::ok("true")
             }
         }

@@ -50,7 +50,16 @@ pub(in crate::protocols::registry::consul) fn probe(id: &str, check: &HealthChec
     let report = |result| format!("/v1/agent/check/{result}/{}", utf8_percent_encode(id, NON_ALPHANUMERIC));
     let healthy = (check.status != CheckStatus::Warning).then_some(check.status == CheckStatus::Passing);
     let http = HttpCheck::default();
-    Some(Probe { target, http, interval, timeout, healthy, on_success: report("pass"), on_failure: report("fail") })
+    Some(Probe {
+        target,
+        http,
+        mysql: None,
+        interval,
+        timeout,
+        healthy,
+        on_success: report("pass"),
+        on_failure: report("fail"),
+    })
 }
 
 /// Parses a check that this agent makes.

@@ -1,5 +1,7 @@
 //! Health checks over the network. A service has no sockets, so it lists its checks and the process makes them.
 
+mod mysql;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -11,14 +13,17 @@ use hyper_util::rt::TokioIo;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
+pub(crate) use self::mysql::MysqlCheck;
 use super::{HttpReplica, HttpRequest};
 use crate::runtime::driver::Handle;
 use crate::runtime::tasks;
 
 /// Interval at which the service is asked for its checks.
 const POLL: Duration = Duration::from_millis(200);
+/// A check whose timeout is noticed later than this is made once more.
+const MAX_LATENESS: Duration = Duration::from_millis(20);
 
 /// A health check that is made again and again.
 #[derive(Debug, Serialize, Deserialize)]
@@ -27,6 +32,8 @@ pub(crate) struct Probe {
     pub target: String,
     /// What is asked of a URL.
     pub http: HttpCheck,
+    /// What is asked of `HOST:PORT`, if it is a server of MySQL.
+    pub mysql: Option<MysqlCheck>,
     pub interval: Duration,
     pub timeout: Duration,
     /// The result that the service knows, if any; only another one is reported.
@@ -100,7 +107,14 @@ pub(super) async fn run(handle: Handle<HttpReplica>) {
 
 /// Makes a check once, and waits for the end of its interval.
 async fn check(handle: Handle<HttpReplica>, probe: Probe) {
-    let result = timeout(probe.timeout, reach(&probe.target, &probe.http)).await;
+    let started = Instant::now();
+    let mut result = timeout(probe.timeout, reach(&probe)).await;
+
+    // If this node was paused, the target has not had its time.
+    if result.is_err() && started.elapsed().saturating_sub(probe.timeout) > MAX_LATENESS {
+        result = timeout(probe.timeout, reach(&probe)).await;
+    }
+
     let healthy = matches!(result, Ok(Ok(())));
     if probe.healthy != Some(healthy) {
         tracing::info!(target = probe.target, ?result, "the result of a health check has changed");
@@ -112,8 +126,13 @@ async fn check(handle: Handle<HttpReplica>, probe: Probe) {
     sleep(probe.interval).await;
 }
 
-/// Requests the target if it is a URL, and otherwise connects to it.
-async fn reach(target: &str, check: &HttpCheck) -> Result<()> {
+/// Queries the target if it is a database, requests it if it is a URL, and otherwise connects to it.
+async fn reach(probe: &Probe) -> Result<()> {
+    let Probe { target, http: check, .. } = probe;
+    if let Some(mysql) = &probe.mysql {
+        return mysql.run(target).await;
+    }
+
     if !target.starts_with("http://") {
         return Ok(TcpStream::connect(target).await.map(drop)?);
     }
