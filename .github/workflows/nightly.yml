@@ -167,16 +167,19 @@ jobs:
           - { system: raft, workloads: register lock set multi lease watch list-append election queue group }
           - { system: multi-paxos, workloads: register lock set multi lease }
           - { system: paxos, workloads: register }
+          - { system: paxos-learners, workloads: register }
           - { system: fast-paxos, workloads: register }
           - { system: 2pc, workloads: bank }
           - { system: primary-backup, workloads: register }
           - { system: waro, workloads: register }
           - { system: quorum, workloads: register }
-          - { system: swim, workloads: members }
+          - { system: swim, workloads: members churn }
           - { system: eureka-like, workloads: register-eventual }
           - { system: consul-like, workloads: register }
           - { system: nacos-like, workloads: register-eventual }
           - { system: nacos-like-config, workloads: register }
+          - { system: nacos-like-cluster, workloads: register }
+          - { system: nacos-like-dns, workloads: register-eventual }
     steps:
       - uses: actions/download-artifact@v8
         with:
