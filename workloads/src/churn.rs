@@ -40,7 +40,7 @@ fn build(setup: &Setup<'_>) -> Behaviour {
     });
 
     let last = FinalReads::new(setup.options, || vec![Invocation::new("members")], |views| agree(views.iter()));
-    let checks = vec![Check::paired("joins and leaves last", lasting), last.check("one group in the end", agreement)];
+    let checks = vec![Check::optional("joins and leaves last", lasting), last.check("one group in the end", agreement)];
 
     Behaviour { main: setup.options.timed(main.boxed()), liveness: last.patient(RETRY_PAUSE).boxed(), checks }
 }
@@ -95,10 +95,12 @@ fn contradicted<'h>(changes: &[Operation<'h>], read: Operation<'h>, end: &Event)
     possible.all(|change| change.invoke.f != shown).then_some(last)
 }
 
-/// Checks that each node is in the group in the end if, and only if, its last request says so.
-fn lasting(history: &PairedHistory<'_>) -> Diagnosis {
+/// Checks that each node is in the group in the end if, and only if, its last request says so. Returns none if no
+/// join or leave was acknowledged.
+fn lasting(history: &PairedHistory<'_>) -> Option<Diagnosis> {
     let mut changes = history.operations().to_vec();
     changes.retain(|change| change.invoke.f != "members" && change.outcome() != Outcome::Fail);
+    changes.iter().find(|change| change.outcome() == Outcome::Ok)?;
 
     let witness = last_views(history).into_iter().find_map(|(read, end)| {
         let change = contradicted(&changes, read, end)?;
@@ -107,7 +109,7 @@ fn lasting(history: &PairedHistory<'_>) -> Diagnosis {
         Some(Witness::of(None, reason, [change, read]))
     });
 
-    witness.map_or_else(Diagnosis::valid, |witness| Diagnosis::detailed("join or leave that is undone", witness))
+    Some(witness.map_or_else(Diagnosis::valid, |witness| Diagnosis::detailed("join or leave that is undone", witness)))
 }
 
 #[cfg(test)]
@@ -144,7 +146,7 @@ mod tests {
 
             let history = events.map(event).collect();
             let history = PairedHistory::new(&history).expect("it pairs");
-            assert_eq!(lasting(&history).verdict.name(), verdict, "{calls:?}");
+            assert_eq!(lasting(&history).map(|found| found.verdict.name()), Some(verdict), "{calls:?}");
         }
     }
 }
