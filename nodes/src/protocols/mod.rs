@@ -2,9 +2,11 @@
 //! is left out.
 
 pub(crate) mod commit;
+mod parts;
 pub(crate) mod paxos;
 pub mod raft;
 pub(crate) mod registry;
 pub(crate) mod replication;
+mod running_clock;
 pub(crate) mod swim;
 pub mod zab;

@@ -10,7 +10,9 @@
 //! | `slow WORD` | messages that contain this word take 4 ms instead of 1 |
 //! | `cut n1 n2 n3`, `heal` | cuts the first node off from the others; restores all links |
 //! | `kill n1`, `start n1` | stops nodes; starts them from their logs |
+//! | `pause n1`, `resume n1` | nodes stand still, and their messages wait; they go on, with their timers first |
 
+mod large_states;
 mod lockstep;
 
 use std::path::Path;
@@ -44,6 +46,8 @@ scripts! {
     paxos_takes_two_phases,
     paxos_duels_without_backoff,
     paxos_backoff_ends_the_duel,
+    paxos_learners_do_not_vote,
+    paxos_learners_keep_what_was_chosen,
     fast_paxos_saves_a_round_trip,
     fast_paxos_recovers_from_a_collision,
     multi_paxos_prepares_once,
@@ -51,17 +55,24 @@ scripts! {
     multi_paxos_sends_a_snapshot,
     two_phase_commits_or_aborts,
     two_phase_blocks_without_its_coordinator,
+    two_phase_repeats_a_commit_until_it_is_acknowledged,
     three_phase_ends_without_its_coordinator,
     three_phase_splits_under_a_partition,
     a_primary_waits_for_every_backup,
     waro_reads_alone_and_writes_with_all,
+    waro_reads_after_a_restart,
+    waro_asks_for_a_confirmation_that_it_has_missed,
     a_quorum_needs_versions,
     a_quorum_reads_backwards_without_repair,
     read_repair_keeps_what_was_read,
     swim_probes_through_others,
     swim_suspects_buries_and_revives,
+    swim_members_join_and_leave,
+    swim_buries_nobody_after_its_own_pause,
     eureka_replicates_once,
     eureka_repairs_by_renewals,
+    eureka_evicts_nothing_for_its_own_pause,
+    eureka_takes_xml,
     eureka_preserves_itself,
     consul_reads_in_three_modes,
     consul_queries_block_until_a_change,
@@ -70,6 +81,10 @@ scripts! {
     nacos_is_available_for_ephemeral_instances,
     nacos_removes_only_ephemeral_instances,
     nacos_tells_listeners_of_a_change,
+    nacos_catches_up_after_a_pause,
+    nacos_keeps_what_a_minority_has_expired,
+    nacos_answers_dns_queries,
+    nacos_honours_or_refuses_parameters,
 }
 
 #[test]
