@@ -196,7 +196,8 @@ lint: fmt clippy alone doc ruff mypy
 
 ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/explore.py harness/tests/integration/zoo nodes/systems/programs \
-	  harness/benches/locks.py harness/tests/integration/zookeeper harness/tests/integration/etcd
+	  harness/benches/locks.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
+	  .ci/stock-clients/features_test.py
 
 # The programs that are part of the binary.
 mypy: python

@@ -210,6 +210,6 @@ fn the_data_of_another_protocol_is_left_alone() {
     LoneNode::start("quorum", folder.path()).request_until("PUT /registers/a", "kept", "200 OK");
     let line = "node paxos --id 1 --data data --peer 1=127.0.0.1:0 --client 127.0.0.1:0";
     let output = command(folder.path(), line).output().expect("the binary was built");
-    assert!(text(&output.stderr).contains("the log was not written by paxos"), "{}", printed(&output));
+    assert!(text(&output.stderr).contains("it was made for quorum, not for paxos"), "{}", printed(&output));
     LoneNode::start("quorum", folder.path()).request_until("GET /registers/a", "", "kept");
 }
