@@ -231,7 +231,10 @@ impl ReplicaVisitor for NodeProcess<'_> {
         let wall = Duration::from_millis(wall_ms()?.unsigned_abs());
         let config = ServiceConfig { members: peers.clone(), ..args.service_config(wall) };
         launcher.check(&config).map_err(anyhow::Error::msg)?;
-        runtime.block_on(replica(args, Process { peers, ..args.process()? }, (launcher, config), service::serve))
+
+        let dns_port = config.dns_port().map_err(anyhow::Error::msg)?;
+        let serve = |handle, listener| service::serve(handle, listener, dns_port);
+        runtime.block_on(replica(args, Process { peers, ..args.process()? }, (launcher, config), serve))
     }
 }
 

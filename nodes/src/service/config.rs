@@ -33,6 +33,13 @@ impl ServiceConfig {
         value.parse().map_err(|_| format!("--set {name}={value}: expected true or false"))
     }
 
+    /// Parses the setting `dns-port`, which is a port or `off`.
+    pub(crate) fn dns_port(&self) -> Result<Option<u16>, String> {
+        let Some(value) = self.settings.get("dns-port").filter(|value| *value != "off") else { return Ok(None) };
+        let port = value.parse().ok().filter(|port| *port != 0);
+        port.map(Some).ok_or_else(|| format!("--set dns-port={value}: expected off, or a port from 1 to 65535"))
+    }
+
     /// Parses a setting that is a number of nodes.
     pub(crate) fn node_count(&self, name: &str) -> Result<usize, String> {
         let all = self.members.len();

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::dns::DnsQuestion;
 use super::io::{Envelope, Stored};
 use super::{HttpRequest, HttpResponse, Io, Service, ServiceConfig};
 use crate::replica::encoding::encode;
@@ -36,6 +37,7 @@ impl Launcher {
     /// # Errors
     /// A sentence about one that is invalid.
     pub fn check(self, config: &ServiceConfig) -> Result<(), String> {
+        config.dns_port()?;
         (self.0)(config.clone(), Time::ZERO, &[]).map(drop)
     }
 }
@@ -124,6 +126,9 @@ impl<S: Service> Host<S> {
         let handled = match (method, &path[..]) {
             ("GET", ["grudge", "role"]) => Ok(Some(HttpResponse::ok(self.io.role))),
             ("GET", ["grudge", "probes"]) => Ok(Some(HttpResponse::ok(encode(&self.service.probes(&self.io))))),
+            ("GET", ["grudge", "dns"]) => {
+                DnsQuestion::of(request).and_then(|question| self.service.resolve(&mut self.io, id, &question))
+            }
             _ => self.service.request(&mut self.io, id, request),
         };
 

@@ -5,6 +5,7 @@
 //! requests are values, so the simulator runs the code that parses and answers them, too.
 
 mod config;
+pub(crate) mod dns;
 mod host;
 mod http;
 mod io;
@@ -21,6 +22,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use self::config::ServiceConfig;
+use self::dns::{DnsAnswer, DnsQuestion, DnsStatus};
 pub use self::host::{HttpReplica, Launcher};
 pub use self::http::{HttpRequest, HttpResponse};
 pub(crate) use self::io::Io;
@@ -56,6 +58,12 @@ pub(crate) trait Service: Debug + Send + Sized + 'static {
 
     /// Handles a request of a client, or one that another node has forwarded.
     fn request(&mut self, io: &mut Io<Self>, id: RequestId, request: &HttpRequest) -> Handled;
+
+    /// Handles a DNS query, whose response is a [`DnsAnswer`]. The process takes queries if the service has the
+    /// setting `dns-port`.
+    fn resolve(&mut self, _io: &mut Io<Self>, _id: RequestId, _question: &DnsQuestion) -> Handled {
+        Ok(Some(DnsAnswer::empty(DnsStatus::Refused).into()))
+    }
 
     /// Handles a message, which may be from this node itself.
     fn receive(&mut self, io: &mut Io<Self>, from: NodeId, message: Self::Message);

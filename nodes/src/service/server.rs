@@ -1,5 +1,7 @@
 //! HTTP/1.1 in front of a service.
 
+use std::net::SocketAddr;
+
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use http::{Request, Response};
@@ -10,6 +12,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
 
+use super::dns::DnsServer;
 use super::{HttpReplica, HttpRequest, HttpResponse, probe};
 use crate::runtime::connections;
 use crate::runtime::driver::Handle;
@@ -18,8 +21,17 @@ use crate::runtime::tasks;
 /// Maximum size of a request's body in bytes, which is Consul's for a value; a larger one gets 413.
 const MAX_BODY_BYTES: usize = 512 << 10;
 
-/// Serves clients until the process ends.
-pub(crate) async fn serve(handle: Handle<HttpReplica>, listener: TcpListener) -> anyhow::Result<()> {
+/// Serves clients until the process ends. DNS queries are taken on the same address as requests.
+pub(crate) async fn serve(
+    handle: Handle<HttpReplica>,
+    listener: TcpListener,
+    dns_port: Option<u16>,
+) -> anyhow::Result<()> {
+    if let Some(port) = dns_port {
+        let server = DnsServer::bind(SocketAddr::new(listener.local_addr()?.ip(), port)).await?;
+        tasks::spawn(server.run(handle.clone()));
+    }
+
     tasks::spawn(probe::run(handle.clone()));
     match connections::accept(listener, connections::limit(), |stream, _| connection(handle.clone(), stream)).await {}
 }
