@@ -27,7 +27,7 @@ pub use self::host::{HttpReplica, Launcher};
 pub use self::http::{HttpRequest, HttpResponse};
 pub(crate) use self::io::Io;
 pub(crate) use self::json::Json;
-pub(crate) use self::probe::Probe;
+pub(crate) use self::probe::{HttpCheck, Probe};
 pub(crate) use self::server::serve;
 use crate::replica::request_id::RequestId;
 use crate::replica::{NodeId, Time, variant_name};

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use super::state::{Instance, InstanceAddress, InstanceChange, NacosCommand, ServiceName};
 use super::{Nacos, page, required};
 use crate::replica::request_id::RequestId;
-use crate::service::{Handled, HttpRequest, HttpResponse, Io, Probe};
+use crate::service::{Handled, HttpCheck, HttpRequest, HttpResponse, Io, Probe};
 
 const BEAT_INTERVAL_MS: u64 = 5000;
 /// The codes in the answer to a heartbeat. After the second, a client registers again.
@@ -75,6 +75,7 @@ pub(super) fn probe(
     let report = |healthy| format!("/nacos/v1/ns/health/instance?{query}&port={port}&healthy={healthy}");
     Probe {
         target: format!("{ip}:{port}"),
+        http: HttpCheck::default(),
         interval: PROBE_INTERVAL,
         timeout: PROBE_INTERVAL,
         healthy: Some(instance.healthy),

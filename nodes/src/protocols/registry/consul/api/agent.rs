@@ -17,7 +17,7 @@ use crate::protocols::registry::consul::{Consul, node_name};
 use crate::protocols::swim::Health;
 use crate::replica::NodeId;
 use crate::replica::replicated_log::ReplicatedLog;
-use crate::service::{HttpRequest, HttpResponse, Io, Probe};
+use crate::service::{HttpCheck, HttpRequest, HttpResponse, Io, Probe};
 
 /// The service that stands for the servers themselves.
 const OWN_SERVICE: &str = "consul";
@@ -49,7 +49,8 @@ pub(in crate::protocols::registry::consul) fn probe(id: &str, check: &HealthChec
     let CheckProbe { target, interval, timeout } = check.probe.clone()?;
     let report = |result| format!("/v1/agent/check/{result}/{}", utf8_percent_encode(id, NON_ALPHANUMERIC));
     let healthy = (check.status != CheckStatus::Warning).then_some(check.status == CheckStatus::Passing);
-    Some(Probe { target, interval, timeout, healthy, on_success: report("pass"), on_failure: report("fail") })
+    let http = HttpCheck::default();
+    Some(Probe { target, http, interval, timeout, healthy, on_success: report("pass"), on_failure: report("fail") })
 }
 
 /// Parses a check that this agent makes.
