@@ -232,6 +232,7 @@ impl ReplicaVisitor for NodeProcess<'_> {
         let config = ServiceConfig { members: peers.clone(), ..args.service_config(wall) };
         launcher.check(&config).map_err(anyhow::Error::msg)?;
 
+        let launcher = launcher.with_entropy().map_err(anyhow::Error::msg).context("cannot get random bytes")?;
         let dns_port = config.dns_port().map_err(anyhow::Error::msg)?;
         let serve = |handle, listener| service::serve(handle, listener, dns_port);
         runtime.block_on(replica(args, Process { peers, ..args.process()? }, (launcher, config), serve))

@@ -50,6 +50,9 @@ systems! {
     swim: "swim", "all";
     eureka: "eureka-like", "all";
     consul: "consul-like", "all";
+    consul_dns: "consul-like-dns", "all";
+    consul_datacenters: "consul-like-datacenters", "all";
+    consul_intentions: "consul-like-intentions", "all";
     nacos: "nacos-like", "all";
     nacos_config: "nacos-like-config", "all";
 }

@@ -6,12 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::dns::DnsQuestion;
-use super::io::{Envelope, Stored};
+use super::io::{Entropy, Envelope, Stored};
 use super::{HttpRequest, HttpResponse, Io, Service, ServiceConfig};
 use crate::replica::encoding::encode;
 use crate::replica::request_id::{AppliedRequests, RequestId};
 use crate::replica::variant_name;
-use crate::replica::{Input, Output, Replica, Time};
+use crate::replica::{Input, NodeId, Output, Replica, Time};
 use crate::storage::wal::Recovered;
 
 /// A log is replaced by a checkpoint when it has doubled, and has at least this many bytes.
@@ -25,11 +25,27 @@ pub struct HttpReplica(Box<dyn AnyService>);
 
 /// Starts the nodes of one service.
 #[derive(Clone, Copy, Debug)]
-pub struct Launcher(fn(ServiceConfig, Time, &[Bytes]) -> Result<HttpReplica, String>);
+pub struct Launcher {
+    start: Start,
+    /// Without it, even a node's secrets follow from its seed, as a simulation needs.
+    entropy: Option<Entropy>,
+}
+
+type Start = fn(ServiceConfig, Option<Entropy>, Time, &[Bytes]) -> Result<HttpReplica, String>;
 
 impl Launcher {
     pub(crate) fn of<S: Service>() -> Launcher {
-        Launcher(|config, now, records| Ok(HttpReplica(Box::new(Host::<S>::recover(config, now, records)?))))
+        let start: Start = |config, entropy, now, records| {
+            Ok(HttpReplica(Box::new(Host::<S>::recover(config, entropy, now, records)?)))
+        };
+        Launcher { start, entropy: None }
+    }
+
+    /// Returns a launcher of nodes whose secrets nobody can predict.
+    pub(crate) fn with_entropy(self) -> Result<Launcher, getrandom::Error> {
+        let mut bytes = [0; 32];
+        getrandom::fill(&mut bytes)?;
+        Ok(Launcher { entropy: Some(Entropy(bytes)), ..self })
     }
 
     /// Checks the settings of a configuration.
@@ -38,7 +54,7 @@ impl Launcher {
     /// A sentence about one that is invalid.
     pub fn check(self, config: &ServiceConfig) -> Result<(), String> {
         config.dns_port()?;
-        (self.0)(config.clone(), Time::ZERO, &[]).map(drop)
+        (self.start)(config.clone(), None, Time::ZERO, &[]).map(drop)
     }
 }
 
@@ -55,7 +71,7 @@ impl Replica for HttpReplica {
 
     fn recover((launcher, config): Self::Config, now: Time, Recovered { records, .. }: Recovered<Bytes>) -> Self {
         // The settings were checked, so the log is not this service's: the driver stops the node with this message.
-        (launcher.0)(config, now, &records).unwrap_or_else(|why| panic!("{why}"))
+        (launcher.start)(config, launcher.entropy, now, &records).unwrap_or_else(|why| panic!("{why}"))
     }
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Vec<Output<Self>>) {
@@ -64,6 +80,14 @@ impl Replica for HttpReplica {
 
     fn wake(&self) -> Time {
         self.0.wake()
+    }
+
+    fn keep_alive(&self) -> Vec<(NodeId, Bytes)> {
+        self.0.keep_alive()
+    }
+
+    fn arriving() -> Option<Bytes> {
+        Some(encode(&Envelope::<()>::Arriving))
     }
 }
 
@@ -79,6 +103,7 @@ impl HttpReplica {
 trait AnyService: Debug + Send {
     fn step(&mut self, now: Time, input: Input<HttpReplica>, out: &mut Vec<Output<HttpReplica>>);
     fn wake(&self) -> Time;
+    fn keep_alive(&self) -> Vec<(NodeId, Bytes)>;
     fn message_name(&self, message: &[u8]) -> String;
     #[cfg(test)]
     fn describe(&self, message: &[u8]) -> String;
@@ -97,19 +122,25 @@ struct Host<S: Service> {
 }
 
 impl<S: Service> Host<S> {
-    fn recover(config: ServiceConfig, now: Time, stored: &[Bytes]) -> Result<Host<S>, String> {
+    fn recover(
+        config: ServiceConfig,
+        entropy: Option<Entropy>,
+        now: Time,
+        stored: &[Bytes],
+    ) -> Result<Host<S>, String> {
         // A log begins with a start record that names its protocol, and each restart adds another.
+        let name = S::log_name(&config);
         let mut last_incarnation = 0;
         let mut records = Vec::new();
         for bytes in stored {
             match postcard::from_bytes(bytes) {
-                Ok(Stored::Started { protocol, life }) if protocol == config.protocol => last_incarnation = life,
+                Ok(Stored::Started { protocol, life }) if protocol == name => last_incarnation = life,
                 Ok(Stored::Service(record)) if last_incarnation > 0 => records.push(record),
-                _ => return Err(format!("the log was not written by {}: use another --data", config.protocol)),
+                _ => return Err(format!("the log was not written by {name}: use another --data")),
             }
         }
 
-        let mut io = Io::new(config, now, last_incarnation + 1);
+        let mut io = Io::new(config, entropy, now, last_incarnation + 1);
         io.log_bytes = stored.iter().map(Bytes::len).sum();
         Ok(Host {
             service: S::recover(&mut io, records)?,
@@ -160,6 +191,7 @@ impl<S: Service> Host<S> {
                 Ok(Envelope::Forward(id, request)) if self.forwarded.first_time(id) => self.request(id, &request),
                 Ok(Envelope::Forward(..)) => {}
                 Ok(Envelope::Answer(id, response)) => self.io.reply(id, response),
+                Ok(Envelope::Arriving) => self.service.hears(&self.io, from),
                 Err(error) => tracing::warn!(%from, %error, "dropped a message that cannot be decoded"),
             },
 
@@ -195,6 +227,11 @@ impl<S: Service> AnyService for Host<S> {
 
     fn wake(&self) -> Time {
         self.wake
+    }
+
+    fn keep_alive(&self) -> Vec<(NodeId, Bytes)> {
+        let messages = self.service.keep_alive().into_iter();
+        messages.map(|(to, message)| (to, encode(&Envelope::Service(message)))).collect()
     }
 
     fn message_name(&self, message: &[u8]) -> String {

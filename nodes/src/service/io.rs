@@ -1,11 +1,12 @@
 //! The actions of a service: messages, writes, responses and timers.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
 use rand::SeedableRng;
-use rand_chacha::ChaCha8Rng;
+use rand_chacha::{ChaCha8Rng, ChaCha20Rng};
 use serde::{Deserialize, Serialize};
 
 use super::{HttpReplica, HttpRequest, HttpResponse, Service, ServiceConfig};
@@ -15,9 +16,12 @@ use crate::replica::request_id::RequestId;
 use crate::replica::{ClientId, NodeId, Output, ReplicaEvent, Time};
 
 /// Time after which a request without a response gets 504: its outcome is unknown.
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Maximum number of requests without a response at one node; further ones get 503.
 const MAX_WAITING: usize = 10_000;
+/// Maximum size in bytes of the body of a response that travels between nodes; a larger one becomes 502, since its
+/// request may have had an effect.
+const MAX_FORWARDED_BYTES: usize = 4 << 20;
 
 /// A message between nodes.
 #[derive(Debug, Serialize, Deserialize)]
@@ -25,6 +29,8 @@ pub(super) enum Envelope<M> {
     Service(M),
     Forward(RequestId, HttpRequest),
     Answer(RequestId, HttpResponse),
+    /// A large message of the sender is arriving. This one is made by the receiver.
+    Arriving,
 }
 
 /// A record of the write-ahead log.
@@ -32,6 +38,16 @@ pub(super) enum Envelope<M> {
 pub(super) enum Stored<R> {
     Started { protocol: String, life: u64 },
     Service(R),
+}
+
+/// Random bytes from the operating system.
+#[derive(Clone, Copy)]
+pub(super) struct Entropy(pub [u8; 32]);
+
+impl fmt::Debug for Entropy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("…")
+    }
 }
 
 /// A request of a client that has no response yet.
@@ -54,6 +70,8 @@ pub(crate) struct Io<S: Service> {
     pub life: u64,
     pub now: Time,
     pub rng: ChaCha8Rng,
+    /// The source of private keys. In a process it does not follow from the seed, which is no secret.
+    pub secrets: ChaCha20Rng,
     /// The number of the service's writes in this incarnation that are durable.
     pub durable: u64,
     started: Time,
@@ -75,10 +93,14 @@ pub(crate) struct Io<S: Service> {
 }
 
 impl<S: Service> Io<S> {
-    pub(super) fn new(config: ServiceConfig, now: Time, incarnation: u64) -> Io<S> {
+    pub(super) fn new(config: ServiceConfig, entropy: Option<Entropy>, now: Time, incarnation: u64) -> Io<S> {
         // Each incarnation has a stream of its own, so that a restart does not repeat the same choices.
         let mut rng = ChaCha8Rng::seed_from_u64(config.seed);
         rng.set_stream(incarnation);
+
+        let mut secrets = entropy
+            .map_or_else(|| ChaCha20Rng::seed_from_u64(config.seed), |Entropy(bytes)| ChaCha20Rng::from_seed(bytes));
+        secrets.set_stream(incarnation);
 
         let mut io = Io {
             me: config.id,
@@ -87,6 +109,7 @@ impl<S: Service> Io<S> {
             life: incarnation,
             now,
             rng,
+            secrets,
             durable: 0,
             started: now,
             last_request: 0,
@@ -106,7 +129,7 @@ impl<S: Service> Io<S> {
     }
 
     fn start_record(&self) -> Bytes {
-        encode(&Stored::<()>::Started { protocol: self.config.protocol.to_owned(), life: self.life })
+        encode(&Stored::<()>::Started { protocol: S::log_name(&self.config), life: self.life })
     }
 
     /// Returns the other nodes.
@@ -203,7 +226,10 @@ impl<S: Service> Io<S> {
 
     /// Answers a request, through the node that has received it. Only the first response counts.
     pub fn reply(&mut self, id: RequestId, response: HttpResponse) {
-        if id.node != self.me {
+        if id.node != self.me && response.body.len() > MAX_FORWARDED_BYTES {
+            let why = format!("a response through another node has at most {MAX_FORWARDED_BYTES} bytes");
+            self.reply(id, HttpResponse::text(502, why));
+        } else if id.node != self.me {
             self.transmit(id.node, encode(&Envelope::<()>::Answer(id, response)));
         } else if let Some(client) = self.stop_waiting(id) {
             self.outputs.push(Output::Reply { client, reply: response });

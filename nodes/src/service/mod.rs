@@ -25,7 +25,7 @@ pub use self::config::ServiceConfig;
 use self::dns::{DnsAnswer, DnsQuestion, DnsStatus};
 pub use self::host::{HttpReplica, Launcher};
 pub use self::http::{HttpRequest, HttpResponse};
-pub(crate) use self::io::Io;
+pub(crate) use self::io::{Io, REQUEST_TIMEOUT};
 pub(crate) use self::json::Json;
 pub(crate) use self::probe::{HttpCheck, Probe};
 pub(crate) use self::server::serve;
@@ -50,6 +50,11 @@ pub(crate) trait Service: Debug + Send + Sized + 'static {
         variant_name(message)
     }
 
+    /// Returns the name that marks a node's log. It has the settings that must not change while the log exists.
+    fn log_name(config: &ServiceConfig) -> String {
+        config.protocol.to_owned()
+    }
+
     /// Starts a node from the durable records of its earlier incarnations, oldest first.
     ///
     /// # Errors
@@ -67,6 +72,14 @@ pub(crate) trait Service: Debug + Send + Sized + 'static {
 
     /// Handles a message, which may be from this node itself.
     fn receive(&mut self, io: &mut Io<Self>, from: NodeId, message: Self::Message);
+
+    /// Notes that a large message of a peer is arriving, behind which its other messages wait.
+    fn hears(&mut self, _io: &Io<Self>, _from: NodeId) {}
+
+    /// See [`Replica::keep_alive`](crate::replica::Replica::keep_alive).
+    fn keep_alive(&self) -> Vec<(NodeId, Self::Message)> {
+        Vec::new()
+    }
 
     /// Handles a timer that was set by [`Io::after`].
     fn timer(&mut self, io: &mut Io<Self>, timer: Self::Timer);

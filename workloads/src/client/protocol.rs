@@ -73,6 +73,15 @@ protocols! {
     Members = rest::members::PROTOCOL,
     /// The protocol of NATS, with JetStream.
     Nats = nats::PROTOCOL,
+    /// The catalogue of the built-in Consul, read through its DNS zone.
+    #[serde(rename = "consul-dns")]
+    ConsulDns = rest::consul_dns::PROTOCOL,
+    /// The key-value stores of Consul's datacentres `dc1` and `dc2`.
+    #[serde(rename = "consul-datacenters")]
+    ConsulDatacenters = rest::consul::DATACENTERS,
+    /// The intentions of Consul's HTTP API.
+    #[serde(rename = "consul-intentions")]
+    ConsulIntentions = rest::consul_intentions::PROTOCOL,
 }
 
 impl Protocol {

@@ -5,4 +5,5 @@ pub(crate) mod consul;
 pub(crate) mod eureka;
 pub(crate) mod nacos;
 mod replicated;
+mod snapshot_transfer;
 mod watchers;

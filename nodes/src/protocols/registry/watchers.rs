@@ -23,10 +23,6 @@ impl<T: Clone + Ord> Watchers<T> {
         Watchers { requests: BTreeMap::new(), topics: BTreeMap::new() }
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.requests.is_empty()
-    }
-
     pub fn add(&mut self, id: RequestId, topics: Vec<T>, request: &HttpRequest) {
         for topic in &topics {
             self.topics.entry(topic.clone()).or_default().insert(id);
@@ -37,6 +33,16 @@ impl<T: Clone + Ord> Watchers<T> {
     /// Returns the requests that wait for a topic.
     pub fn of(&self, topic: &T) -> Vec<RequestId> {
         self.topics.get(topic).into_iter().flatten().copied().collect()
+    }
+
+    /// Returns the requests that wait for a topic, and lets no further change of it find them.
+    pub fn take(&mut self, topic: &T) -> BTreeSet<RequestId> {
+        self.topics.remove(topic).unwrap_or_default()
+    }
+
+    /// Returns the greatest topic up to this one for which a request waits.
+    pub fn last_topic_up_to(&self, topic: &T) -> Option<T> {
+        self.topics.range(..=topic).next_back().map(|(topic, _)| topic.clone())
     }
 
     pub fn all(&self) -> Vec<RequestId> {

@@ -239,7 +239,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_damaged_query_causes_no_panic(damage in prop::collection::vec((0..37_usize, any::<u8>()), 0..6), length in 0..60_usize) {
+        fn a_damaged_query_causes_no_panic(
+            damage in prop::collection::vec((0..37_usize, any::<u8>()), 0..6),
+            length in 0..60_usize,
+        ) {
             let mut bytes = query(Some(1232));
             for (place, byte) in damage {
                 bytes[place] = byte;

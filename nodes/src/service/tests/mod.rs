@@ -11,6 +11,7 @@
 //! | `cut n1 n2 n3`, `heal` | cuts the first node off from the others; restores all links |
 //! | `kill n1`, `start n1` | stops nodes; starts them from their logs |
 
+mod consul;
 mod lockstep;
 
 use std::path::Path;
@@ -67,6 +68,11 @@ scripts! {
     consul_queries_block_until_a_change,
     consul_frees_the_lock_of_a_dead_node,
     consul_hides_services_that_fail,
+    consul_removes_a_service_that_stays_critical,
+    consul_refuses_what_would_have_no_effect,
+    consul_resolves_healthy_instances,
+    consul_forwards_to_other_datacenters,
+    consul_lets_the_most_exact_intention_decide,
     nacos_is_available_for_ephemeral_instances,
     nacos_removes_only_ephemeral_instances,
     nacos_tells_listeners_of_a_change,

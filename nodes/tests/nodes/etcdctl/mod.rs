@@ -1,7 +1,7 @@
 //! `etcdctl` against three real processes, with the answers that etcd 3.4 gives to the same commands.
 #![expect(clippy::print_stderr, reason = "a failed test shows the logs")]
 
-mod cluster;
+pub mod cluster;
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Output, Stdio};

@@ -6,6 +6,8 @@
 pub(super) mod bank;
 mod connect;
 pub(super) mod consul;
+pub(super) mod consul_dns;
+pub(super) mod consul_intentions;
 pub(super) mod eureka;
 pub(super) mod members;
 pub(super) mod nacos;

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::service::Json;
 
 /// The check that says whether gossip finds a node alive.
 pub(super) const SERF_HEALTH: &str = "serfHealth";
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// The result of a check. The worse of two is the greater.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum CheckStatus {
     Passing,
@@ -29,10 +31,57 @@ pub(super) struct HealthCheck {
     pub service: String,
     /// The time without a report after which it fails.
     pub ttl: Option<Duration>,
-    pub probe: Option<CheckProbe>,
+    pub rules: CheckRules,
 }
 
-/// The request with which the agent makes a check.
+/// What an agent does for a check.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(from = "StoredRules", into = "StoredRules")]
+pub(super) struct CheckRules {
+    pub probe: Option<CheckProbe>,
+    /// What is asked of the probe's URL, if not a plain `GET`.
+    pub request: Option<CheckRequest>,
+    /// The time in the critical state after which its service is removed.
+    pub deregister_after: Option<Duration>,
+}
+
+/// Earlier releases have stored an `Option<CheckProbe>`, which is encoded like the first two variants.
+#[derive(Serialize, Deserialize)]
+enum StoredRules {
+    None,
+    Probe(CheckProbe),
+    Whole { probe: Option<CheckProbe>, request: Option<CheckRequest>, deregister_after: Option<Duration> },
+}
+
+impl From<StoredRules> for CheckRules {
+    fn from(stored: StoredRules) -> CheckRules {
+        match stored {
+            StoredRules::None => CheckRules::default(),
+            StoredRules::Probe(probe) => CheckRules { probe: Some(probe), ..CheckRules::default() },
+            StoredRules::Whole { probe, request, deregister_after } => CheckRules { probe, request, deregister_after },
+        }
+    }
+}
+
+impl From<CheckRules> for StoredRules {
+    fn from(rules: CheckRules) -> StoredRules {
+        match rules {
+            CheckRules { probe, request: None, deregister_after: None } => {
+                probe.map_or(StoredRules::None, StoredRules::Probe)
+            }
+            CheckRules { probe, request, deregister_after } => StoredRules::Whole { probe, request, deregister_after },
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct CheckRequest {
+    pub method: String,
+    pub headers: BTreeMap<String, Vec<String>>,
+    pub body: String,
+}
+
+/// Where and how often the agent makes a check.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct CheckProbe {
     /// A URL for HTTP, or an address for TCP.
@@ -58,6 +107,15 @@ pub(super) enum CatalogItem {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Catalog {
     pub nodes: BTreeMap<String, CatalogNode>,
+}
+
+pub(super) fn tags(service: &Value) -> impl Iterator<Item = &str> {
+    service["Tags"].as_array().into_iter().flatten().filter_map(Value::as_str)
+}
+
+/// Returns true if a service takes connections with the certificates of the authority.
+pub(super) fn is_connect_native(service: &Value) -> bool {
+    service["Connect"]["Native"] == true
 }
 
 impl Catalog {
@@ -101,6 +159,21 @@ impl Catalog {
                 node.checks.retain(|_, check| check.service.is_empty() || check.service != *id);
                 node.services.remove(id).is_some()
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replica::encoding::encode;
+
+    #[test]
+    fn the_probe_of_an_earlier_release_is_decoded_as_rules() {
+        let probe =
+            CheckProbe { target: "db:1".into(), interval: Duration::from_secs(1), timeout: Duration::from_secs(2) };
+        for probe in [None, Some(probe)] {
+            assert_eq!(postcard::from_bytes(&encode(&probe)), Ok(CheckRules { probe, ..CheckRules::default() }));
         }
     }
 }

@@ -6,7 +6,11 @@ use std::ops::Bound;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::budget::{Budget, TooLarge};
 use crate::replica::replicated_log::Index;
+
+/// The bytes that count for an entry of a result beside its key and its value.
+const ENTRY_BYTES: usize = 256;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct KvEntry {
@@ -56,6 +60,12 @@ pub(super) enum Verb {
     DeleteCas,
 }
 
+impl Verb {
+    pub fn only_reads(self) -> bool {
+        matches!(self, Verb::Get | Verb::GetTree | Verb::CheckIndex | Verb::CheckSession | Verb::CheckNotExists)
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 pub(super) struct KvOp {
     pub verb: Verb,
@@ -65,6 +75,36 @@ pub(super) struct KvOp {
     /// The expected index of the last change; 0 for a key that does not exist.
     pub index: Index,
     pub session: String,
+}
+
+/// The reason for which an operation has failed.
+#[derive(derive_more::From)]
+pub(super) enum KvFailure {
+    /// The condition that does not hold, in words that follow the key.
+    Condition(&'static str),
+    TooLarge(TooLarge),
+}
+
+/// The entries that a request returns. Their values share their memory with the store.
+pub(super) struct KvResults {
+    pub entries: Vec<(String, KvEntry)>,
+    budget: Budget,
+}
+
+impl KvResults {
+    pub fn within(budget: Budget) -> KvResults {
+        KvResults { entries: Vec::new(), budget }
+    }
+
+    pub fn add(&mut self, key: &str, entry: KvEntry) -> Result<(), TooLarge> {
+        self.budget.spend(ENTRY_BYTES + key.len() + entry.value.len())?;
+        self.entries.push((key.to_owned(), entry));
+        Ok(())
+    }
+
+    fn add_without_value(&mut self, key: &str, entry: KvEntry) -> Result<(), TooLarge> {
+        self.add(key, KvEntry { value: Bytes::new(), ..entry })
+    }
 }
 
 /// The keys that a transaction has changed, each with its entry before, in order.
@@ -83,61 +123,69 @@ impl KvTable {
             .take_while(move |(key, _)| key.starts_with(prefix))
     }
 
-    /// Performs an operation, and returns the entries of its result.
-    ///
-    /// # Errors
-    /// The condition that does not hold.
+    /// Checks the condition of an operation, and adds what it reads to the results. It changes nothing.
+    pub fn inspect(&self, op: &KvOp, results: &mut KvResults) -> Result<(), KvFailure> {
+        let old = self.entries.get(&op.key);
+        let entry = old.cloned().unwrap_or_default();
+        let held = entry.session.as_ref() == Some(&op.session);
+
+        match op.verb {
+            Verb::Get | Verb::CheckIndex | Verb::CheckSession if old.is_none() => Err("doesn't exist".into()),
+            Verb::CheckNotExists if old.is_some() => Err("exists".into()),
+            Verb::DeleteCas if old.is_none() => Ok(()),
+
+            // A missing key has the index 0, so a compare-and-set with 0 creates a key only if it is absent.
+            Verb::Cas | Verb::CheckIndex | Verb::DeleteCas if entry.modified != op.index => {
+                Err("has another index".into())
+            }
+
+            // Locks are advisory: they exclude other lockers, but no plain write or delete.
+            Verb::Lock if entry.session.is_some() && !held => Err("is locked by another session".into()),
+            Verb::Unlock | Verb::CheckSession if !held => Err("is not locked by this session".into()),
+
+            Verb::Get => Ok(results.add(&op.key, entry)?),
+            Verb::GetTree => Ok(self.tree(&op.key).try_for_each(|(key, entry)| results.add(key, entry.clone()))?),
+            Verb::CheckIndex | Verb::CheckSession => Ok(results.add_without_value(&op.key, entry)?),
+            _ => Ok(()),
+        }
+    }
+
+    /// Performs an operation, and adds its entries to the results.
     pub fn perform(
         &mut self,
         index: Index,
         op: &KvOp,
         undo: &mut Undo,
-    ) -> Result<Vec<(String, KvEntry)>, &'static str> {
-        let old = self.entries.get(&op.key).cloned();
-        let entry = old.clone().unwrap_or(KvEntry { created: index, ..KvEntry::default() });
-        let held = entry.session.as_ref() == Some(&op.session);
+        results: &mut KvResults,
+    ) -> Result<(), KvFailure> {
+        self.inspect(op, results)?;
 
         match op.verb {
-            // The conditions come first, so that an operation that fails has changed nothing.
-            Verb::Get | Verb::CheckIndex | Verb::CheckSession if old.is_none() => Err("doesn't exist"),
-            Verb::CheckNotExists if old.is_some() => Err("exists"),
-            Verb::CheckNotExists => Ok(Vec::new()),
-            Verb::Delete | Verb::DeleteCas if old.is_none() => Ok(Vec::new()),
-
-            // A missing key has the index 0, so a compare-and-set with 0 creates a key only if it is absent.
-            Verb::Cas | Verb::CheckIndex | Verb::DeleteCas if entry.modified != op.index => Err("has another index"),
-
-            // Locks are advisory: they exclude other lockers, but no plain write or delete.
-            Verb::Lock if entry.session.is_some() && !held => Err("is locked by another session"),
-            Verb::Unlock | Verb::CheckSession if !held => Err("is not locked by this session"),
-
-            Verb::Get => Ok(vec![(op.key.clone(), entry)]),
-            Verb::GetTree => Ok(self.tree(&op.key).map(|(key, entry)| (key.clone(), entry.clone())).collect()),
-            Verb::CheckIndex | Verb::CheckSession => {
-                Ok(vec![(op.key.clone(), KvEntry { value: Bytes::new(), ..entry })])
+            Verb::Get | Verb::GetTree | Verb::CheckIndex | Verb::CheckSession | Verb::CheckNotExists => {}
+            Verb::Delete | Verb::DeleteCas => {
+                undo.extend(self.entries.remove(&op.key).map(|old| (op.key.clone(), Some(old))));
             }
 
-            Verb::Delete | Verb::DeleteCas | Verb::DeleteTree => {
-                // The key itself exists here unless a tree is deleted, and it is the first with its prefix.
-                let count = if op.verb == Verb::DeleteTree { usize::MAX } else { 1 };
-                let keys: Vec<String> = self.tree(&op.key).take(count).map(|(key, _)| key.clone()).collect();
+            Verb::DeleteTree => {
+                let keys: Vec<String> = self.tree(&op.key).map(|(key, _)| key.clone()).collect();
                 undo.extend(keys.into_iter().map(|key| (key.clone(), self.entries.remove(&key))));
-                Ok(Vec::new())
             }
 
             Verb::Set | Verb::Cas | Verb::Lock | Verb::Unlock => {
-                let mut entry = entry.written_by(op);
+                let old = self.entries.get(&op.key).cloned();
+                let mut entry = old.clone().unwrap_or(KvEntry { created: index, ..KvEntry::default() }).written_by(op);
 
                 // As in Consul, writing what is there already is no change.
                 if old.as_ref() != Some(&entry) {
                     entry.modified = index;
-                    let replaced = self.entries.insert(op.key.clone(), entry.clone());
-                    undo.push((op.key.clone(), replaced));
+                    self.entries.insert(op.key.clone(), entry.clone());
+                    undo.push((op.key.clone(), old));
                 }
-
-                Ok(vec![(op.key.clone(), KvEntry { value: Bytes::new(), ..entry })])
+                results.add_without_value(&op.key, entry)?;
             }
         }
+
+        Ok(())
     }
 
     /// Undoes the changes of a transaction, the last one first.

@@ -1,5 +1,5 @@
-//! An agent like a server of HashiCorp's Consul: a catalogue of services with health checks, and a key-value store
-//! with sessions.
+//! An agent like a server of HashiCorp's Consul: a catalogue of services with health checks, also as a DNS zone, a
+//! key-value store with sessions, and certificates and intentions for connections between services.
 //!
 //! # Promise
 //!
@@ -11,6 +11,8 @@
 //! | default | the leader, at once | while a replaced leader has not noticed it |
 //! | `?stale` | any node, at once | by any amount |
 //!
+//! A follower serves a list or a blocking query in the default mode as if it were `?consistent`.
+//!
 //! # How
 //!
 //! All [`state`] is replicated by [Raft](crate::protocols::raft). Beside it the nodes run
@@ -18,13 +20,22 @@
 //! check of a session fails, or the session is not renewed, it ends and its locks are free after a delay. A read with
 //! `?index=N` waits for a change after N.
 //!
+//! Each of several [`datacenters`] has a log of its own. Gossip spans all of them, and tells a node where it can
+//! forward a request for another one. The first keeps the [`authority`] and the [`intentions`] for all.
+//!
 //! # Left out
 //!
-//! Client agents, other datacentres, DNS, ACLs, the service mesh, and checks that run programs. An agent keeps its
-//! services in the catalogue, so registering one needs a leader. Without one the status is 503, not 500.
+//! Client agents, ACLs, proxies and gateways, configuration entries, prepared queries, the rotation of the root
+//! certificate, and checks that run programs. An agent keeps its services in the catalogue, so registering one needs a
+//! leader. Without one the status is 503, not 500.
 
 mod api;
+mod authority;
+mod budget;
 mod catalog;
+mod datacenters;
+mod dns;
+mod intentions;
 mod kv;
 mod state;
 
@@ -33,30 +44,40 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use self::catalog::{CheckStatus, SERF_HEALTH};
+use self::api::SharedAnswer;
+use self::catalog::{CatalogItem, CheckStatus, SERF_HEALTH};
+use self::datacenters::Datacenters;
 use self::state::{ConsulChange, ConsulCommand, ConsulState, Topic};
 use super::replicated::Replicated;
+use super::snapshot_transfer::SnapshotMessage;
 use super::watchers::Watchers;
 use crate::protocols::raft::{RaftMessage, RaftRecord};
 use crate::protocols::swim::{Gossip, Health, Swim, SwimTimer};
 use crate::replica::bugs::Bug;
 use crate::replica::info::ReplicaInfo;
-use crate::replica::replicated_log::ReplicatedLog;
 use crate::replica::request_id::RequestId;
 use crate::replica::variant_name;
 use crate::replica::{NodeId, Time};
-use crate::service::{Handled, HttpRequest, Io, Probe, Service};
+use crate::service::dns::DnsQuestion;
+use crate::service::{Handled, HttpRequest, Io, Probe, Service, ServiceConfig};
 
-pub(crate) const INFO: ReplicaInfo =
-    ReplicaInfo { systems: &["consul-like"], bugs: &[Bug::ConsulStaleFallback], ..ReplicaInfo::WITH_LOG };
+pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
+    systems: &["consul-like", "consul-like-dns", "consul-like-datacenters", "consul-like-intentions"],
+    bugs: &[Bug::ConsulStaleFallback],
+    settings: &[(datacenters::SETTING, datacenters::DEFAULT), ("dns-port", "off"), ("dns-stale", "true")],
+    ..ReplicaInfo::WITH_LOG
+};
 
 /// Interval at which times to live and the health of members are looked at.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
+/// Maximum number of commands that one sweep proposes. The others wait for a later one.
+const MAX_SWEEP_COMMANDS: usize = 512;
 
 #[derive(Clone, Debug, Serialize, Deserialize, derive_more::From)]
 pub(crate) enum ConsulMessage {
     Raft(RaftMessage),
     Swim(Gossip),
+    Snapshot(SnapshotMessage),
 }
 
 #[derive(Debug, derive_more::From)]
@@ -71,11 +92,17 @@ pub(crate) enum ConsulTimer {
 pub(crate) struct Consul {
     raft: Replicated<ConsulState>,
     swim: Swim,
+    datacenters: Datacenters,
+    /// Set if DNS queries are answered from this node's state, without a read index.
+    is_dns_stale: bool,
+    shared_answer: Option<SharedAnswer>,
     watchers: Watchers<Topic>,
     /// At the leader: the last renewal of each session. A new leader begins anew, so none ends early.
     renewed: BTreeMap<String, Time>,
     /// The last report of each of this node's checks that has a time to live.
     reported: BTreeMap<String, Time>,
+    /// The time since which each of this node's checks is critical, if that will remove its service.
+    critical_since: BTreeMap<String, Time>,
     /// The keys whose holder's session has ended, and the time until which they cannot be locked.
     lock_delays: BTreeMap<String, Time>,
 }
@@ -93,6 +120,7 @@ impl Consul {
         // The replicated state must not depend on any clock. So one node measures each time, and proposes the result.
         let mut commands = Vec::new();
         self.expire_checks(io, &mut commands);
+        self.reap_services(io, &mut commands);
 
         if self.raft.is_established() {
             self.expire_sessions(io, &mut commands);
@@ -102,6 +130,7 @@ impl Consul {
             self.renewed.clear();
         }
 
+        commands.truncate(MAX_SWEEP_COMMANDS);
         commands
     }
 
@@ -128,6 +157,24 @@ impl Consul {
         }
     }
 
+    /// Removes this node's services whose checks have been critical for as long as they allow.
+    fn reap_services(&mut self, io: &Io<Self>, commands: &mut Vec<ConsulCommand>) {
+        let me = node_name(io.me);
+        let before = std::mem::take(&mut self.critical_since);
+
+        let Some(node) = self.raft.state.catalog.nodes.get(&me) else { return };
+        for (id, check) in node.checks.iter().filter(|(_, check)| check.status == CheckStatus::Critical) {
+            let Some(allowed) = check.rules.deregister_after else { continue };
+
+            let since = before.get(id).copied().unwrap_or(io.now);
+            self.critical_since.insert(id.clone(), since);
+            if io.now - since > allowed {
+                let item = CatalogItem::Service(check.service.clone());
+                commands.push(ConsulCommand::Deregister { node: me.clone(), item, must_exist: false });
+            }
+        }
+    }
+
     /// Ends the sessions that were not renewed in time. Only the leader does this.
     fn expire_sessions(&mut self, io: &Io<Self>, commands: &mut Vec<ConsulCommand>) {
         let sessions = &self.raft.state.sessions;
@@ -146,7 +193,7 @@ impl Consul {
 
     /// Brings each member's check `serfHealth` into line with gossip. Only the leader does this.
     fn reconcile_members(&self, io: &Io<Self>, commands: &mut Vec<ConsulCommand>) {
-        for (member, health) in self.swim.view() {
+        for (member, health) in self.swim.view().filter(|(member, _)| self.datacenters.is_local(*member)) {
             let status = match health {
                 Health::Alive => CheckStatus::Passing,
                 Health::Dead => CheckStatus::Critical,
@@ -156,7 +203,7 @@ impl Consul {
 
             let check = self.raft.state.catalog.check(&node_name(member), SERF_HEALTH);
             if check.is_none_or(|check| check.status != status) {
-                commands.push(api::member_health(io, member, status));
+                commands.push(self.member_health(io, member, status));
             }
         }
     }
@@ -174,15 +221,28 @@ impl Service for Consul {
         }
     }
 
+    fn log_name(config: &ServiceConfig) -> String {
+        // With another division, nodes whose logs have nothing in common would take them for copies of one.
+        match config.settings[datacenters::SETTING].as_str() {
+            datacenters::DEFAULT => config.protocol.to_owned(),
+            names => format!("{} with {}={names}", config.protocol, datacenters::SETTING),
+        }
+    }
+
     fn recover(io: &mut Io<Self>, records: Vec<RaftRecord>) -> Result<Self, String> {
+        let datacenters = Datacenters::of(&io.config)?;
         io.after(SWEEP_INTERVAL, ConsulTimer::Sweep);
 
         Ok(Consul {
-            raft: Replicated::recover(io, records),
+            raft: Replicated::recover_in(datacenters.log_group(), io, records),
             swim: Swim::start(io),
+            datacenters,
+            is_dns_stale: io.config.switch("dns-stale")?,
+            shared_answer: None,
             watchers: Watchers::new(),
             renewed: BTreeMap::new(),
             reported: BTreeMap::new(),
+            critical_since: BTreeMap::new(),
             lock_delays: BTreeMap::new(),
         })
     }
@@ -191,11 +251,24 @@ impl Service for Consul {
         self.route(io, id, request)
     }
 
+    fn resolve(&mut self, io: &mut Io<Self>, id: RequestId, question: &DnsQuestion) -> Handled {
+        self.begin_lookup(io, id, question)
+    }
+
     fn receive(&mut self, io: &mut Io<Self>, from: NodeId, message: ConsulMessage) {
         match message {
             ConsulMessage::Raft(message) => self.raft.receive(io, from, message),
             ConsulMessage::Swim(gossip) => self.swim.receive(io, from, gossip),
+            ConsulMessage::Snapshot(message) => self.raft.receive_snapshot(io, from, message),
         }
+    }
+
+    fn hears(&mut self, io: &Io<Self>, from: NodeId) {
+        self.raft.hears(io, from);
+    }
+
+    fn keep_alive(&self) -> Vec<(NodeId, ConsulMessage)> {
+        self.raft.keep_alive()
     }
 
     fn timer(&mut self, io: &mut Io<Self>, timer: ConsulTimer) {
@@ -215,8 +288,13 @@ impl Service for Consul {
 
     fn settle(&mut self, io: &mut Io<Self>) -> Time {
         let news = self.raft.settle(io);
+        if news.restored || !news.changes.is_empty() {
+            self.shared_answer = None;
+        }
+
         for (id, request) in &news.reads {
-            io.reply(*id, self.answer(request));
+            let response = self.answer(io, *id, request);
+            io.reply(*id, response);
         }
 
         self.wake_watchers(io, &news);
@@ -228,7 +306,7 @@ impl Service for Consul {
             }
         }
 
-        self.raft.log.wake()
+        self.raft.wake()
     }
 
     fn probes(&self, io: &Io<Self>) -> Vec<Probe> {

@@ -5,8 +5,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::authority::Authority;
+use super::budget::Budget;
 use super::catalog::{Catalog, CatalogItem, CatalogNode, CheckStatus};
-use super::kv::{KvEntry, KvOp, KvTable, Verb};
+use super::intentions::{IntentionChange, IntentionRefusal, Intentions};
+use super::kv::{KvFailure, KvOp, KvResults, KvTable, Verb};
 use crate::replica::replicated_log::Index;
 
 /// A part of the state for whose change a query can wait.
@@ -16,6 +19,10 @@ pub(super) enum Topic {
     Prefix(String),
     Sessions,
     Catalog,
+    Authority,
+    /// The certificates of services.
+    Leaves,
+    Intentions,
 }
 
 /// An effect of a command on which the agent acts.
@@ -40,30 +47,66 @@ pub(super) struct ConsulSession {
     pub locks: BTreeSet<String>,
 }
 
+/// A command in the log. New variants go at the end, so that the logs of earlier releases keep their meaning.
 #[derive(Serialize, Deserialize)]
 pub(super) enum ConsulCommand {
     Kv(KvOp),
-    Txn(Vec<KvOp>),
+    /// A transaction of an earlier release, which was committed whatever the size of its result.
+    UnboundedTxn(Vec<KvOp>),
     CreateSession(String, ConsulSession),
     EndSession(String),
-    Register { node: String, new: CatalogNode, keep_node: bool },
-    Deregister { node: String, item: CatalogItem, must_exist: bool },
-    SetStatus { node: String, check: String, status: CheckStatus, output: String },
+    Register {
+        node: String,
+        new: CatalogNode,
+        keep_node: bool,
+    },
+    Deregister {
+        node: String,
+        item: CatalogItem,
+        must_exist: bool,
+    },
+    SetStatus {
+        node: String,
+        check: String,
+        status: CheckStatus,
+        output: String,
+    },
+    Txn(Vec<KvOp>),
+    /// Registers services at a node, and removes the checks that they had before.
+    ReplaceServices {
+        node: String,
+        new: CatalogNode,
+    },
+    FoundAuthority(Authority),
+    Intention(IntentionChange),
 }
 
 pub(super) enum Outcome {
     /// False if the condition of a single write does not hold.
     Done(bool),
-    Entries(Vec<(String, KvEntry)>),
-    Session(String),
+    Entries(KvResults),
+    /// A session or an intention was created with this id.
+    Created(String),
+    Refused(Refusal),
 }
 
 pub(super) enum Refusal {
-    Operation { op_index: usize, key: String, reason: &'static str },
+    Operation { op_index: usize, key: String, failure: KvFailure },
+    Intention(IntentionRefusal),
     UnknownSession(String),
     UnknownService(String),
     Unhealthy,
     NotFound,
+}
+
+/// The state of secured communication between services.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Mesh {
+    pub authority: Option<Authority>,
+    pub intentions: Intentions,
+    /// The index of the last change of each of the two.
+    authority_index: Index,
+    intention_index: Index,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -75,6 +118,9 @@ pub(super) struct ConsulState {
     kv_index: Index,
     session_index: Index,
     catalog_index: Index,
+    /// The snapshots of earlier releases lack it, so it is stored among the additions.
+    #[serde(skip)]
+    pub mesh: Mesh,
 }
 
 impl ConsulState {
@@ -86,6 +132,8 @@ impl ConsulState {
             Topic::Prefix(_) => self.kv_index,
             Topic::Sessions => self.session_index,
             Topic::Catalog => self.catalog_index,
+            Topic::Authority | Topic::Leaves => self.mesh.authority_index,
+            Topic::Intentions => self.mesh.intention_index,
         };
 
         // The index is never 0, because a blocking query with 0 would not wait.
@@ -120,6 +168,8 @@ impl Applying<'_> {
             Topic::Key(_) | Topic::Prefix(_) => &mut self.state.kv_index,
             Topic::Sessions => &mut self.state.session_index,
             Topic::Catalog => &mut self.state.catalog_index,
+            Topic::Authority | Topic::Leaves => &mut self.state.mesh.authority_index,
+            Topic::Intentions => &mut self.state.mesh.intention_index,
         };
 
         *last_change = self.index;
@@ -127,23 +177,19 @@ impl Applying<'_> {
     }
 
     /// Performs all operations or none.
-    fn transact(&mut self, ops: &[KvOp]) -> Result<Vec<(String, KvEntry)>, Refusal> {
-        let mut results = Vec::new();
+    fn transact(&mut self, ops: &[KvOp], budget: Budget) -> Result<KvResults, Refusal> {
+        let mut results = KvResults::within(budget);
         let mut undo = Vec::new();
         for (op_index, op) in ops.iter().enumerate() {
             let performed = if self.state.lacks_session(op) {
-                Err("cannot be locked by an invalid session")
+                Err("cannot be locked by an invalid session".into())
             } else {
-                self.state.kv.perform(self.index, op, &mut undo)
+                self.state.kv.perform(self.index, op, &mut undo, &mut results)
             };
 
-            match performed {
-                Ok(entries) => results.extend(entries),
-
-                Err(reason) => {
-                    self.state.kv.roll_back(undo);
-                    return Err(Refusal::Operation { op_index, key: op.key.clone(), reason });
-                }
+            if let Err(failure) = performed {
+                self.state.kv.roll_back(undo);
+                return Err(Refusal::Operation { op_index, key: op.key.clone(), failure });
             }
         }
 
@@ -202,15 +248,21 @@ impl Applying<'_> {
             ConsulCommand::Kv(op) if state.lacks_session(&op) => return Err(Refusal::UnknownSession(op.session)),
 
             // A single write whose condition fails is no error: its answer is `false`.
-            ConsulCommand::Kv(op) => return Ok(Outcome::Done(self.transact(&[op]).is_ok())),
-            ConsulCommand::Txn(ops) => return self.transact(&ops).map(Outcome::Entries),
+            ConsulCommand::Kv(op) => return Ok(Outcome::Done(self.transact(&[op], Budget::FULL).is_ok())),
+            ConsulCommand::Txn(ops) => return self.transact(&ops, Budget::FULL).map(Outcome::Entries),
+
+            // Its client is long gone, and reading a tree neither fails nor changes anything.
+            ConsulCommand::UnboundedTxn(mut ops) => {
+                ops.retain(|op| op.verb != Verb::GetTree);
+                return self.transact(&ops, Budget::UNLIMITED).map(Outcome::Entries);
+            }
 
             ConsulCommand::CreateSession(_, session) if !state.is_healthy(&session) => return Err(Refusal::Unhealthy),
 
             ConsulCommand::CreateSession(id, session) => {
                 state.sessions.insert(id.clone(), ConsulSession { created: self.index, ..session });
                 self.changed(Topic::Sessions);
-                return Ok(Outcome::Session(id));
+                return Ok(Outcome::Created(id));
             }
 
             ConsulCommand::EndSession(id) => self.end_session(&id),
@@ -218,6 +270,27 @@ impl Applying<'_> {
             ConsulCommand::Register { node, new, keep_node } => {
                 state.catalog.register(node, new, keep_node).map_err(Refusal::UnknownService)?;
                 self.catalog_changed();
+            }
+
+            ConsulCommand::ReplaceServices { node, new } => {
+                if let Some(old) = state.catalog.nodes.get_mut(&node) {
+                    old.checks.retain(|_, check| !new.services.contains_key(&check.service));
+                }
+                return self.command(ConsulCommand::Register { node, new, keep_node: true });
+            }
+
+            ConsulCommand::FoundAuthority(_) if state.mesh.authority.is_some() => {}
+
+            ConsulCommand::FoundAuthority(authority) => {
+                state.mesh.authority = Some(authority);
+                self.changed(Topic::Authority);
+            }
+
+            ConsulCommand::Intention(change) => {
+                let id = if let IntentionChange::Create(_, new) = &change { new.id.clone() } else { None };
+                state.mesh.intentions.change(self.index, change).map_err(Refusal::Intention)?;
+                self.changed(Topic::Intentions);
+                return Ok(id.map_or(Outcome::Done(true), Outcome::Created));
             }
 
             ConsulCommand::Deregister { node, item, must_exist } => match state.catalog.deregister(&node, &item) {

@@ -31,6 +31,7 @@ use serde_json::json;
 use self::distro::{Distro, DistroMessage, DistroTimer};
 use self::state::{ConfigKey, NacosState};
 use super::replicated::Replicated;
+use super::snapshot_transfer::SnapshotMessage;
 use super::watchers::Watchers;
 use crate::protocols::raft::{RaftMessage, RaftRecord};
 use crate::protocols::swim::{Gossip, SwimTimer};
@@ -50,6 +51,7 @@ pub(crate) enum NacosMessage {
     Raft(RaftMessage),
     Swim(Gossip),
     Distro(DistroMessage),
+    Snapshot(SnapshotMessage),
 }
 
 #[derive(Debug, derive_more::From)]
@@ -119,9 +121,14 @@ impl Service for Nacos {
     fn receive(&mut self, io: &mut Io<Self>, from: NodeId, message: NacosMessage) {
         match message {
             NacosMessage::Raft(message) => self.raft.receive(io, from, message),
+            NacosMessage::Snapshot(message) => self.raft.receive_snapshot(io, from, message),
             NacosMessage::Swim(gossip) => self.distro.swim.receive(io, from, gossip),
             NacosMessage::Distro(message) => self.distro.receive(io, from, message),
         }
+    }
+
+    fn hears(&mut self, io: &Io<Self>, from: NodeId) {
+        self.raft.hears(io, from);
     }
 
     fn timer(&mut self, io: &mut Io<Self>, timer: NacosTimer) {
@@ -145,7 +152,7 @@ impl Service for Nacos {
             self.wake_listener(io, id);
         }
 
-        self.raft.log.wake()
+        self.raft.wake()
     }
 
     fn probes(&self, _: &Io<Self>) -> Vec<Probe> {

@@ -116,6 +116,7 @@ pub(super) struct NacosState {
 impl StateMachine for NacosState {
     type Command = NacosCommand;
     type Change = ConfigKey;
+    type Outcome = HttpResponse;
 
     fn apply(&mut self, _: Index, command: NacosCommand, changes: &mut Vec<ConfigKey>) -> HttpResponse {
         match command {

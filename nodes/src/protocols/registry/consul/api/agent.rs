@@ -1,91 +1,49 @@
 //! `/v1/agent` and `/v1/status`: this node's own services and checks, and its view of the cluster.
 
-use std::time::Duration;
-
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
-use super::body::Fields;
-use super::catalog::{bare_node, checks, parse_check, parse_service, services};
+use super::Refusable;
+use super::body::{Fields, document};
+use super::catalog::{SERVICE_FIELDS, bare_node, parse_service};
+use super::check::agent_check;
 use super::filter::Filter;
-use super::{DATACENTER, Refusable};
-use crate::protocols::registry::consul::catalog::{
-    CatalogItem, CatalogNode, CheckProbe, CheckStatus, HealthCheck, SERF_HEALTH,
-};
+use super::listing::Listing;
+use super::parameters::switch;
+use crate::protocols::registry::consul::catalog::{CatalogItem, CatalogNode, CheckStatus, HealthCheck, SERF_HEALTH};
 use crate::protocols::registry::consul::state::ConsulCommand;
 use crate::protocols::registry::consul::{Consul, node_name};
 use crate::protocols::swim::Health;
 use crate::replica::NodeId;
 use crate::replica::replicated_log::ReplicatedLog;
-use crate::service::{HttpCheck, HttpRequest, HttpResponse, Io, Probe};
+use crate::service::{HttpRequest, HttpResponse, Io};
 
 /// The service that stands for the servers themselves.
 const OWN_SERVICE: &str = "consul";
-const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum number of checks that come with a service. Each repeats the service's name and id.
+const MAX_CHECKS: usize = 64;
 
-fn member_node(io: &Io<Consul>, member: NodeId) -> CatalogNode {
-    bare_node(&node_name(member), &io.config.members[&member].ip().to_string())
-}
-
-/// Returns the command that enters a member into the catalogue, with the result of gossip.
-pub(in crate::protocols::registry::consul) fn member_health(
-    io: &Io<Consul>,
-    member: NodeId,
-    status: CheckStatus,
-) -> ConsulCommand {
-    let mut new = member_node(io, member);
-
-    let service = json!({ "Port": io.config.members[&member].port() });
-    new.services.extend(parse_service(OWN_SERVICE, Fields(&service)));
-
-    let check = HealthCheck { name: "Serf Health Status".to_owned(), status, ..HealthCheck::default() };
-    new.checks.insert(SERF_HEALTH.to_owned(), check);
-
-    ConsulCommand::Register { node: node_name(member), new, keep_node: false }
-}
-
-/// Returns the probe of a check that has one.
-pub(in crate::protocols::registry::consul) fn probe(id: &str, check: &HealthCheck) -> Option<Probe> {
-    let CheckProbe { target, interval, timeout } = check.probe.clone()?;
-    let report = |result| format!("/v1/agent/check/{result}/{}", utf8_percent_encode(id, NON_ALPHANUMERIC));
-    let healthy = (check.status != CheckStatus::Warning).then_some(check.status == CheckStatus::Passing);
-    let http = HttpCheck::default();
-    Some(Probe { target, http, interval, timeout, healthy, on_success: report("pass"), on_failure: report("fail") })
-}
-
-/// Parses a check that this agent makes.
-fn agent_check(body: Fields<'_>) -> Refusable<HealthCheck> {
-    let url = body.optional::<String>("HTTP")?.filter(|url| url.starts_with("http://"));
-    let timeout = body.duration("Timeout")?.unwrap_or(PROBE_TIMEOUT);
-    let target = url.or(body.optional("TCP")?);
-    let interval = body.duration("Interval")?;
-    let probe = target.zip(interval).map(|(target, interval)| CheckProbe { target, interval, timeout });
-
-    // Either the service reports or the agent probes, but not both.
-    let ttl = body.duration("TTL")?;
-    if ttl.is_some() == probe.is_some() {
-        return Err(HttpResponse::bad_request(
-            "a check needs TTL, or Interval with TCP or with an http:// URL in HTTP",
-        ));
-    }
-
-    Ok(HealthCheck { ttl, probe, ..parse_check(body)? })
+fn check_id(check: Fields<'_>) -> Refusable<Option<String>> {
+    Ok(check.optional("ID")?.or(check.optional("CheckID")?))
 }
 
 /// Parses a service with its checks, and adds them to a node.
 fn add_service(new: &mut CatalogNode, body: Fields<'_>) -> Refusable<()> {
-    if body.child("Kind").or(body.child("Connect")).is_some() {
-        return Err(HttpResponse::bad_request("Kind and Connect are not supported: there is no service mesh"));
-    }
+    body.only(&[SERVICE_FIELDS, &["Name", "Check", "Checks"]])?;
 
     let name: String = body.required("Name")?;
     let (id, document) = parse_service(&name, body)?;
 
-    let checks = body.checks();
+    let checks = body.checks()?;
+    if checks.len() > MAX_CHECKS {
+        return Err(HttpResponse::bad_request(format!("a service comes with at most {MAX_CHECKS} checks")));
+    }
+
     for (number, check) in (1..).zip(&checks) {
+        check.expect("ServiceID", &id)?;
+
         let numbered = if checks.len() == 1 { format!("service:{id}") } else { format!("service:{id}:{number}") };
         let name = check.optional("Name")?.unwrap_or_else(|| format!("Service '{name}' check"));
-        let check_id = check.optional("CheckID")?.unwrap_or(numbered);
+        let check_id = check_id(*check)?.unwrap_or(numbered);
         new.checks.insert(check_id, HealthCheck { name, service: id.clone(), ..agent_check(*check)? });
     }
 
@@ -93,7 +51,40 @@ fn add_service(new: &mut CatalogNode, body: Fields<'_>) -> Refusable<()> {
     Ok(())
 }
 
+/// Parses a check that is registered on its own, and adds it to a node.
+fn add_check(new: &mut CatalogNode, body: Fields<'_>) -> Refusable<()> {
+    let check = agent_check(body)?;
+    if check.service.is_empty() && check.rules.deregister_after.is_some() {
+        return Err(HttpResponse::bad_request("DeregisterCriticalServiceAfter needs a ServiceID"));
+    }
+
+    new.checks.insert(check_id(body)?.unwrap_or(body.required("Name")?), check);
+    Ok(())
+}
+
 impl Consul {
+    fn member_node(&self, io: &Io<Self>, member: NodeId) -> CatalogNode {
+        bare_node(&self.datacenters.own().name, &node_name(member), &io.config.members[&member].ip().to_string())
+    }
+
+    /// Returns the command that enters a member into the catalogue, with the result of gossip.
+    pub(in crate::protocols::registry::consul) fn member_health(
+        &self,
+        io: &Io<Self>,
+        member: NodeId,
+        status: CheckStatus,
+    ) -> ConsulCommand {
+        let mut new = self.member_node(io, member);
+
+        let service = json!({ "Port": io.config.members[&member].port() });
+        new.services.extend(parse_service(OWN_SERVICE, Fields(&service)));
+
+        let check = HealthCheck { name: "Serf Health Status".to_owned(), status, ..HealthCheck::default() };
+        new.checks.insert(SERF_HEALTH.to_owned(), check);
+
+        ConsulCommand::Register { node: node_name(member), new, keep_node: false }
+    }
+
     /// Parses a write to this node's own services or checks.
     pub(super) fn agent_write(
         &mut self,
@@ -102,18 +93,13 @@ impl Consul {
         request: &HttpRequest,
     ) -> Refusable<ConsulCommand> {
         let node = node_name(io.me);
-        let mut new = member_node(io, io.me);
-        let body = Fields(&request.json()?);
+        let mut new = self.member_node(io, io.me);
 
         // An id may contain slashes.
         let id = path.get(2..).unwrap_or_default().join("/");
         match *path {
-            ["service", "register"] => add_service(&mut new, body)?,
-
-            ["check", "register"] => {
-                let check_id = body.optional("ID")?.unwrap_or(body.required("Name")?);
-                new.checks.insert(check_id, agent_check(body)?);
-            }
+            ["service", "register"] => add_service(&mut new, Fields(&document(request)?))?,
+            ["check", "register"] => add_check(&mut new, Fields(&document(request)?))?,
 
             [kind @ ("service" | "check"), "deregister", _, ..] => {
                 let item = if kind == "service" { CatalogItem::Service(id) } else { CatalogItem::Check(id) };
@@ -126,7 +112,11 @@ impl Consul {
                     "pass" => (CheckStatus::Passing, note),
                     "warn" => (CheckStatus::Warning, note),
                     "fail" => (CheckStatus::Critical, note),
-                    "update" => (body.required("Status")?, body.or_default("Output")?),
+                    "update" => {
+                        let body = Fields(&request.json()?);
+                        body.only(&[&["Status", "Output"]])?;
+                        (body.required("Status")?, body.or_default("Output")?)
+                    }
                     _ => return Err(request.unknown()),
                 };
 
@@ -152,57 +142,81 @@ impl Consul {
 
         // The time to live of a new check begins with its registration.
         self.reported.extend(new.checks.keys().map(|check| (check.clone(), io.now)));
-        Ok(ConsulCommand::Register { node, new, keep_node: true })
+        self.critical_since.retain(|check, _| !new.checks.contains_key(check));
+
+        Ok(if switch(request, "replace-existing-checks")? {
+            ConsulCommand::ReplaceServices { node, new }
+        } else {
+            ConsulCommand::Register { node, new, keep_node: true }
+        })
     }
 
     /// Answers from this node's own state and view, without asking the leader.
-    pub(super) fn agent_read(&self, io: &Io<Self>, path: &[&str], request: &HttpRequest) -> Refusable<HttpResponse> {
-        let filter = Filter::of(request)?;
-        let unregistered = member_node(io, io.me);
-        let node = self.raft.state.catalog.nodes.get(&node_name(io.me)).unwrap_or(&unregistered);
+    pub(super) fn agent_read(&self, io: &Io<Self>, path: &[&str], request: &HttpRequest) -> Refusable<Value> {
+        let name = node_name(io.me);
+        let catalog = &self.raft.state.catalog;
+        let unregistered = self.member_node(io, io.me);
+        let node = catalog.nodes.get(&name).unwrap_or(&unregistered);
 
-        let leader_address = self.raft.log.leader().and_then(|leader| io.config.members.get(&leader));
-        let leader = leader_address.map(ToString::to_string).unwrap_or_default();
+        let address = |member: &NodeId| io.config.members.get(member).map(ToString::to_string);
+        let leader = self.raft.log.leader().as_ref().and_then(address).unwrap_or_default();
 
-        let member = |(member, health): (NodeId, Health)| {
-            let suffix = request.param("wan").map(|_| format!(".{DATACENTER}")).unwrap_or_default();
-            let address = io.config.members[&member];
-
-            // Serf's numbers for alive and failed.
-            let status = if health == Health::Dead { 4 } else { 1 };
-            json!({
-                "Name": node_name(member) + &suffix, "Addr": address.ip(), "Port": address.port(), "Status": status,
-                "Tags": { "dc": DATACENTER, "role": "consul" },
-            })
-        };
-
-        Ok(HttpResponse::json(match *path {
+        Ok(match *path {
+            ["catalog", "datacenters"] => self.datacenters.names().collect(),
             ["status", "leader"] => json!(leader),
-            ["status", "peers"] => io.config.members.values().map(ToString::to_string).collect(),
-            ["agent", "members"] => self.swim.view().map(member).collect(),
+            ["status", "peers"] => self.datacenters.own().nodes.iter().filter_map(address).collect(),
+            ["agent", "members"] => self.members(io, request)?,
             ["agent", "self"] => json!({
-                "Config": { "Datacenter": DATACENTER, "NodeName": node_name(io.me), "Server": true },
-                "Member": member((io.me, Health::Alive)),
+                "Config": {
+                    "Datacenter": self.datacenters.own().name, "PrimaryDatacenter": self.datacenters.primary().name,
+                    "NodeName": name, "Server": true,
+                },
+                "Member": self.member(io, io.me, Health::Alive, name.clone()),
                 "Meta": node.document.0["Meta"],
                 "Stats": { "consul": { "leader": self.raft.log.is_leader().to_string(), "leader_addr": leader } },
             }),
 
-            ["agent", "services"] => {
-                // The leader enters this service and `serfHealth` into the catalogue, so the agent does not list them
-                // as its own.
-                let mut services = services(node, &filter);
-                services.as_object_mut().and_then(|services| services.remove(OWN_SERVICE));
-                services
-            }
-
             ["agent", "service", id] => node.services.get(id).ok_or_else(|| request.unknown())?.0.clone(),
 
+            // The leader enters `consul` and `serfHealth` into the catalogue, so the agent does not list them as its
+            // own.
+            ["agent", "services"] => {
+                let mut services = Listing::new(catalog, &name, request)?.services(node)?;
+                services.remove(OWN_SERVICE);
+                services.into()
+            }
+
             ["agent", "checks"] => {
-                let all = node.checks.keys().zip(checks(node));
-                all.filter(|(id, check)| *id != SERF_HEALTH && filter.matches(check)).collect::<Value>()
+                let mut checks = Listing::new(catalog, &name, request)?.checks(node, |_| true)?;
+                checks.remove(SERF_HEALTH);
+                checks.into()
             }
 
             _ => return Err(request.unknown()),
-        }))
+        })
+    }
+
+    /// Lists the members of this datacentre, or with `?wan` those of all.
+    fn members(&self, io: &Io<Self>, request: &HttpRequest) -> Refusable<Value> {
+        let filter = Filter::of(request)?;
+        let wan = switch(request, "wan")?;
+
+        let shown = self.swim.view().filter(|(member, _)| wan || self.datacenters.is_local(*member));
+        let members = shown.map(|(member, health)| {
+            let suffix = if wan { format!(".{}", self.datacenters.of_node(member).name) } else { String::new() };
+            self.member(io, member, health, node_name(member) + &suffix)
+        });
+        Ok(members.filter(|member| filter.matches(member)).collect())
+    }
+
+    fn member(&self, io: &Io<Self>, member: NodeId, health: Health, name: String) -> Value {
+        let address = io.config.members[&member];
+
+        // Serf's numbers for alive and failed.
+        let status = if health == Health::Dead { 4 } else { 1 };
+        json!({
+            "Name": name, "Addr": address.ip(), "Port": address.port(), "Status": status,
+            "Tags": { "dc": self.datacenters.of_node(member).name, "role": "consul" },
+        })
     }
 }

@@ -7,6 +7,8 @@ use crate::service::{HttpRequest, HttpResponse};
 
 /// Maximum number of words in an expression, which also bounds its nesting.
 const MAX_WORDS: usize = 256;
+/// Maximum length of an expression, whose operands are compared with every item.
+const MAX_BYTES: usize = 4096;
 
 pub(super) enum Filter {
     All(Vec<Filter>),
@@ -34,12 +36,14 @@ impl Filter {
             return Ok(Filter::All(Vec::new()));
         };
         Filter::parse(text).ok_or_else(|| {
-            HttpResponse::bad_request(format!("the filter is invalid, or has more than {MAX_WORDS} words"))
+            HttpResponse::bad_request(format!(
+                "the filter is invalid, or has more than {MAX_WORDS} words or {MAX_BYTES} bytes"
+            ))
         })
     }
 
     fn parse(text: &str) -> Option<Filter> {
-        let words = words(text)?;
+        let words = words(text).filter(|_| text.len() <= MAX_BYTES)?;
         let mut rest = &words[..];
         disjunction(&mut rest).filter(|_| rest.is_empty())
     }

@@ -7,39 +7,65 @@ use std::time::Duration;
 use rand::RngExt;
 use serde_json::{Value, json};
 
-use super::Refusable;
-use super::body::Fields;
+use super::body::{Fields, document};
+use super::{Refusable, uuid};
+use crate::protocols::registry::consul::budget::Budget;
 use crate::protocols::registry::consul::catalog::SERF_HEALTH;
 use crate::protocols::registry::consul::state::{ConsulCommand, ConsulSession, ConsulState};
 use crate::protocols::registry::consul::{Consul, node_name};
+use crate::replica::NodeId;
 use crate::replica::request_id::RequestId;
 use crate::service::{Handled, HttpRequest, HttpResponse, Io};
 
 const TTL: RangeInclusive<Duration> = Duration::from_secs(10)..=Duration::from_secs(86_400);
 const DEFAULT_LOCK_DELAY: Duration = Duration::from_secs(15);
 const MAX_LOCK_DELAY: Duration = Duration::from_secs(60);
+/// Maximum number of checks of a session, all of which are looked at after each change of the catalogue.
+const MAX_CHECKS: usize = 64;
 
-pub(super) fn write(io: &mut Io<Consul>, path: &[&str], request: &HttpRequest) -> Refusable<ConsulCommand> {
+/// Parses a write that a client has sent to `agent`.
+pub(super) fn write(
+    io: &mut Io<Consul>,
+    agent: NodeId,
+    path: &[&str],
+    request: &HttpRequest,
+) -> Refusable<ConsulCommand> {
     match *path {
-        ["create"] => create(io, Fields(&request.json()?)),
+        ["create"] => create(io, agent, Fields(&document(request)?)),
         ["destroy", id] => Ok(ConsulCommand::EndSession(id.to_owned())),
         _ => Err(request.unknown()),
     }
 }
 
-fn create(io: &mut Io<Consul>, body: Fields<'_>) -> Refusable<ConsulCommand> {
-    let ttl = body.duration("TTL")?.filter(|ttl| !ttl.is_zero());
+/// Parses the checks whose failure ends a session. Without a list of the node's checks, gossip's counts.
+fn checks(body: Fields<'_>) -> Refusable<Vec<String>> {
+    let lists: [Option<Vec<String>>; 2] = [body.optional("Checks")?, body.optional("NodeChecks")?];
+    let default = lists.iter().all(Option::is_none).then(|| SERF_HEALTH.to_owned());
+    let mut checks: Vec<String> = lists.into_iter().flatten().flatten().chain(default).collect();
+
+    for check in body.list("ServiceChecks")? {
+        check.only(&[&["ID"]])?;
+        checks.push(check.required("ID")?);
+    }
+
+    if checks.len() > MAX_CHECKS {
+        return Err(HttpResponse::bad_request(format!("a session has at most {MAX_CHECKS} checks")));
+    }
+    Ok(checks)
+}
+
+fn create(io: &mut Io<Consul>, agent: NodeId, body: Fields<'_>) -> Refusable<ConsulCommand> {
+    body.only(&[&["Name", "Node", "Checks", "NodeChecks", "ServiceChecks", "TTL", "LockDelay", "Behavior"]])?;
+
+    let ttl = body.positive_duration("TTL")?;
     if ttl.is_some_and(|ttl| !TTL.contains(&ttl)) {
         return Err(HttpResponse::bad_request("TTL must be between 10s and 24h"));
     }
 
     let session = ConsulSession {
         name: body.or_default("Name")?,
-        node: body.optional("Node")?.unwrap_or_else(|| node_name(io.me)),
-        checks: body
-            .optional("Checks")?
-            .or(body.optional("NodeChecks")?)
-            .unwrap_or_else(|| vec![SERF_HEALTH.to_owned()]),
+        node: body.optional("Node")?.unwrap_or_else(|| node_name(agent)),
+        checks: checks(body)?,
         ttl,
         lock_delay: body.duration("LockDelay")?.unwrap_or(DEFAULT_LOCK_DELAY).min(MAX_LOCK_DELAY),
         deletes_keys: match body.optional::<String>("Behavior")?.as_deref() {
@@ -51,11 +77,8 @@ fn create(io: &mut Io<Consul>, body: Fields<'_>) -> Refusable<ConsulCommand> {
         locks: BTreeSet::new(),
     };
 
-    // The id is drawn before the proposal, so that all nodes apply the same one. It has the form of a UUID.
-    let hex = format!("{:032x}", io.rng.random::<u128>());
-    let id = [0..8, 8..12, 12..16, 16..20, 20..32].map(|part| &hex[part]).join("-");
-
-    Ok(ConsulCommand::CreateSession(id, session))
+    // The id is drawn before the proposal, so that all nodes apply the same one.
+    Ok(ConsulCommand::CreateSession(uuid(io.rng.random()), session))
 }
 
 fn render((id, session): (&String, &ConsulSession)) -> Value {
@@ -68,14 +91,16 @@ fn render((id, session): (&String, &ConsulSession)) -> Value {
     })
 }
 
-pub(super) fn read(state: &ConsulState, request: &HttpRequest) -> Refusable<HttpResponse> {
-    let found: Value = match request.route().1[2..] {
-        ["list"] => state.sessions.iter().map(render).collect(),
-        ["node", node] => state.sessions.iter().filter(|(_, session)| session.node == node).map(render).collect(),
-        ["info", id] => state.sessions.get_key_value(id).into_iter().map(render).collect(),
+pub(super) fn read(state: &ConsulState, request: &HttpRequest) -> Refusable<Value> {
+    let found: Vec<_> = match request.route().1[2..] {
+        ["list"] => state.sessions.iter().collect(),
+        ["node", node] => state.sessions.iter().filter(|(_, session)| session.node == node).collect(),
+        ["info", id] => state.sessions.get_key_value(id).into_iter().collect(),
         _ => return Err(request.unknown()),
     };
-    Ok(HttpResponse::json(found))
+
+    let mut budget = Budget::FULL;
+    found.into_iter().map(|session| Ok(budget.pay(render(session))?)).collect()
 }
 
 impl Consul {

@@ -1,0 +1,48 @@
+//! The catalogue as the DNS zone `consul`.
+
+mod name;
+mod records;
+
+use self::name::{Lookup, Subject};
+use self::records::Zone;
+use super::Consul;
+use super::state::Topic;
+use crate::replica::request_id::RequestId;
+use crate::service::dns::{DnsAnswer, DnsQuestion, DnsStatus};
+use crate::service::{Handled, Io};
+
+impl Consul {
+    /// Answers a question, or passes it to the datacentre that it names.
+    pub(super) fn begin_lookup(&mut self, io: &mut Io<Self>, id: RequestId, question: &DnsQuestion) -> Handled {
+        if !name::is_in_zone(&question.name) {
+            return Ok(Some(DnsAnswer::empty(DnsStatus::Refused).into()));
+        }
+
+        let lookup = Lookup::of(&question.name);
+        let lookup = lookup.filter(|lookup| matches!(lookup.subject, Subject::Node(_) | Subject::Service(_)));
+        let Some(Lookup { datacenter, .. }) = lookup else { return Ok(Some(self.look_up(io, question).into())) };
+
+        match datacenter.and_then(|name| self.datacenters.named(&name)) {
+            Some(other) if !other.nodes.contains(&io.me) => self.forward_to(io, other, id, &question.request()),
+            _ if self.is_dns_stale => Ok(Some(self.look_up(io, question).into())),
+            _ => {
+                self.raft.expect(io, id);
+                self.raft.read(id, &question.request()).map(|()| None)
+            }
+        }
+    }
+
+    /// Answers a question from this node's state.
+    pub(super) fn look_up(&self, io: &mut Io<Self>, question: &DnsQuestion) -> DnsAnswer {
+        let state = &self.raft.state;
+        let zone = Zone {
+            catalog: &state.catalog,
+            datacenter: &self.datacenters.own().name,
+            index: state.index(&Topic::Catalog),
+            question,
+        };
+
+        let exists = |lookup: &Lookup| lookup.datacenter.as_ref().is_none_or(|it| self.datacenters.named(it).is_some());
+        zone.answer(Lookup::of(&question.name).filter(exists).map(|lookup| lookup.subject), &mut io.rng)
+    }
+}
