@@ -108,7 +108,7 @@ package: cargo
 	.ci/package target/$(STATIC)/release/grudge
 
 # What no test may be skipped for want of: what test-setup installs, and what the kernel gives to root.
-GRUDGE_REQUIRE ?= cluster,clocks,fuse,ssh,python3,python,chromium,kazoo,java,etcd,etcdctl,zookeeper,redis,redis-sentinel,postgres,mariadb,nats,pypi
+GRUDGE_REQUIRE ?= cluster,clocks,fuse,ssh,python3,python,chromium,kazoo,java,etcd,etcdctl,zookeeper,redis,redis-sentinel,postgres,mariadb,nats,pypi,dig
 
 # Every target builds the same tests, so that none compiles what another has compiled already.
 TESTS := --workspace --locked --lib --tests
@@ -162,6 +162,7 @@ test-setup: nextest iptables python
 	@.ci/need mariadbd mariadb-server
 	@.ci/need nats-server nats-server
 	@.ci/need openssl openssl
+	@.ci/need dig bind9-dnsutils
 	@.ci/need java default-jre-headless
 	@.ci/need "test -e /usr/share/java/zookeeper.jar" zookeeper
 	@.ci/need "test -d /usr/share/fonts/truetype/dejavu" fonts-dejavu-core

@@ -38,6 +38,7 @@ use self::distro::{Distro, DistroMessage, DistroTimer};
 use self::health::Cluster;
 use self::state::{ConfigKey, InstanceKey, NacosState};
 use super::replicated::Replicated;
+use super::snapshot_transfer::SnapshotMessage;
 use super::watchers::Watchers;
 use crate::protocols::raft::{RaftMessage, RaftRecord};
 use crate::protocols::swim::{Gossip, SwimTimer};
@@ -62,6 +63,7 @@ pub(crate) enum NacosMessage {
     Raft(RaftMessage),
     Swim(Gossip),
     Distro(DistroMessage),
+    Snapshot(SnapshotMessage),
 }
 
 #[derive(Debug, derive_more::From)]
@@ -128,9 +130,18 @@ impl Service for Nacos {
 
         match message {
             NacosMessage::Raft(message) => self.raft.receive(io, from, message),
+            NacosMessage::Snapshot(message) => self.raft.receive_snapshot(io, from, message),
             NacosMessage::Swim(gossip) => self.distro.swim.receive(io, from, gossip),
             NacosMessage::Distro(message) => self.distro.receive(io, from, message),
         }
+    }
+
+    fn hears(&mut self, io: &Io<Self>, from: NodeId) {
+        self.raft.hears(io, from);
+    }
+
+    fn keep_alive(&self) -> Vec<(NodeId, NacosMessage)> {
+        self.raft.keep_alive()
     }
 
     fn timer(&mut self, io: &mut Io<Self>, timer: NacosTimer) {
@@ -160,7 +171,7 @@ impl Service for Nacos {
             self.wake_listener(io, id);
         }
 
-        self.raft.log.wake()
+        self.raft.wake()
     }
 
     fn probes(&self, _: &Io<Self>) -> Vec<Probe> {

@@ -191,6 +191,7 @@ impl NacosState {
 impl StateMachine for NacosState {
     type Command = NacosCommand;
     type Change = ConfigKey;
+    type Outcome = HttpResponse;
 
     fn apply(&mut self, _: Index, command: NacosCommand, changes: &mut Vec<ConfigKey>) -> HttpResponse {
         match command {
