@@ -99,6 +99,16 @@ impl Roster {
         Roster { version: 0, seats: nodes.map(founder).collect() }
     }
 
+    /// Gives the nodes among these their new addresses.
+    pub(crate) fn with_addresses(mut self, addresses: &BTreeMap<NodeId, HostPort>) -> Roster {
+        for seat in self.seats.values_mut() {
+            if let Some(address) = seat.holder.and_then(|holder| addresses.get(&holder.node)) {
+                seat.addresses = vec![address.clone()];
+            }
+        }
+        self
+    }
+
     /// Iterates over the members that have a node, each with that node.
     pub fn started(&self) -> impl Iterator<Item = (MemberId, NodeId)> {
         self.seats.iter().filter_map(|(id, seat)| Some((*id, seat.holder?.node)))

@@ -187,7 +187,10 @@ impl ReplicaVisitor for Simulation<'_> {
         let workload = self.spec.workload_over(Protocol::Etcd)?;
         run::play::<kv::KvReplica<L>>(self.spec, self.node, workload, self.study, |node, wall| {
             // Each disk of a node needs a token of its own, and no two starts have the same time.
-            kv::KvConfig { joining: node.join.then_some(wall.as_nanos() as u64), ..node.kv_config() }
+            let joining = node.join.then_some(wall.as_nanos() as u64);
+
+            // No simulated client lists the members, and entries for them would change the run of every seed.
+            kv::KvConfig { joining, profile: None, ..node.kv_config() }
         })
     }
 

@@ -170,7 +170,7 @@ impl ReplicatedLog for Raft {
         if is_first_start {
             log.rosters.rebase(0, config.founders());
         } else if base.version == 0 {
-            log.rosters.rebase(0, Roster::of_founders(base.started().map(|(_, node)| node), &config.addresses));
+            log.rosters.rebase(0, base.clone().with_addresses(&config.addresses));
         }
 
         // Each member and each incarnation has its own random timeouts, or the same votes would split again and again

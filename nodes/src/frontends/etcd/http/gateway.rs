@@ -26,7 +26,7 @@ const MAX_REQUEST_BYTES: usize = 3 << 20;
 /// The largest response, as protobuf. It is converted as a whole, and takes several times that in memory.
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
 /// The room for all large responses that are being converted or wait for their clients.
-static ROOM: Semaphore = Semaphore::const_new(2 * MAX_RESPONSE_BYTES);
+static ROOM: Semaphore = Semaphore::const_new(MAX_RESPONSE_BYTES);
 /// A longer message is converted on another thread, so that the replica goes on meanwhile.
 const MAX_INLINE_BYTES: usize = 64 << 10;
 /// The prefix of a header that is metadata of the call.
@@ -290,7 +290,10 @@ impl GrpcResponses {
         let (start, end) = if self.is_stream { ("{\"result\":", "}\n") } else { ("", "") };
 
         let print = move || {
-            let mut text = Vec::from(start);
+            // Base64 makes a value a third longer. A buffer that had to grow would take twice as much.
+            let mut text = Vec::with_capacity(length / 2 * 3);
+            text.extend(start.bytes());
+
             let printed = to_json(&kind, &message[PREFIX_BYTES..][..length], &mut text);
             printed.ok_or_else(|| Status::internal("the response has no form in JSON"))?;
 
