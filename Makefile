@@ -198,7 +198,7 @@ lint: fmt clippy alone doc ruff mypy
 ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/explore.py harness/tests/integration/zoo nodes/systems/programs \
 	  harness/benches/locks.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
-	  .ci/stock-clients/features_test.py
+	  harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 
 # The programs that are part of the binary.
 mypy: python

@@ -229,7 +229,7 @@ impl ReplicaVisitor for NodeProcess<'_> {
         let peers: BTreeMap<_, _> = args.addresses().into_iter().map(resolve).collect::<anyhow::Result<_>>()?;
 
         let wall = Duration::from_millis(wall_ms()?.unsigned_abs());
-        let config = ServiceConfig { members: peers.clone(), ..args.service_config(wall) };
+        let config = args.service_config_with(peers.clone(), wall);
         launcher.check(&config).map_err(anyhow::Error::msg)?;
 
         let launcher = launcher.with_entropy().map_err(anyhow::Error::msg).context("cannot get random bytes")?;
@@ -385,19 +385,22 @@ impl NodeArgs {
         self.tick.map(Duration::from_millis)
     }
 
-    /// Returns the configuration of a service with an HTTP API; `wall` is the current time since 1970.
+    /// Returns the configuration of a service with an HTTP API; `wall` is the current time since 1970. It looks up no
+    /// names: a member that is given by one gets the unspecified address.
     #[must_use]
     pub fn service_config(&self, wall: Duration) -> ServiceConfig {
-        let defaults = self.protocol.info().settings.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()));
-
-        // The process looks up the names of hosts.
         let unresolved = |host: &str| host.parse().unwrap_or(IpAddr::from(Ipv4Addr::UNSPECIFIED));
         let member = |(id, HostPort { host, port })| (id, SocketAddr::new(unresolved(&host), port));
+        self.service_config_with(self.addresses().into_iter().map(member).collect(), wall)
+    }
+
+    fn service_config_with(&self, members: BTreeMap<NodeId, SocketAddr>, wall: Duration) -> ServiceConfig {
+        let defaults = self.protocol.info().settings.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()));
 
         ServiceConfig {
             protocol: self.protocol.name(),
             id: NodeId(self.id),
-            members: self.addresses().into_iter().map(member).collect(),
+            members,
             seed: self.own_seed(),
             wall,
             bugs: self.bugs.clone(),

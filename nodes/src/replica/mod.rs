@@ -22,6 +22,7 @@ pub(crate) mod encoding;
 pub mod failpoint;
 pub mod info;
 mod message_name;
+pub(crate) mod owner;
 pub mod replicated_log;
 pub mod request_id;
 pub mod roster;

@@ -30,6 +30,23 @@ pub(crate) const MAX_BATCH_BYTES: usize = 1 << 20;
 /// No further entries are sent to a member to which so many bytes are in flight.
 pub(crate) const WINDOW_BYTES: usize = 2 << 20;
 
+/// The heartbeats until a leader may offer its snapshot to a member again. The member rejects all of them while it
+/// fetches the pieces.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct OfferPause(u8);
+
+impl OfferPause {
+    pub(crate) const AFTER_OFFER: OfferPause = OfferPause(4);
+
+    pub(crate) fn count_heartbeat(&mut self) {
+        self.0 = self.0.saturating_sub(1);
+    }
+
+    pub(crate) fn is_over(self) -> bool {
+        self.0 == 0
+    }
+}
+
 /// One member's part of a replicated log.
 ///
 /// Calls only change its state; [`ReplicatedLog::drain`] returns what the caller must do.

@@ -133,13 +133,23 @@ impl Roster {
 
     /// Returns the largest value that a majority of the voters has reached. Without voters, that is the default.
     pub(crate) fn reached_by_majority<T: Ord + Default>(&self, value_of: impl Fn(MemberId, NodeId) -> T) -> T {
-        let mut values: Vec<T> = self.voters().map(|(id, node)| value_of(id, node)).collect();
-        values.sort_unstable();
-
-        // The lower median and the values after it are a majority.
-        let median = values.len().saturating_sub(1) / 2;
-        values.into_iter().nth(median).unwrap_or_default()
+        reached_by_majority(self.voters().map(|(id, node)| value_of(id, node))).unwrap_or_default()
     }
+
+    /// Returns true if these members include a majority of the voters.
+    pub(crate) fn is_majority(&self, members: &BTreeSet<MemberId>) -> bool {
+        self.reached_by_majority(|id, _| members.contains(&id))
+    }
+}
+
+/// Returns the largest value that a majority of these has reached, unless there are none.
+pub(crate) fn reached_by_majority<T: Ord>(values: impl Iterator<Item = T>) -> Option<T> {
+    let mut values: Vec<T> = values.collect();
+    values.sort_unstable();
+
+    // The lower median and the values after it are a majority.
+    let median = values.len().checked_sub(1)? / 2;
+    values.into_iter().nth(median)
 }
 
 /// A change of the members.

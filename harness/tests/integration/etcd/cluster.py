@@ -1,32 +1,17 @@
 """Members of a key-value store as processes: `$GRUDGE node raft`, another protocol with its API, or etcd."""
 
 import base64
-import ctypes
 import http.client
 import json
 import os
 import shutil
-import signal
 import subprocess
+import sys
 import tempfile
-import time
 from pathlib import Path
 
-PATIENCE = 90
-PR_SET_PDEATHSIG = 1
-
-
-def die_with_parent():
-    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
-
-
-def until(what, condition):
-    """Returns the first true value of the condition."""
-    deadline = time.monotonic() + PATIENCE
-    while not (value := condition()):
-        assert time.monotonic() < deadline, f"waited in vain until {what}"
-        time.sleep(0.05)
-    return value
+sys.path.append(str(Path(__file__).parents[1]))
+from processes import PATIENCE, die_with_parent, until
 
 
 def encode(text):

@@ -259,7 +259,7 @@ def a_directory_knows_its_node_its_cluster_and_its_members(cluster):
 
     cluster.data(1).rename(cluster.data(2))
     cluster.launch(2)
-    assert "belongs to node 1" in cluster.end_of(2)
+    assert "belongs to member 1" in cluster.end_of(2)
 
 
 def a_founder_that_has_lost_its_disk_is_told_so(cluster):

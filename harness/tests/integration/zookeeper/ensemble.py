@@ -1,26 +1,25 @@
 """Servers that are started from `zoo.cfg`, as processes: `$GRUDGE node zab`, or Apache ZooKeeper."""
 
-import ctypes
 import glob
 import os
 import shutil
-import signal
 import socket
 import subprocess
+import sys
 import tempfile
-import time
 from pathlib import Path
 
 from kazoo.client import KazooClient
 
-PATIENCE = 90
+sys.path.append(str(Path(__file__).parents[1]))
+from processes import PATIENCE, die_with_parent, until
+
 SUPER_USER = ("digest", "super:grudge")
 PROPERTIES = {
     "zookeeper.extendedTypesEnabled": "true",
     "znode.container.checkIntervalMs": "200",
     "zookeeper.DigestAuthenticationProvider.superDigest": "super:bV9KKyaTfXdzvn3wCeKGOfboRH8=",
 }
-PR_SET_PDEATHSIG = 1
 
 
 def jars(*names):
@@ -29,19 +28,6 @@ def jars(*names):
 
 ZOOKEEPER_JARS = jars("slf4j-api", "slf4j-nop", "zookeeper", "zookeeper-jute", "netty-*", "commons-cli")
 JAVA = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
-
-
-def die_with_parent():
-    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
-
-
-def until(what, condition):
-    """Returns the first true value of the condition."""
-    deadline = time.monotonic() + PATIENCE
-    while not (value := condition()):
-        assert time.monotonic() < deadline, f"waited in vain until {what}"
-        time.sleep(0.05)
-    return value
 
 
 class Ensemble:

@@ -33,18 +33,13 @@ impl Raft {
         latest.is_voter(own) || (latest.version > self.commit && self.log.rosters.at(latest.version - 1).is_voter(own))
     }
 
-    /// Returns true if these members include a majority of the voters.
-    fn is_majority(&self, members: &BTreeSet<MemberId>) -> bool {
-        self.log.rosters.latest().reached_by_majority(|id, _| members.contains(&id))
-    }
-
     /// Starts a pre-vote, which finds out if this member could win an election.
     pub(super) fn start_pre_vote(&mut self) {
         self.set_leader(None);
         self.reset_election_deadline();
 
         let granted = BTreeSet::from_iter(self.member());
-        if self.is_majority(&granted) {
+        if self.log.rosters.latest().is_majority(&granted) {
             return self.start_election(false);
         }
         self.state = RoleState::PreCandidate(granted);
@@ -80,7 +75,7 @@ impl Raft {
         }
 
         granted.insert(voter);
-        if self.log.rosters.latest().reached_by_majority(|id, _| granted.contains(&id)) {
+        if self.log.rosters.latest().is_majority(granted) {
             self.start_election(false);
         }
     }
@@ -97,7 +92,7 @@ impl Raft {
         self.reset_election_deadline();
 
         let votes = BTreeSet::from_iter(self.member());
-        if self.is_majority(&votes) {
+        if self.log.rosters.latest().is_majority(&votes) {
             return self.become_leader();
         }
 
@@ -142,7 +137,7 @@ impl Raft {
         }
 
         // A majority elects the leader (§5.2). The votes are a set, so a repeated reply counts once.
-        if self.log.rosters.latest().reached_by_majority(|id, _| votes.contains(&id)) {
+        if self.log.rosters.latest().is_majority(votes) {
             self.become_leader();
         }
     }

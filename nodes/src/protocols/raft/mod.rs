@@ -43,7 +43,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use rand::{RngExt, SeedableRng};
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::replica::address::HostPort;
@@ -57,6 +57,7 @@ use crate::replica::roster::{ChangeRefusal, MemberChange, MemberId, Roster};
 use crate::replica::variant_name;
 use crate::replica::{NodeId, ReplicaEvent, Time};
 
+mod admission;
 mod disk;
 mod election;
 mod handover;
@@ -67,6 +68,7 @@ mod log;
 mod membership;
 mod message;
 mod read_index;
+mod recovery;
 mod replication;
 mod role;
 mod rosters;
@@ -136,90 +138,7 @@ impl ReplicatedLog for Raft {
     }
 
     fn recover(config: LogConfig, now: Time, records: Vec<RaftRecord>) -> Self {
-        // The term, the vote and the log are the persistent state (Fig. 2).
-        let mut incarnation = 0;
-        let mut term = 0;
-        let mut vote = None;
-        let mut log = RaftLog::default();
-        let mut standing = match config.joining.filter(|_| records.is_empty()) {
-            Some(token) => Standing::joining(token),
-            None => Standing::Member(MemberId::founder(config.id)),
-        };
-
-        for record in records {
-            match record {
-                RaftRecord::Life(number) => incarnation = number,
-
-                RaftRecord::HardState { term: stored_term, vote: stored_vote } => {
-                    term = stored_term;
-                    vote = stored_vote;
-                }
-
-                RaftRecord::Entry(entry) => log.replay(entry),
-                RaftRecord::Snapshot(snapshot) => log.install(snapshot),
-                RaftRecord::Roster(roster) => log.rosters.rebase(log.base().index, roster),
-                RaftRecord::Joining(token) => standing = Standing::joining(token),
-                RaftRecord::Joined(id) => standing = Standing::Member(id),
-            }
-        }
-
-        // The founders are those of the first start, whatever is given now: a change that is in the log may yet be
-        // removed. Only their addresses are taken anew. A node that has joined knows no members but those in its log.
-        let base = log.rosters.base();
-        let is_first_start = standing.record().is_none() && base.seats.is_empty();
-        if is_first_start {
-            log.rosters.rebase(0, config.founders());
-        } else if base.version == 0 {
-            log.rosters.rebase(0, base.clone().with_addresses(&config.addresses));
-        }
-
-        // Each member and each incarnation has its own random timeouts, or the same votes would split again and again
-        // (§5.2).
-        incarnation += 1;
-        let mut rng = ChaCha8Rng::seed_from_u64(config.seed);
-        rng.set_stream(config.id.0 << 32 | incarnation);
-
-        // The commit index is volatile. Beyond the snapshot, a leader has to say again what is committed.
-        let applied = log.snapshot().map_or(0, |snapshot| snapshot.last.index);
-        let mut raft = Raft {
-            id: config.id,
-            standing,
-            address: config.addresses.get(&config.id).cloned(),
-            contacts: config.peers.into_iter().collect(),
-            timeouts: config.timeouts,
-            bugs: config.bugs,
-            keep_entries: config.keep_entries,
-            rng,
-            now,
-            incarnation,
-            term,
-            vote,
-            disk: WriteTracker::with_durable(log.last().index),
-            log,
-            commit: applied,
-            delivered: applied,
-            leader: None,
-            leader_heard: now,
-            election_deadline: now,
-            state: RoleState::Follower,
-            reads: 0,
-            output: StepOutput::default(),
-            violation: None,
-        };
-
-        // This record comes first, so that no crash leaves a node that joins with the log of a founder.
-        if let Standing::Joining(_) = raft.standing {
-            raft.output.records.extend(raft.standing.record());
-        }
-
-        // The incarnation is written before any message is sent: the ids that contain it must be unique.
-        raft.output.record(RaftRecord::Life(incarnation));
-        if is_first_start {
-            raft.output.record(RaftRecord::Roster(raft.log.rosters.base().clone()));
-        }
-
-        raft.reset_election_deadline();
-        raft
+        Raft::from_records(config, now, records)
     }
 
     fn beginning_with(snapshot: Snapshot) -> Option<Vec<RaftRecord>> {
@@ -343,63 +262,8 @@ impl ReplicatedLog for Raft {
 
     fn receive(&mut self, now: Time, from: NodeId, message: RaftMessage) {
         self.now = now;
-        let RaftMessage { term, member, body } = message;
-
-        // These concern no term.
-        let body = match body {
-            MessageBody::Join { holder, address } => return self.on_join(from, holder, address),
-            MessageBody::JoinReply { token, result } => return self.on_join_reply(token, result),
-            MessageBody::Removed(id) => return self.on_removed(id),
-            MessageBody::ChangeMembersReply { id, result } => return self.on_change_members_reply(id, result),
-            body => body,
-        };
-
-        let Some(member) = member.filter(|member| self.takes_messages_of(from, *member)) else { return };
-        match body {
-            MessageBody::Inquiry
-            | MessageBody::PreVote { .. }
-            | MessageBody::Vote { .. }
-            | MessageBody::AppendReply { .. }
-                if self.was_removed(member) =>
-            {
-                return self.send(from, MessageBody::Removed(member));
-            }
-            MessageBody::Inquiry => return,
-
-            // Neither a pre-vote nor its approval means that the term has begun (dissertation §9.6).
-            MessageBody::PreVote { last } => return self.on_pre_vote(from, term, last),
-            MessageBody::PreVoteReply { granted: true } => return self.on_pre_vote_granted(member, term),
-
-            // An isolated member must not depose a leader that others hear (dissertation §4.2.3).
-            MessageBody::Vote { is_transfer: false, .. } if term > self.term && self.hears_leader() => return,
-            _ => {}
-        }
-
-        // A request of an earlier term is rejected (§5.1).
-        if term < self.term {
-            return self.refuse_old_term(from, &body);
-        }
-
-        // Any other message of a later term makes this member a follower in that term (§5.1).
-        if term > self.term {
-            self.adopt_term(term);
-        }
-
-        match body {
-            MessageBody::Vote { last, .. } => self.on_vote(from, last),
-            MessageBody::VoteReply { granted } => self.on_vote_reply(member, granted),
-            MessageBody::Append { prev, entries, commit, round } => self.on_append(from, prev, entries, commit, round),
-            MessageBody::Install { snapshot, roster, round } => self.on_install(from, snapshot, roster, round),
-            MessageBody::AppendReply { outcome, round } => self.on_append_reply(from, member, outcome, round),
-            MessageBody::KeepAlive => self.on_keep_alive(from),
-            MessageBody::Propose { data } => self.on_propose(data),
-            MessageBody::ReadIndex { id } => self.on_read_index(id),
-            MessageBody::ReadIndexReply { id, index } => self.on_read_index_reply(id, index),
-            MessageBody::TimeoutNow => self.on_timeout_now(),
-            MessageBody::ChangeMembers { id, change } => self.on_change_members(id, change),
-
-            // The rest was handled above.
-            _ => {}
+        if self.admit(from, &message) {
+            self.dispatch(from, message);
         }
     }
 
@@ -524,19 +388,6 @@ impl Raft {
         &self.log
     }
 
-    /// Returns true if this node is a member, and the sender may be one. It need not be among the known members, since
-    /// this log may lack the entry that has added it (dissertation §4.1).
-    fn takes_messages_of(&self, from: NodeId, member: MemberId) -> bool {
-        let roster = self.log.rosters.latest();
-        let knows_all_founders = roster.version == 0 && !roster.seats.is_empty();
-        if from == self.id || (knows_all_founders && member.since() == 0 && roster.member_at(from) != Some(member)) {
-            tracing::warn!(node = %self.id, %from, "dropped a message from somebody who is not a member");
-            return false;
-        }
-
-        self.member().is_some()
-    }
-
     fn has_bug(&self, bug: Bug) -> bool {
         self.bugs.contains(&bug)
     }
@@ -545,27 +396,6 @@ impl Raft {
     fn record_violation(&mut self, violation: String) {
         tracing::debug!(node = %self.id, "{violation}");
         self.violation.get_or_insert(violation);
-    }
-
-    /// Rejects a message of an earlier term, if the sender can use the reply.
-    fn refuse_old_term(&mut self, from: NodeId, body: &MessageBody) {
-        match body {
-            // The reply carries this member's term, which makes the outdated candidate or leader step down (§5.1).
-            MessageBody::Vote { .. } => self.send(from, MessageBody::VoteReply { granted: false }),
-
-            MessageBody::Append { .. } | MessageBody::Install { .. } => {
-                let outcome = AppendOutcome::Rejected { at: 0, hint: Position::default() };
-                self.send(from, MessageBody::AppendReply { outcome, round: 0 });
-            }
-
-            _ => {}
-        }
-    }
-
-    /// Returns the records that replace the whole write-ahead log.
-    fn all_records(&self) -> Vec<RaftRecord> {
-        let state = [RaftRecord::Life(self.incarnation), self.hard_state()];
-        state.into_iter().chain(self.standing.record()).chain(self.log.records()).collect()
     }
 
     /// Delivers committed entries to the state machine. They need not wait for this member's disk, since a majority has

@@ -11,12 +11,12 @@ use super::role::{RaftLeader, RoleState};
 use super::{Raft, RaftLog};
 use crate::replica::bugs::Bug;
 use crate::replica::failpoint::Failpoint;
-use crate::replica::replicated_log::{Entry, Index, MAX_BATCH_BYTES, Position, ReplicatedLog, Snapshot, WINDOW_BYTES};
+use crate::replica::replicated_log::{
+    Entry, Index, MAX_BATCH_BYTES, OfferPause, Position, ReplicatedLog, Snapshot, WINDOW_BYTES,
+};
 use crate::replica::roster::{MemberId, Roster};
 use crate::replica::{NodeId, ReplicaEvent, Time};
 
-/// The heartbeats after which a snapshot is offered again. A follower rejects all of them while it fetches the pieces.
-const HEARTBEATS_PER_OFFER: u8 = 4;
 /// A follower that rejects entries that it has acknowledged so many times in a row has lost them.
 const MAX_LATE_REJECTIONS: u8 = 16;
 
@@ -38,8 +38,7 @@ pub(crate) struct Progress {
     last_sent: LeaderNews,
     /// A message must be sent even if there is nothing new.
     heartbeat_due: bool,
-    /// The heartbeats until the snapshot may be offered again.
-    offer_pause: u8,
+    offer_pause: OfferPause,
     /// The rejections of entries up to `matched` since the last acceptance.
     late_rejections: u8,
 }
@@ -71,7 +70,7 @@ impl Progress {
             round: 0,
             last_sent: LeaderNews::default(),
             heartbeat_due: true,
-            offer_pause: 0,
+            offer_pause: OfferPause::default(),
             late_rejections: 0,
         }
     }
@@ -85,7 +84,7 @@ impl Progress {
             let snapshot = log.snapshot().expect("a log that does not begin at 1 has a snapshot").clone();
             self.next = snapshot.last.index + 1;
             self.mode = ProgressMode::Probe;
-            self.offer_pause = HEARTBEATS_PER_OFFER;
+            self.offer_pause = OfferPause::AFTER_OFFER;
             bodies.push(MessageBody::Install { snapshot, roster: log.rosters.base().clone(), round });
         }
 
@@ -126,7 +125,7 @@ impl Progress {
         if self.matched + 1 >= self.next {
             self.next = self.matched + 1;
             self.mode = ProgressMode::Stream;
-            self.offer_pause = 0;
+            self.offer_pause = OfferPause::default();
         }
     }
 
@@ -146,7 +145,7 @@ impl Progress {
     fn on_rejected(&mut self, at: Index, last_possible_match: Index) {
         // An outdated reply: the follower has the entry by now, or another probe is in flight.
         let stale = at <= self.matched || (self.mode == ProgressMode::Probe && at + 1 != self.next);
-        if !stale && self.offer_pause == 0 {
+        if !stale && self.offer_pause.is_over() {
             // The leader goes back until the logs agree (§5.3): at least one entry, but not into what is known to
             // match.
             self.mode = ProgressMode::Probe;
@@ -255,7 +254,7 @@ impl Raft {
             leadership.heartbeat_at = self.now + self.timeouts.heartbeat;
             for progress in leadership.followers.values_mut() {
                 progress.heartbeat_due = true;
-                progress.offer_pause = progress.offer_pause.saturating_sub(1);
+                progress.offer_pause.count_heartbeat();
             }
         }
     }

@@ -1,7 +1,4 @@
 //! The identity of a data directory: the member and the ensemble for which it was made.
-//!
-//! A log that is used under another number, or with other voters, would count in quorums in which it has made no
-//! promise, and acknowledged writes could be lost.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,6 +6,7 @@ use super::message::Txn;
 use super::{ZabConfig, ZabRecord, Zxid};
 use crate::replica::NodeId;
 use crate::replica::encoding::digest;
+use crate::replica::owner::{Owner, listed};
 
 /// The settings with which a log was first used.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +22,10 @@ impl Identity {
     pub(super) fn of(config: &ZabConfig, is_migrated: bool) -> Identity {
         let voters = config.founders().voters().collect();
         Identity { cluster: config.cluster.clone(), id: config.id, voters, is_migrated }
+    }
+
+    fn owner(&self) -> Owner<'_> {
+        Owner { node: self.id, cluster: &self.cluster }
     }
 }
 
@@ -51,19 +53,7 @@ pub fn check_identity(config: &ZabConfig, records: &[ZabRecord]) -> Result<(), S
     });
     let Some(stored) = stored else { return Ok(()) };
     let given = Identity::of(config, false);
-
-    if stored.id != given.id {
-        return Err(format!(
-            "it belongs to member {}, not to {}: correct the number, or the directory",
-            stored.id.0, given.id.0
-        ));
-    }
-    if stored.cluster != given.cluster {
-        return Err(format!(
-            "it belongs to the cluster {:?}, not to {:?}: correct --cluster, or the directory",
-            stored.cluster, given.cluster
-        ));
-    }
+    stored.owner().check(given.owner())?;
 
     // After a reconfiguration the log has the members, and the given ones only tell where to look for them.
     let is_reconfigured =
@@ -77,8 +67,4 @@ pub fn check_identity(config: &ZabConfig, records: &[ZabRecord]) -> Result<(), S
         ));
     }
     Ok(())
-}
-
-fn listed(ids: &[NodeId]) -> String {
-    ids.iter().map(|id| id.0.to_string()).collect::<Vec<_>>().join(", ")
 }

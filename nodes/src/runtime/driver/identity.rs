@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::replica::NodeId;
 use crate::replica::encoding::{digest, encode};
+use crate::replica::owner::{Owner, listed};
 
 const FILE: &str = "identity";
 const NEW_FILE: &str = "identity.new";
@@ -237,15 +238,7 @@ impl Identity {
         if protocol != charter.protocol {
             return Err(format!("it was made for {protocol}, not for {}: use another --data", charter.protocol));
         }
-        if *node != charter.node {
-            return Err(format!("it belongs to node {}, not to {}: correct --id or --data", node.0, charter.node.0));
-        }
-        if *cluster != charter.cluster {
-            let given = &charter.cluster;
-            return Err(format!(
-                "it belongs to the cluster {cluster:?}, not to {given:?}: correct --cluster or --data"
-            ));
-        }
+        Owner { node: *node, cluster }.check(Owner { node: charter.node, cluster: &charter.cluster })?;
 
         if *founders != charter.members && log != LogState::Reconfigured && !self.credentials.has_joined {
             return Err(format!(
@@ -286,10 +279,6 @@ fn checksum_line(json: &str) -> String {
 
 fn damaged() -> IdentityError {
     IdentityError::Differs(format!("its file `{FILE}` is damaged: restore that, or replace the member"))
-}
-
-fn listed(nodes: &BTreeSet<NodeId>) -> String {
-    nodes.iter().map(|node| node.0.to_string()).collect::<Vec<_>>().join(", ")
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

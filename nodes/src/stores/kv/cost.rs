@@ -17,7 +17,7 @@ use super::write_set::end;
 /// The size of the pairs that a transaction may look at for the third time or more often.
 const BUDGET_BYTES: usize = 64 << 20;
 /// The size of the values that a transaction may keep: about as much as it could bring along.
-const MAX_KEPT_BYTES: usize = 2 << 20;
+const MAX_IGNORED_VALUE_BYTES: usize = 2 << 20;
 
 /// A span that is read at a revision.
 struct Look<'a> {
@@ -81,7 +81,7 @@ impl<'a> Looks<'a> {
         self.looks.sort_by_key(|look| look.span.start());
         let mut furthest: Vec<&KeySpan> = Vec::new();
         let mut budget = BUDGET_BYTES;
-        if self.kept > MAX_KEPT_BYTES {
+        if self.kept > MAX_IGNORED_VALUE_BYTES {
             return Err(Error::RequestTooLarge);
         }
 

@@ -5,11 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 use super::MultiPaxos;
 use super::message::{MultiStep, SlotValue};
 use crate::replica::failpoint::Failpoint;
-use crate::replica::replicated_log::{Index, LogEffect, ReadId, WINDOW_BYTES};
-use crate::replica::{NodeId, ReplicaEvent, Time};
-
-/// The heartbeats after which a snapshot is offered again, while the acceptor fetches its pieces.
-const HEARTBEATS_PER_OFFER: u8 = 4;
+use crate::replica::replicated_log::{Index, LogEffect, OfferPause, ReadId, WINDOW_BYTES};
+use crate::replica::{NodeId, ReplicaEvent, Time, roster};
 
 /// The state of a leader, whose ballot a majority has promised.
 #[derive(Debug)]
@@ -48,8 +45,7 @@ struct AcceptorProgress {
     round: u64,
     /// The round of the last repetition. Earlier answers do not show whether that has arrived.
     repeated_in: u64,
-    /// The heartbeats until the snapshot may be offered again.
-    offer_pause: u8,
+    offer_pause: OfferPause,
     last_heard: Time,
 }
 
@@ -79,11 +75,7 @@ impl InFlight {
 impl Leadership {
     /// Returns the highest value that a majority has reached, where `own` is the leader's value.
     fn reached_by_majority<T: Ord + Copy>(&self, own: T, value_of: fn(&AcceptorProgress) -> T) -> T {
-        let mut values: Vec<T> = self.acceptors.values().map(value_of).chain([own]).collect();
-        values.sort_unstable();
-
-        // The lower median and the values after it are a majority.
-        values[(values.len() - 1) / 2]
+        roster::reached_by_majority(self.acceptors.values().map(value_of).chain([own])).unwrap_or(own)
     }
 
     /// Notes a sign of life.
@@ -159,7 +151,7 @@ impl MultiPaxos {
         progress.sent = progress.sent.max(through.min(leadership.last));
 
         // Slots are sent again only when they are known to be lost, not because a slow link is still busy with them.
-        if lacks && round >= progress.repeated_in && progress.offer_pause == 0 {
+        if lacks && round >= progress.repeated_in && progress.offer_pause.is_over() {
             leadership.round += 1;
             progress.repeated_in = leadership.round;
             progress.sent = through.min(leadership.last);
@@ -242,7 +234,7 @@ impl MultiPaxos {
         }
 
         for progress in leadership.acceptors.values_mut() {
-            progress.offer_pause = progress.offer_pause.saturating_sub(1);
+            progress.offer_pause.count_heartbeat();
         }
 
         self.send_to_all();
@@ -275,7 +267,7 @@ impl MultiPaxos {
                 // If the next value is no longer in memory, only the snapshot has its effect.
                 Some(snapshot) if !self.votes.contains_key(&(after + 1)) => {
                     progress.sent = snapshot.last.index;
-                    progress.offer_pause = HEARTBEATS_PER_OFFER;
+                    progress.offer_pause = OfferPause::AFTER_OFFER;
 
                     // Nothing more is sent until the acceptor has installed it.
                     progress.unacknowledged.add(progress.sent, WINDOW_BYTES);
