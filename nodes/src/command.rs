@@ -235,7 +235,8 @@ impl ReplicaVisitor for NodeProcess<'_> {
         let launcher = launcher.with_entropy().map_err(anyhow::Error::msg).context("cannot get random bytes")?;
         let dns_port = config.dns_port().map_err(anyhow::Error::msg)?;
         let serve = |handle, listener| service::serve(handle, listener, dns_port);
-        runtime.block_on(replica(args, Process { peers, ..args.process()? }, (launcher, config), serve))
+        let process = Process { peers, cluster: launcher.cluster_name(&args.cluster, &config), ..args.process()? };
+        runtime.block_on(replica(args, process, (launcher, config), serve))
     }
 }
 

@@ -3,9 +3,12 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
+
+use nix::sys::resource::{Resource, setrlimit};
 
 use crate::binary::{command, printed, run, text, turn};
 
@@ -113,15 +116,23 @@ struct LoneNode {
 
 impl LoneNode {
     fn start(kind: &str, folder: &Path) -> LoneNode {
+        LoneNode::start_within(kind, folder, None)
+    }
+
+    /// Starts a node that may have so many files open.
+    fn start_within(kind: &str, folder: &Path, files: Option<u64>) -> LoneNode {
         // The address is derived from the process id, so that no other test process takes the port meanwhile.
         let [_, a, b, c] = std::process::id().to_be_bytes();
         let free = TcpListener::bind(SocketAddr::from(([127, a | 64, b, c], 0)));
         let address = free.and_then(|listener| listener.local_addr()).expect("a free port");
         let line = format!("node {kind} --id 1 --data data --peer 1=127.0.0.1:0 --client {address}");
-        let node = LoneNode {
-            process: command(folder, &line).stderr(Stdio::null()).spawn().expect("the binary was built"),
-            address,
-        };
+
+        let mut command = command(folder, &line);
+        if let Some(files) = files {
+            // SAFETY: the closure makes one system call, and allocates nothing.
+            unsafe { command.pre_exec(move || Ok(setrlimit(Resource::RLIMIT_NOFILE, files, files)?)) };
+        }
+        let node = LoneNode { process: command.stderr(Stdio::null()).spawn().expect("the binary was built"), address };
 
         // Until it listens, another listener of the test could be given its port.
         node.request_until("GET /grudge/role", "", "200 OK");
@@ -168,6 +179,63 @@ fn consul_probes_a_url() {
     node.request_until("GET /v1/agent/checks", "", "passing");
     node.request_until("DELETE /v1/kv/up", "", "true");
     node.request_until("GET /v1/agent/checks", "", "critical");
+}
+
+#[test]
+fn a_check_that_is_replaced_runs_at_once() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let node = LoneNode::start("consul-like", folder.path());
+
+    for (path, status) in [("", "passing"), ("missing", "critical")] {
+        let check = format!(r#"{{"Name": "c", "HTTP": "http://{}/{path}", "Interval": "1h"}}"#, node.address);
+        node.request_until("PUT /v1/agent/check/register", &check, "200 OK");
+        node.request_until("GET /v1/agent/checks", "", status);
+    }
+}
+
+#[test]
+fn checks_that_hang_take_only_their_share_of_the_sockets() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let node = LoneNode::start_within("consul-like", folder.path(), Some(128));
+    let target = TcpListener::bind((node.address.ip(), 0)).expect("a free port");
+
+    let url = format!("http://{}/", target.local_addr().expect("it is bound"));
+    let check = serde_json::json!({ "HTTP": url, "Interval": "1h", "Timeout": "1h" });
+    let service = serde_json::json!({ "Name": "web", "Checks": vec![check; 64] });
+    node.request_until("PUT /v1/agent/service/register", &service.to_string(), "200 OK");
+
+    // Of 128 files, 64 are for sockets, and a quarter of those for checks.
+    let _waiting: Vec<_> = target.incoming().take(16).collect();
+    node.request_until("PUT /v1/kv/k", "", "true");
+    target.set_nonblocking(true).expect("it is a socket");
+    target.accept().expect_err("the other checks wait for their turn");
+}
+
+#[test]
+fn polls_whose_clients_have_left_hold_no_place() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let node = LoneNode::start("consul-like", folder.path());
+
+    // At most 10,000 requests wait at once. Each batch is shorter than the queue of the listener.
+    for _ in 0..110 {
+        let polls = (0..100).map(|_| {
+            let mut stream = TcpStream::connect(node.address)?;
+            stream.write_all(b"GET /v1/kv/k?index=1000 HTTP/1.1\r\n\r\n").map(|()| stream)
+        });
+        let _polls = polls.collect::<std::io::Result<Vec<_>>>().expect("the node takes connections");
+        node.request_until("GET /v1/kv/k?stale", "", "404 Not Found");
+    }
+}
+
+#[test]
+fn a_directory_refuses_other_learners() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    LoneNode::start("paxos", folder.path()).request_until("PUT /registers/a", "kept", "200 OK");
+
+    let peers = "--peer 1=127.0.0.1:0 --peer 2=127.0.0.2:0";
+    let line = format!("node paxos --id 1 --data data {peers} --client 127.0.0.1:0 --set learners=1");
+    let output = command(folder.path(), &line).output().expect("the binary was built");
+    assert!(text(&output.stderr).contains("made for paxos, not for paxos with learners=1"), "{}", printed(&output));
 }
 
 #[test]

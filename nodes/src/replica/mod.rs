@@ -231,6 +231,9 @@ pub trait Replica: Sized + Debug + Send + 'static {
         None
     }
 
+    /// Tells the replica that a client no longer waits for the reply to its only request.
+    fn abandon(&mut self, _client: ClientId) {}
+
     /// Tells the replica the reading of the wall clock at `now`, as time since 1970. It is called before each tick.
     fn read_wall_clock(&mut self, _now: Time, _wall: Time) {}
 

@@ -10,16 +10,21 @@ use tokio::task::JoinSet;
 
 use super::tasks::spawn_in;
 
-const MAX_CLIENTS: u64 = 10_000;
+pub(crate) const MAX_CLIENTS: usize = 10_000;
 /// The file descriptors that are left for the log and the peers. A replica that cannot open a segment has to stop.
 const RESERVED_FILES: u64 = 192;
 /// The pause after a failure to accept a client.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
+/// Returns the number of sockets that this process can open beside its log and its peers.
+pub(crate) fn sockets() -> usize {
+    let files = getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(soft, _)| soft);
+    usize::try_from(files - RESERVED_FILES.min(files / 2)).unwrap_or(usize::MAX)
+}
+
 /// Returns the number of clients that this process serves at once.
 pub(crate) fn limit() -> usize {
-    let files = getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(soft, _)| soft);
-    (files - RESERVED_FILES.min(files / 2)).min(MAX_CLIENTS) as usize
+    sockets().min(MAX_CLIENTS)
 }
 
 /// Runs a task for each connection, until the future is dropped. Connections beyond the limit are closed at once.

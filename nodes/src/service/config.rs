@@ -27,6 +27,12 @@ pub struct ServiceConfig {
 }
 
 impl ServiceConfig {
+    /// Returns a name, followed by those of the `fixed` settings that differ from their defaults.
+    pub(super) fn qualified(&self, name: &str, fixed: &[(&str, &str)]) -> String {
+        let changed = fixed.iter().filter(|(setting, default)| self.settings[*setting] != *default);
+        changed.fold(name.to_owned(), |name, (setting, _)| format!("{name} with {setting}={}", self.settings[*setting]))
+    }
+
     /// Parses a setting that is on or off.
     pub(crate) fn switch(&self, name: &str) -> Result<bool, String> {
         let value = &self.settings[name];

@@ -11,7 +11,7 @@ use super::{HttpRequest, HttpResponse, Io, Service, ServiceConfig};
 use crate::replica::encoding::encode;
 use crate::replica::request_id::{AppliedRequests, RequestId};
 use crate::replica::variant_name;
-use crate::replica::{Input, NodeId, Output, Replica, Time};
+use crate::replica::{ClientId, Input, NodeId, Output, Replica, Time};
 use crate::storage::wal::Recovered;
 
 /// A log is replaced by a checkpoint when it has doubled, and has at least this many bytes.
@@ -27,6 +27,7 @@ pub struct HttpReplica(Box<dyn AnyService>);
 #[derive(Clone, Copy, Debug)]
 pub struct Launcher {
     start: Start,
+    fixed_settings: &'static [(&'static str, &'static str)],
     /// Without it, even a node's secrets follow from its seed, as a simulation needs.
     entropy: Option<Entropy>,
 }
@@ -38,7 +39,7 @@ impl Launcher {
         let start: Start = |config, entropy, now, records| {
             Ok(HttpReplica(Box::new(Host::<S>::recover(config, entropy, now, records)?)))
         };
-        Launcher { start, entropy: None }
+        Launcher { start, fixed_settings: S::FIXED_SETTINGS, entropy: None }
     }
 
     /// Returns a launcher of nodes whose secrets nobody can predict.
@@ -46,6 +47,11 @@ impl Launcher {
         let mut bytes = [0; 32];
         getrandom::fill(&mut bytes)?;
         Ok(Launcher { entropy: Some(Entropy(bytes)), ..self })
+    }
+
+    /// Returns the name of a cluster for the handshake, so that nodes whose fixed settings differ refuse each other.
+    pub(crate) fn cluster_name(self, given: &str, config: &ServiceConfig) -> String {
+        config.qualified(given, self.fixed_settings)
     }
 
     /// Checks the settings of a configuration.
@@ -69,13 +75,29 @@ impl Replica for HttpReplica {
         self.0.message_name(message)
     }
 
+    fn check_identity((launcher, config): &Self::Config, records: &[Bytes]) -> Result<(), String> {
+        let given = config.qualified(config.protocol, launcher.fixed_settings);
+        match records.first().map(|first| postcard::from_bytes::<Stored<()>>(first)) {
+            None => Ok(()),
+            Some(Ok(Stored::Started { protocol, .. })) if protocol == given => Ok(()),
+            Some(Ok(Stored::Started { protocol, .. })) => {
+                Err(format!("it was made for {protocol}, not for {given}: start it as that, or use another --data"))
+            }
+            Some(_) => Err(format!("it was not made for {given}: use another --data")),
+        }
+    }
+
     fn recover((launcher, config): Self::Config, now: Time, Recovered { records, .. }: Recovered<Bytes>) -> Self {
-        // The settings were checked, so the log is not this service's: the driver stops the node with this message.
+        // The settings and the log's name were checked, so a record is wrong: the driver stops with this message.
         (launcher.start)(config, launcher.entropy, now, &records).unwrap_or_else(|why| panic!("{why}"))
     }
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Vec<Output<Self>>) {
         self.0.step(now, input, out);
+    }
+
+    fn abandon(&mut self, client: ClientId) {
+        self.0.abandon(client);
     }
 
     fn wake(&self) -> Time {
@@ -102,6 +124,7 @@ impl HttpReplica {
 /// A [`Host`] without the type of its service.
 trait AnyService: Debug + Send {
     fn step(&mut self, now: Time, input: Input<HttpReplica>, out: &mut Vec<Output<HttpReplica>>);
+    fn abandon(&mut self, client: ClientId);
     fn wake(&self) -> Time;
     fn keep_alive(&self) -> Vec<(NodeId, Bytes)>;
     fn message_name(&self, message: &[u8]) -> String;
@@ -129,7 +152,7 @@ impl<S: Service> Host<S> {
         stored: &[Bytes],
     ) -> Result<Host<S>, String> {
         // A log begins with a start record that names its protocol, and each restart adds another.
-        let name = S::log_name(&config);
+        let name = config.qualified(config.protocol, S::FIXED_SETTINGS);
         let mut last_incarnation = 0;
         let mut records = Vec::new();
         for bytes in stored {
@@ -223,6 +246,12 @@ impl<S: Service> AnyService for Host<S> {
         }
 
         out.append(&mut io.outputs);
+    }
+
+    fn abandon(&mut self, client: ClientId) {
+        if let Some(id) = self.io.abandon(client) {
+            self.service.abandon(id);
+        }
     }
 
     fn wake(&self) -> Time {

@@ -41,6 +41,12 @@ impl HttpRequest {
         (&self.method, self.segments.iter().map(String::as_str).collect())
     }
 
+    /// Returns the approximate number of bytes that it takes in memory.
+    pub(crate) fn size(&self) -> usize {
+        let pairs = self.query.iter().chain(&self.headers).flat_map(|(name, value)| [name, value]);
+        self.body.len() + pairs.chain(&self.segments).map(|text| size_of::<String>() + text.len()).sum::<usize>()
+    }
+
     /// Returns all values of a parameter.
     pub(crate) fn params<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a str> {
         self.query.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())

@@ -81,7 +81,9 @@ pub(crate) struct Io<S: Service> {
     last_timer: u64,
     /// The unanswered requests of this node's clients, by their number.
     waiting: BTreeMap<u64, WaitingRequest>,
-    /// The deadline and the number of each of them, the earliest first.
+    /// The number of each client's request.
+    numbers: BTreeMap<ClientId, u64>,
+    /// The deadline and the number of each request, the earliest first.
     deadlines: BTreeSet<(Time, u64)>,
     timers: BTreeMap<(Time, u64), S::Timer>,
     /// The role that was reported last.
@@ -115,6 +117,7 @@ impl<S: Service> Io<S> {
             last_request: 0,
             last_timer: 0,
             waiting: BTreeMap::new(),
+            numbers: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             timers: BTreeMap::new(),
             role: "peer",
@@ -129,7 +132,10 @@ impl<S: Service> Io<S> {
     }
 
     fn start_record(&self) -> Bytes {
-        encode(&Stored::<()>::Started { protocol: S::log_name(&self.config), life: self.life })
+        encode(&Stored::<()>::Started {
+            protocol: self.config.qualified(self.config.protocol, S::FIXED_SETTINGS),
+            life: self.life,
+        })
     }
 
     /// Returns the other nodes.
@@ -256,6 +262,7 @@ impl<S: Service> Io<S> {
     fn wait(&mut self, id: RequestId, client: ClientId, extra: Duration) {
         let deadline = self.now + extra + REQUEST_TIMEOUT;
         self.waiting.insert(id.seq, WaitingRequest { client, deadline });
+        self.numbers.insert(client, id.seq);
         self.deadlines.insert((deadline, id.seq));
     }
 
@@ -265,6 +272,7 @@ impl<S: Service> Io<S> {
         }
 
         let WaitingRequest { client, deadline } = self.waiting.remove(&id.seq)?;
+        self.numbers.remove(&client);
         self.deadlines.remove(&(deadline, id.seq));
         Some(client)
     }
@@ -279,6 +287,12 @@ impl<S: Service> Io<S> {
         let id = self.next_id();
         self.wait(id, client, Duration::ZERO);
         Some(id)
+    }
+
+    /// Stops waiting for the response to a client that has left, and returns its request.
+    pub(super) fn abandon(&mut self, client: ClientId) -> Option<RequestId> {
+        let id = RequestId { node: self.me, life: self.life, seq: *self.numbers.get(&client)? };
+        self.stop_waiting(id).map(|_| id)
     }
 
     pub(super) fn time_out_requests(&mut self) {

@@ -13,6 +13,7 @@ mod json;
 mod probe;
 pub(crate) mod registers;
 mod server;
+mod sockets;
 #[cfg(test)]
 mod tests;
 
@@ -45,14 +46,12 @@ pub(crate) trait Service: Debug + Send + Sized + 'static {
     /// The purpose of a timer. Timers cannot be cancelled: one that no longer matters is ignored.
     type Timer: Debug + Send;
 
+    /// The settings that must be the same at all nodes and for as long as a log exists, each with its default.
+    const FIXED_SETTINGS: &[(&str, &str)] = &[];
+
     /// Returns the name of a message's kind, such as `Prepare`.
     fn message_name(message: &Self::Message) -> String {
         variant_name(message)
-    }
-
-    /// Returns the name that marks a node's log. It has the settings that must not change while the log exists.
-    fn log_name(config: &ServiceConfig) -> String {
-        config.protocol.to_owned()
     }
 
     /// Starts a node from the durable records of its earlier incarnations, oldest first.
@@ -63,6 +62,9 @@ pub(crate) trait Service: Debug + Send + Sized + 'static {
 
     /// Handles a request of a client, or one that another node has forwarded.
     fn request(&mut self, io: &mut Io<Self>, id: RequestId, request: &HttpRequest) -> Handled;
+
+    /// Forgets a request whose client has left.
+    fn abandon(&mut self, _id: RequestId) {}
 
     /// Handles a DNS query, whose response is a [`DnsAnswer`]. The process takes queries if the service has the
     /// setting `dns-port`.

@@ -13,6 +13,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::dns::DnsServer;
+use super::sockets::SocketShares;
 use super::{HttpReplica, HttpRequest, HttpResponse, probe};
 use crate::runtime::connections;
 use crate::runtime::driver::Handle;
@@ -27,13 +28,14 @@ pub(crate) async fn serve(
     listener: TcpListener,
     dns_port: Option<u16>,
 ) -> anyhow::Result<()> {
+    let sockets = SocketShares::of_process();
     if let Some(port) = dns_port {
         let server = DnsServer::bind(SocketAddr::new(listener.local_addr()?.ip(), port)).await?;
-        tasks::spawn(server.run(handle.clone()));
+        tasks::spawn(server.run(handle.clone(), sockets.dns));
     }
 
-    tasks::spawn(probe::run(handle.clone()));
-    match connections::accept(listener, connections::limit(), |stream, _| connection(handle.clone(), stream)).await {}
+    tasks::spawn(probe::run(handle.clone(), sockets.probes));
+    match connections::accept(listener, sockets.clients, |stream, _| connection(handle.clone(), stream)).await {}
 }
 
 async fn connection(handle: Handle<HttpReplica>, stream: TcpStream) {

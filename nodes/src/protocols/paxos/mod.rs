@@ -7,3 +7,4 @@ pub(crate) mod fast;
 pub(crate) mod multi;
 mod proposer;
 mod roles;
+mod survey;

@@ -1,13 +1,16 @@
 //! A node of single-decree Paxos: proposer, learner and, unless it only learns, the owner of the acceptors.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt;
 use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
+use serde::{Deserialize, Serialize};
 
 use super::acceptor::{Acceptor, Ballot, Chosen, Decree, PaxosMessage, PaxosStep, Vote};
 use super::roles::Roles;
+use super::survey::{SURVEY_INTERVAL, Survey, SurveyStep};
 use crate::replica::NodeId;
 use crate::replica::bugs::Bug;
 use crate::replica::request_id::RequestId;
@@ -28,6 +31,7 @@ pub(crate) struct SingleDecree<const FAST: bool> {
     /// Set if a proposer pauses for a random time after a refusal.
     backoff: bool,
     roles: Roles,
+    survey: Survey,
     /// The state of each register. At a learner it has only what was chosen.
     acceptors: BTreeMap<String, Acceptor>,
     /// The operations of this node's clients, by key. Only the first is proposed.
@@ -35,6 +39,29 @@ pub(crate) struct SingleDecree<const FAST: bool> {
     attempts: BTreeMap<String, Attempt>,
     /// The number of ballots begun so far.
     ballots_begun: u64,
+}
+
+#[derive(Clone, Serialize, Deserialize, derive_more::From)]
+pub(crate) enum NodeMessage {
+    Register(PaxosMessage),
+    Survey(SurveyStep),
+}
+
+/// Keeps the lines of a transcript short.
+impl fmt::Debug for NodeMessage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            NodeMessage::Register(message) => message.fmt(f),
+            NodeMessage::Survey(step) => step.fmt(f),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) enum PaxosTimer {
+    /// The end of the attempt with this key and number.
+    Attempt(String, u64),
+    Survey,
 }
 
 /// One ballot for the first operation of a queue.
@@ -148,7 +175,7 @@ impl<const FAST: bool> SingleDecree<FAST> {
         self.attempts.insert(key.to_owned(), attempt);
 
         io.multicast(self.roles.acceptors().iter().copied(), self.message(key, step));
-        io.after(BALLOT_TIMEOUT * growth(retries), (key.to_owned(), number));
+        io.after(BALLOT_TIMEOUT * growth(retries), PaxosTimer::Attempt(key.to_owned(), number));
     }
 
     /// Closes an instance. At an acceptor that need not be durable: after a crash, the next ballot finds the same value
@@ -182,6 +209,33 @@ impl<const FAST: bool> SingleDecree<FAST> {
         }
 
         response
+    }
+
+    /// Handles a message about one register.
+    fn on_message(&mut self, io: &mut Io<Self>, from: NodeId, PaxosMessage { key, chosen, step }: PaxosMessage) {
+        // If the sender knows of a later decision, this node catches up before it handles the step.
+        let instance = chosen.instance;
+        if instance > self.acceptors.get(&key).map_or(0, |acceptor| acceptor.chosen.instance) {
+            self.learn(io, &key, chosen);
+        }
+
+        let acceptor = self.acceptors.entry(key.clone()).or_default();
+        let closed = instance < acceptor.chosen.instance;
+        let answer = match step {
+            // The votes of a decided instance are forgotten, so the proposer gets the result instead.
+            PaxosStep::Prepare(_) | PaxosStep::Accept(..) | PaxosStep::Inquire if closed => PaxosStep::Learn,
+            PaxosStep::Prepare(_) | PaxosStep::Accept(..) if !self.roles.is_acceptor(io.me) => return,
+            PaxosStep::Prepare(ballot) => acceptor.prepare(ballot),
+            PaxosStep::Accept(ballot, decree) => acceptor.accept(ballot, decree),
+            _ if closed => return,
+            answer => return self.on_answer(io, &key, from, answer),
+        };
+
+        // A promise or a vote must be durable before it is sent (§2.5).
+        if matches!(answer, PaxosStep::Promise(..) | PaxosStep::Accepted(..)) {
+            io.persist([(key.clone(), acceptor.clone())]);
+        }
+        io.send(from, self.message(&key, answer));
     }
 
     /// Handles an acceptor's answer about the open instance.
@@ -242,7 +296,7 @@ impl<const FAST: bool> SingleDecree<FAST> {
                 attempt.phase = ProposerPhase::BackingOff;
                 let max_pause = BACKOFF * growth(attempt.retries);
                 let pause = if self.backoff { io.rng.random_range(Duration::ZERO..max_pause) } else { Duration::ZERO };
-                io.after(pause, (key.to_owned(), attempt.number));
+                io.after(pause, PaxosTimer::Attempt(key.to_owned(), attempt.number));
             }
 
             // The answer belongs to an earlier ballot or phase.
@@ -252,18 +306,26 @@ impl<const FAST: bool> SingleDecree<FAST> {
 }
 
 impl<const FAST: bool> Service for SingleDecree<FAST> {
-    type Message = PaxosMessage;
+    type Message = NodeMessage;
     type Record = (String, Acceptor);
+    type Timer = PaxosTimer;
 
-    fn message_name(message: &PaxosMessage) -> String {
-        variant_name(&message.step)
+    // With other acceptors, a quorum need not meet the quorums that have voted before.
+    const FIXED_SETTINGS: &[(&str, &str)] = &[("learners", "0")];
+
+    fn message_name(message: &NodeMessage) -> String {
+        match message {
+            NodeMessage::Register(message) => variant_name(&message.step),
+            NodeMessage::Survey(step) => variant_name(step),
+        }
     }
-    /// The end of the attempt with this key and number.
-    type Timer = (String, u64);
 
     fn recover(io: &mut Io<Self>, records: Vec<Self::Record>) -> Result<Self, String> {
         let backoff = io.config.switch("backoff")?;
         let roles = Roles::new(&io.config)?;
+        if !roles.is_acceptor(io.me) {
+            io.after(SURVEY_INTERVAL, PaxosTimer::Survey);
+        }
 
         // Each record is the whole state of an acceptor, so the last one for a key counts.
         let mut acceptors = BTreeMap::new();
@@ -272,6 +334,7 @@ impl<const FAST: bool> Service for SingleDecree<FAST> {
         Ok(SingleDecree {
             backoff,
             roles,
+            survey: Survey::default(),
             acceptors,
             queues: BTreeMap::new(),
             attempts: BTreeMap::new(),
@@ -298,35 +361,25 @@ impl<const FAST: bool> Service for SingleDecree<FAST> {
         Ok(None)
     }
 
-    fn receive(&mut self, io: &mut Io<Self>, from: NodeId, PaxosMessage { key, chosen, step }: PaxosMessage) {
-        // If the sender knows of a later decision, this node catches up before it handles the step.
-        let instance = chosen.instance;
-        if instance > self.acceptors.get(&key).map_or(0, |acceptor| acceptor.chosen.instance) {
-            self.learn(io, &key, chosen);
+    fn receive(&mut self, io: &mut Io<Self>, from: NodeId, message: NodeMessage) {
+        match message {
+            NodeMessage::Register(message) => self.on_message(io, from, message),
+            NodeMessage::Survey(step) => self.survey.receive(io, from, step, &self.acceptors),
         }
-
-        let acceptor = self.acceptors.entry(key.clone()).or_default();
-        let closed = instance < acceptor.chosen.instance;
-        let answer = match step {
-            // The votes of a decided instance are forgotten, so the proposer gets the result instead.
-            PaxosStep::Prepare(_) | PaxosStep::Accept(..) | PaxosStep::Inquire if closed => PaxosStep::Learn,
-            PaxosStep::Prepare(_) | PaxosStep::Accept(..) if !self.roles.is_acceptor(io.me) => return,
-            PaxosStep::Prepare(ballot) => acceptor.prepare(ballot),
-            PaxosStep::Accept(ballot, decree) => acceptor.accept(ballot, decree),
-            _ if closed => return,
-            answer => return self.on_answer(io, &key, from, answer),
-        };
-
-        // A promise or a vote must be durable before it is sent (§2.5).
-        if matches!(answer, PaxosStep::Promise(..) | PaxosStep::Accepted(..)) {
-            io.persist([(key.clone(), acceptor.clone())]);
-        }
-        io.send(from, self.message(&key, answer));
     }
 
-    fn timer(&mut self, io: &mut Io<Self>, (key, number): Self::Timer) {
-        if self.attempts.get(&key).is_some_and(|attempt| attempt.number == number) {
-            self.propose(io, &key);
+    fn timer(&mut self, io: &mut Io<Self>, timer: PaxosTimer) {
+        match timer {
+            PaxosTimer::Attempt(key, number) => {
+                if self.attempts.get(&key).is_some_and(|attempt| attempt.number == number) {
+                    self.propose(io, &key);
+                }
+            }
+
+            PaxosTimer::Survey => {
+                self.survey.ask(io, self.roles.acceptors());
+                io.after(SURVEY_INTERVAL, timer);
+            }
         }
     }
 

@@ -1,7 +1,8 @@
 //! Which nodes of single-decree Paxos are acceptors, and which only learn (§2.3).
 //!
-//! A *learner* is told every decision, and logs it. It has no vote and counts in no quorum, so adding learners adds
-//! copies without slowing a ballot, and any number of them may be dead. It proposes for its clients as other nodes do.
+//! A *learner* is told every decision, or [asks for it](super::survey), and logs it. It has no vote and counts in no
+//! quorum, so adding learners adds copies without slowing a ballot, and any number of them may be dead. It proposes
+//! for its clients as other nodes do.
 
 use crate::replica::NodeId;
 use crate::service::ServiceConfig;

@@ -7,3 +7,6 @@ pub(crate) mod nacos;
 mod replicated;
 mod snapshot_transfer;
 mod watchers;
+
+/// The most waiting reads that one step answers. One write can wake thousands, and heartbeats must pass between them.
+const READS_PER_STEP: usize = 16;

@@ -6,6 +6,7 @@ use std::fmt::Debug;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::READS_PER_STEP;
 use super::snapshot_transfer::{SnapshotMessage, TransferStep, Transfers};
 use crate::protocols::raft::{Raft, RaftMessage, RaftRecord};
 use crate::replica::encoding::encode;
@@ -241,7 +242,11 @@ impl<M: StateMachine> Replicated<M> {
 
     /// Returns the latest time for the next call of [`Replicated::settle`].
     pub fn wake(&self) -> Time {
-        self.log.wake().min(self.transfers.wake())
+        if self.has_ready_read() { Time::ZERO } else { self.log.wake().min(self.transfers.wake()) }
+    }
+
+    fn has_ready_read(&self) -> bool {
+        self.confirmed.keys().next().is_some_and(|(index, _)| *index <= self.applied.index)
     }
 
     fn decode(snapshot: &Snapshot) -> Option<(M, AppliedRequests)> {
@@ -318,8 +323,8 @@ impl<M: StateMachine> Replicated<M> {
         }
 
         // A read is linearizable once the state includes all that was committed when it began (Raft dissertation §6.4).
-        while let Some(read) = self.confirmed.first_entry().filter(|read| read.key().0 <= self.applied.index) {
-            news.reads.push(read.remove());
+        while news.reads.len() < READS_PER_STEP && self.has_ready_read() {
+            news.reads.extend(self.confirmed.pop_first().map(|(_, read)| read));
         }
 
         // A read whose message was lost is never confirmed. It is forgotten when its request has timed out.

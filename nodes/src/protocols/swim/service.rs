@@ -5,6 +5,8 @@
 //! | `GET /members` | the node's view: `{"n1": "alive", "n2": "suspect", "n3": "dead", "n4": "left"}` |
 //! | `POST /join`, `POST /leave` | 200 once another member knows it |
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::{Gossip, Health, MemberState, Swim, SwimTimer};
@@ -18,6 +20,15 @@ pub(crate) struct SwimService {
     swim: Swim,
     /// The requests for the last join or leave, until another member knows of it.
     waiting: Vec<RequestId>,
+    /// The other nodes that the log has as left. Nobody else would know that after all members have restarted.
+    departed: BTreeMap<NodeId, MemberState>,
+}
+
+fn note_state(departed: &mut BTreeMap<NodeId, MemberState>, node: NodeId, state: MemberState) {
+    match state.health {
+        Health::Left => departed.insert(node, state),
+        _ => departed.remove(&node),
+    };
 }
 
 impl SwimService {
@@ -31,12 +42,25 @@ impl SwimService {
 
             // A node that has left must not be back after a restart, so the news waits for the record.
             self.swim.change_own_state(io, health);
-            io.persist([self.swim.members[&io.me]]);
+            io.persist([(io.me, self.swim.members[&io.me])]);
         }
 
         self.swim.announce(io);
         self.waiting.retain(|id| io.is_waiting(*id));
         self.waiting.push(id);
+    }
+
+    /// Logs that another node has left, or has come back.
+    fn record_departures(&mut self, io: &mut Io<Self>) {
+        for (&node, &state) in self.swim.members.iter().filter(|(node, _)| **node != self.me) {
+            let logged = self.departed.get(&node);
+            let is_news = state > *logged.unwrap_or(&MemberState::STRANGER);
+
+            if is_news && (state.health == Health::Left || logged.is_some()) {
+                note_state(&mut self.departed, node, state);
+                io.persist([(node, state)]);
+            }
+        }
     }
 
     fn view(&self) -> Value {
@@ -51,19 +75,25 @@ impl SwimService {
 
 impl Service for SwimService {
     type Message = Gossip;
-    /// The node's own state after it has joined or left.
-    type Record = MemberState;
+    /// The state of a node after it has joined or left.
+    type Record = (NodeId, MemberState);
     type Timer = SwimTimer;
 
-    fn recover(io: &mut Io<Self>, records: Vec<MemberState>) -> Result<Self, String> {
+    fn recover(io: &mut Io<Self>, records: Vec<Self::Record>) -> Result<Self, String> {
         let founders = io.config.node_count("founders")?;
         let mut swim = Swim::with_founders(io, founders);
 
-        if let Some(own) = records.last() {
-            swim.spread(io, io.me, *own);
+        let mut departed = BTreeMap::new();
+        for (node, state) in records {
+            if node == io.me {
+                swim.spread(io, node, state);
+            } else if io.nodes.contains(&node) {
+                note_state(&mut departed, node, state);
+            }
         }
+        swim.members.extend(&departed);
 
-        Ok(SwimService { me: io.me, swim, waiting: Vec::new() })
+        Ok(SwimService { me: io.me, swim, waiting: Vec::new(), departed })
     }
 
     fn request(&mut self, io: &mut Io<Self>, id: RequestId, request: &HttpRequest) -> Handled {
@@ -99,6 +129,8 @@ impl Service for SwimService {
     }
 
     fn settle(&mut self, io: &mut Io<Self>) -> Time {
+        self.record_departures(io);
+
         if self.swim.is_announced {
             for id in self.waiting.drain(..) {
                 io.reply(id, HttpResponse::ok(""));
@@ -108,7 +140,7 @@ impl Service for SwimService {
         Time::MAX
     }
 
-    fn checkpoint(&self) -> Option<Vec<MemberState>> {
-        Some(vec![self.swim.members[&self.me]])
+    fn checkpoint(&self) -> Option<Vec<Self::Record>> {
+        Some(self.departed.clone().into_iter().chain([(self.me, self.swim.members[&self.me])]).collect())
     }
 }

@@ -231,14 +231,21 @@ impl<R: Replica> ReplicaTask<R> {
                     self.step(&mut replica, Input::Request { client, request })?;
                 }
                 WakeReason::Client(ClientMessage::Ask { client, request, reply }) => {
-                    if !reply.is_closed() {
+                    let has_left = reply.is_closed();
+                    if !has_left {
                         self.askers.insert(client, reply);
                     }
+
                     self.step(&mut replica, Input::Request { client, request })?;
+                    if has_left {
+                        replica.abandon(client);
+                    }
                 }
                 WakeReason::Gone(client) => {
-                    self.askers.remove(&client);
                     self.clients.remove(&client);
+                    if self.askers.remove(&client).is_some() {
+                        replica.abandon(client);
+                    }
                 }
                 WakeReason::Synced(Ok(upto)) => {
                     self.outbox.persisted(upto);

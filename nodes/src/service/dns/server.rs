@@ -20,7 +20,6 @@ use crate::service::HttpReplica;
 
 /// Maximum number of datagrams that wait for their answers. Further ones are dropped, and their clients ask again.
 const MAX_DATAGRAMS: usize = 1024;
-const MAX_CONNECTIONS: usize = 64;
 /// Time in which a client must send its next query over TCP and take the reply.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -39,9 +38,9 @@ impl DnsServer {
     }
 
     /// Answers queries until the process ends.
-    pub async fn run(self, handle: Handle<HttpReplica>) -> Infallible {
+    pub async fn run(self, handle: Handle<HttpReplica>, max_connections: usize) -> Infallible {
         tasks::spawn(serve_datagrams(handle.clone(), Arc::new(self.datagrams)));
-        connections::accept(self.streams, MAX_CONNECTIONS, |stream, _| serve_stream(handle.clone(), stream)).await
+        connections::accept(self.streams, max_connections, |stream, _| serve_stream(handle.clone(), stream)).await
     }
 }
 

@@ -4,7 +4,8 @@ use std::net::IpAddr;
 
 use simple_dns::rdata::{CNAME, OPT, RData, SOA, SRV, TXT};
 use simple_dns::{
-    CLASS, CharacterString, Name, OPCODE, Packet, PacketFlag, QCLASS, QTYPE, RCODE, ResourceRecord, TYPE, header_buffer,
+    CLASS, CharacterString, Name, OPCODE, Packet, PacketFlag, QCLASS, QTYPE, RCODE, ResourceRecord, SimpleDnsError,
+    TYPE, header_buffer,
 };
 
 use super::{DnsAnswer, DnsQuestion, DnsRecord, DnsStatus, RecordData, RecordType};
@@ -15,6 +16,7 @@ const MIN_DATAGRAM_BYTES: u16 = 512;
 pub(super) const MAX_DATAGRAM_BYTES: u16 = 4096;
 /// No record is shorter: a pointer to its name, and ten bytes of type, class, time and length.
 const MIN_RECORD_BYTES: usize = 12;
+const HEADER_BYTES: usize = 12;
 const MAX_LABEL_BYTES: usize = 63;
 const MAX_NAME_BYTES: usize = 253;
 const MAX_STRING_BYTES: usize = 255;
@@ -50,7 +52,8 @@ pub(super) fn receive(bytes: &[u8], transport: Transport) -> Received {
     }
 
     let mut blank = Packet::new_reply(id);
-    let Ok(packet) = Packet::parse(bytes) else { return invalid(blank, RCODE::FormatError) };
+    let mut copy = Vec::new();
+    let Some(packet) = parse_query(bytes, &mut copy) else { return invalid(blank, RCODE::FormatError) };
     let [question] = &packet.questions[..] else { return invalid(blank, RCODE::FormatError) };
 
     blank.questions.push(question.clone().into_owned());
@@ -76,6 +79,26 @@ pub(super) fn receive(bytes: &[u8], transport: Transport) -> Received {
     let labels: Vec<_> = question.qname.as_bytes().map(String::from_utf8_lossy).collect();
     let question = DnsQuestion { name: labels.join(".").to_ascii_lowercase(), kind: record_type(question.qtype) };
     Received::Query(Query { question, blank, limit: limit.into() })
+}
+
+/// Parses a query for any type. The library refuses the types that it does not know, so it gets a copy with another one.
+fn parse_query<'a>(bytes: &'a [u8], copy: &'a mut Vec<u8>) -> Option<Packet<'a>> {
+    let code = match Packet::parse(bytes) {
+        Err(SimpleDnsError::InvalidQType(code)) => code,
+        parsed => return parsed.ok(),
+    };
+
+    // The type follows the first name, whose labels begin with their lengths. The last is empty.
+    let mut end = HEADER_BYTES;
+    while let length @ 1.. = *bytes.get(end)? {
+        end += 1 + usize::from(length);
+    }
+
+    copy.extend(bytes);
+    copy.get_mut(end + 1..end + 3)?.copy_from_slice(&u16::from(TYPE::A).to_be_bytes());
+    let mut packet = Packet::parse(copy).ok()?;
+    packet.questions.first_mut()?.qtype = TYPE::Unknown(code).into();
+    Some(packet)
 }
 
 fn invalid(mut reply: Packet<'_>, code: RCODE) -> Received {
@@ -229,6 +252,15 @@ mod tests {
 
         assert_eq!(packet.answers.len(), 2);
         assert!(!packet.has_flags(PacketFlag::TRUNCATION));
+    }
+
+    #[test]
+    fn a_question_of_an_unknown_type_is_answered() {
+        let mut bytes = query(None);
+        let end = bytes.len();
+        bytes[end - 4..end - 2].copy_from_slice(&999_u16.to_be_bytes());
+
+        assert_eq!(reply(&bytes, Transport::Udp, &DnsAnswer::default())[HEADER_BYTES..], bytes[HEADER_BYTES..]);
     }
 
     #[test]

@@ -3,6 +3,8 @@
 mod mysql;
 
 use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -10,8 +12,10 @@ use http::header::HOST;
 use http::{Request, StatusCode, Uri};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use nix::errno::Errno;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -20,13 +24,14 @@ use super::{HttpReplica, HttpRequest};
 use crate::runtime::driver::Handle;
 use crate::runtime::tasks;
 
-/// Interval at which the service is asked for its checks.
-const POLL: Duration = Duration::from_millis(200);
+/// The bounds of the interval at which the service is asked for its checks.
+const MIN_POLL: Duration = Duration::from_millis(200);
+const MAX_POLL: Duration = Duration::from_secs(2);
 /// A check whose timeout is noticed later than this is made once more.
 const MAX_LATENESS: Duration = Duration::from_millis(20);
 
 /// A health check that is made again and again.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Probe {
     /// An `http://` URL that must answer, or `HOST:PORT` that must accept a connection.
     pub target: String,
@@ -84,46 +89,95 @@ impl HttpCheck {
     }
 }
 
-/// Makes the checks of a service until it stops.
-pub(super) async fn run(handle: Handle<HttpReplica>) {
-    let mut running: BTreeMap<String, JoinHandle<()>> = BTreeMap::new();
-    while let Ok(response) = handle.ask(HttpRequest::new("GET", "/grudge/probes", "")).await {
-        // A task makes one check and waits out its interval. Once it has finished, the probe is started again below.
-        let mut previous = std::mem::take(&mut running);
-        previous.retain(|_, task| !task.is_finished());
+impl Probe {
+    /// Returns true if both ask the same of the same target, and as often.
+    fn is_same_check(&self, other: &Probe) -> bool {
+        *self == Probe { healthy: self.healthy, ..other.clone() }
+    }
+}
 
-        // An overloaded service answers with an error.
-        for probe in postcard::from_bytes::<Vec<Probe>>(&response.body).unwrap_or_default() {
-            let name = probe.on_success.clone();
-            let task = previous.remove(&name).unwrap_or_else(|| tasks::spawn(check(handle.clone(), probe)));
-            running.insert(name, task);
+/// A task that makes one check and waits out its interval. It ends when this is dropped.
+struct RunningCheck {
+    probe: Arc<Probe>,
+    task: JoinHandle<()>,
+}
+
+impl RunningCheck {
+    fn start(handle: &Handle<HttpReplica>, sockets: &Arc<Semaphore>, probe: Probe) -> RunningCheck {
+        let probe = Arc::new(probe);
+        let task = tasks::spawn(check(handle.clone(), Arc::clone(sockets), Arc::clone(&probe)));
+        RunningCheck { probe, task }
+    }
+}
+
+impl Drop for RunningCheck {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// Makes the checks of a service until it stops, at most `max_sockets` at once. Further ones wait for their turn.
+pub(super) async fn run(handle: Handle<HttpReplica>, max_sockets: usize) {
+    let sockets = Arc::new(Semaphore::new(max_sockets));
+    let mut running: BTreeMap<String, RunningCheck> = BTreeMap::new();
+
+    loop {
+        let asked = Instant::now();
+        let Ok(response) = handle.ask(HttpRequest::new("GET", "/grudge/probes", "")).await else { return };
+
+        // An overloaded service answers with an error, and its checks stay as they are.
+        if let Ok(probes) = postcard::from_bytes::<Vec<Probe>>(&response.body) {
+            let mut previous = std::mem::take(&mut running);
+            for probe in probes {
+                let name = probe.on_success.clone();
+                let going_on =
+                    previous.remove(&name).filter(|it| !it.task.is_finished() && it.probe.is_same_check(&probe));
+                running.insert(name, going_on.unwrap_or_else(|| RunningCheck::start(&handle, &sockets, probe)));
+            }
         }
 
-        // The tasks that are left belong to probes that the service no longer lists.
-        previous.values().for_each(JoinHandle::abort);
-        sleep(POLL).await;
+        // A long list is fetched more seldom, so that it takes only a small share of the node's time.
+        sleep((asked.elapsed() * 10).clamp(MIN_POLL, MAX_POLL)).await;
     }
 }
 
 /// Makes a check once, and waits for the end of its interval.
-async fn check(handle: Handle<HttpReplica>, probe: Probe) {
-    let started = Instant::now();
-    let mut result = timeout(probe.timeout, reach(&probe)).await;
+async fn check(handle: Handle<HttpReplica>, sockets: Arc<Semaphore>, probe: Arc<Probe>) {
+    let socket = sockets.acquire().await;
+    let result = reach_in_time(&probe).await;
+    drop(socket);
 
-    // If this node was paused, the target has not had its time.
-    if result.is_err() && started.elapsed().saturating_sub(probe.timeout) > MAX_LATENESS {
-        result = timeout(probe.timeout, reach(&probe)).await;
-    }
+    if let Err(error) = &result
+        && is_own_failure(error)
+    {
+        tracing::warn!(target = probe.target, %error, "this node cannot make a health check, so the health stays");
+    } else if probe.healthy != Some(result.is_ok()) {
+        let error = result.as_ref().err().map(|error| format!("{error:#}"));
+        tracing::info!(target = probe.target, error, "the result of a health check has changed");
+        let path = if result.is_ok() { &probe.on_success } else { &probe.on_failure };
 
-    let healthy = matches!(result, Ok(Ok(())));
-    if probe.healthy != Some(healthy) {
-        tracing::info!(target = probe.target, ?result, "the result of a health check has changed");
-        let path = if healthy { &probe.on_success } else { &probe.on_failure };
         // A report that is lost is repeated after the next check.
         let _ = handle.ask(HttpRequest::new("PUT", path, "")).await;
     }
 
     sleep(probe.interval).await;
+}
+
+/// Returns true if a check has failed for want of something at this machine, which says nothing about its target.
+fn is_own_failure(error: &anyhow::Error) -> bool {
+    let mut codes = error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>()?.raw_os_error());
+    codes.any(|code| matches!(Errno::from_raw(code), Errno::EMFILE | Errno::ENFILE | Errno::ENOBUFS | Errno::ENOMEM))
+}
+
+async fn reach_in_time(probe: &Probe) -> Result<()> {
+    let started = Instant::now();
+    let mut result = timeout(probe.timeout, reach(probe)).await;
+
+    // If this node was paused, the target has not had its time.
+    if result.is_err() && started.elapsed().saturating_sub(probe.timeout) > MAX_LATENESS {
+        result = timeout(probe.timeout, reach(probe)).await;
+    }
+    result?
 }
 
 /// Queries the target if it is a database, requests it if it is a URL, and otherwise connects to it.

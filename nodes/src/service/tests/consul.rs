@@ -93,3 +93,53 @@ fn a_registration_can_replace_the_checks_of_its_service() {
 
     assert!(checks.contains("\"new\"") && !checks.contains("\"old\""), "{checks}");
 }
+
+#[test]
+fn a_change_of_the_catalogue_wakes_the_queries_for_its_services_and_no_others() {
+    let service = |node: &str, id: &str, name: &str| {
+        let check = json!({ "Name": id, "ServiceID": id });
+        json!({ "Node": node, "Address": "a", "Service": { "ID": id, "Service": name }, "Check": check })
+    };
+    let services = [service("n", "1", "a"), service("n", "2", "b"), service("m", "3", "c")];
+    let before = services.map(|body| format!("n1 PUT /v1/catalog/register {body}\n")).concat();
+
+    let on_node = |field: &str, value| json!({ "Node": "n", "Address": "a", field: value });
+    for (change, body, expected) in [
+        ("register", service("n", "4", "d"), ""),
+        ("register", service("n", "1", "c"), "ac"),
+        ("register", on_node("Check", json!({ "Name": "2", "ServiceID": "1" })), "ab"),
+        ("register", on_node("Check", json!({ "Name": "disk" })), "ab"),
+        ("register", on_node("NodeMeta", json!({ "rack": "7" })), "ab"),
+        ("deregister", json!({ "Node": "n", "CheckID": "2" }), "b"),
+        ("deregister", json!({ "Node": "n", "ServiceID": "1" }), "a"),
+        ("deregister", json!({ "Node": "m" }), "c"),
+    ] {
+        let is_woken = |name: &char| {
+            let query = format!("send n1 GET /v1/health/service/{name}?index=1000");
+            let script = format!("consul-like 1\nrun 1s\n{before}{query}\nn1 PUT /v1/catalog/{change} {body}\nrun 9ms");
+            play(&script, None).contains("n1 GET after")
+        };
+        assert_eq!(String::from_iter("abc".chars().filter(is_woken)), expected, "{change} {body}");
+    }
+}
+
+#[test]
+fn many_queries_that_one_write_wakes_are_answered_in_several_steps() {
+    let queries = "send n1 GET /v1/kv/k?index=1000\n".repeat(40);
+    let script = |time| format!("consul-like 1\nrun 1s\n{queries}n1 PUT /v1/kv/k v\nrun {time}");
+    let answered = ["1ms", "9ms"].map(|time| play(&script(time), None).matches("n1 GET after").count());
+
+    assert!(answered[0] < 40 && answered[1] == 40, "{answered:?}");
+}
+
+#[test]
+fn a_long_filter_lets_a_request_read_less() {
+    let body = json!({ "Name": "web", "Tags": vec!["a"; 10_000], "Checks": vec![json!({ "TTL": "1h" }); 8] });
+    let status = |tests: usize| {
+        let filter = vec!["b+in+ServiceTags"; tests].join("+or+");
+        let requests = format!("n1 PUT /v1/agent/service/register {body}\nn1 GET /v1/health/state/any?filter={filter}");
+        last_response(&format!("consul-like 1\nrun 1s\n{requests}"))[..3].to_owned()
+    };
+
+    assert_eq!([status(1), status(64)], ["200", "413"]);
+}

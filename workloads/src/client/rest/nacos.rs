@@ -98,10 +98,16 @@ impl NacosRegister {
             }
 
             NacosRegister::Cluster => {
+                // The leader checks this instance and finds it dead, so its reports race with the writes. The register
+                // does not depend on the outcome of this request.
+                let instance =
+                    format!("/nacos/v1/ns/instance?serviceName=register-{key}&ip=127.0.0.1&port=1&ephemeral=false");
+                api.call(Effect::None, "POST", &instance, String::new()).await?;
+
                 let checker = json!({ "type": "HTTP", "headers": format!("Value:{value}") });
                 let checker = http::percent_encode(&checker.to_string());
                 let target = format!(
-                    "/nacos/v1/ns/cluster?serviceName=register-{key}&clusterName=DEFAULT&checkPort=80\
+                    "/nacos/v1/ns/cluster?serviceName=register-{key}&clusterName=DEFAULT&checkPort=1\
                      &useInstancePort4Check=true&healthChecker={checker}"
                 );
                 api.update("PUT", &target, String::new()).await

@@ -7,7 +7,9 @@ use crate::service::HttpResponse;
 /// Maximum number of bytes that one request reads.
 const MAX_READ_BYTES: usize = 32 << 20;
 /// The bytes that count for each value of JSON beside its text, so that many small ones are not free.
-const VALUE_BYTES: usize = 32;
+const VALUE_BYTES: usize = 64;
+/// So many tests of a filter cost as much as reading an item once more.
+const TESTS_PER_READ: usize = 8;
 
 /// The number of bytes that a request may still read.
 pub(super) struct Budget(usize);
@@ -18,6 +20,11 @@ pub(super) struct TooLarge;
 impl Budget {
     pub const FULL: Budget = Budget(MAX_READ_BYTES);
     pub const UNLIMITED: Budget = Budget(usize::MAX);
+
+    /// Returns the budget of a request that applies so many tests to all that it reads.
+    pub fn with_tests(tests: usize) -> Budget {
+        Budget(MAX_READ_BYTES / (1 + tests / TESTS_PER_READ))
+    }
 
     pub fn spend(&mut self, bytes: usize) -> Result<(), TooLarge> {
         self.0 = self.0.checked_sub(bytes).ok_or(TooLarge)?;
@@ -42,6 +49,9 @@ fn weight(value: &Value) -> usize {
 
 impl From<TooLarge> for HttpResponse {
     fn from(TooLarge: TooLarge) -> HttpResponse {
-        HttpResponse::text(413, format!("the request reads more than {MAX_READ_BYTES} bytes: ask for less at a time"))
+        HttpResponse::text(
+            413,
+            format!("the request reads more than {MAX_READ_BYTES} bytes, with its filter: ask for less at a time"),
+        )
     }
 }

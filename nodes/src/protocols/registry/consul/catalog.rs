@@ -1,6 +1,6 @@
 //! The catalogue: nodes with their services and health checks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -123,18 +123,42 @@ impl Catalog {
         self.nodes.get(node)?.checks.get(check)
     }
 
+    /// Returns the names of a node's services that have these ids. The empty id stands for all.
+    pub fn service_names(&self, node: &str, ids: &BTreeSet<String>) -> BTreeSet<String> {
+        let Some(CatalogNode { services, .. }) = self.nodes.get(node) else { return BTreeSet::new() };
+        let name = |Json(service): &Json| service["Service"].as_str().unwrap_or_default().to_owned();
+
+        if ids.contains("") {
+            services.values().map(name).collect()
+        } else {
+            ids.iter().filter_map(|id| services.get(id)).map(name).collect()
+        }
+    }
+
+    /// Returns the ids of the services that a registration concerns, with the empty one if it concerns the whole node.
+    pub fn concerned_by(&self, name: &str, new: &CatalogNode, keep_node: bool) -> BTreeSet<String> {
+        let replaced = new.checks.keys().filter_map(|id| self.check(name, id));
+        let of_checks = new.checks.values().chain(replaced).map(|check| &check.service);
+        let mut ids: BTreeSet<String> = new.services.keys().chain(of_checks).cloned().collect();
+
+        if !keep_node && self.nodes.get(name).is_some_and(|node| node.document != new.document) {
+            ids.insert(String::new());
+        }
+        ids
+    }
+
     /// Adds services and checks to a node. With `keep_node`, one that exists keeps its document. Fails with the id of a
     /// service that a check names and that does not exist.
-    pub fn register(&mut self, name: String, new: CatalogNode, keep_node: bool) -> Result<(), String> {
+    pub fn register(&mut self, name: &str, new: CatalogNode, keep_node: bool) -> Result<(), String> {
         // A check may belong to a service that is registered already, or to one that comes with it.
         let exists =
-            |id: &String| self.nodes.get(&name).into_iter().chain([&new]).any(|node| node.services.contains_key(id));
+            |id: &String| self.nodes.get(name).into_iter().chain([&new]).any(|node| node.services.contains_key(id));
         if let Some(check) = new.checks.values().find(|check| !check.service.is_empty() && !exists(&check.service)) {
             return Err(check.service.clone());
         }
 
-        let Some(node) = self.nodes.get_mut(&name) else {
-            self.nodes.insert(name, new);
+        let Some(node) = self.nodes.get_mut(name) else {
+            self.nodes.insert(name.to_owned(), new);
             return Ok(());
         };
 

@@ -59,7 +59,7 @@ use crate::replica::request_id::RequestId;
 use crate::replica::variant_name;
 use crate::replica::{NodeId, Time};
 use crate::service::dns::DnsQuestion;
-use crate::service::{Handled, HttpRequest, Io, Probe, Service, ServiceConfig};
+use crate::service::{Handled, HttpRequest, Io, Probe, Service};
 
 pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
     systems: &["consul-like", "consul-like-dns", "consul-like-datacenters", "consul-like-intentions"],
@@ -84,8 +84,6 @@ pub(crate) enum ConsulMessage {
 pub(crate) enum ConsulTimer {
     Swim(SwimTimer),
     Sweep,
-    /// The end of a blocking query.
-    Wake(RequestId),
 }
 
 #[derive(Debug)]
@@ -214,18 +212,13 @@ impl Service for Consul {
     type Record = RaftRecord;
     type Timer = ConsulTimer;
 
+    // With another division, nodes whose logs have nothing in common would take them for copies of one.
+    const FIXED_SETTINGS: &[(&str, &str)] = &[(datacenters::SETTING, datacenters::DEFAULT)];
+
     fn message_name(message: &ConsulMessage) -> String {
         match message {
             ConsulMessage::Raft(message) => variant_name(&message.body),
             other => variant_name(other),
-        }
-    }
-
-    fn log_name(config: &ServiceConfig) -> String {
-        // With another division, nodes whose logs have nothing in common would take them for copies of one.
-        match config.settings[datacenters::SETTING].as_str() {
-            datacenters::DEFAULT => config.protocol.to_owned(),
-            names => format!("{} with {}={names}", config.protocol, datacenters::SETTING),
         }
     }
 
@@ -251,6 +244,10 @@ impl Service for Consul {
         self.route(io, id, request)
     }
 
+    fn abandon(&mut self, id: RequestId) {
+        self.watchers.remove(id);
+    }
+
     fn resolve(&mut self, io: &mut Io<Self>, id: RequestId, question: &DnsQuestion) -> Handled {
         self.begin_lookup(io, id, question)
     }
@@ -274,7 +271,6 @@ impl Service for Consul {
     fn timer(&mut self, io: &mut Io<Self>, timer: ConsulTimer) {
         match timer {
             ConsulTimer::Swim(timer) => self.swim.timer(io, timer),
-            ConsulTimer::Wake(id) => self.wake(io, id),
 
             ConsulTimer::Sweep => {
                 for command in self.sweep(io) {
@@ -287,6 +283,8 @@ impl Service for Consul {
     }
 
     fn settle(&mut self, io: &mut Io<Self>) -> Time {
+        self.end_queries(io);
+
         let news = self.raft.settle(io);
         if news.restored || !news.changes.is_empty() {
             self.shared_answer = None;
@@ -297,7 +295,7 @@ impl Service for Consul {
             io.reply(*id, response);
         }
 
-        self.wake_watchers(io, &news);
+        self.wake_watchers(io.now, &news);
 
         // Every node times the lock delays, because any of them may lead before a delay is over.
         for change in news.changes {
@@ -306,7 +304,7 @@ impl Service for Consul {
             }
         }
 
-        self.raft.wake()
+        self.raft.wake().min(self.watchers.wake())
     }
 
     fn probes(&self, io: &Io<Self>) -> Vec<Probe> {

@@ -19,6 +19,8 @@ pub(super) enum Topic {
     Prefix(String),
     Sessions,
     Catalog,
+    /// The instances of the service with this name, with their nodes and checks.
+    Service(String),
     Authority,
     /// The certificates of services.
     Leaves,
@@ -72,13 +74,22 @@ pub(super) enum ConsulCommand {
         output: String,
     },
     Txn(Vec<KvOp>),
-    /// Registers services at a node, and removes the checks that they had before.
-    ReplaceServices {
+    /// Registers an agent's own services and checks. A check that exists keeps its result.
+    RegisterAtAgent {
         node: String,
         new: CatalogNode,
+        /// Set if the other checks of these services are removed.
+        replaces_checks: bool,
     },
     FoundAuthority(Authority),
     Intention(IntentionChange),
+    /// A client's report, which only a check with a time to live takes.
+    Report {
+        node: String,
+        check: String,
+        status: CheckStatus,
+        output: String,
+    },
 }
 
 pub(super) enum Outcome {
@@ -97,6 +108,7 @@ pub(super) enum Refusal {
     UnknownService(String),
     Unhealthy,
     NotFound,
+    NoTimeToLive,
 }
 
 /// The state of secured communication between services.
@@ -131,7 +143,7 @@ impl ConsulState {
             Topic::Key(key) => self.kv.entries.get(key).map_or(self.kv_index, |entry| entry.modified),
             Topic::Prefix(_) => self.kv_index,
             Topic::Sessions => self.session_index,
-            Topic::Catalog => self.catalog_index,
+            Topic::Catalog | Topic::Service(_) => self.catalog_index,
             Topic::Authority | Topic::Leaves => self.mesh.authority_index,
             Topic::Intentions => self.mesh.intention_index,
         };
@@ -167,7 +179,7 @@ impl Applying<'_> {
         let last_change = match topic {
             Topic::Key(_) | Topic::Prefix(_) => &mut self.state.kv_index,
             Topic::Sessions => &mut self.state.session_index,
-            Topic::Catalog => &mut self.state.catalog_index,
+            Topic::Catalog | Topic::Service(_) => &mut self.state.catalog_index,
             Topic::Authority | Topic::Leaves => &mut self.state.mesh.authority_index,
             Topic::Intentions => &mut self.state.mesh.intention_index,
         };
@@ -230,10 +242,80 @@ impl Applying<'_> {
         }
     }
 
-    /// Records a change of the catalogue, and ends the sessions whose node or checks it has failed.
-    fn catalog_changed(&mut self) {
-        self.changed(Topic::Catalog);
+    /// Makes a change at a node of the catalogue. `ids` are those of the services that it concerns, and the empty one
+    /// stands for all.
+    fn change_catalog(
+        &mut self,
+        node: &str,
+        ids: &BTreeSet<String>,
+        change: impl FnOnce(&mut Catalog) -> Result<(), Refusal>,
+    ) -> Result<(), Refusal> {
+        // An id may name another service afterwards.
+        let mut names = self.state.catalog.service_names(node, ids);
+        change(&mut self.state.catalog)?;
+        names.extend(self.state.catalog.service_names(node, ids));
 
+        self.changed(Topic::Catalog);
+        names.into_iter().for_each(|name| self.changed(Topic::Service(name)));
+        self.end_unhealthy_sessions();
+        Ok(())
+    }
+
+    fn register(&mut self, node: &str, new: CatalogNode, keep_node: bool) -> Result<(), Refusal> {
+        let ids = self.state.catalog.concerned_by(node, &new, keep_node);
+        self.change_catalog(node, &ids, |catalog| {
+            catalog.register(node, new, keep_node).map_err(Refusal::UnknownService)
+        })
+    }
+
+    fn register_at_agent(&mut self, node: &str, mut new: CatalogNode, replaces_checks: bool) -> Result<(), Refusal> {
+        if let Some(old) = self.state.catalog.nodes.get_mut(node) {
+            // Otherwise a healthy service that registers again would be critical until its next result.
+            for (id, check) in &mut new.checks {
+                if let Some(known) = old.checks.get(id) {
+                    check.status = known.status;
+                    check.output.clone_from(&known.output);
+                }
+            }
+
+            if replaces_checks {
+                old.checks.retain(|_, check| !new.services.contains_key(&check.service));
+            }
+        }
+
+        self.register(node, new, true)
+    }
+
+    fn deregister(&mut self, node: &str, item: &CatalogItem) -> Result<(), Refusal> {
+        let id = match item {
+            CatalogItem::Node => String::new(),
+            CatalogItem::Service(id) => id.clone(),
+            CatalogItem::Check(id) => self.state.catalog.check(node, id).ok_or(Refusal::NotFound)?.service.clone(),
+        };
+
+        let remove = |catalog: &mut Catalog| catalog.deregister(node, item).then_some(()).ok_or(Refusal::NotFound);
+        self.change_catalog(node, &[id].into(), remove)
+    }
+
+    fn set_status(&mut self, node: &str, id: &str, status: CheckStatus, output: String) -> Result<(), Refusal> {
+        let check = self.state.catalog.check(node, id).ok_or(Refusal::NotFound)?;
+
+        // A report that says nothing new must not wake the blocking queries.
+        if check.status == status && check.output == output {
+            return Ok(());
+        }
+
+        self.change_catalog(node, &[check.service.clone()].into(), |catalog| {
+            let check =
+                catalog.nodes.get_mut(node).and_then(|node| node.checks.get_mut(id)).ok_or(Refusal::NotFound)?;
+            check.status = status;
+            check.output = output;
+            Ok(())
+        })
+    }
+
+    /// Ends the sessions whose node or checks have failed.
+    fn end_unhealthy_sessions(&mut self) {
         let unhealthy = self.state.sessions.iter().filter(|(_, session)| !self.state.is_healthy(session));
         let ids: Vec<String> = unhealthy.map(|(id, _)| id.clone()).collect();
         for id in &ids {
@@ -267,16 +349,10 @@ impl Applying<'_> {
 
             ConsulCommand::EndSession(id) => self.end_session(&id),
 
-            ConsulCommand::Register { node, new, keep_node } => {
-                state.catalog.register(node, new, keep_node).map_err(Refusal::UnknownService)?;
-                self.catalog_changed();
-            }
+            ConsulCommand::Register { node, new, keep_node } => self.register(&node, new, keep_node)?,
 
-            ConsulCommand::ReplaceServices { node, new } => {
-                if let Some(old) = state.catalog.nodes.get_mut(&node) {
-                    old.checks.retain(|_, check| !new.services.contains_key(&check.service));
-                }
-                return self.command(ConsulCommand::Register { node, new, keep_node: true });
+            ConsulCommand::RegisterAtAgent { node, new, replaces_checks } => {
+                self.register_at_agent(&node, new, replaces_checks)?;
             }
 
             ConsulCommand::FoundAuthority(_) if state.mesh.authority.is_some() => {}
@@ -293,22 +369,19 @@ impl Applying<'_> {
                 return Ok(id.map_or(Outcome::Done(true), Outcome::Created));
             }
 
-            ConsulCommand::Deregister { node, item, must_exist } => match state.catalog.deregister(&node, &item) {
-                true => self.catalog_changed(),
-                false if must_exist => return Err(Refusal::NotFound),
-                false => {}
-            },
+            ConsulCommand::Deregister { node, item, must_exist } => {
+                self.deregister(&node, &item).or_else(|refusal| if must_exist { Err(refusal) } else { Ok(()) })?;
+            }
 
-            ConsulCommand::SetStatus { node, check, status, output } => {
-                let node = state.catalog.nodes.get_mut(&node);
-                let check = node.and_then(|node| node.checks.get_mut(&check)).ok_or(Refusal::NotFound)?;
+            ConsulCommand::Report { node, check, .. }
+                if state.catalog.check(&node, &check).is_some_and(|check| check.ttl.is_none()) =>
+            {
+                return Err(Refusal::NoTimeToLive);
+            }
 
-                // A report that says nothing new must not wake the blocking queries.
-                if check.status != status || check.output != output {
-                    check.status = status;
-                    check.output = output;
-                    self.catalog_changed();
-                }
+            ConsulCommand::SetStatus { node, check, status, output }
+            | ConsulCommand::Report { node, check, status, output } => {
+                self.set_status(&node, &check, status, output)?
             }
         }
 

@@ -4,14 +4,21 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::registration::{self, Applicant, MAX_INSTANCE_BYTES, number};
-use super::{Eureka, EurekaMessage, InstanceKey, InstanceLease, Registration, compression, xml};
-use crate::service::{HttpRequest, HttpResponse, Io, Json};
+use super::body::Body;
+use super::document::Document;
+use super::registration::{self, Applicant, Digest, MAX_INSTANCE_BYTES, number};
+use super::{Eureka, EurekaMessage, InstanceKey, InstanceLease, Registration, compression};
+use crate::service::{HttpRequest, HttpResponse, Io};
 
-/// The size of all instances beyond which a node lets no client add to them. It bounds the cost of listing them.
+/// The size of all instances, with those that the delta lists as removed, beyond which a node lets no client add to
+/// them. It bounds the cost of listing them.
 const MAX_REGISTRY_BYTES: usize = 128 << 20;
 
+const ADDED: &str = "ADDED";
+
 type Answer = Result<HttpResponse, HttpResponse>;
+/// An instance in a list, with its action.
+type Listed<'a> = (&'a InstanceKey, &'a InstanceLease, &'static str);
 
 fn not_found() -> HttpResponse {
     HttpResponse::text(404, "")
@@ -21,14 +28,16 @@ impl InstanceLease {
     /// Returns the instance's status. One that says it is down or starting is believed; otherwise the operator's status
     /// comes first.
     fn status(&self) -> &str {
-        let own = self.registration.document.0["status"].as_str().unwrap_or("UP");
+        let own = self.digest.status.as_str();
         self.registration.overridden.as_deref().filter(|_| matches!(own, "UP" | "OUT_OF_SERVICE")).unwrap_or(own)
     }
 
     fn render(&self, action: &str) -> Value {
-        let Registration { dirty, overridden, lease_seconds, document: Json(document) } = &self.registration;
+        let Registration { dirty, overridden, lease_seconds, document } = &self.registration;
 
-        let mut instance = document.clone();
+        let mut instance = document.parse();
+        let renewal_seconds = number(&instance["leaseInfo"]["renewalIntervalInSecs"]).unwrap_or(30);
+
         instance["status"] = self.status().into();
         instance["overriddenstatus"] = overridden.as_deref().unwrap_or("UNKNOWN").into();
         if let Some(other_spelling) = instance.get_mut("overriddenStatus") {
@@ -39,7 +48,7 @@ impl InstanceLease {
         instance["lastDirtyTimestamp"] = dirty.last_dirty.to_string().into();
         instance["lastUpdatedTimestamp"] = dirty.updated.to_string().into();
         instance["leaseInfo"] = json!({
-            "renewalIntervalInSecs": number(&document["leaseInfo"]["renewalIntervalInSecs"]).unwrap_or(30),
+            "renewalIntervalInSecs": renewal_seconds,
             "durationInSecs": lease_seconds,
             "registrationTimestamp": dirty.updated,
             "lastRenewalTimestamp": self.renewed,
@@ -59,23 +68,7 @@ impl Eureka {
                 Err(HttpResponse::bad_request("there are no remote regions"))
             }
 
-            // Instances that are gone count here, too. Upon this status a client fetches the whole registry instead.
-            ("GET", ["apps", "delta"])
-                if self.changes().map(|(_, lease, _)| lease.bytes).sum::<usize>() > MAX_REGISTRY_BYTES =>
-            {
-                Err(HttpResponse::text(403, "the delta is too large"))
-            }
-
-            ("GET", _) => {
-                let (root, value) = self.query(path).ok_or_else(not_found)?;
-                let response = match request.header("accept").is_some_and(|accept| accept.contains("json")) {
-                    true => HttpResponse::json(Value::from_iter([(root, value)])),
-                    false => HttpResponse::ok(xml::document(root, &value)).with("content-type", "application/xml"),
-                };
-
-                Ok(compression::encode(request, response))
-            }
-
+            ("GET", _) => Ok(compression::encode(request, self.query(request, path).ok_or_else(not_found)?)),
             ("POST", ["apps", app]) => self.register(io, Applicant::parse(app.to_uppercase(), request)?),
 
             (_, ["apps", app, id, rest @ ..]) => {
@@ -87,25 +80,24 @@ impl Eureka {
         }
     }
 
-    /// Refuses a new document of an instance if there is no room for it.
-    fn admit(&self, key: &InstanceKey, document: &Json) -> Result<(), HttpResponse> {
-        let bytes = registration::size(document);
+    /// Returns the new document of an instance, unless there is no room for it.
+    fn admit(&self, key: &InstanceKey, instance: &Value) -> Result<Document, HttpResponse> {
+        let bytes = registration::size(instance);
         if bytes > MAX_INSTANCE_BYTES {
             return Err(HttpResponse::text(413, format!("an instance may have {MAX_INSTANCE_BYTES} bytes")));
         }
 
-        let replaced = self.leases.get(key).map_or(0, |lease| lease.bytes);
+        let replaced = self.leases.get(key).map_or(0, |lease| lease.digest.bytes);
         if bytes > replaced && self.bytes + bytes - replaced > MAX_REGISTRY_BYTES {
             return Err(HttpResponse::unavailable("registry-full"));
         }
 
-        Ok(())
+        Ok(Document::of(instance))
     }
 
     fn register(&mut self, io: &mut Io<Self>, applicant: Applicant) -> Answer {
-        let Applicant { key, last_dirty, overridden, lease_seconds, document } = applicant;
-
-        self.admit(&key, &document)?;
+        let Applicant { key, last_dirty, overridden, lease_seconds, instance } = applicant;
+        let document = self.admit(&key, &instance)?;
 
         // A status that an operator has set comes before the one that the instance brings.
         let by_operator = self.leases.get(&key).and_then(|lease| lease.registration.overridden.clone());
@@ -156,6 +148,7 @@ impl Eureka {
         route: (&str, &[&str]),
         request: &HttpRequest,
     ) -> Result<Registration, HttpResponse> {
+        let mut instance = new.document.parse();
         match route {
             ("PUT", ["status"]) => {
                 new.overridden = Some(registration::status(request.param("value").unwrap_or_default())?)
@@ -164,87 +157,91 @@ impl Eureka {
             ("DELETE", ["status"]) => {
                 new.overridden = None;
                 if let Some(status) = request.param("value") {
-                    new.document.0["status"] = registration::status(status)?.into();
+                    instance["status"] = registration::status(status)?.into();
                 }
             }
 
             ("PUT", ["metadata"]) => {
-                let mut metadata = new.document.0["metadata"].as_object().cloned().unwrap_or_default();
+                let mut metadata = instance["metadata"].as_object().cloned().unwrap_or_default();
                 metadata.extend(request.query.iter().map(|(name, value)| (name.clone(), json!(value))));
-                new.document.0["metadata"] = metadata.into();
-                self.admit(key, &new.document)?;
+                instance["metadata"] = metadata.into();
             }
 
             _ => return Err(request.unknown()),
         }
 
-        Ok(new)
+        Ok(Registration { document: self.admit(key, &instance)?, ..new })
     }
 
     /// Returns the instances that have changed recently, each with its action.
-    fn changes(&self) -> impl Iterator<Item = (&InstanceKey, &InstanceLease, &str)> {
+    fn changes(&self) -> impl Iterator<Item = Listed<'_>> {
         self.recent.iter().filter_map(|(key, change)| match &change.removed {
             Some(lease) => Some((key, lease, "DELETED")),
-            None => Some((key, self.leases.get(key)?, "ADDED")),
+            None => Some((key, self.leases.get(key)?, ADDED)),
         })
     }
 
-    /// Returns the name and the content of the answer to a query, or `None` if there is no such thing.
-    fn query(&self, path: &[&str]) -> Option<(&'static str, Value)> {
-        let all = self.leases.iter().map(|(key, lease)| (key, lease, "ADDED"));
+    /// Answers a query, unless there is no such thing.
+    fn query(&self, request: &HttpRequest, path: &[&str]) -> Option<HttpResponse> {
+        let all = self.leases.iter().map(|(key, lease)| (key, lease, ADDED));
+        let instance = |lease: &InstanceLease| {
+            Body::respond(request, "instance", |body| body.element("instance", &lease.render(ADDED)))
+        };
+
         Some(match *path {
-            ["apps"] => ("applications", self.applications(all)),
-            ["apps", "delta"] => ("applications", self.applications(self.changes())),
+            ["apps"] => self.applications(request, all),
+            ["apps", "delta"] => self.applications(request, self.changes()),
 
             [kind @ ("vips" | "svips"), address] => {
-                let field = if kind == "vips" { "vipAddress" } else { "secureVipAddress" };
-                let has_address =
-                    |addresses: &Value| addresses.as_str().is_some_and(|all| all.split(',').any(|one| one == address));
-                let found = all.filter(|(_, lease, _)| has_address(&lease.registration.document.0[field]));
-                ("applications", self.applications(found))
+                let has_address = |Digest { vips, secure_vips, .. }: &Digest| {
+                    (if kind == "vips" { vips } else { secure_vips }).split(',').any(|one| one == address)
+                };
+                self.applications(request, all.filter(|(_, lease, _)| has_address(&lease.digest)))
             }
 
             ["apps", app] => {
                 let name = app.to_uppercase();
                 let first = InstanceKey { app: name.clone(), id: String::new() };
                 let own = self.leases.range(first..).take_while(|(key, _)| key.app == name);
-                let instances: Vec<Value> = own.map(|(_, lease)| lease.render("ADDED")).collect();
-                ("application", (!instances.is_empty()).then(|| json!({ "name": name, "instance": instances }))?)
+                let own: Vec<Listed<'_>> = own.map(|(key, lease)| (key, lease, ADDED)).collect();
+
+                own.first()?;
+                Body::respond(request, "application", |body| write_application(body, &own))
             }
 
             ["apps", app, id] => {
-                let key = InstanceKey { app: app.to_uppercase(), id: id.to_owned() };
-                ("instance", self.leases.get(&key)?.render("ADDED"))
+                instance(self.leases.get(&InstanceKey { app: app.to_uppercase(), id: id.to_owned() })?)
             }
-
-            ["instances", id] => {
-                let (_, lease) = self.leases.iter().find(|(key, _)| key.id == id)?;
-                ("instance", lease.render("ADDED"))
-            }
-
+            ["instances", id] => instance(self.leases.iter().find(|(key, _)| key.id == id)?.1),
             _ => return None,
         })
     }
 
-    /// Renders instances, each with its action, by application.
-    fn applications<'a>(&self, listed: impl Iterator<Item = (&'a InstanceKey, &'a InstanceLease, &'a str)>) -> Value {
-        let mut apps: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
-        for (key, lease, action) in listed {
-            apps.entry(&key.app).or_default().push(lease.render(action));
-        }
+    /// Lists instances by application. They come in the order of their keys.
+    fn applications<'a>(&self, request: &HttpRequest, listed: impl Iterator<Item = Listed<'a>>) -> HttpResponse {
+        let listed: Vec<Listed<'_>> = listed.collect();
+        let apps = listed.chunk_by(|(one, ..), (other, ..)| one.app == other.app);
 
         // The hash code counts the whole registry by status. A client compares it with its own after applying a delta.
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         for lease in self.leases.values() {
             *counts.entry(lease.status()).or_default() += 1;
         }
+        let hash_code = String::from_iter(counts.iter().map(|(status, count)| format!("{status}_{count}_")));
 
         // Some clients skip a delta whose version they know.
-        let version = self.recent.values().map(|change| change.at.as_micros()).max().unwrap_or(1);
-        json!({
-            "versions__delta": version.to_string(),
-            "apps__hashcode": String::from_iter(counts.iter().map(|(status, count)| format!("{status}_{count}_"))),
-            "application": Vec::from_iter(apps.iter().map(|(name, all)| json!({ "name": name, "instance": all }))),
+        let version = self.recent.values().map(|change| change.at.as_micros()).max().unwrap_or(1).to_string();
+
+        let texts = [("apps__hashcode", hash_code.as_str()), ("versions__delta", version.as_str())];
+        Body::respond(request, "applications", |body| {
+            body.parent("applications", "application", apps, write_application, &texts);
         })
     }
+}
+
+/// Writes the instances of one application.
+fn write_application(body: &mut Body, instances: &[Listed<'_>]) {
+    let name = instances.first().map_or("", |(key, ..)| &key.app);
+    let write = |body: &mut Body, (_, lease, action): &Listed<'_>| body.element("instance", &lease.render(action));
+    body.parent("application", "instance", instances, write, &[("name", name)]);
 }

@@ -21,7 +21,9 @@
 //! from exactly the instances that are registered.
 
 mod api;
+mod body;
 mod compression;
+mod document;
 mod registration;
 mod xml;
 
@@ -31,13 +33,15 @@ use std::time::Duration;
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
 
+use self::document::Document;
+use self::registration::Digest;
 use crate::protocols::parts::{self, MapPart};
 use crate::protocols::running_clock::RunningClock;
 use crate::replica::bugs::Bug;
 use crate::replica::info::{DirectoryChecks, ReplicaInfo};
 use crate::replica::request_id::RequestId;
 use crate::replica::{NodeId, Time};
-use crate::service::{Handled, HttpRequest, Io, Json, Service};
+use crate::service::{Handled, HttpRequest, Io, Service};
 
 pub(crate) const INFO: ReplicaInfo = ReplicaInfo {
     systems: &["eureka-like"],
@@ -78,14 +82,13 @@ pub(crate) struct Registration {
     /// The status that an operator has set, which outlasts registrations.
     overridden: Option<String>,
     lease_seconds: u32,
-    document: Json,
+    document: Document,
 }
 
 #[derive(Clone, Debug)]
 struct InstanceLease {
     registration: Registration,
-    /// The size of its document.
-    bytes: usize,
+    digest: Digest,
     /// The last renewal in milliseconds since 1970, for clients.
     renewed: u64,
     /// The same by the running clock, for eviction.
@@ -131,7 +134,7 @@ struct ReplicationTask {
 pub(crate) struct Eureka {
     self_preservation: bool,
     leases: BTreeMap<InstanceKey, InstanceLease>,
-    /// The size of all their documents.
+    /// The size of all their documents, and of those that were removed recently.
     bytes: usize,
     clock: RunningClock,
     /// The last change of each instance that has changed recently, for the delta.
@@ -152,20 +155,32 @@ impl Eureka {
         // The later version wins, so all peers end with the same one in whatever order changes arrive.
         let newer = self.leases.get(&key).is_none_or(|lease| lease.registration.dirty < registration.dirty);
         if newer || io.has_bug(Bug::EurekaIgnoreDirty) {
-            self.recent.insert(key.clone(), RecentChange { at: io.now, removed: None });
+            let change = self.recent.insert(key.clone(), RecentChange { at: io.now, removed: None });
 
-            let bytes = registration::size(&registration.document);
-            let lease = InstanceLease { registration, bytes, renewed: io.wall_ms(), heard: self.clock.now() };
-            self.bytes += bytes;
-            self.bytes -= self.leases.insert(key, lease).map_or(0, |replaced| replaced.bytes);
+            let digest = Digest::of(&registration.document.parse());
+            self.bytes += digest.bytes;
+
+            let lease = InstanceLease { registration, digest, renewed: io.wall_ms(), heard: self.clock.now() };
+            let replaced = self.leases.insert(key, lease).or(change.and_then(|change| change.removed));
+            self.bytes -= replaced.map_or(0, |replaced| replaced.digest.bytes);
         }
     }
 
     fn remove(&mut self, io: &Io<Self>, key: &InstanceKey) {
         if let Some(lease) = self.leases.remove(key) {
-            self.bytes -= lease.bytes;
             self.recent.insert(key.clone(), RecentChange { at: io.now, removed: Some(lease) });
         }
+    }
+
+    /// Forgets the changes that are too old for the delta.
+    fn forget_changes(&mut self, now: Time) {
+        self.recent.retain(|_, change| {
+            let is_recent = now < change.at + DELTA_RETENTION;
+            if let Some(lease) = change.removed.as_ref().filter(|_| !is_recent) {
+                self.bytes -= lease.digest.bytes;
+            }
+            is_recent
+        });
     }
 
     /// Returns the version of a change that a client makes now.
@@ -230,7 +245,7 @@ impl Eureka {
 
     /// Removes instances whose leases have ended. Each node does this for itself; evictions are not replicated.
     fn evict(&mut self, io: &mut Io<Self>) {
-        self.recent.retain(|_, change| io.now < change.at + DELTA_RETENTION);
+        self.forget_changes(io.now);
 
         // Self-preservation: if many renewals are missing at once, the network is more likely to have failed than the
         // instances.

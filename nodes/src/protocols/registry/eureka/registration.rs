@@ -3,10 +3,24 @@
 use serde_json::{Value, json};
 
 use super::{InstanceKey, xml};
-use crate::replica::encoding;
-use crate::service::{HttpRequest, HttpResponse, Json};
+use crate::service::{HttpRequest, HttpResponse};
 
 const STATUSES: [&str; 5] = ["UP", "DOWN", "STARTING", "OUT_OF_SERVICE", "UNKNOWN"];
+/// The optional fields of Eureka's `InstanceInfo` that are texts.
+const TEXT_FIELDS: [&str; 12] = [
+    "instanceId",
+    "appGroupName",
+    "sid",
+    "status",
+    "homePageUrl",
+    "statusPageUrl",
+    "healthCheckUrl",
+    "secureHealthCheckUrl",
+    "vipAddress",
+    "secureVipAddress",
+    "isCoordinatingDiscoveryServer",
+    "asgName",
+];
 const DEFAULT_LEASE_SECONDS: u32 = 90;
 /// Maximum size of an instance, both as JSON and as XML.
 pub(super) const MAX_INSTANCE_BYTES: usize = 1 << 20;
@@ -17,7 +31,31 @@ pub(super) struct Applicant {
     pub last_dirty: Option<u64>,
     pub overridden: Option<String>,
     pub lease_seconds: u32,
-    pub document: Json,
+    pub instance: Value,
+}
+
+/// The facts about an instance that are needed without parsing its document.
+#[derive(Clone, Debug)]
+pub(super) struct Digest {
+    /// The size of its document; see [`size`].
+    pub bytes: usize,
+    /// The status that it has given itself.
+    pub status: String,
+    /// Its virtual addresses and its secure ones, with commas.
+    pub vips: String,
+    pub secure_vips: String,
+}
+
+impl Digest {
+    pub fn of(instance: &Value) -> Digest {
+        let text = |name: &str, default: &str| instance[name].as_str().unwrap_or(default).to_owned();
+        Digest {
+            bytes: size(instance),
+            status: text("status", "UP"),
+            vips: text("vipAddress", ""),
+            secure_vips: text("secureVipAddress", ""),
+        }
+    }
 }
 
 /// Reads a number, which clients send as a number or as a text.
@@ -41,9 +79,9 @@ pub(super) fn status(text: &str) -> Result<String, HttpResponse> {
 }
 
 /// Returns the size of an instance in the longer of its two forms. Beyond the maximum it is not counted to the end.
-pub(super) fn size(document: &Json) -> usize {
+pub(super) fn size(instance: &Value) -> usize {
     // XML repeats a name for each item of an array, so it can be far longer than the JSON.
-    encoding::size(document).max(xml::size_up_to(&document.0, MAX_INSTANCE_BYTES))
+    instance.to_string().len().max(xml::size_up_to(instance, MAX_INSTANCE_BYTES))
 }
 
 fn decode(request: &HttpRequest) -> Result<Value, HttpResponse> {
@@ -54,31 +92,60 @@ fn decode(request: &HttpRequest) -> Result<Value, HttpResponse> {
     let mut body = xml::parse(&request.body)
         .map_err(|error| HttpResponse::bad_request(format!("cannot decode the body: {error}")))?;
 
-    // XML does not tell an empty map from an empty text, nor a number from its digits. Clients that read JSON do.
+    // XML does not tell an empty map from an empty text. Clients that read JSON do.
     for pointer in ["/instance/metadata", "/instance/dataCenterInfo/metadata"] {
         if let Some(empty @ Value::String(_)) = body.pointer_mut(pointer) {
             *empty = json!({});
         }
     }
 
-    for pointer in ["/instance/countryId", "/instance/port/$", "/instance/securePort/$"] {
-        if let Some(digits) = body.pointer_mut(pointer)
-            && let Some(number) = number(digits)
-        {
-            *digits = number.into();
-        }
-    }
-
     Ok(body)
 }
 
-/// Brings an instance into the form that clients expect to read.
-fn complete(instance: &mut Value) -> Result<(), HttpResponse> {
-    // A port may come as a plain number, but clients expect the form with an attribute.
-    for (name, enabled) in [("port", "true"), ("securePort", "false")] {
-        if let Some(port) = number(&instance[name]) {
-            instance[name] = json!({ "$": port, "@enabled": enabled });
+/// Reads a field that clients parse as an `int` of Java.
+fn integer(value: &Value, name: &str) -> Result<Value, HttpResponse> {
+    let integer = number(value).filter(|number| i32::try_from(*number).is_ok());
+    integer.map(Value::from).ok_or_else(|| HttpResponse::bad_request(format!("{name} must be a whole number from 0")))
+}
+
+/// Gives a port the form with an attribute. It may have come as a plain number.
+fn complete_port(port: &Value, name: &str, is_enabled: bool) -> Result<Value, HttpResponse> {
+    let is_enabled = match &port["@enabled"] {
+        Value::Null => is_enabled,
+        given => *given == true || given.as_str().is_some_and(|text| text.trim().eq_ignore_ascii_case("true")),
+    };
+    Ok(json!({ "$": integer(port.get("$").unwrap_or(port), name)?, "@enabled": is_enabled.to_string() }))
+}
+
+/// Refuses a field whose kind no client expects.
+fn check_kinds(instance: &Value) -> Result<(), HttpResponse> {
+    let wrong = |name: &str, kind| Err(HttpResponse::bad_request(format!("{name} must be {kind}")));
+
+    for name in ["metadata", "leaseInfo"] {
+        if !instance[name].is_null() && !instance[name].is_object() && instance[name] != "" {
+            return wrong(name, "a map");
         }
+    }
+
+    match TEXT_FIELDS.iter().find(|name| instance[**name].is_object() || instance[**name].is_array()) {
+        Some(name) => wrong(name, "a text"),
+        None => Ok(()),
+    }
+}
+
+/// Brings an instance into the form that clients expect to read. They fetch all instances at once, so one that they
+/// cannot parse would hide all others.
+fn complete(instance: &mut Value) -> Result<(), HttpResponse> {
+    check_kinds(instance)?;
+
+    for (name, is_enabled) in [("port", true), ("securePort", false)] {
+        if let Some(port) = instance.get_mut(name).filter(|port| !port.is_null()) {
+            *port = complete_port(port, name, is_enabled)?;
+        }
+    }
+
+    if let Some(country) = instance.get_mut("countryId").filter(|country| !country.is_null()) {
+        *country = integer(country, "countryId")?;
     }
 
     if let class @ Value::Null = &mut instance["dataCenterInfo"]["@class"] {
@@ -124,6 +191,6 @@ impl Applicant {
         instance["app"] = key.app.clone().into();
         complete(&mut instance)?;
 
-        Ok(Applicant { key, last_dirty, overridden, lease_seconds, document: Json(instance) })
+        Ok(Applicant { key, last_dirty, overridden, lease_seconds, instance })
     }
 }

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::Nacos;
 use super::health::{Cluster, HealthChecker};
-use super::params::{cluster_name, members, required, required_flag, required_number, service_name, within_limit};
+use super::params::{cluster_name, metadata, required, required_flag, required_number, service_name, within_limit};
 use super::state::NacosCommand;
 use crate::replica::request_id::RequestId;
 use crate::service::{HttpRequest, HttpResponse};
@@ -19,7 +19,7 @@ impl Nacos {
             checker,
             check_port: required_number(request, "checkPort")?,
             uses_check_port: !required_flag(request, "useInstancePort4Check")?,
-            metadata: members(request, "metadata")?,
+            metadata: metadata(request)?,
         };
 
         required(request, "clusterName")?;

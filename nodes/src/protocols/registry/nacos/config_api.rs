@@ -89,9 +89,8 @@ impl Nacos {
                 }
 
                 let wait = Duration::from_millis(timeout).saturating_sub(POLL_MARGIN).min(MAX_POLL);
-                self.listeners.add(id, listened(request)?.into_iter().map(|(key, _)| key).collect(), request);
-                io.hold(id, wait);
-                io.after(wait, id);
+                let keys = listened(request)?.into_iter().map(|(key, _)| key).collect();
+                self.listeners.add(io, id, request, keys, wait)?;
             }
 
             _ => return Err(request.unknown()),
@@ -100,14 +99,8 @@ impl Nacos {
         Ok(None)
     }
 
-    pub(super) fn wake_listener(&mut self, io: &mut Io<Self>, id: RequestId) {
-        if let Some(request) = self.listeners.remove(id) {
-            io.reply(id, self.outdated(&request).unwrap_or_else(|refusal| refusal));
-        }
-    }
-
     /// Lists the configurations that differ from a listener's.
-    fn outdated(&self, request: &HttpRequest) -> Result<HttpResponse, HttpResponse> {
+    pub(super) fn outdated(&self, request: &HttpRequest) -> Result<HttpResponse, HttpResponse> {
         let mut lines = String::new();
         for (key, md5) in listened(request)? {
             if self.raft.state.configs.get(&key).map_or("", |item| &item.md5) != md5 {

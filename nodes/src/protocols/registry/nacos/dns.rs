@@ -24,7 +24,8 @@ const ADDRESS_ZONE: &str = ".addr.nacos";
 const TTL_SECONDS: u32 = 1;
 /// Maximum number of instances in one answer.
 const MAX_INSTANCES: usize = 256;
-/// The weight of an SRV record is a whole number, so that of an instance is multiplied by this.
+/// The weight of an SRV record is a whole number, so that of an instance is multiplied by this, or by less if
+/// the greatest would not fit.
 const WEIGHT_SCALE: f64 = 100.0;
 
 /// A service as a query names it, without regard to case.
@@ -83,10 +84,23 @@ fn addresses(question: &DnsQuestion, ips: impl Iterator<Item = IpAddr>) -> DnsAn
     DnsAnswer { answers, ..DnsAnswer::default() }
 }
 
+/// Answers with the addresses of the instances. An alias must be the only record of its name, so the name of a host is
+/// used only if none has an IP address.
+fn hosts(question: &DnsQuestion, instances: &[Listed<'_>]) -> DnsAnswer {
+    let mut ips = instances.iter().filter_map(|listed| listed.address.ip.parse().ok()).peekable();
+    let Some(first) = instances.first().filter(|_| ips.peek().is_none()) else { return addresses(question, ips) };
+
+    let alias = record(&question.name, RecordData::Cname(first.address.ip.clone()));
+    DnsAnswer { answers: vec![alias], ..DnsAnswer::default() }
+}
+
 /// Answers with the port and the weight of each instance.
 fn locations(question: &DnsQuestion, instances: &[Listed<'_>]) -> DnsAnswer {
     let mut answer = DnsAnswer::default();
     let mut seen = BTreeSet::new();
+
+    let heaviest = instances.iter().map(|listed| listed.instance.weight).fold(0.0, f64::max);
+    let scale = WEIGHT_SCALE.min((f64::from(u16::MAX) / heaviest).floor());
 
     for Listed { address, instance, .. } in instances.iter().take(MAX_INSTANCES) {
         // An instance may have registered the name of a host, which other servers resolve.
@@ -95,7 +109,7 @@ fn locations(question: &DnsQuestion, instances: &[Listed<'_>]) -> DnsAnswer {
         let new_ip = ip.filter(|ip| seen.insert(*ip));
         answer.additional.extend(new_ip.map(|ip| record(&target, RecordData::Address(ip))));
 
-        let weight = (instance.weight * WEIGHT_SCALE).ceil() as u16;
+        let weight = (instance.weight * scale).ceil() as u16;
         answer
             .answers
             .push(record(&question.name, RecordData::Srv { priority: 1, weight, port: address.port, target }));
@@ -133,7 +147,7 @@ impl Nacos {
         match question.kind {
             RecordType::Srv => locations(question, &instances),
             RecordType::Txt => metadata(question, &instances),
-            _ => addresses(question, instances.iter().filter_map(|listed| listed.address.ip.parse().ok())),
+            _ => hosts(question, &instances),
         }
     }
 }

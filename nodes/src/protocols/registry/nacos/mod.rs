@@ -70,8 +70,6 @@ pub(crate) enum NacosMessage {
 pub(crate) enum NacosTimer {
     Swim(SwimTimer),
     Distro(DistroTimer),
-    /// The end of a listener's long poll.
-    Wake(RequestId),
 }
 
 #[derive(Debug)]
@@ -121,6 +119,10 @@ impl Service for Nacos {
         }
     }
 
+    fn abandon(&mut self, id: RequestId) {
+        self.listeners.remove(id);
+    }
+
     fn resolve(&mut self, io: &mut Io<Self>, _: RequestId, question: &DnsQuestion) -> Handled {
         Ok(Some(self.answer_dns(io, question).into()))
     }
@@ -150,7 +152,6 @@ impl Service for Nacos {
         match timer {
             NacosTimer::Swim(timer) => self.distro.swim.timer(io, timer),
             NacosTimer::Distro(timer) => self.distro.timer(io, timer),
-            NacosTimer::Wake(id) => self.wake_listener(io, id),
         }
     }
 
@@ -165,13 +166,16 @@ impl Service for Nacos {
         }
 
         // After a snapshot, any configuration may have changed.
-        let changed = news.changes.iter().flat_map(|key| self.listeners.of(key));
-        let woken = if news.restored { self.listeners.all() } else { changed.collect() };
-        for id in woken {
-            self.wake_listener(io, id);
+        if news.restored {
+            self.listeners.notify_all(io.now);
+        }
+        news.changes.iter().for_each(|key| self.listeners.notify(io.now, key));
+
+        for (id, request) in self.listeners.take_ended(io.now) {
+            io.reply(id, self.outdated(&request).unwrap_or_else(|refusal| refusal));
         }
 
-        self.raft.wake()
+        self.raft.wake().min(self.listeners.wake())
     }
 
     fn probes(&self, _: &Io<Self>) -> Vec<Probe> {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::Nacos;
 use super::distro::{BEAT_INTERVAL, check_times};
-use super::params::{address, in_group, members, page, refuse, required_flag, service_name, within_limit};
+use super::params::{address, in_group, members, metadata, page, refuse, required_flag, service_name, within_limit};
 use super::state::{Instance, InstanceAddress, InstanceChange, InstanceKey, NacosCommand, ServiceName};
 use crate::replica::request_id::RequestId;
 use crate::service::{Handled, HttpRequest, HttpResponse, Io};
@@ -44,7 +44,7 @@ fn instance(request: &HttpRequest) -> Result<Instance, HttpResponse> {
         weight,
         enabled: request.flag("enabled")?.or(request.flag("enable")?).unwrap_or(true),
         healthy: request.flag("healthy")?.unwrap_or(true),
-        metadata: members(request, "metadata")?,
+        metadata: metadata(request)?,
     };
 
     check_times(&instance)?;

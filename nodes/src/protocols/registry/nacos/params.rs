@@ -53,6 +53,15 @@ pub(super) fn members(request: &HttpRequest, name: &str) -> Result<BTreeMap<Stri
     Ok(object.into_iter().filter(|(_, value)| !value.is_null()).map(|(name, value)| (name, text(value))).collect())
 }
 
+/// Parses the parameter `metadata`, which is a JSON object or has the form `a=b,c=d`.
+pub(super) fn metadata(request: &HttpRequest) -> Result<BTreeMap<String, String>, HttpResponse> {
+    members(request, "metadata").or_else(|refusal| {
+        let text = request.param("metadata").filter(|text| !text.starts_with('{')).unwrap_or_default();
+        let pair = |pair: &str| pair.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
+        text.split(',').map(pair).collect::<Option<_>>().ok_or(refusal)
+    })
+}
+
 fn short(name: &str) -> Result<String, HttpResponse> {
     if name.len() > MAX_NAME_BYTES {
         return Err(HttpResponse::bad_request(format!("a name may have {MAX_NAME_BYTES} bytes")));

@@ -21,6 +21,19 @@ use crate::service::{HttpRequest, HttpResponse, Io};
 const OWN_SERVICE: &str = "consul";
 /// Maximum number of checks that come with a service. Each repeats the service's name and id.
 const MAX_CHECKS: usize = 64;
+/// The output of a report is cut to this size, as in Consul.
+const MAX_OUTPUT_BYTES: usize = 4096;
+
+fn cut_output(mut output: String) -> String {
+    let end = (0..=MAX_OUTPUT_BYTES.min(output.len())).rfind(|end| output.is_char_boundary(*end));
+    output.truncate(end.unwrap_or_default());
+    output
+}
+
+/// Returns the response to a client that would replace or remove the check on which all sessions of a node depend.
+fn reserved_check() -> HttpResponse {
+    HttpResponse::bad_request(format!("the check {SERF_HEALTH} belongs to the cluster"))
+}
 
 fn check_id(check: Fields<'_>) -> Refusable<Option<String>> {
     Ok(check.optional("ID")?.or(check.optional("CheckID")?))
@@ -101,6 +114,7 @@ impl Consul {
             ["service", "register"] => add_service(&mut new, Fields(&document(request)?))?,
             ["check", "register"] => add_check(&mut new, Fields(&document(request)?))?,
 
+            ["check", "deregister", SERF_HEALTH] => return Err(reserved_check()),
             [kind @ ("service" | "check"), "deregister", _, ..] => {
                 let item = if kind == "service" { CatalogItem::Service(id) } else { CatalogItem::Check(id) };
                 return Ok(ConsulCommand::Deregister { node, item, must_exist: true });
@@ -121,7 +135,7 @@ impl Consul {
                 };
 
                 self.reported.insert(id.clone(), io.now);
-                return Ok(ConsulCommand::SetStatus { node, check: id, status, output });
+                return Ok(ConsulCommand::Report { node, check: id, status, output: cut_output(output) });
             }
 
             // Maintenance is a check that fails.
@@ -140,15 +154,15 @@ impl Consul {
             _ => return Err(request.unknown()),
         }
 
+        if new.checks.contains_key(SERF_HEALTH) {
+            return Err(reserved_check());
+        }
+
         // The time to live of a new check begins with its registration.
         self.reported.extend(new.checks.keys().map(|check| (check.clone(), io.now)));
         self.critical_since.retain(|check, _| !new.checks.contains_key(check));
 
-        Ok(if switch(request, "replace-existing-checks")? {
-            ConsulCommand::ReplaceServices { node, new }
-        } else {
-            ConsulCommand::Register { node, new, keep_node: true }
-        })
+        Ok(ConsulCommand::RegisterAtAgent { node, new, replaces_checks: switch(request, "replace-existing-checks")? })
     }
 
     /// Answers from this node's own state and view, without asking the leader.

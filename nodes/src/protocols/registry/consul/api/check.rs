@@ -8,6 +8,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use super::Refusable;
 use super::body::Fields;
 use crate::protocols::registry::consul::catalog::{CheckProbe, CheckRequest, CheckRules, CheckStatus, HealthCheck};
+use crate::protocols::registry::consul::state::ConsulCommand;
 use crate::service::{HttpCheck, HttpResponse, Probe};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,7 +30,7 @@ fn http_check(request: Option<CheckRequest>) -> HttpCheck {
 /// Returns the probe of a check that has one.
 pub(in crate::protocols::registry::consul) fn probe(id: &str, check: &HealthCheck) -> Option<Probe> {
     let CheckProbe { target, interval, timeout } = check.rules.probe.clone()?;
-    let report = |result| format!("/v1/agent/check/{result}/{}", utf8_percent_encode(id, NON_ALPHANUMERIC));
+    let report = |result| format!("/grudge/probes/{result}/{}", utf8_percent_encode(id, NON_ALPHANUMERIC));
     let healthy = (check.status != CheckStatus::Warning).then_some(check.status == CheckStatus::Passing);
     let http = http_check(check.rules.request.clone());
     Some(Probe {
@@ -42,6 +43,12 @@ pub(in crate::protocols::registry::consul) fn probe(id: &str, check: &HealthChec
         on_success: report("pass"),
         on_failure: report("fail"),
     })
+}
+
+/// Returns the command for the result that a probe has reported.
+pub(super) fn probe_result(node: String, id: &str, is_passing: bool) -> ConsulCommand {
+    let status = if is_passing { CheckStatus::Passing } else { CheckStatus::Critical };
+    ConsulCommand::SetStatus { node, check: id.to_owned(), status, output: String::new() }
 }
 
 /// Parses what all checks have. `further` are the other fields that this one may have.

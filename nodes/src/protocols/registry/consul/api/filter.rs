@@ -24,9 +24,26 @@ pub(super) enum Filter {
 }
 
 pub(super) enum FieldTest {
-    Equals(String),
-    Contains(String),
+    Equals(Operand),
+    Contains(Operand),
     IsEmpty,
+}
+
+/// An operand has no type: `80` equals both the text and the number.
+pub(super) struct Operand {
+    text: String,
+    parsed: Option<Value>,
+}
+
+impl Operand {
+    fn new(word: &str) -> Operand {
+        let text = if word.starts_with(['"', '`']) { &word[1..word.len() - 1] } else { word };
+        Operand { text: text.to_owned(), parsed: text.parse().ok() }
+    }
+
+    fn equals(&self, value: &Value) -> bool {
+        *value == self.text || self.parsed.as_ref() == Some(value)
+    }
 }
 
 impl Filter {
@@ -46,6 +63,15 @@ impl Filter {
         let words = words(text).filter(|_| text.len() <= MAX_BYTES)?;
         let mut rest = &words[..];
         disjunction(&mut rest).filter(|_| rest.is_empty())
+    }
+
+    /// Returns the number of its tests, each of which may look at a whole item.
+    pub fn tests(&self) -> usize {
+        match self {
+            Filter::All(parts) | Filter::Any(parts) => parts.iter().map(Filter::tests).sum(),
+            Filter::Not(part) => part.tests(),
+            Filter::Field { .. } => 1,
+        }
     }
 
     pub fn matches(&self, item: &Value) -> bool {
@@ -71,15 +97,11 @@ fn select<'a>(item: &'a Value, selector: &str) -> Vec<&'a Value> {
 
 impl FieldTest {
     fn holds(&self, field: &Value) -> bool {
-        // An operand has no type: `80` equals both the text and the number.
-        let equals =
-            |value: &Value, text: &str| value == text || text.parse::<Value>().is_ok_and(|parsed| parsed == *value);
-
         match (self, field) {
-            (FieldTest::Equals(text), _) => equals(field, text),
-            (FieldTest::Contains(text), Value::Array(items)) => items.iter().any(|item| equals(item, text)),
-            (FieldTest::Contains(text), Value::String(whole)) => whole.contains(text),
-            (FieldTest::Contains(key), _) => field.get(key).is_some(),
+            (FieldTest::Equals(operand), _) => operand.equals(field),
+            (FieldTest::Contains(operand), Value::Array(items)) => items.iter().any(|item| operand.equals(item)),
+            (FieldTest::Contains(operand), Value::String(whole)) => whole.contains(&operand.text),
+            (FieldTest::Contains(operand), _) => field.get(&operand.text).is_some(),
             (FieldTest::IsEmpty, Value::Array(items)) => items.is_empty(),
             (FieldTest::IsEmpty, Value::Object(members)) => members.is_empty(),
             (FieldTest::IsEmpty, _) => field.is_null() || field == "",
@@ -136,15 +158,15 @@ fn term(words: &mut &[&str]) -> Option<Filter> {
         return disjunction(words).filter(|_| take(words, ")"));
     }
 
-    let text = |word: &str| if word.starts_with(['"', '`']) { &word[1..word.len() - 1] } else { word }.to_owned();
-
     let (length, selector, test, expected) = match **words {
-        [selector, sign @ ("==" | "!="), value, ..] => (3, selector, FieldTest::Equals(text(value)), sign == "=="),
+        [selector, sign @ ("==" | "!="), value, ..] => {
+            (3, selector, FieldTest::Equals(Operand::new(value)), sign == "==")
+        }
         [value, "in", selector, ..] | [selector, "contains", value, ..] => {
-            (3, selector, FieldTest::Contains(text(value)), true)
+            (3, selector, FieldTest::Contains(Operand::new(value)), true)
         }
         [value, "not", "in", selector, ..] | [selector, "not", "contains", value, ..] => {
-            (4, selector, FieldTest::Contains(text(value)), false)
+            (4, selector, FieldTest::Contains(Operand::new(value)), false)
         }
         [selector, "is", "empty", ..] => (3, selector, FieldTest::IsEmpty, true),
         [selector, "is", "not", "empty", ..] => (4, selector, FieldTest::IsEmpty, false),

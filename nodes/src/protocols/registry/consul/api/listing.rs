@@ -48,7 +48,8 @@ impl<'a> Listing<'a> {
     /// Begins a read at the node with the name `agent`.
     pub fn new(catalog: &'a Catalog, agent: &'a str, request: &'a HttpRequest) -> Refusable<Listing<'a>> {
         let near = request.param("near").map(|name| if name == "_agent" { agent } else { name });
-        Ok(Listing { catalog, request, near, filter: Filter::of(request)?, budget: Budget::FULL })
+        let filter = Filter::of(request)?;
+        Ok(Listing { catalog, request, near, budget: Budget::with_tests(filter.tests()), filter })
     }
 
     /// Returns the nodes that have the requested metadata. No distance is known but that of a node to itself.

@@ -20,9 +20,9 @@ use serde_json::Value;
 use self::body::Fields;
 pub(super) use self::check::probe;
 pub(super) use self::query::SharedAnswer;
-use super::Consul;
 use super::datacenters::Datacenter;
 use super::state::ConsulCommand;
+use super::{Consul, node_name};
 use crate::protocols::registry::replicated::no_leader;
 use crate::protocols::swim::Health;
 use crate::replica::NodeId;
@@ -50,6 +50,9 @@ impl Consul {
         let (method, path) = request.route();
         let path = match (method, &path[..]) {
             ("GET", [""]) => return Ok(Some(HttpResponse::ok("Consul Agent"))),
+            ("PUT", ["grudge", "probes", result @ ("pass" | "fail"), check]) => {
+                return self.propose(io, id, &check::probe_result(node_name(io.me), check, *result == "pass"));
+            }
             (_, ["v1", path @ ..]) => path,
             _ => return Err(request.unknown()),
         };

@@ -36,7 +36,7 @@ fn of_read(path: &[&str], request: &HttpRequest) -> Vec<&'static str> {
 
         ["agent", "connect", ..] => query(&[]),
         ["agent", "services" | "checks"] => vec!["stale", "filter"],
-        ["agent", "members"] => vec!["stale", "filter", "wan"],
+        ["agent", "members"] => vec!["stale", "filter", "wan", "segment"],
         ["agent" | "status", ..] | ["catalog", "datacenters"] => vec!["stale"],
         _ => query(&[]),
     }
@@ -66,6 +66,7 @@ pub(super) fn check(method: &str, path: &[&str], request: &HttpRequest) -> Refus
     for (name, value) in &request.query {
         let is_supported = match name.as_str() {
             "ns" | "partition" => matches!(value.as_str(), "" | "default"),
+            "segment" if !matches!(value.as_str(), "" | "_all") => false,
             "source-type" if value != "consul" => false,
             name => EVERYWHERE.contains(&name) || known.contains(&name),
         };

@@ -8,6 +8,7 @@ use crate::protocols::registry::consul::authority::Day;
 use crate::protocols::registry::consul::state::{ConsulChange, Topic};
 use crate::protocols::registry::consul::{Consul, node_name};
 use crate::protocols::registry::replicated::LogNews;
+use crate::replica::Time;
 use crate::replica::bugs::Bug;
 use crate::replica::replicated_log::{Index, ReplicatedLog};
 use crate::replica::request_id::RequestId;
@@ -53,6 +54,7 @@ fn topic(request: &HttpRequest) -> Topic {
         [_, "connect", "ca", "roots"] | [_, "agent", "connect", "ca", "roots"] => Topic::Authority,
         [_, "agent", "connect", "ca", "leaf", _] => Topic::Leaves,
         [_, "connect", ..] | [_, "agent", "connect", ..] => Topic::Intentions,
+        [_, "catalog" | "health", "service" | "connect" | "checks", name] => Topic::Service((*name).to_owned()),
         _ => Topic::Catalog,
     }
 }
@@ -103,11 +105,7 @@ impl Consul {
         topic: Topic,
         wait: Duration,
     ) -> Handled {
-        io.hold(id, wait);
-        io.after(wait, id);
-        self.watchers.add(id, vec![topic], request);
-
-        Ok(None)
+        self.watchers.add(io, id, request, vec![topic], wait).map(|()| None)
     }
 
     /// Answers a read from this node's state.
@@ -150,7 +148,9 @@ impl Consul {
             (Topic::Key(key), _) => return kv::read_key(&state.kv, key, request),
             (Topic::Prefix(prefix), _) => kv::read_tree(&state.kv, prefix, request)?,
             (Topic::Sessions, _) => session::read(state, request)?,
-            (Topic::Catalog, path) => Listing::new(&state.catalog, &node_name(io.me), request)?.read(path)?,
+            (Topic::Catalog | Topic::Service(_), path) => {
+                Listing::new(&state.catalog, &node_name(io.me), request)?.read(path)?
+            }
             (Topic::Authority, _) => return self.roots(request),
             (Topic::Leaves, [.., service]) => self.leaf(io, id.node, service)?,
             (_, ["connect", "intentions", rest @ ..]) => intentions::read(&state.mesh.intentions, rest, request)?,
@@ -188,9 +188,9 @@ impl Consul {
         }
     }
 
-    /// Ends a blocking query.
-    pub(in crate::protocols::registry::consul) fn wake(&mut self, io: &mut Io<Self>, id: RequestId) {
-        if let Some(request) = self.watchers.remove(id) {
+    /// Serves blocking queries whose waits have ended.
+    pub(in crate::protocols::registry::consul) fn end_queries(&mut self, io: &mut Io<Self>) {
+        for (id, request) in self.watchers.take_ended(io.now) {
             io.hold(id, Duration::ZERO);
             if let Ok(Some(response)) | Err(response) = self.read(io, id, &request) {
                 io.reply(id, response);
@@ -198,38 +198,33 @@ impl Consul {
         }
     }
 
-    /// Lets the blocking queries end whose part of the state may have changed.
-    pub(in crate::protocols::registry::consul) fn wake_watchers(
-        &mut self,
-        io: &mut Io<Self>,
-        news: &LogNews<ConsulChange>,
-    ) {
+    /// Ends the waits of the blocking queries whose part of the state may have changed.
+    pub(in crate::protocols::registry::consul) fn wake_watchers(&mut self, now: Time, news: &LogNews<ConsulChange>) {
         // After a snapshot, anything may have changed.
-        let mut woken = if news.restored { self.watchers.all() } else { Vec::new() };
+        if news.restored {
+            self.watchers.notify_all(now);
+        }
+
         for change in &news.changes {
             let ConsulChange::Changed(topic) = change else { continue };
 
-            woken.extend(self.watchers.take(topic));
+            self.watchers.notify(now, topic);
             if let Topic::Key(key) = topic {
-                self.take_prefixes(key, &mut woken);
+                self.notify_prefixes(now, key);
             }
-        }
-
-        for id in woken {
-            io.after(Duration::ZERO, id);
         }
     }
 
-    /// Takes the queries that wait for a prefix of a key. It skips from one watched prefix to the next, so that the
-    /// deletion of many long keys does not cost a search for each of their bytes.
-    fn take_prefixes(&mut self, key: &str, woken: &mut Vec<RequestId>) {
+    /// Ends the waits for the prefixes of a key. It skips from one watched prefix to the next, so that the deletion of
+    /// many long keys does not cost a search for each of their bytes.
+    fn notify_prefixes(&mut self, now: Time, key: &str) {
         let mut bound = Some(key);
         while let Some(longest) = bound
             && let Some(topic) = self.watchers.last_topic_up_to(&Topic::Prefix(longest.to_owned()))
             && let Topic::Prefix(prefix) = &topic
         {
             if key.starts_with(prefix) {
-                woken.extend(self.watchers.take(&topic));
+                self.watchers.notify(now, &topic);
             }
             bound = shared_prefix(longest, prefix);
         }

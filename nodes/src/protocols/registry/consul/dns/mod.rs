@@ -8,8 +8,11 @@ use self::records::Zone;
 use super::Consul;
 use super::state::Topic;
 use crate::replica::request_id::RequestId;
-use crate::service::dns::{DnsAnswer, DnsQuestion, DnsStatus};
+use crate::service::dns::{DnsAnswer, DnsQuestion, DnsStatus, RecordData, RecordType};
 use crate::service::{Handled, Io};
+
+/// Maximum number of aliases that one answer follows.
+const MAX_ALIASES: usize = 3;
 
 impl Consul {
     /// Answers a question, or passes it to the datacentre that it names.
@@ -32,8 +35,31 @@ impl Consul {
         }
     }
 
-    /// Answers a question from this node's state.
+    /// Answers a question from this node's state. An alias of another name here comes with the addresses of that, since a
+    /// stub resolver does not ask again (RFC 1034 §4.3.2).
     pub(super) fn look_up(&self, io: &mut Io<Self>, question: &DnsQuestion) -> DnsAnswer {
+        let mut answer = self.look_up_once(io, question);
+        let wants_addresses = matches!(question.kind, RecordType::A | RecordType::Aaaa);
+
+        for step in 0..MAX_ALIASES {
+            let Some(RecordData::Cname(target)) = answer.answers.get(step).map(|record| &record.data) else { break };
+            let name = target.trim_end_matches('.').to_ascii_lowercase();
+            if !wants_addresses || !self.has_name(&name) || answer.answers.iter().any(|record| record.name == name) {
+                break;
+            }
+
+            answer.answers.extend(self.look_up_once(io, &DnsQuestion { name, kind: question.kind }).answers);
+        }
+        answer
+    }
+
+    /// Returns true if a name belongs to this datacentre's part of the zone.
+    fn has_name(&self, name: &str) -> bool {
+        let is_here = |lookup: Lookup| lookup.datacenter.is_none_or(|it| it == self.datacenters.own().name);
+        name::is_in_zone(name) && Lookup::of(name).is_some_and(is_here)
+    }
+
+    fn look_up_once(&self, io: &mut Io<Self>, question: &DnsQuestion) -> DnsAnswer {
         let state = &self.raft.state;
         let zone = Zone {
             catalog: &state.catalog,
