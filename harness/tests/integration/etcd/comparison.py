@@ -20,7 +20,15 @@ del nothing; del --prefix k --prev-kv; lease revoke abc; lease timetolive abc; l
 lease grant 99999999999; compaction 9999; compaction 20 --physical; compaction 20; get a --rev=2; defrag
 defrag --cluster; alarm list; alarm disarm; member remove abc; member promote abc
 member update abc --peer-urls=http://127.0.0.1:1; member add x --peer-urls=nonsense; move-leader abc; lock name true
+put m1 c; put m2 b; put m3 a; put m2 d --ignore-lease; get m1 m3; get --prefix m --order=DESCEND --sort-by=VALUE
+get --prefix m --order=DESCEND --sort-by=CREATE; get m1 --print-value-only; get --prefix m --sort-by=MODIFY
+del m1 m3; del --from-key m; lease list; lease grant 0; lease grant 1; endpoint health; endpoint health --cluster
+endpoint hashkv; endpoint status; endpoint status --cluster; member list; lock --ttl=5 name true; version
+snapshot save {folder}/backup; snapshot status {folder}/backup; snapshot restore {folder}/backup --data-dir={folder}/copy
+member add x --learner --peer-urls=http://127.0.0.1:1
 """
+# Their output has ids, sizes, addresses or times, so only the exit codes are compared.
+VARYING = ("endpoint", "lease grant 0", "lease grant 1", "lease list", "member add x --learner", "member list", "snapshot")
 
 
 def put(key, **fields):
@@ -51,6 +59,12 @@ def calls(kv, leases):
     for fields in [{"count_only": True}, {"keys_only": True}, {"revision": 4}, {"revision": 99}, {"limit": -1}]:
         yield kv.Range, rpc.RangeRequest(**ALL, **fields)
 
+    for span in [{"key": b"\0", "range_end": b"\0"}, {"key": b"k4", "range_end": b"k1"}, {"key": b"k4", "range_end": b"k4"}]:
+        yield kv.Range, rpc.RangeRequest(**span, keys_only=True, revision=-5)
+    for key in b"", b"nothing", b"k5", b"k5":
+        yield kv.DeleteRange, rpc.DeleteRangeRequest(key=key, prev_kv=True)
+        yield kv.Range, rpc.RangeRequest(key=key, revision=7)
+
     for target, result, span in itertools.product(range(5), range(4), [ALL, {"key": b"nothing"}]):
         yield kv.Txn, rpc.TxnRequest(compare=[rpc.Compare(**span, target=target, result=result)])
     for outer, inner in (64, 64), (64, 65), (128, 1), (129, 0):
@@ -58,6 +72,13 @@ def calls(kv, leases):
         yield kv.Txn, rpc.TxnRequest(failure=[*others, nested(*[read(key=b"x")] * inner)])
     for ops in [[put(b"t"), put(b"t")], [put(b"t"), nested(put(b"t"))], [put(b"t"), read(**ALL, min_mod_revision=7)]]:
         yield kv.Txn, rpc.TxnRequest(success=ops)
+
+    for ops in [[], [rpc.RequestOp()], [put(b"")], [put(b"u"), put(b"v", lease=99)], [read(key=b"u", revision=99)]]:
+        yield kv.Txn, rpc.TxnRequest(success=ops)
+
+    for ttl, lease in (-5, 7), (600, -7), (9_000_000_001, 8):
+        yield leases.LeaseGrant, rpc.LeaseGrantRequest(ID=lease, TTL=ttl)
+        yield leases.LeaseRevoke, rpc.LeaseRevokeRequest(ID=lease)
 
     for revision in -1, 0, 3, 3, 2, 99:
         yield kv.Compact, rpc.CompactionRequest(revision=revision)
@@ -80,9 +101,10 @@ def transcript(server):
                 yield f"{number}: {error.code().name} {error.details()}"
 
         for command in re.split(r"; |\n", COMMANDS.strip()):
-            line = cluster.etcdctl_line(1, *shlex.split(command))
+            line = cluster.etcdctl_line(1, *shlex.split(command.format(folder=cluster.folder)))
             done = subprocess.run(line, capture_output=True, text=True, check=False)
-            yield f"{command}: {done.returncode} {done.stdout!r} {done.stderr.splitlines()[-1:]}"
+            output = "" if command.startswith(VARYING) else f"{done.stdout!r} {done.stderr.splitlines()[-1:]}"
+            yield f"{command}: {done.returncode} {output}"
 
 
 differences = list(difflib.unified_diff(list(transcript("etcd")), list(transcript("raft")), "etcd", "raft", n=0))
