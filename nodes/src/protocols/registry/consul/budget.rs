@@ -37,7 +37,8 @@ impl Budget {
     }
 }
 
-fn weight(value: &Value) -> usize {
+/// Returns the bytes that count for a document. Its text is seldom longer.
+pub(super) fn weight(value: &Value) -> usize {
     let content = match value {
         Value::String(text) => text.len(),
         Value::Array(items) => items.iter().map(weight).sum(),

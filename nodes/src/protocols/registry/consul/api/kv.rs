@@ -189,12 +189,13 @@ pub(super) fn read_tree(table: &KvTable, prefix: &str, request: &HttpRequest) ->
 }
 
 pub(super) fn render(key: &str, entry: &KvEntry) -> Value {
-    let value = (!entry.value.is_empty()).then(|| BASE64_STANDARD.encode(&entry.value));
     let mut document = json!({
-        "Key": key, "Value": value, "Flags": entry.flags, "LockIndex": entry.lock_index,
+        "Key": key, "Flags": entry.flags, "LockIndex": entry.lock_index,
         "CreateIndex": entry.created, "ModifyIndex": entry.modified,
     });
 
+    // The macro would copy the value.
+    document["Value"] = (!entry.value.is_empty()).then(|| BASE64_STANDARD.encode(&entry.value)).into();
     if let Some(session) = &entry.session {
         document["Session"] = json!(session);
     }

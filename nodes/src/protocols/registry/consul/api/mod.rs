@@ -22,7 +22,7 @@ pub(super) use self::check::probe;
 pub(super) use self::query::SharedAnswer;
 use super::datacenters::Datacenter;
 use super::state::ConsulCommand;
-use super::{Consul, node_name};
+use super::{Consul, budget, node_name};
 use crate::protocols::registry::replicated::no_leader;
 use crate::protocols::swim::Health;
 use crate::replica::NodeId;
@@ -35,7 +35,14 @@ type Refusable<T> = Result<T, HttpResponse>;
 
 /// Returns the response to a read.
 fn respond(request: &HttpRequest, body: &Value) -> HttpResponse {
-    let text = if request.param("pretty").is_some() { format!("{body:#}\n") } else { body.to_string() };
+    // A buffer that grows would copy a large response several times, while heartbeats wait.
+    let mut text = Vec::with_capacity(budget::weight(body));
+    let written = match request.param("pretty") {
+        Some(_) => serde_json::to_writer_pretty(&mut text, body).map(|()| text.push(b'\n')),
+        None => serde_json::to_writer(&mut text, body),
+    };
+    written.expect("a vector takes all bytes");
+
     HttpResponse::ok(text).with("content-type", "application/json")
 }
 
