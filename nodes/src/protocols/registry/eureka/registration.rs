@@ -104,8 +104,9 @@ fn decode(request: &HttpRequest) -> Result<Value, HttpResponse> {
 
 /// Reads a field that clients parse as an `int` of Java.
 fn integer(value: &Value, name: &str) -> Result<Value, HttpResponse> {
-    let integer = number(value).filter(|number| i32::try_from(*number).is_ok());
-    integer.map(Value::from).ok_or_else(|| HttpResponse::bad_request(format!("{name} must be a whole number from 0")))
+    let digits = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let invalid = |_| HttpResponse::bad_request(format!("{name} must be a whole number"));
+    digits.trim().parse::<i32>().map(Value::from).map_err(invalid)
 }
 
 /// Gives a port the form with an attribute. It may have come as a plain number.
