@@ -13,7 +13,7 @@ pub(crate) struct Owner<'a> {
 }
 
 impl Owner<'_> {
-    /// Checks that the node that starts is this one. The error is a sentence with the difference, and how to correct it.
+    /// Checks that the node that starts is this one. The error names the difference, and how to correct it.
     pub(crate) fn check(self, given: Owner<'_>) -> Result<(), String> {
         if self.node != given.node {
             return Err(format!(

@@ -21,6 +21,7 @@ impl Scope {
     fn of(body: &MessageBody) -> Scope {
         match body {
             MessageBody::Join { .. }
+            | MessageBody::Vacancy { .. }
             | MessageBody::JoinReply { .. }
             | MessageBody::Removed(_)
             | MessageBody::ChangeMembersReply { .. } => Scope::Anyone,
@@ -102,7 +103,8 @@ impl Raft {
 
             MessageBody::ChangeMembers { id, change } => self.on_change_members(id, change),
             MessageBody::ChangeMembersReply { id, result } => self.on_change_members_reply(id, result),
-            MessageBody::Join { holder, address } => self.on_join(from, holder, address),
+            MessageBody::Join { holder, address, offered } => self.on_join(from, holder, address, offered),
+            MessageBody::Vacancy { token, member } => self.on_vacancy(from, token, member),
             MessageBody::JoinReply { token, result } => self.on_join_reply(token, result),
             MessageBody::Removed(id) => self.on_removed(id),
 

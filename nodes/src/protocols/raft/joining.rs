@@ -3,6 +3,9 @@
 //! A new member is added by its address. A node with an empty log then asks to be that member, and takes part only
 //! when a committed entry says so. Each member is given to one data directory, once. So a node that has lost its disk
 //! cannot break the promises that were on it: it comes back as another member.
+//!
+//! A node is first told which member it can be, and then asks for that one. Otherwise a late request of a directory
+//! that is lost could take the place of its successor.
 
 use super::Raft;
 use super::membership::Request;
@@ -69,40 +72,60 @@ impl Raft {
         self.set_leader(None);
         self.reset_election_deadline();
 
-        let body = match (&self.standing, &self.address) {
-            (Standing::Joining(Application { token, .. }), Some(address)) => {
-                MessageBody::Join { holder: Holder { node: self.id, token: *token }, address: address.clone() }
-            }
-            (Standing::Member(_), _) => MessageBody::Inquiry,
-            (Standing::Joining(_), None) | (Standing::Removed(_), _) => return,
-        };
+        let inquiry = matches!(self.standing, Standing::Member(_)).then_some(MessageBody::Inquiry);
+        let Some(body) = inquiry.or_else(|| self.request_to_join(None)) else { return };
 
         let mut nodes = self.contacts.clone();
         nodes.extend(self.log.rosters.latest().started().map(|(_, node)| node));
         nodes.into_iter().for_each(|node| self.send(node, body.clone()));
     }
 
+    /// Returns this node's request to join, unless it has joined or has no address.
+    fn request_to_join(&self, offered: Option<MemberId>) -> Option<MessageBody> {
+        let Standing::Joining(Application { token, .. }) = self.standing else { return None };
+        Some(MessageBody::Join { holder: Holder { node: self.id, token }, address: self.address.clone()?, offered })
+    }
+
+    /// Asks for the member that this node has been offered.
+    pub(super) fn on_vacancy(&mut self, from: NodeId, token: u64, member: MemberId) {
+        if matches!(&self.standing, Standing::Joining(application) if application.token == token)
+            && let Some(request) = self.request_to_join(Some(member))
+        {
+            self.send(from, request);
+        }
+    }
+
     /// Handles the request of a node to join, which it repeats until it is a member.
-    pub(super) fn on_join(&mut self, from: NodeId, holder: Holder, address: HostPort) {
+    pub(super) fn on_join(&mut self, from: NodeId, holder: Holder, address: HostPort, offered: Option<MemberId>) {
         if let Some(id) = held_by(self.log.rosters.at(self.commit), holder) {
             return self.answer_join(holder, Ok(id));
         }
 
+        // Any member makes the offer, since the leader may have no connection to the node yet.
+        let roster = self.log.rosters.latest();
+        let vacant = vacancy(roster, holder, &address);
+        if let (Ok(member), None) = (vacant, offered) {
+            return self.send(holder.node, MessageBody::Vacancy { token: holder.token, member });
+        }
+
         if !matches!(self.state, RoleState::Leader(_)) {
             if let Some(leader) = self.leader.filter(|_| from == holder.node) {
-                self.send(leader, MessageBody::Join { holder, address });
+                self.send(leader, MessageBody::Join { holder, address, offered });
             }
             return;
         }
 
         // The entry that admits it is not committed yet.
-        let roster = self.log.rosters.latest();
         if held_by(roster, holder).is_some() {
             return;
         }
 
-        match vacancy(roster, holder, &address) {
-            Ok(_) => self.queue_change(Request::Admit(holder, address)),
+        match vacant {
+            Ok(id) if offered == Some(id) => self.queue_change(Request::Admit(holder, address, id)),
+
+            // The offer was for an earlier member. If the node is alive, it asks again.
+            Ok(_) => {}
+
             Err(refusal) => {
                 // The answer goes to the node with that number, which is not the one that has asked.
                 if let JoinRefusal::NumberTaken(_) = refusal {

@@ -33,8 +33,8 @@ const MAX_WAITING: usize = 32;
 pub(super) enum Request {
     /// A client has asked for it.
     Client(RequestId, MemberChange),
-    /// A node has asked to be the member that was added for this address.
-    Admit(Holder, HostPort),
+    /// A node has asked to be this member, which was added for its address.
+    Admit(Holder, HostPort, MemberId),
     /// A new member has caught up.
     GiveVote(MemberId),
 }
@@ -169,9 +169,11 @@ impl Raft {
                 return self.plan_voters(roster, nodes);
             }
 
-            Request::Admit(holder, address) => {
-                let id = vacancy(&roster, *holder, address).map_err(|_| ChangeRefusal::NotFound)?;
-                seat(&mut roster, id)?.holder = Some(*holder);
+            Request::Admit(holder, address, id) => {
+                if vacancy(&roster, *holder, address) != Ok(*id) {
+                    return Err(ChangeRefusal::NotFound);
+                }
+                seat(&mut roster, *id)?.holder = Some(*holder);
             }
         }
 
@@ -246,7 +248,7 @@ impl Raft {
             (&Request::Client(id, _), result) if id.node == self.id => self.on_change_members_reply(id, result),
             (&Request::Client(id, _), result) => self.send(id.node, MessageBody::ChangeMembersReply { id, result }),
 
-            (Request::Admit(holder, _), Ok(roster)) => {
+            (Request::Admit(holder, ..), Ok(roster)) => {
                 roster.member_at(holder.node).into_iter().for_each(|id| self.answer_join(*holder, Ok(id)));
             }
 

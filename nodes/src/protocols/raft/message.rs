@@ -115,6 +115,15 @@ pub enum MessageBody {
         holder: Holder,
         /// Its address for peers.
         address: HostPort,
+        /// The member that it has been offered, if it answers a [`MessageBody::Vacancy`].
+        offered: Option<MemberId>,
+    },
+    /// Tells a node that has asked to join which member it can be.
+    Vacancy {
+        /// The token of that node.
+        token: u64,
+        /// The member that was added for its address.
+        member: MemberId,
     },
     /// The reply to a [`MessageBody::Join`].
     JoinReply {

@@ -165,11 +165,17 @@ impl Raft {
         // entries as its own.
         let first_index = last + u64::from(!self.has_bug(Bug::RaftCommitOldTerm));
 
+        // The only voter is elected before its term and its vote are durable. If a learner heard of that term and the
+        // power failed, the term could get another leader. The first entry is written together with both.
+        let is_only_voter = self.log.rosters.latest().voters().all(|(_, node)| node == self.id);
+        let silent_until = if is_only_voter { first_index } else { 0 };
+
         // Planted bug raft-member-no-noop: the members may change before an entry of this term is committed.
         let changes = Changes::after(if self.has_bug(Bug::RaftMemberNoNoop) { 0 } else { first_index });
 
         self.state = RoleState::Leader(Box::new(RaftLeader {
             first_index,
+            silent_until,
             followers: BTreeMap::new(),
             proposals: Vec::new(),
             heartbeat_at: now + self.timeouts.heartbeat,
@@ -263,8 +269,12 @@ impl Raft {
     /// of the dissertation).
     pub(super) fn replicate_to_all(&mut self) {
         let member = self.member();
-        let Raft { state, log, output, commit, term, .. } = self;
+        let Raft { state, log, output, commit, term, disk, .. } = self;
         let RoleState::Leader(leadership) = state else { return };
+        if disk.durable() < leadership.silent_until {
+            return;
+        }
+
         let round = leadership.reads.round;
         for (&to, progress) in &mut leadership.followers {
             for body in progress.next_messages(log, *commit, round) {

@@ -81,7 +81,7 @@ pub(super) fn receive(bytes: &[u8], transport: Transport) -> Received {
     Received::Query(Query { question, blank, limit: limit.into() })
 }
 
-/// Parses a query for any type. The library refuses the types that it does not know, so it gets a copy with another one.
+/// Parses a query for any type. The library refuses the types that it does not know, so it gets a changed copy.
 fn parse_query<'a>(bytes: &'a [u8], copy: &'a mut Vec<u8>) -> Option<Packet<'a>> {
     let code = match Packet::parse(bytes) {
         Err(SimpleDnsError::InvalidQType(code)) => code,

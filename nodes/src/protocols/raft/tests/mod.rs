@@ -27,6 +27,7 @@ macro_rules! scripts {
 scripts! {
     a_change_waits_for_the_first_entry_of_the_term,
     a_deposed_leader_serves_no_reads,
+    a_late_request_of_a_lost_disk_takes_no_seat,
     a_leader_that_removes_itself_hands_over,
     a_leader_without_a_majority_gives_up,
     a_lost_disk_comes_back_as_another_member,
@@ -48,6 +49,7 @@ scripts! {
     the_founders_outlast_other_options,
     the_lead_is_handed_over,
     the_leader_counts_itself_when_its_write_is_durable,
+    the_only_voter_is_silent_until_its_term_is_durable,
     votes_wait_for_the_disk,
 }
 

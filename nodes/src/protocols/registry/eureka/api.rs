@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::body::Body;
 use super::document::Document;
-use super::registration::{self, Applicant, Digest, MAX_INSTANCE_BYTES, number};
+use super::registration::{self, Applicant, MAX_INSTANCE_BYTES, Summary, number};
 use super::{Eureka, EurekaMessage, InstanceKey, InstanceLease, Registration, compression};
 use crate::service::{HttpRequest, HttpResponse, Io};
 
@@ -28,7 +28,7 @@ impl InstanceLease {
     /// Returns the instance's status. One that says it is down or starting is believed; otherwise the operator's status
     /// comes first.
     fn status(&self) -> &str {
-        let own = self.digest.status.as_str();
+        let own = self.summary.status.as_str();
         self.registration.overridden.as_deref().filter(|_| matches!(own, "UP" | "OUT_OF_SERVICE")).unwrap_or(own)
     }
 
@@ -87,7 +87,7 @@ impl Eureka {
             return Err(HttpResponse::text(413, format!("an instance may have {MAX_INSTANCE_BYTES} bytes")));
         }
 
-        let replaced = self.leases.get(key).map_or(0, |lease| lease.digest.bytes);
+        let replaced = self.leases.get(key).map_or(0, |lease| lease.summary.bytes);
         if bytes > replaced && self.bytes + bytes - replaced > MAX_REGISTRY_BYTES {
             return Err(HttpResponse::unavailable("registry-full"));
         }
@@ -193,10 +193,10 @@ impl Eureka {
             ["apps", "delta"] => self.applications(request, self.changes()),
 
             [kind @ ("vips" | "svips"), address] => {
-                let has_address = |Digest { vips, secure_vips, .. }: &Digest| {
+                let has_address = |Summary { vips, secure_vips, .. }: &Summary| {
                     (if kind == "vips" { vips } else { secure_vips }).split(',').any(|one| one == address)
                 };
-                self.applications(request, all.filter(|(_, lease, _)| has_address(&lease.digest)))
+                self.applications(request, all.filter(|(_, lease, _)| has_address(&lease.summary)))
             }
 
             ["apps", app] => {

@@ -34,7 +34,7 @@ use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
 
 use self::document::Document;
-use self::registration::Digest;
+use self::registration::Summary;
 use crate::protocols::parts::{self, MapPart};
 use crate::protocols::running_clock::RunningClock;
 use crate::replica::bugs::Bug;
@@ -88,7 +88,7 @@ pub(crate) struct Registration {
 #[derive(Clone, Debug)]
 struct InstanceLease {
     registration: Registration,
-    digest: Digest,
+    summary: Summary,
     /// The last renewal in milliseconds since 1970, for clients.
     renewed: u64,
     /// The same by the running clock, for eviction.
@@ -157,12 +157,12 @@ impl Eureka {
         if newer || io.has_bug(Bug::EurekaIgnoreDirty) {
             let change = self.recent.insert(key.clone(), RecentChange { at: io.now, removed: None });
 
-            let digest = Digest::of(&registration.document.parse());
-            self.bytes += digest.bytes;
+            let summary = Summary::of(&registration.document.parse());
+            self.bytes += summary.bytes;
 
-            let lease = InstanceLease { registration, digest, renewed: io.wall_ms(), heard: self.clock.now() };
+            let lease = InstanceLease { registration, summary, renewed: io.wall_ms(), heard: self.clock.now() };
             let replaced = self.leases.insert(key, lease).or(change.and_then(|change| change.removed));
-            self.bytes -= replaced.map_or(0, |replaced| replaced.digest.bytes);
+            self.bytes -= replaced.map_or(0, |replaced| replaced.summary.bytes);
         }
     }
 
@@ -177,7 +177,7 @@ impl Eureka {
         self.recent.retain(|_, change| {
             let is_recent = now < change.at + DELTA_RETENTION;
             if let Some(lease) = change.removed.as_ref().filter(|_| !is_recent) {
-                self.bytes -= lease.digest.bytes;
+                self.bytes -= lease.summary.bytes;
             }
             is_recent
         });

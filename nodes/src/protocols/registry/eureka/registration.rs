@@ -36,7 +36,7 @@ pub(super) struct Applicant {
 
 /// The facts about an instance that are needed without parsing its document.
 #[derive(Clone, Debug)]
-pub(super) struct Digest {
+pub(super) struct Summary {
     /// The size of its document; see [`size`].
     pub bytes: usize,
     /// The status that it has given itself.
@@ -46,10 +46,10 @@ pub(super) struct Digest {
     pub secure_vips: String,
 }
 
-impl Digest {
-    pub fn of(instance: &Value) -> Digest {
+impl Summary {
+    pub fn of(instance: &Value) -> Summary {
         let text = |name: &str, default: &str| instance[name].as_str().unwrap_or(default).to_owned();
-        Digest {
+        Summary {
             bytes: size(instance),
             status: text("status", "UP"),
             vips: text("vipAddress", ""),

@@ -35,8 +35,8 @@ impl Consul {
         }
     }
 
-    /// Answers a question from this node's state. An alias of another name here comes with the addresses of that, since a
-    /// stub resolver does not ask again (RFC 1034 §4.3.2).
+    /// Answers a question from this node's state. An alias of another name here comes with the addresses of that, since
+    /// a stub resolver does not ask again (RFC 1034 §4.3.2).
     pub(super) fn look_up(&self, io: &mut Io<Self>, question: &DnsQuestion) -> DnsAnswer {
         let mut answer = self.look_up_once(io, question);
         let wants_addresses = matches!(question.kind, RecordType::A | RecordType::Aaaa);
