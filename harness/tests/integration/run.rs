@@ -137,9 +137,8 @@ fn assert_valid_under_leader_kills(system: &str, workload: &str, nodes: &str, ti
     let kills = faults.iter().filter(|fault| fault["receipt"].is_object()).count();
     assert!(kills > 0, "its leader was found and killed: {}", printed(&output));
 
-    // No release has repaired ZOOKEEPER-2846, which loses writes at some nodes if the victim of one kill leads after the
-    // next. Its snapshots can then spread the loss to all.
-    let may_lose_writes = system == "zookeeper" && kills > 1 && printed(&output).contains(" are lost");
+    // No release has repaired ZOOKEEPER-2846, which loses writes at some nodes if the victim of one kill leads after the next.
+    let may_lose_writes = system == "zookeeper" && kills > 1 && printed(&output).contains("are lost at some nodes");
     assert!(output.status.code() == Some(0) || may_lose_writes, "{}", printed(&output));
 }
 
