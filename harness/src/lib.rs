@@ -1,36 +1,68 @@
-//! The harness: it starts a cluster, injects faults while clients use it, records the history and reports the verdict.
-//!
-//! The folders are layers. Each uses only those before it:
-//!
-//! 1. `tasks` runs futures side by side. [`linux`] has the mechanisms of the kernel: namespaces, networks, clocks and
-//!    disks.
-//! 2. [`console`] has what a program owes its caller: exit codes, logging and Ctrl-C. [`store`] has the files of runs.
-//! 3. [`packages`] installs releases, [`system`] describes a system under test, and [`cluster`] starts its nodes and
-//!    clients.
-//! 4. [`fault`] breaks a cluster, and [`nemesis`] decides when. [`host`] does both on other machines.
-//! 5. [`spec`] describes a test, [`report`] presents its results, and [`run`] leads from the one to the other.
-//! 6. [`campaign`] makes many runs, and `catalog` lists those of a store.
-//! 7. [`cli`] is the command line.
+#![doc = include_str!("api/README.md")]
 
+// The folders are layers, each of which uses only those before it in ARCHITECTURE.md. They are public for the tests and
+// benchmarks of this workspace and for programs that used them, and are not meant for new ones.
+mod api;
+#[doc(hidden)]
 pub mod campaign;
 mod catalog;
+#[doc(hidden)]
 pub mod cli;
+#[doc(hidden)]
 pub mod cluster;
+#[doc(hidden)]
 pub mod console;
+#[doc(hidden)]
 pub mod fault;
 #[doc(hidden)]
 pub mod fuzzing;
+#[doc(hidden)]
 pub mod host;
+#[doc(hidden)]
 pub mod linux;
+#[doc(hidden)]
 pub mod nemesis;
+#[doc(hidden)]
 pub mod packages;
 mod released_paths;
+#[doc(hidden)]
 pub mod report;
+#[doc(hidden)]
 pub mod run;
+#[doc(hidden)]
 pub mod spec;
+#[doc(hidden)]
 pub mod store;
+#[doc(hidden)]
 pub mod system;
 mod tasks;
 
 #[doc(hidden)]
+pub use api::become_harness_if_asked;
+pub use api::{Harness, TestRun, simulate, test};
+#[doc(inline)]
+pub use grudge_checkers::{
+    history::{Event, Kind as EventKind, Operation, Outcome as OperationOutcome},
+    verdict::{Verdict, Witness},
+};
+#[doc(inline)]
+pub use grudge_nodes::{
+    replica::{NodeId, request_id::RequestId},
+    service::own::{Node, Replica, Request},
+};
+#[doc(inline)]
+pub use grudge_workloads::{
+    check::Check,
+    client::own::{Client, Error},
+    client::{Role, Target},
+    generator::{Generator, Next, Worker},
+    operation::{Invocation, Outcome},
+    plan::{Call, Dice, Gen, Model, Plan},
+    workload::{Behaviour, Options, Setup, WorkloadInfo as Workload},
+};
+#[doc(hidden)]
 pub use released_paths::*;
+#[doc(inline)]
+pub use system::own_fault::{Fault, FaultTarget};
+#[doc(no_inline)]
+pub use {serde_json, tokio};

@@ -1,8 +1,8 @@
 //! The kinds of built-in replicas, each a module of its own and an entry in the list below.
 
 use clap::ValueEnum;
-use serde::{Deserialize, Serialize};
 
+use crate::own_replicas::{self, OwnReplica};
 use crate::protocols::commit;
 use crate::protocols::paxos;
 use crate::protocols::raft;
@@ -11,6 +11,7 @@ use crate::protocols::replication;
 use crate::protocols::swim;
 use crate::protocols::zab;
 use crate::replica::bugs::Bug;
+use crate::replica::extensible::extensible;
 use crate::replica::failpoint::Failpoint;
 use crate::replica::info::ReplicaInfo;
 use crate::replica::replicated_log::ReplicatedLog;
@@ -33,10 +34,11 @@ pub trait ReplicaVisitor {
 
 macro_rules! replicas {
     ($($(#[$doc:meta])* $Kind:ident = $name:literal, $info:expr, $api:ident $(<$Log:ty>)? $(($Service:ty))?;)*) => {
-        /// A kind of replica: its protocol with the service above it.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
-        pub enum ReplicaKind {
-            $($(#[$doc])* #[serde(rename = $name)] #[value(name = $name)] $Kind,)*
+        extensible! {
+            /// A kind of replica: its protocol with the service above it.
+            pub enum ReplicaKind {
+                $($(#[$doc])* $Kind = $name,)*
+            }
         }
 
         impl ReplicaKind {
@@ -45,6 +47,7 @@ macro_rules! replicas {
             pub fn name(self) -> &'static str {
                 match self {
                     $(ReplicaKind::$Kind => $name,)*
+                    ReplicaKind::Own(index) => own_replicas::at(index).replica.name,
                 }
             }
 
@@ -53,6 +56,7 @@ macro_rules! replicas {
             pub fn info(self) -> &'static ReplicaInfo {
                 match self {
                     $(ReplicaKind::$Kind => &$info,)*
+                    ReplicaKind::Own(index) => &own_replicas::at(index).info,
                 }
             }
 
@@ -60,6 +64,7 @@ macro_rules! replicas {
             pub fn visit<V: ReplicaVisitor>(self, visitor: V) -> V::Output {
                 match self {
                     $(ReplicaKind::$Kind => visitor.$api$(::<$Log>)?($(Launcher::of::<$Service>())?),)*
+                    ReplicaKind::Own(index) => visitor.http(own_replicas::at(index).replica.launcher),
                 }
             }
         }
@@ -98,6 +103,17 @@ replicas! {
 }
 
 impl ReplicaKind {
+    /// Adds the replicas of a program. It can do so once.
+    ///
+    /// # Errors
+    /// The name of a replica, a bug or a failpoint is taken or invalid.
+    pub fn extend(replicas: &[OwnReplica]) -> Result<(), String> {
+        own_replicas::add(replicas)?;
+
+        let names = replicas.iter().map(|replica| (replica.name, "A replica of this program")).collect();
+        ReplicaKind::add_names("replica", names).map(drop)
+    }
+
     fn with(has: impl Fn(&ReplicaInfo) -> bool) -> ReplicaKind {
         let kind = ReplicaKind::value_variants().iter().find(|kind| has(kind.info()));
         *kind.expect("every bug and every failpoint is listed in the INFO of its replica")

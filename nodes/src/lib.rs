@@ -9,7 +9,7 @@
 //! 4. [`protocols`] has Raft, ZAB, Paxos and the others.
 //! 5. [`stores`] has the state machines above a replicated log: keys with revisions, and znodes.
 //! 6. [`frontends`] serves them by the client protocols of etcd and ZooKeeper.
-//! 7. [`kind`] lists the replicas, and [`command`] starts one as a process.
+//! 7. [`kind`] lists the replicas, with the [`own_replicas`] of a program, and [`command`] starts one as a process.
 
 pub mod command;
 mod event_loops;
@@ -17,6 +17,7 @@ pub mod frontends;
 #[doc(hidden)]
 pub mod fuzzing;
 pub mod kind;
+pub mod own_replicas;
 pub mod protocols;
 mod released_paths;
 pub mod replica;

@@ -4,6 +4,7 @@ use clap::ValueEnum;
 use include_dir::{Dir, include_dir};
 
 use crate::kind::ReplicaKind;
+use crate::own_replicas;
 
 static FOLDER: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/systems");
 
@@ -39,7 +40,9 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 /// Returns the text of a system's file.
 #[must_use]
 pub fn text(name: &str) -> Option<&'static str> {
-    FOLDER.get_file(format!("{name}.toml"))?.contents_utf8()
+    let own =
+        || own_replicas::added().iter().find(|added| added.replica.name == name).map(|added| added.system.as_str());
+    FOLDER.get_file(format!("{name}.toml")).map_or_else(own, |file| file.contents_utf8())
 }
 
 /// A client program or script of a built-in system.

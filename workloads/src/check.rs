@@ -6,20 +6,23 @@
 mod linearizability_anomaly;
 
 use std::fmt;
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use grudge_checkers::checker::Checker;
 use grudge_checkers::diagnosis::{Diagnosis, Violation};
-use grudge_checkers::history::{Event, History, Kind, Process};
+use grudge_checkers::history::{Event, History, Kind, Operation, Process};
 use grudge_checkers::judgement::Checking;
 use grudge_checkers::linearizability::{self, Limits};
 use grudge_checkers::model::{Model, Named};
 use grudge_checkers::online::Watch;
 use grudge_checkers::paired::PairedHistory;
-use grudge_checkers::verdict::Verdict;
+use grudge_checkers::verdict::{Verdict, Witness};
 use serde::{Deserialize, Serialize};
+
+use crate::plan::{self, Searched};
 
 /// The reason why a check of final reads has no verdict.
 const NO_FINAL_READS: &str = "the run ended before every worker had made its final reads";
@@ -167,9 +170,32 @@ impl Check {
         Check::new(name.to_owned(), CheckMethod::Whole(Box::new(check)))
     }
 
-    /// Creates the required check that `grudge check --model` has under that name.
-    pub(crate) fn named(name: &str) -> Check {
-        Check::of(name.parse().expect("the checkers have this name"))
+    /// Creates the check that `grudge check --model` has under that name, such as `cas-register`, `set` or
+    /// `list-append:serializable`. With an unknown name, its verdict is `unknown`.
+    #[must_use]
+    pub fn named(name: &str) -> Check {
+        name.parse().map_or_else(|why: String| Check::paired(name, |_| Diagnosis::unknown(why)), Check::of)
+    }
+
+    /// Creates the check that the operations on each key are linearizable by a model.
+    #[must_use]
+    pub fn model<M: plan::Model>() -> Check {
+        Check::linearizable(Searched::<M>(PhantomData), Limits::default())
+    }
+
+    /// Creates a check from a function, which gets all operations in the order of their invocations, and returns a
+    /// counterexample as its error.
+    pub fn custom(name: &str, check: impl FnOnce(&[Operation<'_>]) -> Result<(), Witness> + Send + 'static) -> Check {
+        let verdict = |result: Result<(), Witness>| {
+            result.map_or_else(|witness| Verdict::Invalid { witness }, |()| Verdict::Valid)
+        };
+        Check::paired(name, move |history| Diagnosis::unnamed(verdict(check(history.operations()))))
+            .unknown_if(nothing_succeeded)
+    }
+
+    /// Creates the check of a workload that has none, so that its runs are not called valid.
+    pub(crate) fn missing() -> Check {
+        Check::paired("workload", |_| Diagnosis::unknown("the workload has no check: add one to its plan"))
     }
 
     /// Creates a required check by one of the library's checkers.
@@ -237,6 +263,7 @@ impl Check {
     }
 
     /// Prepares it for the history of an earlier run, whose results show whether that made its final reads.
+    #[doc(hidden)]
     #[must_use]
     pub fn repeating(self, earlier: &[CheckRecord]) -> Check {
         let had_them = earlier.iter().any(|it| it.checker == self.name && it.verdict.reason() != Some(NO_FINAL_READS));
@@ -251,12 +278,14 @@ impl Check {
     }
 
     /// Adds the form of the check that runs beside the system, for `--fail-fast`.
+    #[doc(hidden)]
     #[must_use]
     pub fn watched_by(self, watch: Watch) -> Check {
         Check { watch: Some(watch), ..self }
     }
 
     /// Takes that form, with the name of the check.
+    #[doc(hidden)]
     pub fn take_watch(&mut self) -> Option<(String, Watch)> {
         Some((self.name.clone(), self.watch.take()?))
     }

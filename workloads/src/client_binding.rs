@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::client::{Asks, Connect, Reads, http};
-use crate::registry::{Protocol, list};
+use crate::registry::{Protocol, all};
 use crate::workload::WorkloadInfo;
 
 /// The way in which clients reach a system.
@@ -28,11 +28,11 @@ impl ClientBinding {
     /// Returns true if the workload can run over it.
     pub(crate) fn can(&self, entry: &WorkloadInfo) -> bool {
         match self {
-            ClientBinding::Protocol(protocol) => protocol.clients(entry.name, entry.program).is_some(),
+            ClientBinding::Protocol(protocol) => protocol.clients(entry.operations(), entry.program).is_some(),
             ClientBinding::Http(..) => {
                 // The variants of `register` need a system that declares local reads.
                 let has_local = self.reads() == Reads::Local && entry.like == Some("register");
-                entry.name == "register" || has_local
+                entry.operations() == "register" || has_local
             }
             ClientBinding::External(workloads, _) => {
                 workloads.iter().any(|name| name == entry.name || entry.like == Some(name.as_str()))
@@ -57,7 +57,7 @@ impl ClientBinding {
     /// Returns the workloads that can be done in it.
     #[must_use]
     pub fn workloads(&self) -> Vec<&'static str> {
-        list().iter().filter(|entry| self.can(entry)).map(|entry| entry.name).collect()
+        all().filter(|entry| self.can(entry)).map(|entry| entry.name).collect()
     }
 }
 

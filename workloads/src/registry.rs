@@ -1,6 +1,6 @@
 //! The workloads by name.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use grudge_checkers::integrity::VersionScope;
 use grudge_checkers::transactions::Isolation;
@@ -10,8 +10,8 @@ use crate::client::{ClientOption, Connect, Program, SqlIsolation, http};
 use crate::client_binding::ClientBinding;
 use crate::workload::{Behaviour, Options, Setup, Workload, WorkloadInfo};
 use crate::{
-    bank, churn, collection, integrity, lease, lock, log, members, persistent_watch, recipes, reconfig, register,
-    register_eventual, session, set_eventual, sweep, transactions, watch,
+    bank, churn, collection, integrity, lease, lock, log, maelstrom, members, persistent_watch, recipes, reconfig,
+    register, register_eventual, session, set_eventual, sweep, transactions, watch,
 };
 
 /// All workloads, in the order in which they are shown.
@@ -112,10 +112,46 @@ pub enum Unsupported {
     },
 }
 
-/// Returns all workloads, in the order in which they are shown.
+/// The built-in workloads and those of the program, if that has any.
+static EXTENDED: OnceLock<Vec<WorkloadInfo>> = OnceLock::new();
+
+/// Returns the workloads that any system may support, in the order in which they are shown.
 #[must_use]
 pub fn list() -> &'static [WorkloadInfo] {
-    WORKLOADS
+    EXTENDED.get().map_or(WORKLOADS, Vec::as_slice)
+}
+
+/// Returns those, and the workloads that only the nodes of Maelstrom support.
+pub fn all() -> impl Iterator<Item = &'static WorkloadInfo> {
+    list().iter().chain(maelstrom::WORKLOADS)
+}
+
+pub(crate) fn is_built_in(name: &str) -> bool {
+    WORKLOADS.iter().chain(maelstrom::WORKLOADS).any(|info| info.name == name)
+}
+
+/// Adds the workloads of a program. It can do so once.
+///
+/// # Errors
+/// A name is taken, or a workload has the operations of an unknown one.
+pub fn extend(own: &[WorkloadInfo]) -> Result<(), String> {
+    let mut extended = WORKLOADS.to_vec();
+    for info in own {
+        let named = |name| extended.iter().chain(maelstrom::WORKLOADS).find(|other| other.name == name).copied();
+        if named(info.name).is_some() {
+            return Err(format!("there is a workload `{}` already", info.name));
+        }
+
+        let unknown = |like| format!("workload `{}` has the operations of `{like}`, which is unknown", info.name);
+        let base = info.like.map(|like| named(like).ok_or_else(|| unknown(like))).transpose()?;
+        extended.push(base.map_or(*info, |base| WorkloadInfo {
+            like: Some(base.operations()),
+            takes_locks: base.takes_locks,
+            program: base.program,
+            ..*info
+        }));
+    }
+    EXTENDED.set(extended).map_err(|_| "workloads were added before".to_owned())
 }
 
 /// Builds a workload for clients that talk to the system in this way.
@@ -214,7 +250,7 @@ pub fn connect(name: &str, binding: impl Into<ClientBinding>) -> Result<Arc<dyn 
 }
 
 fn info(name: &str, binding: &ClientBinding) -> Result<&'static WorkloadInfo, Unsupported> {
-    let info = list().iter().find(|info| info.name == name);
+    let info = all().find(|info| info.name == name);
     let info = info.ok_or_else(|| Unsupported::Unknown { name: name.to_owned() })?;
     if !binding.can(info) {
         let can = binding.workloads().join(", ");
@@ -228,7 +264,7 @@ fn info(name: &str, binding: &ClientBinding) -> Result<&'static WorkloadInfo, Un
 fn clients(info: &WorkloadInfo, binding: &ClientBinding) -> Arc<dyn Connect> {
     match binding {
         ClientBinding::Protocol(protocol) => {
-            protocol.clients(info.name, info.program).expect("it was checked that the protocol supports it")
+            protocol.clients(info.operations(), info.program).expect("it was checked that the protocol supports it")
         }
         ClientBinding::Http(api, asks) => Arc::new(http::DescribedClients::new(Arc::clone(api), asks.clone())),
         ClientBinding::External(_, asks) => Arc::clone(asks),

@@ -11,7 +11,7 @@ use crate::client::{ClientOptions, Connect, Program, Protocol, Reads};
 use crate::generator::{Boxed, Build, Bursts, Generator, Rhythm};
 pub use crate::integrity::MaxLoss;
 use crate::operation::Invocation;
-use crate::{churn, lock, members, persistent_watch, reconfig, register, register_eventual, sweep};
+use crate::{churn, lock, maelstrom, members, persistent_watch, reconfig, register, register_eventual, sweep};
 
 /// Choices of a user about a workload.
 #[derive(Clone, Debug, Default)]
@@ -45,6 +45,8 @@ pub struct Options {
     pub rhythm: Option<Rhythm>,
     /// Set if clients leave compaction to the system.
     pub no_compaction: bool,
+    /// The choices that only the workloads of Maelstrom have.
+    pub maelstrom: maelstrom::LoadOptions,
 }
 
 /// The default length of the liveness phase.
@@ -67,7 +69,8 @@ pub struct Workload {
     pub checks: Vec<Check>,
 }
 
-/// An entry in the list of workloads. Its file has all that belongs to it.
+/// A kind of workload: its name, and the function that makes its generators and checks for a run.
+#[derive(Clone, Copy)]
 pub struct WorkloadInfo {
     /// Its name on the command line.
     pub name: &'static str,
@@ -95,7 +98,28 @@ pub enum Demand {
 }
 
 impl WorkloadInfo {
+    /// Describes a workload by its name for `--workload`, one line about it, and a function that builds a
+    /// [`Plan`](crate::plan::Plan).
+    #[must_use]
+    pub const fn new(name: &'static str, summary: &'static str, build: fn(&Setup<'_>) -> Behaviour) -> WorkloadInfo {
+        WorkloadInfo { name, summary, like: None, takes_locks: false, program: Program::PerProtocol, build }
+    }
+
+    /// Declares that it has the operations of another workload, so that all clients of that one can run it.
+    #[must_use]
+    pub const fn with_operations_of(self, workload: &'static str) -> WorkloadInfo {
+        WorkloadInfo { like: Some(workload), ..self }
+    }
+
+    /// Returns the name under which protocols know its operations. They know each built-in workload by its own.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn operations(&self) -> &'static str {
+        self.like.filter(|_| !crate::registry::is_built_in(self.name)).unwrap_or(self.name)
+    }
+
     /// Returns the consistency that a system must have to pass it.
+    #[doc(hidden)]
     #[must_use]
     pub fn demand(&self) -> Demand {
         let is_one_of = |workloads: &[WorkloadInfo]| workloads.iter().any(|workload| workload.name == self.name);
@@ -107,6 +131,7 @@ impl WorkloadInfo {
     }
 
     /// Returns true if it tests an optional feature, which a system of a supported protocol may well lack.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_extension(&self) -> bool {
         let extensions =
@@ -115,20 +140,23 @@ impl WorkloadInfo {
     }
 
     /// Returns the time for which a kill must last to be checked, if the workload checks what nodes know of each other.
+    #[doc(hidden)]
     #[must_use]
     pub fn detection_time(&self, nodes: usize) -> Option<Duration> {
         (self.name == members::MEMBERS.name).then(|| members::detection_time(nodes))
     }
 
     /// Returns the protocols that support it.
+    #[doc(hidden)]
     pub fn protocols(&self) -> impl Iterator<Item = Protocol> {
-        Protocol::ALL.iter().copied().filter(|protocol| protocol.clients(self.name, self.program).is_some())
+        Protocol::ALL.iter().copied().filter(|protocol| protocol.clients(self.operations(), self.program).is_some())
     }
 }
 
 /// The circumstances for which a workload is built.
-pub(crate) struct Setup<'a> {
-    pub(crate) options: &'a Options,
+pub struct Setup<'a> {
+    /// The choices of the test.
+    pub options: &'a Options,
     pub(crate) clients: &'a dyn Connect,
     /// The consistency of reads, as far as the system's description says it.
     pub(crate) reads: Reads,
@@ -136,8 +164,8 @@ pub(crate) struct Setup<'a> {
     pub(crate) is_ephemeral: bool,
 }
 
-/// Operations of clients, and the checks of their history.
-pub(crate) struct Behaviour {
+/// The generators of one run, and the checks of its history.
+pub struct Behaviour {
     pub(crate) main: Boxed<Invocation>,
     pub(crate) liveness: Boxed<Invocation>,
     pub(crate) checks: Vec<Check>,

@@ -60,7 +60,7 @@ pub(super) struct ExploreArgs {
     #[arg(long, value_name = "PART,…", value_delimiter = ',', help_heading = SEARCH)]
     without: Vec<Mechanism>,
     #[command(flatten)]
-    spec: SpecArgs,
+    pub(super) spec: SpecArgs,
     /// Write the report, the failing runs and the corpus below this directory
     #[arg(long, value_name = "DIR", default_value = "store", help_heading = heading::OUTPUT)]
     store: PathBuf,

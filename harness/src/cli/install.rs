@@ -18,7 +18,8 @@ The cache is $GRUDGE_CACHE, or else ~/.cache/grudge. The packages of this machin
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct InstallArgs {
-    /// Releases of built-in systems (see `grudge list releases`), or of systems that files describe
+    /// Releases of built-in systems (see `grudge list releases`), or of systems that files describe; also the file of a
+    /// system with an image
     #[arg(value_name = "SYSTEM@VERSION", required = true)]
     systems: Vec<String>,
 }
@@ -29,6 +30,11 @@ pub(super) fn run(args: &InstallArgs) -> Result<Exit, Failure> {
 
     for system in systems {
         system.install()?;
+        for image in system.used_images() {
+            let root = image.unpacked().map(|image| image.root()).unwrap_or_default();
+            terminal::print(&format!("{image}: {}\n", root.display()));
+        }
+
         for version in system.used_releases() {
             for package in system.packages_of(version) {
                 terminal::print(&format!("{}@{version}: {}\n", system.name, package.folder().display()));
@@ -42,7 +48,7 @@ pub(super) fn run(args: &InstallArgs) -> Result<Exit, Failure> {
 fn released_system(word: &str) -> Result<System, Failure> {
     let system = SystemRef::from(word).described(Path::new(""))?.system()?;
     system.check_releases().map_err(|cause| system.unusable(cause))?;
-    if system.used_releases().next().is_some() {
+    if system.used_releases().next().is_some() || system.image.is_some() {
         return Ok(system);
     }
 

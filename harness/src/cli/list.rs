@@ -17,6 +17,7 @@ use crate::console::exit::{Exit, Failure};
 use crate::fault::FaultKind;
 use crate::report::terminal;
 use crate::store::bundled::{BundledFile, BundledKind};
+use crate::system::own_fault;
 use crate::system::{Parameter, ParameterValue, System, SystemError};
 
 const EXAMPLES: &str = "\
@@ -118,7 +119,16 @@ fn items(what: ListKind, files: &[PathBuf]) -> Result<Vec<ListItem>, Failure> {
             .iter()
             .map(|entry| ListItem { kind: "workload", name: entry.name.to_owned(), about: about(entry), here: None })
             .collect(),
-        ListKind::Faults => values::<FaultKind>("fault"),
+        ListKind::Faults => {
+            let about = || "A fault of this program".to_owned();
+            let own = own_fault::all().iter().map(|it| ListItem {
+                kind: "fault",
+                name: it.name.to_owned(),
+                about: about(),
+                here: None,
+            });
+            values::<FaultKind>("fault").into_iter().chain(own).collect()
+        }
         ListKind::Failpoints => values::<Failpoint>("failpoint"),
         ListKind::Bugs => values::<Bug>("bug"),
     })

@@ -10,7 +10,7 @@ use clap::{ArgAction, CommandFactory, Parser, Subcommand};
 use grudge_workloads::client::panic_is_contained;
 
 use crate::console::exit::{Exit, Failure};
-use crate::console::{heading, logging};
+use crate::console::{heading, logging, program};
 use crate::report::terminal::{self, print_error};
 
 mod agent;
@@ -34,6 +34,7 @@ mod hunt;
 mod init;
 mod install;
 mod list;
+mod maelstrom;
 mod merge;
 mod node;
 mod prune;
@@ -104,6 +105,8 @@ enum Command {
     Sim(Box<sim::SimArgs>),
     /// Search a system for unknown defects, and shrink what fails
     Explore(Box<explore::ExploreArgs>),
+    /// Test a program for Maelstrom, with Maelstrom's options
+    Maelstrom(Box<maelstrom::MaelstromArgs>),
     /// Check recorded histories for consistency violations
     Check(check::CheckArgs),
     /// Show the summary of an earlier run, and write its report again
@@ -207,6 +210,7 @@ fn dispatch(command: Command) -> Result<Exit, Failure> {
         Command::Suite(args) => suite::run(&args),
         Command::Sim(args) => sim::run(&args),
         Command::Explore(args) => explore::run(&args),
+        Command::Maelstrom(args) => maelstrom::run(&args),
         Command::Explain(args) => explain::run(&args),
         Command::Shrink(args) => shrink::run(&args),
         Command::Bisect(args) => bisect::run(&args),
@@ -266,10 +270,13 @@ fn report_panics() {
             return;
         }
 
-        print_error(&format!(
-            "this is a bug in grudge, not in the system under test: {message} (at {place}); \
-             please report it and attach the run's folder"
-        ));
+        print_error(&match program::is_extended() {
+            true => format!("this program or grudge has panicked: {message} (at {place})"),
+            false => format!(
+                "this is a bug in grudge, not in the system under test: {message} (at {place}); \
+                 please report it and attach the run's folder"
+            ),
+        });
         tracing::debug!("panic at {place}: {message}\n{}", std::backtrace::Backtrace::force_capture());
     }));
 }

@@ -20,6 +20,7 @@ use crate::campaign::trials;
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::names::quoted;
+use crate::console::program;
 use crate::console::status::StatusLine;
 use crate::fault::BackendKind;
 use crate::nemesis::Schedule;
@@ -115,7 +116,7 @@ fn save_reduced_test(
     let Some(text) = shrink::in_simulation(spec, schedule, kind, shrink::DEFAULT_SEEDS, budget)? else { return Ok(()) };
     let file = folder.path().join("small.toml");
     store::write(&file, text.as_bytes())?;
-    terminal::print_status(&format!("reduced test: grudge sim {}\n", store::relative(&file)));
+    terminal::print_status(&format!("reduced test: {} sim {}\n", program::name(), store::relative(&file)));
     Ok(())
 }
 
@@ -209,7 +210,7 @@ fn failure_message(result: &SeedResult, judgements: &[CheckRecord]) -> String {
 
 /// Builds the command line that runs one seed of this sweep.
 fn reproduce_command(seed: u64, args: impl IntoIterator<Item = String>) -> String {
-    let mut words = vec!["grudge".to_owned()];
+    let mut words = vec![program::name().to_owned()];
     let mut args = args.into_iter().skip(1);
     while let Some(word) = args.next() {
         let name = word.split('=').next().unwrap_or_default();

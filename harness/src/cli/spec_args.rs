@@ -46,6 +46,9 @@ pub(super) struct SpecArgs {
     /// Run this program as the client, instead of the built-in one; docs/clients.md describes its protocol
     #[arg(long, value_name = "COMMAND", help_heading = heading::SYSTEM)]
     client: Option<String>,
+    /// The system, if another command has described it.
+    #[arg(skip)]
+    pub(super) described: Option<System>,
 }
 
 /// The test that the arguments name.
@@ -148,6 +151,10 @@ impl SpecArgs {
 
     /// Reads the positional argument, which may end with a release.
     fn requested_test(&self) -> Result<RequestedTest, Failure> {
+        if let Some(system) = &self.described {
+            return Ok(RequestedTest::System(SystemRef::Described(Box::new(system.clone()))));
+        }
+
         let (word, release) = Version::split_off(&self.system);
         let Some(release) = release.filter(|_| !Path::new(&self.system).is_file()) else {
             return RequestedTest::named(&self.system);

@@ -31,7 +31,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub(super) struct TestArgs {
     #[command(flatten)]
-    spec: SpecArgs,
+    pub(super) spec: SpecArgs,
     /// Run every seed from A to B-1 on this machine, and keep the runs that are not valid
     #[arg(long, value_name = "A..B", value_parser = spec::parse_seeds, conflicts_with = "seed")]
     seeds: Option<Range<u64>>,

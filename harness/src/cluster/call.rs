@@ -4,16 +4,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use grudge_workloads::client::{Access, http};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use super::launch::{DiskContent, Launcher};
+use super::launch::{DiskContent, Launcher, Streams};
 use super::process::IncarnationHandle;
 use super::start::ReleaseAge;
 use super::tail::end_of;
 use crate::console::names::shortened;
 use crate::linux::container::{Container, describe_exit};
+use crate::system::own_fault::FaultTarget;
 use crate::system::{NodeCall, NodeRequest, OTHER_IP};
 
 /// The number of bytes at the end of a command's output that are read.
@@ -23,6 +25,7 @@ const MAX_OUTPUT_BYTES: u64 = 64 * 1024;
 const MAX_ANSWER_CHARS: usize = 300;
 
 /// Makes calls to a node as it is at one moment. It needs no lock of the cluster.
+#[derive(Clone)]
 pub(crate) struct Caller {
     pub(super) launcher: Arc<Launcher>,
     pub(super) release: ReleaseAge,
@@ -54,6 +57,7 @@ impl Caller {
                     let address = if self.running.is_some() { start.node.address } else { other };
                     self.request(filled, SocketAddr::new(address, start.node.client_address.port()), limit).await
                 }
+                NodeCall::Function(call) => call.make(&self.fault_target()).await,
             }
         };
 
@@ -63,6 +67,22 @@ impl Caller {
             shortened(&masked.split_whitespace().collect::<Vec<_>>().join(" "), MAX_ANSWER_CHARS)
         };
         answer.map(in_one_line).map_err(in_one_line)
+    }
+
+    /// Describes the node to a fault that the program has added.
+    fn fault_target(&self) -> FaultTarget {
+        let start = &self.launcher.start;
+        let caller = self.clone();
+        let run = move |command| {
+            let caller = caller.clone();
+            async move { caller.run(command).await }.boxed()
+        };
+        FaultTarget {
+            name: start.node.name.clone(),
+            address: start.node.client_address,
+            data: start.data.clone(),
+            run: Box::new(run),
+        }
     }
 
     /// Sends a request to a node, which is given by its address for clients.
@@ -91,7 +111,7 @@ impl Caller {
         let release = self.release;
         let launched = spawn_blocking(move || {
             let output = tempfile::tempfile().map_err(|error| error.to_string())?;
-            let started = launcher.launch(&launch, release, Some(&output)).map_err(|error| error.to_string())?;
+            let started = launcher.launch(&launch, release, Streams::To(&output)).map_err(|error| error.to_string())?;
             Ok::<_, String>((ContainerGuard(Some(started.container)), started, output))
         });
         let (mut guard, started, output) = launched.await.map_err(|error| error.to_string())??;

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::time::{Instant, timeout_at};
 
+use super::maelstrom::{NodePipes, Router};
 use super::start::{NodeStart, ReleaseAge};
 use super::tail::{complete_last_line, last_lines};
 use super::{ClusterError, assertions};
@@ -24,6 +25,7 @@ pub(crate) struct Launcher {
     pub(super) own_kills: OwnKills,
     files: Vec<GivenFile>,
     network: OwnedFd,
+    router: Option<Router>,
     /// The log, opened underneath the disk layer.
     log: File,
     /// The numbers of all containers so far, and of those that had the machine to themselves.
@@ -40,9 +42,23 @@ pub(super) enum DiskContent {
     Installed,
 }
 
+/// The standard streams of a container.
+#[derive(Clone, Copy)]
+pub(super) enum Streams<'a> {
+    /// Its output goes to the node's log, unless it consists of Maelstrom's messages.
+    OfNode,
+    /// Its output goes to this file.
+    To(&'a File),
+}
+
 impl Launcher {
     /// Prepares the node's files in memory. They are put into place inside its container.
-    pub(super) fn new(start: NodeStart, network: OwnedFd, machine: Machine) -> Result<Launcher, ClusterError> {
+    pub(super) fn new(
+        start: NodeStart,
+        network: OwnedFd,
+        machine: Machine,
+        router: Option<Router>,
+    ) -> Result<Launcher, ClusterError> {
         let unusable = |path: &Path, cause| ClusterError::Folder { path: path.to_owned(), cause };
         let mut files = Vec::new();
         for (number, (path, text)) in start.files.iter().enumerate() {
@@ -60,6 +76,7 @@ impl Launcher {
             own_kills: OwnKills::default(),
             files,
             network,
+            router,
             containers: AtomicUsize::new(0),
             lives: AtomicUsize::new(0),
         })
@@ -114,15 +131,15 @@ impl Launcher {
         self.run("init", &launch, release, deadline).await.map(|()| DiskContent::Installed)
     }
 
-    /// Starts a container with the environment of a release. Its output goes to that file, or to the node's log.
+    /// Starts a container with the environment of a release.
     pub(super) fn launch(
         &self,
         launch: &Launch,
         release: ReleaseAge,
-        output: Option<&File>,
+        streams: Streams<'_>,
     ) -> Result<Started, ClusterError> {
         let node = self.start.node.name.clone();
-        self.spawn(launch, release, output.unwrap_or(&self.log)).map_err(|error| match error {
+        self.spawn(launch, release, streams).map_err(|error| match error {
             StartError::Program(program, cause) => ClusterError::Spawn { node, program, cause },
             StartError::Container(cause) => ClusterError::Container { node, cause },
         })
@@ -136,7 +153,7 @@ impl Launcher {
         release: ReleaseAge,
         deadline: Instant,
     ) -> Result<(), ClusterError> {
-        let started = self.launch(launch, release, None)?;
+        let started = self.launch(launch, release, Streams::To(&self.log))?;
         let container = started.container;
 
         let status = match timeout_at(deadline, started.ended()).await {
@@ -153,7 +170,7 @@ impl Launcher {
         Err(ClusterError::Command { key, node: self.start.node.name.clone(), status, log })
     }
 
-    fn spawn(&self, launch: &Launch, release: ReleaseAge, output: &File) -> Result<Started, StartError> {
+    fn spawn(&self, launch: &Launch, release: ReleaseAge, streams: Streams<'_>) -> Result<Started, StartError> {
         let number = self.containers.fetch_add(1, Ordering::SeqCst) + 1;
         let predecessors = self.lives.fetch_add(usize::from(launch.machine.is_some()), Ordering::SeqCst);
         if launch.machine.is_some()
@@ -162,16 +179,23 @@ impl Launcher {
             tracing::debug!("{}: {error}", self.start.log.display());
         }
 
-        let mut command = container::command(&Launch { predecessors, ..launch.clone() })?;
+        let program = &self.start.programs[&release];
+        let mut command = container::command(&Launch { predecessors, image: program.image.clone(), ..launch.clone() })?;
 
         // Files that a program writes to its working folder, like the report of a JVM that has crashed, belong to the
         // run.
         let folder = self.start.home();
         command.current_dir(folder);
         command.env(assertions::VARIABLE, assertions::file(folder, number));
-        command.envs(&self.start.programs[&release].env);
-        command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output.try_clone()?);
+        command.envs(&program.env);
         enter_namespace(&mut command, self.network.as_fd());
+
+        let (output, router) = match streams {
+            Streams::OfNode => (&self.log, self.router.as_ref()),
+            Streams::To(file) => (file, None),
+        };
+        command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output.try_clone()?);
+        let pipes = router.map(|_| NodePipes::connect(&mut command, self.network.as_fd())).transpose()?;
 
         let mut rules = OwnKills::RULES.to_vec();
         if self.machine.has_disk_layer {
@@ -181,6 +205,9 @@ impl Launcher {
 
         let started = container::start(command, launch.inside)?;
         self.handle_calls(interceptor);
+        if let Some((router, pipes)) = router.zip(pipes) {
+            pipes.serve(router, &self.start.node, self.log.try_clone()?)?;
+        }
         Ok(started)
     }
 

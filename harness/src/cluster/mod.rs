@@ -16,6 +16,7 @@ mod formation;
 pub(crate) mod last_words;
 mod launch;
 pub(crate) mod leader_changes;
+pub(crate) mod maelstrom;
 mod node;
 pub(crate) mod observe;
 mod observer;
@@ -54,6 +55,8 @@ pub use condition::{FailpointStop, FileStop, NodeCondition, Observation, Observe
 pub use error::{ClusterError, HostError};
 use formation::PlannedNode;
 pub use last_words::LastWords;
+pub use maelstrom::MessageEffect;
+use maelstrom::Router;
 pub use node::{Crash, Node};
 pub use observer::NodeObserver;
 use process::{Crashes, NodeProcess};
@@ -118,11 +121,12 @@ impl Cluster {
             return Err(ClusterError::Size(spec.nodes));
         }
 
-        let starts = starts(&spec, &node_locations(&spec)?);
+        let starts = starts(&spec, &node_locations(&spec)?)?;
         starts.iter().try_for_each(NodeStart::make_folders)?;
         let observer = observer_of(&starts, spec.system.replica.is_some(), &spec.connect);
         let system = Some(Arc::new(spec.system.clone()));
-        let observer = NodeObserver { system, roles: spec.system.named_roles(spec.nodes), ..observer };
+        let observer =
+            NodeObserver { system, roles: spec.system.named_roles(spec.nodes), router: Router::of(&spec), ..observer };
 
         let switch_seed = spec.prepare.contains(&Preparation::PacketSwitch).then_some(spec.seed);
         let net = Net::up(spec.nodes, switch_seed).await?;
@@ -169,8 +173,7 @@ impl Cluster {
         let namespace = File::open(&network).map_err(|cause| ClusterError::Folder { path: network, cause })?;
 
         let observer = observer_of(std::slice::from_ref(&start), true, &connect);
-        let process =
-            NodeProcess::start(start, namespace.into(), machine, disk, start_timeout, &observer.crashes).await?;
+        let process = NodeProcess::start(start, namespace.into(), machine, disk, start_timeout, &observer).await?;
         let state = Arc::new(Mutex::new(ClusterState::new(vec![process], scratch, &observer, start_timeout)));
         Ok(Cluster { observer, state })
     }
@@ -321,6 +324,7 @@ fn observer_of(starts: &[NodeStart], built_in: bool, connect: &Arc<dyn Connect>)
         connect: Arc::clone(connect),
         system: None,
         roles: Vec::new(),
+        router: None,
         crashes: Crashes::default(),
         logs: starts.iter().map(|start| start.log.clone()).collect(),
         mask: starts.first().map(|start| start.mask.clone()).unwrap_or_default(),

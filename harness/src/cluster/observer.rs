@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::NodeCondition;
+use super::maelstrom::Router;
 use super::node::{Crash, Node};
 use super::process::Crashes;
 use super::{leader_changes, observe, roles};
@@ -32,6 +33,8 @@ pub struct NodeObserver {
     pub(crate) system: Option<Arc<System>>,
     /// The roles that have names.
     pub(crate) roles: Vec<NamedRole>,
+    /// The network that carries their messages, if they speak Maelstrom's protocol.
+    pub(crate) router: Option<Router>,
     /// Asks a node for its role.
     pub(crate) connect: Arc<dyn Connect>,
     pub(crate) crashes: Crashes,

@@ -16,13 +16,13 @@ use procfs::ProcResult;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::ClusterError;
 use super::call::Caller;
 use super::exit::{Excuses, ExitCause, Killers};
-use super::launch::{DiskContent, Launcher};
+use super::launch::{DiskContent, Launcher, Streams};
 use super::node::{Crash, Node};
 use super::start::{NodeStart, Program, ReleaseAge};
 use super::tail::{last_lines, last_words};
+use super::{ClusterError, NodeObserver};
 use crate::linux::container::{self, Container, Ended, Machine, OwnKills, Started, describe_exit};
 use crate::linux::disk::Disk;
 use crate::system::SecretMask;
@@ -174,15 +174,15 @@ impl NodeProcess {
         machine: Machine,
         disk: Option<Disk>,
         start_timeout: Duration,
-        crashes: &Crashes,
+        observer: &NodeObserver,
     ) -> Result<NodeProcess, ClusterError> {
-        let launcher = Arc::new(Launcher::new(start, network, machine)?);
+        let launcher = Arc::new(Launcher::new(start, network, machine, observer.router.clone())?);
         let content = launcher.initialise(ReleaseAge::Own, Instant::now() + start_timeout).await?;
 
         // Only the first start gets the bootstrap arguments.
         let first = NextStart { release: ReleaseAge::Own, arguments: launcher.start.bootstrap.clone(), content };
         let excuses = Arc::default();
-        let incarnation = Incarnation::start(&launcher, &first, &excuses, crashes)?;
+        let incarnation = Incarnation::start(&launcher, &first, &excuses, &observer.crashes)?;
 
         Ok(NodeProcess {
             node: launcher.start.node.clone(),
@@ -370,7 +370,7 @@ impl Incarnation {
         let commands = commands.into_iter().filter(|line| !line.is_empty()).collect();
 
         let log_start = log.metadata().map_or(0, |file| file.len());
-        let started = launcher.launch(&launcher.on_machine(commands, next.content), next.release, None)?;
+        let started = launcher.launch(&launcher.on_machine(commands, next.content), next.release, Streams::OfNode)?;
         let container = started.container;
         let killed = Arc::new(AtomicBool::new(false));
         let exit_tolerated = Arc::new(AtomicBool::new(false));

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::node::Node;
 use super::spec::ClusterSpec;
 use super::{ClusterError, assertions};
+use crate::linux::container::Image;
 use crate::linux::disk::DATA;
 use crate::system::{NodeCall, NodeContext, SecretMask, System, SystemAction, Version};
 
@@ -54,6 +55,8 @@ pub(crate) struct Program {
     pub env: BTreeMap<String, String>,
     /// The name of the release, if it is one of the cache.
     pub version: Option<Version>,
+    /// The image in which it runs, if any.
+    pub image: Option<Image>,
 }
 
 /// The command of a node, with all that it needs.
@@ -111,14 +114,20 @@ impl NodeStart {
 }
 
 /// Returns the starts of the nodes at these locations, in order. Each node's seed is drawn from the cluster's.
-pub(crate) fn starts(spec: &ClusterSpec, locations: &[NodeLocation]) -> Vec<NodeStart> {
+pub(crate) fn starts(spec: &ClusterSpec, locations: &[NodeLocation]) -> Result<Vec<NodeStart>, ClusterError> {
     let addresses: Vec<Ipv4Addr> = locations.iter().map(|location| location.address).collect();
     let mut rng = ChaCha8Rng::seed_from_u64(spec.seed);
     let numbered = locations.iter().zip(1..);
     numbered.map(|(location, id)| start(spec, location, NodeId(id), &addresses, rng.random())).collect()
 }
 
-fn start(spec: &ClusterSpec, location: &NodeLocation, id: NodeId, addresses: &[Ipv4Addr], seed: u64) -> NodeStart {
+fn start(
+    spec: &ClusterSpec,
+    location: &NodeLocation,
+    id: NodeId,
+    addresses: &[Ipv4Addr],
+    seed: u64,
+) -> Result<NodeStart, ClusterError> {
     let NodeLocation { address, grudge, folder } = location;
     let data = folder.join(DATA);
     let events = folder.join(EVENTS);
@@ -128,15 +137,17 @@ fn start(spec: &ClusterSpec, location: &NodeLocation, id: NodeId, addresses: &[I
     let system = spec.system.of_node(id.0);
     let client_address = SocketAddr::from((*address, system.client_port));
 
-    let mut programs = BTreeMap::from([(ReleaseAge::Own, program(&system, spec, &context))]);
+    let mut programs = BTreeMap::from([(ReleaseAge::Own, program(&system, spec, &context)?)]);
     for (age, release) in [(ReleaseAge::Older, &system.downgrade), (ReleaseAge::Newer, &system.upgrade)] {
-        programs.extend(release.iter().map(|release| (age, program(&system.of_release(release), spec, &context))));
+        if let Some(release) = release {
+            programs.insert(age, program(&system.of_release(release), spec, &context)?);
+        }
     }
     let actions = system.actions.iter().map(|(name, action)| (name.clone(), system.action_of(action, &context)));
 
     // The first node founds the cluster and sets it up; all others join it.
     let line_if = |applies: bool, command: &[String]| if applies { system.line(command, &context) } else { Vec::new() };
-    NodeStart {
+    Ok(NodeStart {
         node: Node { name: id.to_string(), id, address: IpAddr::V4(*address), client_address },
         programs,
         actions: actions.collect(),
@@ -156,10 +167,10 @@ fn start(spec: &ClusterSpec, location: &NodeLocation, id: NodeId, addresses: &[I
         mask: spec.system.log_mask(),
         data,
         events,
-    }
+    })
 }
 
-fn program(system: &System, spec: &ClusterSpec, context: &NodeContext<'_>) -> Program {
+fn program(system: &System, spec: &ClusterSpec, context: &NodeContext<'_>) -> Result<Program, ClusterError> {
     let mut env = system.environment(context);
     env.extend(spec.env.clone());
     if let Some(user) = system.node_user() {
@@ -167,12 +178,22 @@ fn program(system: &System, spec: &ClusterSpec, context: &NodeContext<'_>) -> Pr
         env.entry("HOME".to_owned()).or_insert_with(|| context.home.display().to_string());
         env.extend(["USER", "LOGNAME"].map(|name| (name.to_owned(), user.clone())));
     }
-    Program {
-        line: system.command_line(context),
-        beside: system.line(&system.beside, context),
-        env,
-        version: system.release.clone(),
-    }
+
+    let beside = system.line(&system.beside, context);
+    let Some(image) = system.unpacked_image()? else {
+        return Ok(Program {
+            line: system.command_line(context),
+            beside,
+            env,
+            version: system.release.clone(),
+            image: None,
+        });
+    };
+
+    // A tag need not be the version that the program in the image reports.
+    let inherited = env.keys().cloned().chain([assertions::VARIABLE.to_owned()]).collect();
+    let line = system.line_in(&image, context)?;
+    Ok(Program { line, beside, env, version: None, image: Some(system.container_of(&image, inherited)) })
 }
 
 /// Creates a folder of the run if it is missing, and returns its canonical path.

@@ -5,6 +5,7 @@ pub(crate) mod heading;
 pub mod interrupt;
 pub mod logging;
 pub mod names;
+pub(crate) mod program;
 pub(crate) mod simulated;
 pub(crate) mod status;
 pub mod stop;

@@ -79,6 +79,14 @@ pub enum Evidence {
     Action(Vec<ActionResult>),
     /// These nodes report another version than before.
     Versions(Vec<ChangedVersion>),
+    /// The router has hit messages of this type: the first, or all until the end of the fault.
+    Messages {
+        /// Their type.
+        #[serde(rename = "type")]
+        kind: String,
+        /// Their number.
+        hit: u64,
+    },
     /// The simulator did this; it needs no measurement.
     Simulated(SimulatedEffect),
 }
@@ -124,6 +132,7 @@ impl Evidence {
             | Evidence::Members(_)
             | Evidence::Reset(_)
             | Evidence::Packets { .. }
+            | Evidence::Messages { .. }
             | Evidence::Simulated(_) => None,
         }
     }
@@ -157,6 +166,7 @@ impl Evidence {
             Evidence::Packets { .. } => "packet faults on",
             Evidence::Exited(exits) if exits.iter().any(|exit| exit.killed) => "killed after its grace period:",
             Evidence::Exited(_) => "shut down",
+            Evidence::Messages { .. } => "messages hit of",
             Evidence::Wiped(_) => "disk wiped on",
             Evidence::Files(_) => "files changed on",
             Evidence::Action(_) => "done on",

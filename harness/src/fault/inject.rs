@@ -104,6 +104,10 @@ impl Cluster {
             obstacle.await;
         };
 
+        if let (Fault::Messages(fault), Some(router)) = (&mut fault, &self.observer.router) {
+            fault.choose_type(router, hit.nodes(), rng);
+        }
+
         let id = state.faults_mut().next_id();
         let Injection { fault: active, proof } =
             fault.inject(&hit, &mut Site { cluster: self, state: &mut state, rng, id }).await;

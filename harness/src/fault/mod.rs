@@ -59,6 +59,7 @@ pub use kinds::file::FileFault;
 pub use kinds::kill::KillFault;
 pub use kinds::member::MemberFault;
 pub use kinds::memory::MemoryFault;
+pub use kinds::messages::MessageFault;
 pub use kinds::packets::{Direction, PacketFault};
 pub use kinds::partition::PartitionFault;
 pub(crate) use kinds::partition::{LinkControl, Partitions};
@@ -103,6 +104,7 @@ faults! {
     Action(ActionFault),
     Upgrade(UpgradeFault),
     Downgrade(DowngradeFault),
+    Messages(MessageFault),
 }
 
 impl Fault {

@@ -7,6 +7,7 @@ pub(crate) mod locked_folder;
 pub mod net;
 pub(crate) mod programs;
 pub(crate) mod resting_thread;
+pub(crate) mod rooted;
 pub mod sandbox;
 pub(crate) mod seccomp;
 pub mod thread_stopper;

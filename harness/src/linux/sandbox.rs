@@ -188,6 +188,12 @@ pub(crate) fn is_entered() -> bool {
     ENTERED.load(Ordering::SeqCst)
 }
 
+/// Returns true if this process is the machine's root, and not only that of a user namespace.
+pub(crate) fn has_all_users() -> bool {
+    let has_all = |map: String| map.contains(&u32::MAX.to_string());
+    geteuid().is_root() && fs::read_to_string("/proc/self/uid_map").is_ok_and(has_all)
+}
+
 /// Moves the rest of the program into a process that a *keeper* waits for: all processes that it has started end with
 /// it, and with the caller. Like [`enter`], it returns in the harness process only.
 ///

@@ -307,6 +307,9 @@ impl FaultExecutor {
             (Ok(_), Phase::Start) => self.report.in_force += 1,
             (Ok(_), Phase::Stop) => {}
             (Err(FaultError::Inapplicable(_)), Phase::Start) if measured.acted.is_none() => {}
+            // A random rule that no message has met has done nothing, like a fault without a target.
+            (Err(FaultError::Inapplicable(_)), Phase::Start)
+                if measured.kind == FaultKind::Messages && !self.scheduler.is_scripted() => {}
             (Err(error), phase) => {
                 tracing::warn!("{phase}-{}: {error}", measured.kind);
                 self.report.add_unproven(error);

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::console::names::value_name;
 use crate::fault::{ActionFault, BackendKind, Fault, FaultKind, Targets};
 use crate::linux::disk::FileCall;
-use crate::system::{System, SystemAction};
+use crate::system::{System, SystemAction, own_fault};
 
 /// The name of any failpoint in `kill@point`.
 const ANY_POINT: &str = "point";
@@ -189,6 +189,10 @@ impl FromStr for FaultSelector {
             None => (text, None),
         };
 
+        if own_fault::all().iter().any(|fault| fault.name == name) {
+            return format!("{}:{text}", FaultKind::Action).parse();
+        }
+
         let kind = parse_kind(name)?;
         let Some(target) = target else { return Ok(FaultSelector::Any(kind)) };
         if target == "here" {
@@ -204,7 +208,8 @@ impl FromStr for FaultSelector {
 
 fn parse_kind(name: &str) -> Result<FaultKind, String> {
     FaultKind::named(name).ok_or_else(|| {
-        let known: Vec<&str> = FaultKind::ALL.iter().map(|kind| kind.name()).collect();
+        let known: Vec<&str> =
+            FaultKind::ALL.iter().map(|kind| kind.name()).chain(own_fault::all().iter().map(|it| it.name)).collect();
         format!("unknown fault `{name}`; the faults are {}, and `usual`, `all` or `none`", known.join(", "))
     })
 }

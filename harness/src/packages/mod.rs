@@ -7,6 +7,7 @@ mod archive;
 pub(crate) mod cache;
 mod conda;
 mod debian;
+mod image;
 mod pypi;
 mod table;
 mod tool;
@@ -20,6 +21,8 @@ use serde::{Deserialize, Serialize};
 
 use archive::Archive;
 use debian::DebianPackages;
+pub use image::ImageName;
+pub(crate) use image::UnpackedImage;
 use table::PackageTable;
 use tool::Installation;
 
@@ -137,7 +140,7 @@ impl Package {
         }
 
         cache::remove(&folder)?;
-        let installed = self.fill(&Installation::begin(self, &folder));
+        let installed = self.fill(&Installation::begin(&self.to_string(), &folder));
         if installed.is_err() {
             cache::remove(&folder)?;
         }

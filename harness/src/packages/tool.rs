@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail};
 use nix::sys::prctl;
 use nix::sys::signal::Signal;
 
-use super::{Package, cache};
+use super::cache;
 use crate::console::names::shortened;
 use crate::console::status::ThreadlessStatus;
 
@@ -29,7 +29,7 @@ pub(super) struct Installation<'a> {
 }
 
 impl<'a> Installation<'a> {
-    pub(super) fn begin(package: &Package, folder: &'a Path) -> Installation<'a> {
+    pub(super) fn begin(package: &str, folder: &'a Path) -> Installation<'a> {
         Installation { folder, status: ThreadlessStatus::new(&format!("installing {package}")) }
     }
 

@@ -16,6 +16,7 @@ use crate::console::exit::Failure;
 use crate::nemesis::Schedule;
 use crate::spec::TestSpec;
 use crate::store::lanes;
+use crate::store::messages::MessageCounts;
 use crate::store::{self, RunFolder};
 use crate::system::LeaderDiscovery;
 
@@ -60,6 +61,9 @@ pub struct Results {
     /// Number of times that a node became leader during the main phase; absent if the system has no known leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader_changes: Option<u64>,
+    /// The numbers of messages, if the nodes speak Maelstrom's protocol.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub messages: Option<MessageCounts>,
     /// Start time.
     pub started: Timestamp,
     /// Duration in seconds, from the first operation to the last.
@@ -99,6 +103,7 @@ impl Results {
             operations: summary::operations(history.operations()),
             faults: summary::faults(history.history()),
             leader_changes: None,
+            messages: None,
             judgements,
             started,
             seconds: history.events().last().map_or(0.0, |event| plot::seconds(event.time)),

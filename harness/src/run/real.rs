@@ -21,7 +21,7 @@ use crate::console::stop::Stop;
 use crate::fault::FaultKind;
 use crate::report::{Environment, Results};
 use crate::run::deployment::{Deployment, RunningCluster};
-use crate::run::runner::{Run, RunResult};
+use crate::run::runner::{Run, RunResult, messages};
 use crate::run::{FinishedRun, first_leader, known, session};
 use crate::spec::{self, TestSpec};
 use crate::store::{self, RunFolder};
@@ -140,9 +140,15 @@ impl PreparedRun {
         };
 
         // The cluster is stopped even if the run has failed.
+        let router = cluster.observer().router.clone();
         let outcome = run.execute(cluster.fault_backend(), stop).await;
         cluster.down().await;
         let RunResult { history, positions, mut judgements, longest_stall, leader_changes } = outcome?;
+
+        let history = positions.resolve(&history);
+        let network = router.map(|router| router.report(history.operations().len()));
+        let message_counts = network.as_ref().map(|network| network.counts);
+        judgements.extend(network.map(messages::judge));
 
         let mask = system.log_mask();
         judgements.iter_mut().for_each(|judgement| hide_secrets(judgement, &mask));
@@ -156,11 +162,11 @@ impl PreparedRun {
             parameters: system.effective_parameters(),
             ..Environment::here()
         };
-        let history = positions.resolve(&history);
         let judgements = known::set_aside(judgements, &spec.known);
         let results = Results::of_paired(spec, started, &history, judgements)
             .in_environment(environment)
             .with_leader_changes(leader_changes);
+        let results = Results { messages: message_counts, ..results };
         results.write_paired(&folder, &history)?;
 
         Ok(FinishedRun { results, folder })

@@ -60,6 +60,7 @@ impl TestSpec {
     pub fn configured_system(&self) -> Result<System, SystemError> {
         let mut system = self.system.system()?;
         system.set_parameters(&self.parameters)?;
+        system.add_own_faults();
 
         if let Some(release) = &self.upgrade_to {
             system.upgrade = Some(Release { release: Some(release.clone()), ..Release::default() });
@@ -113,11 +114,12 @@ impl TestSpec {
             versions: system.as_ref().and_then(|system| system.versions),
             rhythm: self.burst.zip(self.lull).map(|(burst, lull)| Rhythm { burst: to_std(burst), lull: to_std(lull) }),
             no_compaction: self.no_compaction,
+            maelstrom: system.and_then(|system| system.maelstrom).unwrap_or_default().load,
         }
     }
 
     pub(crate) fn workload_info(&self) -> Option<&'static WorkloadInfo> {
-        registry::list().iter().find(|info| info.name == self.workload)
+        registry::all().find(|info| info.name == self.workload)
     }
 
     /// Reads a test file.
@@ -292,6 +294,19 @@ impl TestSpec {
         if backend != BackendKind::Processes && system.used_releases().next().is_some() {
             let cause = format!("a release {}: name the system without one", backend.lacks_it());
             return Err(system.unusable(cause).into());
+        }
+
+        if backend != BackendKind::Processes && system.image.is_some() {
+            return Err(system.unusable(format!("an `image` {}", backend.lacks_it())).into());
+        }
+
+        if backend != BackendKind::Processes && system.is_maelstrom() {
+            return Err(system.unusable(format!("Maelstrom's protocol {}", backend.lacks_it())).into());
+        }
+        if let Some(own) = system.workload.as_ref().filter(|own| system.is_maelstrom() && **own != self.workload) {
+            return Err(system
+                .unusable(format!("its nodes are written for `{own}`, not for `{}`", self.workload))
+                .into());
         }
 
         system.check_nodes(self.nodes)?;

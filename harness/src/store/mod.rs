@@ -3,6 +3,7 @@
 pub mod bundled;
 pub mod file_calls;
 pub mod lanes;
+pub mod messages;
 
 use std::fs::{self, File};
 use std::io::Write;

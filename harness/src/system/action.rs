@@ -3,6 +3,7 @@
 use grudge_workloads::client::http::RequestLine;
 use serde::{Deserialize, Serialize};
 
+use super::own_fault::FaultCall;
 use super::{NodeContext, System};
 
 /// The action that the fault `member` performs, if a system declares it.
@@ -52,6 +53,8 @@ pub enum NodeCall {
     Command(Vec<String>),
     /// An HTTP request. It succeeds with a status of 200 to 299.
     Request(NodeRequest),
+    /// A function of a fault that the program has added.
+    Function(FaultCall),
 }
 
 /// An HTTP request to a node.
@@ -87,13 +90,14 @@ impl NodeCall {
         match self {
             NodeCall::Command(line) => line.iter().collect(),
             NodeCall::Request(NodeRequest { request, body, expect, .. }) => vec![request, body, expect],
+            NodeCall::Function(_) => Vec::new(),
         }
     }
 
     fn check(&self) -> Result<(), String> {
         match self {
             NodeCall::Command(line) if line.is_empty() => Err("a command must not be empty".to_owned()),
-            NodeCall::Command(_) => Ok(()),
+            NodeCall::Command(_) | NodeCall::Function(_) => Ok(()),
             NodeCall::Request(call) => call.request.parse::<RequestLine>().map(drop),
         }
     }
@@ -128,6 +132,7 @@ impl System {
                 port: call.port,
                 expect: self.text(&call.expect, node),
             }),
+            NodeCall::Function(_) => call.clone(),
         }
     }
 

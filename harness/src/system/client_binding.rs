@@ -48,9 +48,8 @@ impl System {
     pub fn asks(&self) -> Arc<dyn Connect> {
         let inner = match self.protocol.filter(|_| self.leader.is_none()) {
             // The clients of any workload can ask for a role, so the first that fits is taken.
-            Some(protocol) => registry::list()
-                .iter()
-                .find_map(|workload| protocol.clients(workload.name, workload.program))
+            Some(protocol) => registry::all()
+                .find_map(|workload| protocol.clients(workload.operations(), workload.program))
                 .expect("every protocol has a workload"),
             None => Arc::new(Asks { leader: self.leader_query() }),
         };
@@ -106,7 +105,7 @@ impl System {
             return invalid("`settings` can only be used with a built-in `replica`");
         }
 
-        let known: Vec<&str> = registry::list().iter().map(|entry| entry.name).collect();
+        let known: Vec<&str> = registry::all().map(|entry| entry.name).collect();
         if let Some(unknown) = self.workloads.iter().chain(&self.workload).find(|name| !known.contains(&name.as_str()))
         {
             return Err(format!("unknown workload `{unknown}`; the workloads are {}", known.join(", ")));

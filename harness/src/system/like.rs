@@ -92,6 +92,16 @@ fn drop_outdated(system: &DeTable<'_>, inherited: &mut DeTable<'_>) {
         inherited.remove("running-version");
     }
 
+    // An image brings its own programs, and its releases are its tags.
+    if system.contains_key("image") {
+        for key in ["version", "needs", "release", "releases"] {
+            inherited.remove(key);
+        }
+    }
+    if system.contains_key("args") {
+        inherited.remove("command");
+    }
+
     // The promises of a protocol depend on its settings.
     if system.contains_key("settings") {
         inherited.remove("promises");

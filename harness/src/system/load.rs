@@ -106,6 +106,8 @@ impl System {
         self.resolve_here_in_certificates(&here);
         self.replace_in_texts("{here}", &here, |substitute| substitute);
 
+        self.image.iter_mut().for_each(|image| image.resolve_path(Path::new(&here)));
+
         for package in self.releases.iter_mut().flat_map(|source| &mut source.from) {
             package.texts_mut().for_each(|text| *text = text.replace("{here}", &here));
             package.resolve_paths(Path::new(&here));

@@ -27,10 +27,13 @@ mod action;
 mod client_binding;
 mod error;
 mod fatal_lines;
+mod image;
 mod like;
 mod load;
+mod maelstrom;
 mod need;
 mod node_context;
+pub(crate) mod own_fault;
 mod parameter;
 mod placeholder;
 mod programs;
@@ -65,6 +68,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::console::names::value_name;
 use crate::linux::net::MAX_NODES;
+use crate::packages::ImageName;
 
 pub(crate) use action::{MEMBER_ACTION, OTHER_IP};
 pub use action::{NodeCall, NodeRequest, SystemAction};
@@ -74,6 +78,7 @@ pub use fatal_lines::LinePattern;
 pub(crate) use fatal_lines::{is_runtime_report, shows_undefined_behaviour};
 pub(crate) use like::Origin;
 pub(crate) use load::read;
+pub use maelstrom::{LatencyDistribution, MaelstromOptions, Topology};
 pub use need::Need;
 pub use node_context::NodeContext;
 pub use parameter::{Parameter, ParameterValue, ParameterValues};
@@ -109,6 +114,9 @@ pub struct System {
     /// HTTP requests that read and write its registers, if it has an HTTP interface.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpBinding>,
+    /// The network and the load of nodes that speak Maelstrom's protocol.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maelstrom: Option<MaelstromOptions>,
     /// The command line of its own client program, if it has one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub client: Vec<String>,
@@ -150,9 +158,15 @@ pub struct System {
     /// Its default and largest number of nodes.
     #[serde(default)]
     pub nodes: NodeCounts,
-    /// The command line that starts one node, with placeholders.
-    #[serde(deserialize_with = "line")]
+    /// The container image that its nodes run; the programs of this machine if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<ImageName>,
+    /// The command line that starts one node, with placeholders; empty for that of the image.
+    #[serde(default, deserialize_with = "line", skip_serializing_if = "Vec::is_empty")]
     pub command: Vec<String>,
+    /// The arguments of the image's entry point; the image's own if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub args: Option<Vec<String>>,
     /// The command line of a second process of each node. Both are paused and killed together, and when one exits the
     /// other is stopped. Faults of a single process hit the first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -334,7 +348,9 @@ fn is_word(text: &str) -> bool {
 impl System {
     /// Checks that its keys fit together.
     fn check_keys(&self) -> Result<(), String> {
+        self.check_command()?;
         self.check_clients().map_err(|error| error.to_string())?;
+        self.check_maelstrom()?;
         self.check_actions()?;
         self.check_releases()?;
         self.check_parameters()?;

@@ -35,8 +35,13 @@ impl Need {
 const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl System {
-    /// Returns the first line that its `version` prints; none if it has no such command, or that fails.
+    /// Returns the first line that its `version` prints, or describes its image; none if it has neither, or the command
+    /// fails.
     pub(crate) async fn installed_version(&self) -> Option<String> {
+        if self.image.is_some() {
+            return self.describe_image();
+        }
+
         let line = self.outside_command(&self.version);
         let (program, arguments) = line.split_first()?;
         let mut command = tokio::process::Command::new(program);
@@ -57,7 +62,8 @@ impl System {
     /// Checks that a version which its program has reported fits its release. If a package lacks the program, that of
     /// the machine is found instead.
     pub(crate) fn check_version(&self, printed: Option<&str>) -> Result<(), SystemError> {
-        match self.release.as_ref().zip(printed) {
+        // A tag need not be the version of the program in the image.
+        match self.release.as_ref().zip(printed).filter(|_| self.image.is_none()) {
             Some((release, printed)) if release.is_denied_by(printed) => Err(self.unusable(format!(
                 "release {release} was asked for, but the program reports `{printed}`: `path` in the release's `from` \
                  must name the folder of its programs"
@@ -68,7 +74,7 @@ impl System {
 
     /// Returns its requirements that are not installed. A release brings all that it needs.
     pub fn missing(&self) -> impl Iterator<Item = &Need> {
-        self.needs.iter().filter(|need| self.release.is_none() && !need.is_met())
+        self.needs.iter().filter(|need| (self.release.is_none() || self.image.is_some()) && !need.is_met())
     }
 
     /// Checks that all its requirements are installed.

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{ParameterValues, System, SystemError, Version, programs};
 use crate::console::exit::Failure;
 use crate::linux::container::user::User;
-use crate::packages::Package;
+use crate::packages::{ImageName, Package};
 
 /// The user of a release whose own one this machine lacks, since no package has added it.
 const FALLBACK_USER: &str = "nobody";
@@ -23,7 +23,8 @@ const FALLBACK_USER: &str = "nobody";
 pub struct ReleaseSource {
     /// Their versions, and patterns for further ones.
     pub versions: Vec<String>,
-    /// The packages of a release, in whose texts `{release}` is its version.
+    /// The packages of a release, in whose texts `{release}` is its version. An image needs none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub from: Vec<Package>,
     /// Defaults of parameters that differ from those of the system.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -49,10 +50,11 @@ impl System {
         self.release.as_ref().map_or_else(|| self.name.clone(), |release| format!("{}@{release}", self.name))
     }
 
-    /// Returns the releases that its file lists, oldest first.
+    /// Returns the releases that its file lists, and those of its image, oldest first.
     #[must_use]
     pub fn listed_releases(&self) -> BTreeSet<Version> {
-        self.releases.iter().flat_map(|source| &source.versions).flat_map(|text| text.parse()).collect()
+        let listed = self.releases.iter().flat_map(|source| source.versions.clone());
+        listed.chain(self.image.iter().flat_map(ImageName::releases)).flat_map(|text| text.parse()).collect()
     }
 
     /// Returns the source of a release: the entry that lists it, or else the first with a pattern for it.
@@ -74,7 +76,7 @@ impl System {
     /// Checks that it has a source for each release that it uses.
     pub(super) fn check_release_sources(&self) -> Result<(), String> {
         for source in &self.releases {
-            if source.versions.is_empty() || source.from.is_empty() {
+            if source.versions.is_empty() || (source.from.is_empty() && self.image.is_none()) {
                 return Err("an entry of `[[releases]]` needs at least one of `versions`, and one of `from`".to_owned());
             }
             for text in &source.versions {
@@ -82,9 +84,8 @@ impl System {
             }
         }
 
-        let Some(unknown) = self.used_releases().find(|version| self.source_of(version).is_none()) else {
-            return Ok(());
-        };
+        let lacks_source = |version: &&Version| self.image.is_none() && self.source_of(version).is_none();
+        let Some(unknown) = self.used_releases().find(lacks_source) else { return Ok(()) };
 
         let listed: Vec<String> = self.listed_releases().iter().map(ToString::to_string).collect();
         Err(match listed.is_empty() {
@@ -131,12 +132,14 @@ impl System {
     /// Returns the user under whom its nodes run.
     pub(crate) fn node_user(&self) -> Option<String> {
         let user = self.user.as_deref()?;
-        Some(if self.release.is_some() && !User::exists(user) { FALLBACK_USER } else { user }.to_owned())
+        let is_of_packages = self.release.is_some() && self.image.is_none();
+        Some(if is_of_packages && !User::exists(user) { FALLBACK_USER } else { user }.to_owned())
     }
 
     /// Checks that the releases that it uses are in the cache.
     pub(super) fn check_releases_installed(&self) -> Result<(), SystemError> {
         self.check_release_sources().map_err(|cause| self.unusable(cause))?;
+        self.unpacked_image()?;
 
         for version in self.used_releases() {
             if let Some(package) = self.packages_of(version).iter().find(|package| !package.is_installed()) {
@@ -152,8 +155,8 @@ impl System {
         Ok(())
     }
 
-    /// Puts the releases that it uses into the cache, and the programs that come with it, unless they are there. Starts
-    /// no thread.
+    /// Puts the releases and images that it uses into the cache, and the programs that come with it, unless they are
+    /// there. Starts no thread.
     ///
     /// # Errors
     /// It has no source for one of them, or a package cannot be installed.
@@ -164,6 +167,11 @@ impl System {
             for package in self.packages_of(version) {
                 package.install().with_context(|| format!("cannot install {package} for {}@{version}", self.name))?;
             }
+        }
+
+        self.check_image_is_chosen()?;
+        for image in self.used_images() {
+            image.install().with_context(|| format!("cannot install the image {image}"))?;
         }
 
         // Many tests need none of them, such as those that perform no action.

@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 
 use grudge_nodes::kind::ReplicaKind;
+use grudge_workloads::registry::Protocol;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -107,7 +108,13 @@ impl SystemRef {
     /// Returns the workload of a test that names none.
     #[must_use]
     pub fn usual_workload(&self) -> String {
-        self.system().ok().and_then(|system| system.workload).unwrap_or_else(SystemRef::common_workload)
+        let of_system = |system: System| {
+            // The clients that a program brings may not know registers.
+            let is_own = matches!(system.protocol, Some(Protocol::Own(_)));
+            let supported = if is_own { system.client_binding().workloads() } else { Vec::new() };
+            system.workload.or_else(|| supported.first().map(ToString::to_string))
+        };
+        self.system().ok().and_then(of_system).unwrap_or_else(SystemRef::common_workload)
     }
 
     /// Returns the workload of a system that names none.

@@ -22,7 +22,7 @@ impl System {
         let releases = self.upgrade.iter().chain(&self.downgrade);
         let releases = releases.flat_map(|release| [&release.command].into_iter().chain(&release.beside));
         let joining = self.actions.values().map(|action| &action.joining);
-        own.into_iter().chain(roles).chain(releases).chain(joining).flatten()
+        own.into_iter().chain(&self.args).chain(roles).chain(releases).chain(joining).flatten()
     }
 
     /// Returns the other texts for the start of a node.
@@ -68,7 +68,7 @@ impl System {
     /// Returns all of these texts, to change them.
     pub(super) fn texts_mut(&mut self) -> NodeTexts<'_> {
         let mut commands = vec![&mut self.command, &mut self.beside, &mut self.init, &mut self.join, &mut self.setup];
-        commands.extend([&mut self.client, &mut self.version]);
+        commands.extend([&mut self.client, &mut self.version].into_iter().chain(&mut self.args));
         commands.extend(self.leader.iter_mut().map(|leader| &mut leader.command));
 
         let mut tables = vec![&mut self.environment, &mut self.files];
@@ -94,6 +94,7 @@ impl System {
             match call {
                 NodeCall::Command(line) => commands.push(line),
                 NodeCall::Request(NodeRequest { request, body, expect, .. }) => others.extend([request, body, expect]),
+                NodeCall::Function(_) => {}
             }
         }
 

@@ -136,12 +136,13 @@ fn is_separator(character: char) -> bool {
 #[test]
 fn a_layer_of_the_harness_uses_only_those_below_it() {
     let layers = "tasks linux console store packages system cluster fault nemesis host spec report run campaign \
- catalog cli fuzzing";
+ catalog cli api fuzzing";
     assert_layers("harness", &Vec::from_iter(layers.split(' ')));
 }
 
 #[test]
 fn a_layer_of_the_replicas_uses_only_those_below_it() {
-    let layers = "replica storage runtime service protocols stores frontends kind event_loops systems command fuzzing";
+    let layers = "replica storage runtime service protocols stores frontends own_replicas kind event_loops systems \
+ command fuzzing";
     assert_layers("nodes", &Vec::from_iter(layers.split(' ')));
 }

@@ -1,10 +1,9 @@
 //! Planted bugs: named defects, off by default and enabled by `--bug NAME`, with which grudge itself is tested.
 
-use serde::{Deserialize, Serialize};
+use super::extensible::extensible;
 
+extensible! {
 /// A defect that a node can be started with, modelled on a real one. `grudge list bugs` prints the first paragraph of each.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "kebab-case")]
 pub enum Bug {
     /// The leader answers linearizable reads without confirming its leadership with a quorum (stale reads)
     ///
@@ -153,4 +152,5 @@ pub enum Bug {
     ConsulStaleFallback,
     /// Servers do not compare checksums of ephemeral instances, so a change that one has missed never reaches it
     NacosNoVerify,
+}
 }

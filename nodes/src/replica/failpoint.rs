@@ -5,11 +5,10 @@
 //! pushed after it takes effect, no write either, until the replica continues or dies. That hits windows of microseconds
 //! reliably. A failpoint that is not armed costs nothing.
 
-use serde::{Deserialize, Serialize};
+use super::extensible::extensible;
 
+extensible! {
 /// A failpoint.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "kebab-case")]
 pub enum Failpoint {
     /// The vote for another node is durable; the candidate has not received it
     RaftVoted,
@@ -51,4 +50,5 @@ pub enum Failpoint {
     ThreePhaseVoted,
     /// Every participant has acknowledged PreCommit; the coordinator has not sent its decision
     ThreePhasePrecommitted,
+}
 }

@@ -19,6 +19,7 @@ pub mod agreement;
 pub mod bugs;
 mod durable;
 pub(crate) mod encoding;
+pub mod extensible;
 pub mod failpoint;
 pub mod info;
 mod message_name;

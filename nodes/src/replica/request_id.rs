@@ -12,7 +12,7 @@ use crate::replica::NodeId;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RequestId {
     /// The replica that received the request.
-    pub(crate) node: NodeId,
+    pub node: NodeId,
     /// The incarnation of that replica.
     pub(crate) life: u64,
     /// The number of the request in that incarnation, from 1.

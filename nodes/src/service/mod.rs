@@ -10,6 +10,7 @@ mod host;
 mod http;
 mod io;
 mod json;
+pub mod own;
 mod probe;
 pub(crate) mod registers;
 mod server;

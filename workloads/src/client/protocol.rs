@@ -1,12 +1,14 @@
 //! The client protocols, each a module of its own and a line in the list below.
 
+use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
+use super::own::OwnProtocol;
 use super::protocol_info::ProtocolInfo;
-use super::{Connect, Membership, Program, etcd, nats, rest, zookeeper};
+use super::{Connect, Membership, Program, etcd, maelstrom, nats, rest, zookeeper};
 
 /// Selects the protocol of a database, or only its name in a build without the feature `databases`.
 macro_rules! database {
@@ -22,19 +24,21 @@ macro_rules! database {
 macro_rules! protocols {
     ($($(#[$doc:meta])* $Protocol:ident = $info:expr),* $(,)?) => {
         /// A protocol in which clients talk to a system.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-        #[serde(rename_all = "lowercase")]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Protocol {
             $($(#[$doc])* $Protocol,)*
+            /// One that the program has added.
+            Own(OwnIndex),
         }
 
         impl Protocol {
-            /// All protocols.
+            /// All built-in protocols.
             pub const ALL: &[Protocol] = &[$(Protocol::$Protocol),*];
 
             fn info(self) -> &'static ProtocolInfo {
                 match self {
                     $(Protocol::$Protocol => &$info,)*
+                    Protocol::Own(OwnIndex(index)) => &own()[index].0,
                 }
             }
         }
@@ -57,15 +61,12 @@ protocols! {
     /// Eureka's REST API.
     Eureka = rest::eureka::PROTOCOL,
     /// Ephemeral instances in the HTTP API of Nacos.
-    #[serde(rename = "nacos-naming")]
     NacosNaming = rest::nacos::NAMING,
     /// Configuration in the HTTP API of Nacos.
-    #[serde(rename = "nacos-config")]
     NacosConfig = rest::nacos::CONFIG,
     /// The HTTP API of built-in replicas of registers.
     Registers = rest::registers::WITH_CAS,
     /// The same without compare-and-set.
-    #[serde(rename = "registers-rw")]
     RegistersRw = rest::registers::WITHOUT_CAS,
     /// The HTTP API of the built-in banks.
     Bank = rest::bank::PROTOCOL,
@@ -74,23 +75,47 @@ protocols! {
     /// The protocol of NATS, with JetStream.
     Nats = nats::PROTOCOL,
     /// The health checkers of clusters in the HTTP API of Nacos.
-    #[serde(rename = "nacos-cluster")]
     NacosCluster = rest::nacos::CLUSTER,
     /// Ephemeral instances of `nacos-like`, which are read as DNS answers.
-    #[serde(rename = "nacos-dns")]
     NacosDns = rest::nacos::DNS,
     /// The catalogue of the built-in Consul, read through its DNS zone.
-    #[serde(rename = "consul-dns")]
     ConsulDns = rest::consul_dns::PROTOCOL,
     /// The key-value stores of Consul's datacentres `dc1` and `dc2`.
-    #[serde(rename = "consul-datacenters")]
     ConsulDatacenters = rest::consul::DATACENTERS,
     /// The intentions of Consul's HTTP API.
-    #[serde(rename = "consul-intentions")]
     ConsulIntentions = rest::consul_intentions::PROTOCOL,
+    /// The messages of Maelstrom, on a node's standard input and output.
+    Maelstrom = maelstrom::PROTOCOL,
+}
+
+/// The place of a protocol among those that the program has added.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct OwnIndex(usize);
+
+static OWN: OnceLock<Vec<OwnProtocol>> = OnceLock::new();
+
+fn own() -> &'static [OwnProtocol] {
+    OWN.get().map_or(&[], Vec::as_slice)
 }
 
 impl Protocol {
+    /// Adds the protocols of a program. It can do so once.
+    ///
+    /// # Errors
+    /// A name is taken.
+    pub fn extend(protocols: Vec<OwnProtocol>) -> Result<(), String> {
+        let mut names: BTreeSet<&str> = Protocol::ALL.iter().map(|protocol| protocol.info().name).collect();
+        if let Some(taken) = protocols.iter().find(|protocol| !names.insert(protocol.0.name)) {
+            return Err(format!("there is a protocol `{}` already", taken.0.name));
+        }
+        OWN.set(protocols).map_err(|_| "protocols were added before".to_owned())
+    }
+
+    /// Returns the built-in protocols and those of the program.
+    fn every() -> impl Iterator<Item = Protocol> {
+        Protocol::ALL.iter().copied().chain((0..own().len()).map(|index| Protocol::Own(OwnIndex(index))))
+    }
+
     /// Returns the clients of a workload, or none if the protocol does not support it.
     #[must_use]
     pub fn clients(self, workload: &str, program: Program) -> Option<Arc<dyn Connect>> {
@@ -142,5 +167,21 @@ impl Protocol {
 impl fmt::Display for Protocol {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.info().name)
+    }
+}
+
+impl Serialize for Protocol {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.info().name)
+    }
+}
+
+impl<'de> Deserialize<'de> for Protocol {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Protocol, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        Protocol::every().find(|protocol| protocol.info().name == name).ok_or_else(|| {
+            let known: Vec<String> = Protocol::every().map(|protocol| format!("`{protocol}`")).collect();
+            de::Error::custom(format!("unknown variant `{name}`, expected one of {}", known.join(", ")))
+        })
     }
 }

@@ -11,4 +11,4 @@ pub(crate) mod rw_register;
 pub(crate) mod single_row;
 pub(crate) mod transfers;
 pub(crate) mod write_skew;
-mod zipf;
+pub(crate) mod zipf;

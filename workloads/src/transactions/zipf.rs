@@ -12,7 +12,7 @@ const FOCUS: usize = 4;
 const KEYS_PER_PHASE: u64 = 100;
 
 /// The keys in use. The one at rank n is drawn with a weight of 1/n.
-pub(super) struct ZipfKeys {
+pub(crate) struct ZipfKeys {
     ranks: Vec<RankedKey>,
     /// The number of writes after which a fresh key takes the rank. It keeps lists short.
     writes_per_key: u64,
@@ -33,14 +33,14 @@ struct RankedKey {
 
 /// A write that was drawn.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Write {
+pub(crate) struct Write {
     pub key: u64,
     /// The number of this write among those of the key, from 1. As a value, it identifies the write.
     pub number: u64,
 }
 
 impl ZipfKeys {
-    pub(super) fn new(count: usize, writes_per_key: u64) -> ZipfKeys {
+    pub(crate) fn new(count: usize, writes_per_key: u64) -> ZipfKeys {
         let mut cumulative = 0.0;
         let ranks = (0..count as u64).map(|key| {
             cumulative += 1.0 / (key + 1) as f64;
@@ -57,12 +57,12 @@ impl ZipfKeys {
 
     /// Replaces most keys after a few writes. A database treats the insert of a row differently from its updates, and
     /// PostgreSQL 12.3 broke serializability only for rows that had just been inserted.
-    pub(super) fn with_short_lives(self) -> ZipfKeys {
+    pub(crate) fn with_short_lives(self) -> ZipfKeys {
         ZipfKeys { has_short_lives: true, ..self }
     }
 
     /// Ends the writes of every other key: in turn of those at even and at odd ranks.
-    pub(super) fn retire_half(&mut self) {
+    pub(crate) fn retire_half(&mut self) {
         let first = self.retirements % self.ranks.len().min(2);
         self.retirements += 1;
 
@@ -72,12 +72,12 @@ impl ZipfKeys {
     }
 
     /// Draws a key to be read.
-    pub(super) fn read(&self, rng: &mut ChaCha8Rng) -> u64 {
+    pub(crate) fn read(&self, rng: &mut ChaCha8Rng) -> u64 {
         self.ranks[self.draw(rng)].key
     }
 
     /// Draws a key to be written.
-    pub(super) fn write(&mut self, rng: &mut ChaCha8Rng) -> Write {
+    pub(crate) fn write(&mut self, rng: &mut ChaCha8Rng) -> Write {
         let drawn = self.draw(rng);
         let rank = &mut self.ranks[drawn];
 

@@ -97,7 +97,7 @@ impl SearchSpace {
 
     fn choose_workloads(&mut self) -> Result<(), Failure> {
         let base = &self.request.base;
-        if self.request.is_fixed || self.request.workload.is_some() {
+        if self.request.is_fixed || self.request.workload.is_some() || self.system.is_maelstrom() {
             self.workloads = vec![base.workload.clone()];
             return Ok(());
         }
@@ -183,9 +183,12 @@ impl SearchSpace {
             (FaultKind::Action, true),
             (FaultKind::Upgrade, system.upgrade.is_some()),
             (FaultKind::Downgrade, system.downgrade.is_some()),
+            (FaultKind::Messages, system.is_maelstrom()),
         ];
         let further = further.into_iter().filter(|(kind, is_declared)| *is_declared && kind.supports(self.backend));
-        [FaultSelector::all(self.backend, None), further.map(|(kind, _)| FaultSelector::Any(kind)).collect()].concat()
+        let usual = FaultSelector::all(self.backend, None).into_iter();
+        let usual = usual.filter(|selector| !system.is_maelstrom() || selector.example().check_system(system).is_ok());
+        usual.chain(further.map(|(kind, _)| FaultSelector::Any(kind))).collect()
     }
 
     /// Fails if no fault is left.

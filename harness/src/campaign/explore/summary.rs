@@ -6,6 +6,7 @@ use std::fmt::Display;
 use super::SearchReport;
 use super::defects::{Defect, Sign};
 use crate::console::names::{counted, quoted};
+use crate::console::program;
 use crate::nemesis::{Repeat, Step};
 
 /// The most names in one line of the summary. The JSON has all.
@@ -127,7 +128,7 @@ impl SearchReport {
 
         let Some(small) = small else {
             let real = if self.simulated { "" } else { " --real" };
-            let advice = format!("grudge shrink {}{real}", quoted(&first.run));
+            let advice = format!("{} shrink {}{real}", program::name(), quoted(&first.run));
             lines.push(format!("  no smaller test has shown it in the time for shrinking; try: {advice}"));
             lines.extend((number > 1).then(|| "  it may be a further sign of an earlier defect".to_owned()));
             return lines;
@@ -155,7 +156,7 @@ impl SearchReport {
             lines.push("  what had to happen:".to_owned());
             lines.extend(explanation.lines().into_iter().map(|line| format!("    {line}")));
         } else {
-            lines.push(format!("  not explained in the time; try: grudge explain {}", quoted(&small.run)));
+            lines.push(format!("  not explained in the time; try: {} explain {}", program::name(), quoted(&small.run)));
         }
         lines.push(format!("  report: {}/report.html", small.run));
         lines

@@ -17,6 +17,7 @@ mod tests;
 
 use std::time::{Duration, Instant};
 
+use clap::ValueEnum;
 use grudge_nodes::replica::bugs::Bug;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -62,7 +63,7 @@ impl Hunt {
     /// # Errors
     /// The harness failed, or the scenario is invalid.
     pub fn bug(&self, bug: Bug, scenario: &BugScenario, on_round: &dyn Fn(u32)) -> Result<BugRow, Failure> {
-        let mut rng = self.rng(bug as u64);
+        let mut rng = self.rng(Bug::value_variants().iter().take_while(|other| **other != bug).count() as u64);
         let mut rounds = Vec::new();
         for round in (1..=self.rounds).take_while(|_| !interrupt::requested()) {
             on_round(round);

@@ -48,7 +48,7 @@ pub(crate) fn install_releases(tests: &[SuiteTest]) {
     let mut tried = BTreeSet::new();
     for system in tests.iter().flat_map(|test| test.spec.configured_system()) {
         let releases: Vec<_> = system.used_releases().cloned().collect();
-        if tried.insert((system.name.clone(), releases))
+        if tried.insert((system.name.clone(), releases, system.used_images()))
             && let Err(error) = system.install()
         {
             tracing::warn!("{error}");

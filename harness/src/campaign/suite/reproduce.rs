@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::console::names::quoted;
+use crate::console::program;
 use crate::spec::TestSpec;
 
 /// The argument by which a command line names a test.
@@ -22,5 +23,5 @@ pub(super) fn command(source: &TestSource, spec: &TestSpec) -> String {
         TestSource::File { path, system: Some(system) } => format!("{} --system {}", word(path), word(system)),
     };
 
-    format!("grudge test {test} {}", spec.arguments())
+    format!("{} test {test} {}", program::name(), spec.arguments())
 }

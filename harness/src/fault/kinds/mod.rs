@@ -9,6 +9,7 @@ pub(super) mod file;
 pub(super) mod kill;
 pub(super) mod member;
 pub(super) mod memory;
+pub(super) mod messages;
 pub(super) mod packets;
 pub(super) mod partition;
 pub(super) mod pause;

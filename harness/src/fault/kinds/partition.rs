@@ -78,6 +78,7 @@ impl Definition for PartitionFault {
         let links = hit.links().cloned().unwrap_or_default();
         let cut = async {
             let receipt = Partitions::of(site.state)?.cut(&links).await?;
+            cut_messages(site.cluster, &site.state.faults().cut_links() | &links);
             Ok((CutLinks(links.clone()), receipt))
         };
         Injection::whole(cut.await)
@@ -88,12 +89,20 @@ impl Definition for PartitionFault {
     }
 }
 
+/// Cuts exactly these links for the messages of Maelstrom's nodes, which pass through the harness and no firewall.
+fn cut_messages(cluster: &Cluster, links: Links) {
+    if let Some(router) = &cluster.observer.router {
+        router.set_cut(links);
+    }
+}
+
 /// The links of an active partition.
 struct CutLinks(Links);
 
 #[async_trait]
 impl ActiveFault for CutLinks {
-    async fn recover(self: Box<Self>, _: &Cluster, state: &mut ClusterState) -> Result<Recovery, FaultError> {
+    async fn recover(self: Box<Self>, cluster: &Cluster, state: &mut ClusterState) -> Result<Recovery, FaultError> {
+        cut_messages(cluster, state.faults().cut_links());
         Partitions::of(state)?.heal(&self.0).await.map(Recovery::from)
     }
 }

@@ -11,6 +11,7 @@ use crate::fault::definition::{Definition, Injection, Site};
 use crate::fault::recovery::Recovery;
 use crate::fault::targets::Resolved;
 use crate::fault::{Evidence, FaultError, Receipt, Targets};
+use crate::system::System;
 
 /// The connections of these nodes with other nodes are reset.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +39,10 @@ impl Definition for ResetFault {
 
     fn draw(targets: Targets, _: &mut ChaCha8Rng) -> ResetFault {
         ResetFault(targets)
+    }
+
+    fn check_system(&self, system: &System) -> Result<(), String> {
+        system.check_uses_packets()
     }
 
     async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {

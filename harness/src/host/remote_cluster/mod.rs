@@ -91,7 +91,7 @@ impl RemoteCluster {
 
         try_join_all(hosts.iter().map(|host| examine(&host.agent, &spec, kinds))).await?;
 
-        let starts = starts(&spec, &hosts.iter().map(location_of).collect::<Vec<_>>());
+        let starts = starts(&spec, &hosts.iter().map(location_of).collect::<Vec<_>>())?;
         let nodes: Vec<Node> = starts.iter().map(|start| start.node.clone()).collect();
         let LocalCopies { logs, events } = local_copies(&spec, &nodes)?;
         let agents: Vec<Agent> = hosts.iter().map(|host| host.agent.clone()).collect();
@@ -120,7 +120,8 @@ impl RemoteCluster {
         let mask = spec.system.log_mask();
         let roles = spec.system.named_roles(spec.nodes);
         let system = Some(Arc::new(spec.system));
-        let observer = NodeObserver { nodes, system, roles, connect: spec.connect, crashes, logs, mask, events };
+        let observer =
+            NodeObserver { nodes, system, roles, router: None, connect: spec.connect, crashes, logs, mask, events };
         tokio::select! {
             served = ready::serving(&observer, spec.patience) => served?,
             lost = first_lost(&agents) => return Err(lost.into()),

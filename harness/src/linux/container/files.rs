@@ -19,6 +19,7 @@ use procfs::process::Process;
 
 use super::Machine;
 use crate::linux::disk::{FILE_SYSTEM_NAME, Layer, MACHINE_FOLDER};
+use crate::linux::sandbox;
 
 pub(super) const HOSTS: &str = "/etc/hosts";
 
@@ -26,7 +27,7 @@ pub(super) const HOSTS: &str = "/etc/hosts";
 const VOLATILE: [&str; 3] = ["/tmp", "/run", "/dev/shm"];
 
 /// The folders in which the kernel shows itself.
-const OF_KERNEL: [&str; 3] = ["/proc", "/sys", "/dev"];
+pub(super) const OF_KERNEL: [&str; 3] = ["/proc", "/sys", "/dev"];
 
 /// An absent argument of mount(2).
 const NOTHING: Option<&str> = None;
@@ -44,13 +45,7 @@ enum Access {
 
 /// Gives the calling process, which has a mount namespace of its own, the file system of that machine.
 pub(super) fn set_up(machine: &Machine) -> io::Result<()> {
-    let is_ordinary_user = !fs::read_to_string("/proc/self/uid_map")?.contains(&u32::MAX.to_string());
-    let root = Root {
-        machine,
-        path: machine.scratch.join("root"),
-        points: points(machine, is_ordinary_user)?,
-        is_ordinary_user,
-    };
+    let root = Root { machine, path: machine.scratch.join("root"), points: points(machine)? };
     fs::create_dir_all(&root.path)?;
 
     // A folder comes before those below it.
@@ -66,24 +61,24 @@ pub(super) fn set_up(machine: &Machine) -> io::Result<()> {
     let scratch = machine.scratch.parent().expect("it lies in the cluster's");
     root.show(scratch, scratch)?;
     root.show(&machine.own_folder(), &machine.home)?;
-    if let Some(hosts) = &machine.hosts {
-        let own = machine.memory().join("hosts");
-        if !own.exists() {
-            fs::copy(hosts, &own)?;
-        }
-
+    if let Some(hosts) = machine.own_hosts()? {
         // Following a link here would lead out of the new root.
-        bind(&own, &root.inside(&fs::canonicalize(HOSTS)?))?;
+        bind(&hosts, &root.inside(&fs::canonicalize(HOSTS)?))?;
     }
 
-    // Unlike pivot_root(2), this also works where the machine runs from its initial file system.
-    std::env::set_current_dir(&root.path)?;
+    change_root(&root.path)
+}
+
+/// Makes a mount the root of the calling process. Unlike pivot_root(2), this also works where the machine runs from its
+/// initial file system.
+pub(super) fn change_root(root: &Path) -> io::Result<()> {
+    std::env::set_current_dir(root)?;
     mount(Some("."), "/", NOTHING, MsFlags::MS_MOVE, NOTHING)?;
     std::os::unix::fs::chroot(".")
 }
 
 /// Returns the folders and files that need a mount of their own.
-fn points(machine: &Machine, is_ordinary_user: bool) -> io::Result<BTreeMap<PathBuf, Access>> {
+fn points(machine: &Machine) -> io::Result<BTreeMap<PathBuf, Access>> {
     let scratch = machine.scratch.parent().expect("it lies in the cluster's");
     let mounts = Process::myself().and_then(|myself| myself.mountinfo()).map_err(io::Error::other)?;
 
@@ -103,7 +98,7 @@ fn points(machine: &Machine, is_ordinary_user: bool) -> io::Result<BTreeMap<Path
     // An overlay copies the folders above a changed file, which an ordinary user cannot do with those of root. So the
     // folders in which such a user writes are overlays themselves.
     let of_user = [std::env::var_os("HOME").map(PathBuf::from), Some("/var/tmp".into())];
-    let of_user = of_user.into_iter().flatten().filter(|_| is_ordinary_user);
+    let of_user = of_user.into_iter().flatten().filter(|_| !sandbox::has_all_users());
     let private = VOLATILE.map(PathBuf::from).into_iter().chain(of_user);
     points.extend(private.flat_map(fs::canonicalize).map(|folder| (folder, Access::Private)));
     points.extend(OF_KERNEL.map(|folder| (PathBuf::from(folder), Access::Shared)));
@@ -129,8 +124,6 @@ struct Root<'a> {
     machine: &'a Machine,
     path: PathBuf,
     points: BTreeMap<PathBuf, Access>,
-    /// Set in a user namespace.
-    is_ordinary_user: bool,
 }
 
 impl Root<'_> {
@@ -151,9 +144,7 @@ impl Root<'_> {
     fn show(&self, folder: &Path, path: &Path) -> io::Result<()> {
         let place = self.inside(path);
         fs::create_dir_all(&place)?;
-
-        // An ordinary user may not leave out the mounts of the machine.
-        bind(folder, &place).or_else(|_| bind_with_mounts(folder, &place))
+        show(folder, &place)
     }
 
     fn make_private(&self, folder: &Path) -> io::Result<()> {
@@ -164,11 +155,7 @@ impl Root<'_> {
         }
 
         match self.overlay(folder, &self.machine.memory()) {
-            Ok(()) if wants_disk => {
-                // The line goes to the node's log, where it explains data that a loss of power has taken.
-                let folder = folder.display();
-                writeln!(io::stderr(), "grudge: this kernel keeps changes below {folder} in memory, not on the disk")
-            }
+            Ok(()) if wants_disk => warn_of_memory(folder),
             Ok(()) => Ok(()),
             // An ordinary user may not uncover what lies below a mount, as an overlay would (mount_namespaces(7),
             // "Restrictions").
@@ -179,20 +166,7 @@ impl Root<'_> {
 
     /// Mounts an overlay of a folder, whose upper layer lies in `store`.
     fn overlay(&self, folder: &Path, store: &Path) -> io::Result<()> {
-        let layer = Layer::of(folder, store);
-        make_like(&layer.upper, folder)?;
-        fs::create_dir_all(&layer.work)?;
-
-        // Descriptors stand for the folders, since colons and commas in a name would end an option.
-        let open = |path: &Path| File::options().read(true).custom_flags(libc::O_PATH).open(path);
-        let folders = [("lowerdir", open(folder)?), ("upperdir", open(&layer.upper)?), ("workdir", open(&layer.work)?)];
-        let options = folders.iter().map(|(key, folder)| format!("{key}=/proc/self/fd/{},", folder.as_raw_fd()));
-
-        // With an index, the mount of the node's last start would have to be gone already.
-        let mut options = options.collect::<String>() + "index=off";
-        // Only root may have folders of the lower layer renamed.
-        options += if self.is_ordinary_user { ",userxattr" } else { ",redirect_dir=on" };
-        Ok(mount(Some("overlay"), &self.inside(folder), Some("overlay"), MsFlags::empty(), Some(options.as_str()))?)
+        overlay(folder, &Layer::of(folder, store), &self.inside(folder))
     }
 
     /// Covers a folder by one in memory, and adds its present entries one by one.
@@ -222,6 +196,34 @@ impl Root<'_> {
     }
 }
 
+/// Mounts an overlay of a folder at a place.
+pub(super) fn overlay(folder: &Path, layer: &Layer, place: &Path) -> io::Result<()> {
+    make_like(&layer.upper, folder)?;
+    fs::create_dir_all(&layer.work)?;
+
+    // Descriptors stand for the folders, since colons and commas in a name would end an option.
+    let open = |path: &Path| File::options().read(true).custom_flags(libc::O_PATH).open(path);
+    let folders = [("lowerdir", open(folder)?), ("upperdir", open(&layer.upper)?), ("workdir", open(&layer.work)?)];
+    let options = folders.iter().map(|(key, folder)| format!("{key}=/proc/self/fd/{},", folder.as_raw_fd()));
+
+    // With an index, the mount of the node's last start would have to be gone already.
+    let mut options = options.collect::<String>() + "index=off";
+    // Only root may have folders of the lower layer renamed.
+    options += if sandbox::has_all_users() { ",redirect_dir=on" } else { ",userxattr" };
+    Ok(mount(Some("overlay"), place, Some("overlay"), MsFlags::empty(), Some(options.as_str()))?)
+}
+
+/// Writes a line to the node's log, where it explains data that a loss of power has taken.
+pub(super) fn warn_of_memory(folder: &Path) -> io::Result<()> {
+    writeln!(io::stderr(), "grudge: this kernel keeps changes below {} in memory, not on the disk", folder.display())
+}
+
+/// Shows a file or folder of the harness at a place.
+pub(super) fn show(source: &Path, place: &Path) -> io::Result<()> {
+    // An ordinary user may not leave out the mounts of the machine.
+    bind(source, place).or_else(|_| bind_with_mounts(source, place))
+}
+
 /// Creates a folder with the permissions and the owner of another, unless it exists.
 fn make_like(folder: &Path, other: &Path) -> io::Result<()> {
     if folder.exists() {
@@ -249,11 +251,11 @@ pub(crate) fn detach(place: &Path) {
     }
 }
 
-fn bind_with_mounts(from: &Path, place: &Path) -> io::Result<()> {
+pub(super) fn bind_with_mounts(from: &Path, place: &Path) -> io::Result<()> {
     Ok(mount(Some(from), place, NOTHING, MsFlags::MS_BIND | MsFlags::MS_REC, NOTHING)?)
 }
 
-fn bind_read_only(from: &Path, place: &Path) -> io::Result<()> {
+pub(super) fn bind_read_only(from: &Path, place: &Path) -> io::Result<()> {
     bind_with_mounts(from, place)?;
 
     // The flags that the machine has set cannot be cleared.

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::iter;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
@@ -56,17 +56,23 @@ fn start_all(launch: &Launch) -> io::Result<Result<(Vec<i32>, LogFiles), InitRep
     }
 
     // The same path, now that other file systems are mounted above it.
-    std::env::set_current_dir(folder)?;
+    let image = launch.image.as_ref();
+    std::env::set_current_dir(image.map_or(&folder, |image| &image.folder))?;
     launch.files.iter().try_for_each(GivenFile::install)?;
-    let user = launch.user.as_deref().map(User::named).transpose()?;
-    if let Some(user) = user {
-        launch.owned.iter().try_for_each(|path| user.own(path))?;
+
+    let user = launch.user.as_deref().or_else(|| image?.user.as_deref()).map(User::named).transpose()?;
+    if let Some(user) = &user {
+        let volumes = image.iter().flat_map(|image| &image.volumes).filter(|_| !launch.owned.is_empty());
+        launch.owned.iter().chain(volumes).try_for_each(|path| user.own(path))?;
     }
 
     let logs = LogFiles::at_their_end(launch.logs.clone());
     let start = |line: &Vec<String>| {
         let mut command = Command::new(&line[0]);
-        if let Some(user) = user {
+        if let Some(image) = image {
+            image.set_environment(&mut command, user.as_ref().map_or(Path::new("/root"), User::home));
+        }
+        if let Some(user) = user.clone().filter(|user| !user.is_root()) {
             // SAFETY: this process has one thread, so its child may allocate.
             unsafe { command.pre_exec(move || user.assume()) };
         }
@@ -92,7 +98,10 @@ fn create_container(launch: &Launch) -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWIPC | CloneFlags::CLONE_NEWUTS)?;
     if let Some(machine) = &launch.machine {
         machine.name.iter().try_for_each(sethostname)?;
-        files::set_up(machine)?;
+        match &launch.image {
+            Some(image) => image.set_up(machine)?,
+            None => files::set_up(machine)?,
+        }
     }
 
     // Programs find each other there, by the process ids inside the container.

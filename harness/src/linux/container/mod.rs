@@ -13,6 +13,7 @@
 
 mod files;
 mod given_files;
+mod image;
 mod init;
 pub(crate) mod limits;
 mod logs;
@@ -43,6 +44,7 @@ use tokio::runtime::Handle;
 
 pub(crate) use files::{bind, detach};
 pub use given_files::GivenFile;
+pub use image::Image;
 pub use init::run;
 pub(crate) use own_kills::OwnKills;
 pub(crate) use scratch::Scratch;
@@ -60,6 +62,8 @@ pub struct Launch {
     pub machine: Option<Machine>,
     /// A process of a running container whose files, names and processes the commands share, instead of a `machine`.
     pub inside: Option<i32>,
+    /// The image whose files and environment the commands get, instead of the machine's.
+    pub image: Option<Image>,
     /// Files that are written first.
     pub files: Vec<GivenFile>,
     /// The user under whom the commands run.

@@ -81,6 +81,16 @@ impl Machine {
         self.scratch.join("memory")
     }
 
+    /// Returns the node's own copy of the file of hosts, if it has one.
+    pub(super) fn own_hosts(&self) -> io::Result<Option<PathBuf>> {
+        let Some(hosts) = &self.hosts else { return Ok(None) };
+        let own = self.memory().join("hosts");
+        if !own.exists() {
+            fs::copy(hosts, &own)?;
+        }
+        Ok(Some(own))
+    }
+
     /// Deletes the files that the node keeps in memory, as a loss of power does. None of its processes may be left.
     pub(crate) fn forget(&self) -> io::Result<()> {
         match fs::remove_dir_all(self.memory()) {

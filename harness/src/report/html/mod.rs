@@ -6,6 +6,7 @@ mod checks;
 mod explanation;
 mod faults;
 pub(crate) mod layout;
+mod messages;
 mod operations;
 mod plots;
 mod prelude;
@@ -21,6 +22,7 @@ pub(super) use view::RunView;
 /// The sections in their order, a file each. One that does not apply to a run renders nothing.
 const SECTIONS: &[fn(&RunView<'_>) -> Markup] = &[
     checks::decisive,
+    messages::section,
     prelude::section,
     explanation::section,
     checks::failed,

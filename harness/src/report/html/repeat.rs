@@ -4,6 +4,7 @@ use maud::{Markup, html};
 
 use super::view::RunView;
 use crate::console::names::{quoted, shortened};
+use crate::console::program;
 use crate::console::text::plain;
 use crate::store;
 
@@ -14,8 +15,8 @@ pub(super) fn section(RunView { results, folder, .. }: &RunView<'_>) -> Markup {
         section {
             h2 { "Run it again" }
             dl {
-                dt { "the same faults" } dd { code { "grudge replay " (run) (sim) } }
-                @if results.verdict.name() == "invalid" { dt { "a smaller test" } dd { code { "grudge shrink " (run) } } }
+                dt { "the same faults" } dd { code { (program::name()) " replay " (run) (sim) } }
+                @if results.verdict.name() == "invalid" { dt { "a smaller test" } dd { code { (program::name()) " shrink " (run) } } }
                 @for (title, version) in results.environment.versions() { dt { (title) } dd { (plain(version)) } }
             }
             details {

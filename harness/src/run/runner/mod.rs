@@ -36,6 +36,7 @@ mod held_locks;
 pub(crate) mod history_file;
 pub(crate) mod interpreter;
 pub(crate) mod log_signature;
+pub(crate) mod messages;
 pub(crate) mod monitor;
 pub(crate) mod outcome;
 pub(crate) mod progress;
@@ -214,6 +215,10 @@ impl Run {
         let progress = ProgressLine::new(self.time, live.subscribe());
         let lanes = self.history.with_file_name(store::LANES);
         let start = history_file.moment(Duration::ZERO);
+        if let Some(router) = cluster.nodes_observer().and_then(|observer| observer.router.as_ref()) {
+            router.begin(start.into_std());
+        }
+
         let recording = async {
             match cluster.nodes_observer() {
                 Some(observer) => recorder::record(observer, &lanes, start, live).await,

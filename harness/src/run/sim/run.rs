@@ -62,7 +62,7 @@ pub(super) fn play<P: SimReplica>(
     config: impl Fn(NodeArgs, Time) -> P::Config + Send + 'static,
 ) -> Result<SimulatedRun, Failure> {
     let clients = SimWorkload {
-        name: workload.name,
+        name: spec.workload_info().map_or(workload.name, |info| info.operations()),
         program: workload.program,
         options: spec.options().clients,
         rest: workload.connect.rest(),

@@ -11,6 +11,7 @@ pub(super) mod consul_intentions;
 pub(super) mod eureka;
 pub(super) mod members;
 pub(super) mod nacos;
+pub(super) mod operations;
 pub(super) mod registers;
 
 use async_trait::async_trait;

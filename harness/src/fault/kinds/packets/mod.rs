@@ -26,6 +26,7 @@ use crate::fault::simulation::{LinkFaults, Treatments};
 use crate::fault::targets::{Resolved, Selector, party_name};
 use crate::fault::{CLIENTS, FaultError, Preparation, Targets};
 use crate::linux::net::{LinkConditions, Links, Samples, Wait};
+use crate::system::System;
 use measurement::Meter;
 
 /// Random share of packets, in percent.
@@ -287,6 +288,10 @@ impl Definition for PacketFault {
         }
 
         self.rate.map_or(Ok(()), |rate| write!(f, " at {rate} kbit/s"))
+    }
+
+    fn check_system(&self, system: &System) -> Result<(), String> {
+        system.check_uses_packets()
     }
 
     async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {

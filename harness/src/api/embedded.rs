@@ -1,0 +1,117 @@
+//! Runs from `cargo test`.
+//!
+//! A run needs a process of its own, which has one thread at first and starts itself again for its helpers. So a test
+//! starts its own binary with a mark in the environment, at which that becomes the harness.
+
+use std::env;
+use std::fmt;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use grudge_checkers::verdict::Verdict;
+use grudge_workloads::client::own::Error;
+use nix::sys::prctl;
+use nix::sys::signal::{SigHandler, Signal, signal};
+
+use super::Harness;
+use crate::report::terminal;
+use crate::run::subprocess;
+
+/// The variable with the name of the test binary that shall be the harness.
+const MARK: &str = "GRUDGE_TEST_BINARY";
+
+/// Set if this binary would become the harness.
+static CAN_BECOME_HARNESS: AtomicBool = AtomicBool::new(false);
+
+/// A run that has ended with a verdict. It is displayed as the summary that the command line prints.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct TestRun {
+    /// The worst verdict of its checks.
+    pub verdict: Verdict,
+    /// The folder with its history, logs and `report.html`.
+    pub folder: PathBuf,
+    summary: String,
+}
+
+impl fmt::Display for TestRun {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.summary)
+    }
+}
+
+/// Runs one test on real processes, with the arguments of `grudge test`. Its folder is below `store/`, under the name
+/// of the calling test. The test binary must have [`main!`](crate::main).
+///
+/// # Errors
+/// The arguments are invalid, or the harness has failed. A violation is no error, but the verdict.
+pub fn test<S: AsRef<str>>(arguments: impl IntoIterator<Item = S>) -> Result<TestRun, Error> {
+    run("test", arguments.into_iter().map(|argument| argument.as_ref().to_owned()).collect())
+}
+
+/// Runs one test in simulation, with the arguments of `grudge sim`, and otherwise as [`test`](fn@test) does.
+///
+/// # Errors
+/// The arguments are invalid, or the harness has failed.
+pub fn simulate<S: AsRef<str>>(arguments: impl IntoIterator<Item = S>) -> Result<TestRun, Error> {
+    run("sim", arguments.into_iter().map(|argument| argument.as_ref().to_owned()).collect())
+}
+
+fn run(subcommand: &str, mut arguments: Vec<String>) -> Result<TestRun, Error> {
+    if !CAN_BECOME_HARNESS.load(Ordering::Relaxed) {
+        return Err("this is not a test binary with `grudge::main!(…)`: add that to the file of the test".into());
+    }
+
+    let has = |option: &str| arguments.iter().any(|argument| argument.split('=').next() == Some(option));
+    if let Some(option) = ["--seeds", "--until-failure", "--shrink", "--json"].into_iter().find(|option| has(option)) {
+        return Err(format!("{option} cannot be used in a call that returns one run: call it for each --seed").into());
+    }
+
+    let store = store_of(&mut arguments);
+    let program = env::current_exe()?;
+    let mut command = Command::new(&program);
+    command.env(MARK, program.file_name().unwrap_or_default()).stdin(Stdio::null());
+    command.arg(subcommand).args(arguments).args(["--json", "--store"]).arg(&store);
+    // SAFETY: between fork and exec only prctl is called, a plain system call.
+    unsafe { command.pre_exec(|| Ok(prctl::set_pdeathsig(Signal::SIGKILL)?)) };
+
+    let results = subprocess::results(&command.output()?).map_err(|failure| failure.to_string())?;
+    let family = if results.environment.simulated { format!("sim-{}", results.test) } else { results.test.clone() };
+    let folder = store.join(family).join("latest").canonicalize()?;
+
+    let summary = anstream::adapter::strip_str(&terminal::summary(&results, Some(&folder))).to_string();
+    Ok(TestRun { verdict: results.verdict, folder, summary })
+}
+
+/// Takes `--store` out of the arguments, and returns its folder. By default each test has its own, so that the latest
+/// run there is that of the test.
+fn store_of(arguments: &mut Vec<String>) -> PathBuf {
+    let Some(place) = arguments.iter().position(|argument| argument.split('=').next() == Some("--store")) else {
+        return Path::new("store").join(std::thread::current().name().unwrap_or("test").replace("::", "-"));
+    };
+
+    match arguments.remove(place).strip_prefix("--store=") {
+        Some(folder) => folder.into(),
+        None if place < arguments.len() => arguments.remove(place).into(),
+        None => PathBuf::new(),
+    }
+}
+
+/// Runs the command line and ends the process, if a test has started it for that. It is called before `main`.
+#[doc(hidden)]
+pub fn become_harness_if_asked(harness: fn() -> Harness) {
+    CAN_BECOME_HARNESS.store(true, Ordering::Relaxed);
+
+    // Nodes inherit the mark, and may be other test binaries.
+    let name = env::current_exe().ok().and_then(|path| Some(path.file_name()?.to_owned()));
+    if name.is_none() || env::var_os(MARK) != name {
+        return;
+    }
+
+    // Rust's runtime would do this before `main`, so that a write to a closed socket is an error.
+    // SAFETY: no handler is installed.
+    let _ = unsafe { signal(Signal::SIGPIPE, SigHandler::SigIgn) };
+    std::process::exit(harness().run(env::args_os().collect()) as i32);
+}

@@ -1,0 +1,322 @@
+//! `grudge maelstrom`: tests a program for Maelstrom, with Maelstrom's options.
+//!
+//! The options become a system and the arguments of `grudge test` or `grudge explore`, which do the rest.
+
+use std::num::{NonZeroU16, NonZeroU32};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::builder::PossibleValuesParser;
+use clap::{Args, Command, FromArgMatches, Subcommand};
+use grudge_checkers::transactions::Isolation;
+use grudge_workloads::maelstrom::{self, LoadOptions, Share};
+use serde_json::json;
+
+use super::explore::{self, ExploreArgs};
+use super::serve::{self, ServeArgs};
+use super::test::{self, TestArgs};
+use crate::console::exit::{Exit, Failure};
+use crate::linux::net::MAX_NODES;
+use crate::spec::fresh_seed;
+use crate::system::{LatencyDistribution, MaelstromOptions, System, Topology};
+
+const EXAMPLES: &str = "\
+Examples:
+  grudge maelstrom test -w echo --bin ./echo.py --node-count 1 --time-limit 10
+  grudge maelstrom test -w lin-kv --bin ./raft --concurrency 2n --rate 50 --nemesis partition,pause
+  grudge maelstrom explore -w broadcast --bin ./gossip --budget 5m";
+
+/// The number of nodes if no option gives one.
+const DEFAULT_NODES: usize = 5;
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct MaelstromArgs {
+    #[command(subcommand)]
+    command: MaelstromCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum MaelstromCommand {
+    /// Run a test, as `maelstrom test` does
+    Test(MaelstromTest),
+    /// Search for faults under which the program fails, and shrink them
+    Explore(MaelstromSearch),
+    /// Show the runs in the browser
+    Serve(ServeArgs),
+}
+
+#[derive(Debug, Args)]
+struct MaelstromTest {
+    #[command(flatten)]
+    program: ProgramArgs,
+    /// Mean seconds for which a fault lasts, and between two faults
+    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_seconds)]
+    nemesis_interval: Duration,
+    /// Number of runs, each with another seed
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    test_count: u32,
+}
+
+#[derive(Debug, Args)]
+struct MaelstromSearch {
+    #[command(flatten)]
+    program: ProgramArgs,
+    /// Time limit of the search
+    #[arg(long, value_name = "T", default_value = "10m")]
+    budget: String,
+    /// End the search at its first finding, and shrink that
+    #[arg(long)]
+    until_failure: bool,
+    /// Number of runs at a time [default: as many as the machine carries]
+    #[arg(long, value_name = "N")]
+    jobs: Option<u16>,
+}
+
+/// The options of both commands. A search varies the size and the load unless they are given.
+#[derive(Debug, Args)]
+#[command(args_override_self = true)]
+struct ProgramArgs {
+    /// The program of a node
+    #[arg(long, value_name = "FILE")]
+    bin: PathBuf,
+    /// The arguments of that program
+    #[arg(value_name = "ARGUMENT")]
+    arguments: Vec<String>,
+    /// The workload
+    #[arg(short, long, value_name = "NAME", default_value = "lin-kv")]
+    #[arg(value_parser = PossibleValuesParser::new(maelstrom::WORKLOADS.iter().map(|workload| workload.name)))]
+    workload: String,
+    /// Number of nodes, which the program knows as n0, n1, … [default: five, n1 to n5]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=MAX_NODES as i64))]
+    node_count: Option<u16>,
+    /// The ids of the nodes, which must count from n0 or n1
+    #[arg(short = 'n', long, alias = "node", value_name = "ID,…", value_delimiter = ',')]
+    nodes: Vec<String>,
+    /// Number of clients; 2n means two for each node [default: 1n]
+    #[arg(long, value_name = "N")]
+    concurrency: Option<String>,
+    /// Seconds for which clients make requests [default: 60]
+    #[arg(long, value_name = "SECONDS", value_parser = parse_seconds)]
+    time_limit: Option<Duration>,
+    /// Requests a second of all clients together, 0 for none, or `max` [default: 5]
+    #[arg(long, value_name = "RATE")]
+    rate: Option<String>,
+    /// The faults, separated by commas: partition, and beyond Maelstrom pause, kill, clock, messages:drop:TYPE and all
+    /// others of `grudge list faults` [default: none; in a search partition, pause, clock and messages]
+    #[arg(long, alias = "faults", value_name = "F,…")]
+    nemesis: Option<String>,
+    /// Mean latency of messages between nodes and services, in milliseconds
+    #[arg(long, value_name = "MS", default_value_t = 0, value_parser = clap::value_parser!(u32).range(..=60_000))]
+    latency: u32,
+    /// The distribution of that latency
+    #[arg(long, value_name = "TYPE", value_enum, default_value_t)]
+    latency_dist: LatencyDistribution,
+    /// The neighbours that `broadcast` suggests to each node
+    #[arg(long, value_name = "SHAPE", value_enum, default_value_t)]
+    topology: Topology,
+    /// The share of requests that must succeed: a number from 0 to 1, or `total`
+    #[arg(long, value_name = "SHARE", value_parser = parse_availability)]
+    availability: Option<Share>,
+    /// The levels that transactions have to satisfy, separated by commas [default: strict-serializable]
+    #[arg(long, value_name = "MODEL,…", value_delimiter = ',', value_parser = |text: &str| text.trim().parse::<Isolation>())]
+    consistency_models: Vec<Isolation>,
+    /// Number of keys in use at a time
+    #[arg(long, value_name = "N")]
+    key_count: Option<usize>,
+    /// The most steps of a transaction [default: 4]
+    #[arg(long, value_name = "N")]
+    max_txn_length: Option<NonZeroU16>,
+    /// Number of writes to a key of transactions or logs, after which a fresh one is taken [default: 16]
+    #[arg(long, value_name = "N")]
+    max_writes_per_key: Option<NonZeroU32>,
+    /// Time limit of the last phase, after all faults; the final reads begin when half of it has passed
+    #[arg(long, value_name = "T", default_value = "20s")]
+    recovery: String,
+    /// Seed of the operations, faults and latencies [default: random, printed with the result]
+    #[arg(long, value_name = "S")]
+    seed: Option<u64>,
+    /// Accepted as by Maelstrom; the run's folder always has each node's standard error in nodes/NAME/log
+    #[arg(long)]
+    log_stderr: bool,
+    /// Accepted as by Maelstrom; the run's folder always has all messages in messages.jsonl
+    #[arg(long)]
+    log_net_send: bool,
+    /// The same as --log-net-send
+    #[arg(long)]
+    log_net_recv: bool,
+    /// Write the run's folder below this directory
+    #[arg(long, value_name = "DIR", default_value = "store")]
+    store: String,
+    /// Print JSON instead of the summary
+    #[arg(long)]
+    json: bool,
+}
+
+fn parse_seconds(text: &str) -> Result<Duration, &'static str> {
+    let seconds = text.parse().ok().filter(|seconds| (0.01..=50_000.0).contains(seconds));
+    seconds.map(Duration::from_secs_f64).ok_or("expected a number of seconds from 0.01 to 50000")
+}
+
+fn parse_availability(text: &str) -> Result<Share, &'static str> {
+    let share =
+        if text == "total" { 1.0 } else { text.parse().map_err(|_| "expected `total`, or a number from 0 to 1")? };
+    Share::try_from(share)
+}
+
+/// The arguments of another command.
+struct Line(Vec<String>);
+
+impl Line {
+    fn option(&mut self, name: &str, value: Option<impl ToString>) {
+        self.0.extend(value.map(|value| format!("--{name}={}", value.to_string())));
+    }
+
+    fn flag(&mut self, name: &str, is_set: bool) {
+        self.0.extend(is_set.then(|| format!("--{name}")));
+    }
+
+    fn parse<T: Args + FromArgMatches>(self) -> Result<T, Failure> {
+        let matches = T::augment_args(Command::new("maelstrom").no_binary_name(true)).try_get_matches_from(self.0);
+        matches.and_then(|matches| T::from_arg_matches(&matches)).map_err(|error| {
+            let message = error.to_string().replace("--faults", "--nemesis");
+            Failure::BadArguments(message.lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned())
+        })
+    }
+}
+
+pub(super) fn run(args: &MaelstromArgs) -> Result<Exit, Failure> {
+    match &args.command {
+        MaelstromCommand::Test(args) => run_test(args),
+        MaelstromCommand::Explore(args) => run_search(args),
+        MaelstromCommand::Serve(args) => serve::run(args),
+    }
+}
+
+fn run_test(MaelstromTest { program, nemesis_interval, test_count }: &MaelstromTest) -> Result<Exit, Failure> {
+    let mut line = program.line()?;
+    let time = program.time_limit.unwrap_or(Duration::from_secs(60));
+    line.option("time", program.time_limit.is_none().then(|| milliseconds(time)));
+    line.option("rate", program.rate.is_none().then_some(5));
+    line.option("concurrency", program.concurrency.is_none().then(|| program.node_count().unwrap_or(DEFAULT_NODES)));
+    line.option("faults", program.nemesis.is_none().then_some("none"));
+
+    // A short test must not end before its first fault.
+    let range = |mean: Duration| format!("{}..{}", milliseconds(mean / 2), milliseconds(mean * 3 / 2));
+    line.option("fault-gap", Some(range((time / 4).min(*nemesis_interval))));
+    line.option("fault-hold", Some(range(*nemesis_interval)));
+
+    let seed = program.seed.unwrap_or_else(fresh_seed);
+    match test_count {
+        1 => line.option("seed", Some(seed)),
+        _ => line.option("seeds", Some(format!("{seed}..{}", seed.saturating_add(u64::from(*test_count))))),
+    }
+
+    let mut args: TestArgs = line.parse()?;
+    args.spec.described = Some(program.system()?);
+    test::run(&args)
+}
+
+fn run_search(MaelstromSearch { program, budget, until_failure, jobs }: &MaelstromSearch) -> Result<Exit, Failure> {
+    let mut line = program.line()?;
+    line.option("budget", Some(budget));
+    line.option("jobs", *jobs);
+    line.option("seed", program.seed);
+    line.flag("until-failure", *until_failure);
+
+    let mut args: ExploreArgs = line.parse()?;
+    args.spec.described = Some(program.system()?);
+    explore::run(&args)
+}
+
+fn milliseconds(time: Duration) -> String {
+    format!("{}ms", time.as_millis())
+}
+
+impl ProgramArgs {
+    fn node_count(&self) -> Option<usize> {
+        self.node_count.map(usize::from).or(Some(self.nodes.len()).filter(|count| *count > 0))
+    }
+
+    fn is_idle(&self) -> bool {
+        self.rate.as_deref().and_then(|rate| rate.parse().ok()) == Some(0.0)
+    }
+
+    /// Returns true if the ids of the nodes begin with `n0`.
+    fn counts_from_zero(&self) -> Result<bool, Failure> {
+        let counts_from = |first: usize| self.nodes.iter().zip(first..).all(|(id, number)| *id == format!("n{number}"));
+        match self.node_count {
+            Some(_) => Ok(true),
+            None if counts_from(1) => Ok(false),
+            None if counts_from(0) => Ok(true),
+            None => Err(Failure::BadArguments("--nodes must be n0,n1,… or n1,n2,…".to_owned())),
+        }
+    }
+
+    fn workers(&self) -> Result<Option<usize>, Failure> {
+        let Some(text) = &self.concurrency else { return Ok(None) };
+        let (number, factor) =
+            text.strip_suffix('n').map_or((&**text, 1), |it| (it, self.node_count().unwrap_or(DEFAULT_NODES)));
+
+        let invalid = |_| Failure::BadArguments(format!("--concurrency {text}: expected a number such as 10 or 2n"));
+        Ok(Some(number.parse::<usize>().map_err(invalid)?.saturating_mul(factor)))
+    }
+
+    /// Returns the arguments that `test` and `explore` share.
+    fn line(&self) -> Result<Line, Failure> {
+        let mut line = Line(vec!["maelstrom".to_owned()]);
+        line.option("workload", Some(&self.workload));
+        line.option("nodes", self.node_count());
+        line.option("concurrency", self.workers()?);
+        line.option("time", self.time_limit.map(milliseconds));
+        line.option("rate", self.rate.as_ref().filter(|_| !self.is_idle()));
+        line.option("faults", self.nemesis.as_ref());
+        line.option("keys", self.key_count);
+        line.option("recovery", Some(&self.recovery));
+        line.option("require", Some("ok=1"));
+        line.option("store", Some(&self.store));
+        line.flag("json", self.json);
+
+        // These are the timeouts of Maelstrom's clients.
+        let timeout = if self.workload == "lin-kv" { (10 * self.latency).max(1000) } else { 5000 };
+        line.option("timeout", Some(format!("{timeout}ms")));
+        line.option("known", (!maelstrom::has_final_reads(&self.workload)).then_some("recovery"));
+        Ok(line)
+    }
+
+    fn system(&self) -> Result<System, Failure> {
+        let unusable =
+            |why: &dyn ToString| Failure::BadArguments(format!("--bin {}: {}", self.bin.display(), why.to_string()));
+        let program = self.bin.canonicalize().map_err(|error| unusable(&error))?;
+        if !program.is_file() || nix::unistd::access(&program, nix::unistd::AccessFlags::X_OK).is_err() {
+            return Err(unusable(&"it is not an executable file; `chmod +x` makes a script one"));
+        }
+
+        let options = MaelstromOptions {
+            latency: self.latency,
+            latency_dist: self.latency_dist,
+            topology: self.topology,
+            from_zero: self.counts_from_zero()?,
+            load: LoadOptions {
+                availability: self.availability,
+                consistency_models: self.consistency_models.clone(),
+                max_txn_length: self.max_txn_length,
+                max_writes_per_key: self.max_writes_per_key,
+                idle: self.is_idle(),
+            },
+        };
+
+        // A program for Maelstrom keeps its state in memory, so a search kills it only if it is asked to.
+        let description = json!({
+            "name": "maelstrom",
+            "protocol": "maelstrom",
+            "workload": self.workload,
+            "client-port": 7000,
+            "command": Vec::from_iter([program.display().to_string()].into_iter().chain(self.arguments.clone())),
+            "patience": "10s",
+            "tolerates": ["partition", "pause", "clock", "messages"],
+            "maelstrom": options,
+        });
+        serde_json::from_slice(description.to_string().as_bytes()).map_err(|error| unusable(&error))
+    }
+}

@@ -1,0 +1,21 @@
+//! The running program, which is `grudge` or one that extends it.
+
+use std::sync::OnceLock;
+
+use super::names::quoted;
+
+static EXTENDED: OnceLock<String> = OnceLock::new();
+
+/// Notes that the program has additions of its own, and was started by this path.
+pub(crate) fn set_extended(path: String) {
+    EXTENDED.get_or_init(|| quoted(&path).to_string());
+}
+
+pub(crate) fn is_extended() -> bool {
+    EXTENDED.get().is_some()
+}
+
+/// Returns the first word of a command that repeats a run, for which `grudge` would lack the additions.
+pub(crate) fn name() -> &'static str {
+    EXTENDED.get().map_or("grudge", String::as_str)
+}

@@ -1,0 +1,157 @@
+//! `messages.jsonl`: the messages of Maelstrom's nodes, a line each, in the order in which their fates were decided.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader, BufWriter, Write};
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use serde::{Deserialize, Serialize};
+
+use crate::console::names::shortened;
+
+pub(crate) const FILE_NAME: &str = "messages.jsonl";
+
+/// The number of characters to which a body is shortened. Gossip may repeat a whole state many times a second.
+const MAX_BODY_CHARS: usize = 400;
+
+/// The size at which the file ends.
+const MAX_FILE_BYTES: usize = 1 << 30;
+
+/// The most messages that are kept before the run begins.
+const MAX_EARLY: usize = 10_000;
+
+/// The end of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Fate {
+    Delivered,
+    /// A partition has cut its link.
+    Partitioned,
+    /// The fault `messages` has dropped it.
+    Dropped,
+    /// Its node was down, its client had left, or there is no such recipient.
+    Undeliverable,
+}
+
+/// One message. Its times are seconds of the history, and negative before that begins.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct MessageRecord {
+    pub id: u64,
+    pub sent: f64,
+    pub ended: f64,
+    pub fate: Fate,
+    /// The party that has written it, whatever its `src` claims.
+    pub from: String,
+    pub to: String,
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// The beginning of its body.
+    pub body: String,
+}
+
+/// The numbers of messages of a run, as Maelstrom counts them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct MessageCounts {
+    /// All messages.
+    pub all: MessageCount,
+    /// Those from or to a client.
+    pub clients: MessageCount,
+    /// All others.
+    pub servers: MessageCount,
+}
+
+/// The number of some messages.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct MessageCount {
+    /// Those that were sent.
+    pub sent: u64,
+    /// Those that were delivered.
+    pub received: u64,
+    /// Those that were sent, divided by the number of operations.
+    pub per_operation: f64,
+}
+
+/// The writer of the file.
+pub(crate) struct Journal {
+    path: PathBuf,
+    /// The moment from which times are counted.
+    origin: Instant,
+    state: JournalState,
+}
+
+enum JournalState {
+    /// The history has not begun, so the times of these messages must still be moved.
+    Early(Vec<MessageRecord>),
+    Writing {
+        file: BufWriter<File>,
+        bytes: usize,
+    },
+    /// The file is incomplete, for this reason.
+    Ended(String),
+}
+
+impl Journal {
+    pub(crate) fn new(run: &Path) -> Journal {
+        Journal { path: run.join(FILE_NAME), origin: Instant::now(), state: JournalState::Early(Vec::new()) }
+    }
+
+    /// Creates the file, with times that count from this moment.
+    pub(crate) fn begin(&mut self, origin: Instant) {
+        let shift = origin.saturating_duration_since(self.origin).as_secs_f64();
+        self.origin = origin;
+
+        let state = match File::create(&self.path) {
+            Ok(file) => JournalState::Writing { file: BufWriter::with_capacity(1 << 16, file), bytes: 0 },
+            Err(error) => JournalState::Ended(error.to_string()),
+        };
+        if let JournalState::Early(records) = std::mem::replace(&mut self.state, state) {
+            for record in records {
+                self.write(MessageRecord { sent: record.sent - shift, ended: record.ended - shift, ..record });
+            }
+        }
+    }
+
+    /// Converts a moment to seconds, rounded to microseconds.
+    pub(crate) fn seconds(&self, moment: Instant) -> f64 {
+        let after = moment.saturating_duration_since(self.origin).as_micros() as f64;
+        (after - self.origin.saturating_duration_since(moment).as_micros() as f64) / 1e6
+    }
+
+    pub(crate) fn shorten(body: &str) -> String {
+        shortened(body, MAX_BODY_CHARS)
+    }
+
+    pub(crate) fn write(&mut self, record: MessageRecord) {
+        match &mut self.state {
+            JournalState::Early(records) if records.len() < MAX_EARLY => records.push(record),
+            JournalState::Early(_) | JournalState::Ended(_) => {}
+            JournalState::Writing { bytes, .. } if *bytes > MAX_FILE_BYTES => {
+                self.state = JournalState::Ended(format!("it has reached {} MiB", MAX_FILE_BYTES >> 20));
+            }
+            JournalState::Writing { file, bytes } => {
+                let mut line = serde_json::to_vec(&record).expect("texts and numbers can be written as JSON");
+                line.push(b'\n');
+                *bytes += line.len();
+
+                if let Err(error) = file.write_all(&line) {
+                    self.state = JournalState::Ended(error.to_string());
+                }
+            }
+        }
+    }
+
+    /// Writes what is buffered, and returns the reason why the file is incomplete, if it is.
+    pub(crate) fn flush(&mut self) -> Option<String> {
+        match &mut self.state {
+            JournalState::Early(_) => None,
+            JournalState::Writing { file, .. } => file.flush().err().map(|error| error.to_string()),
+            JournalState::Ended(why) => Some(why.clone()),
+        }
+    }
+}
+
+/// Reads the messages of a run; there are none if it has no such file.
+pub(crate) fn read(run: &Path) -> impl Iterator<Item = MessageRecord> {
+    let lines = File::open(run.join(FILE_NAME)).into_iter().flat_map(|file| BufReader::new(file).split(b'\n'));
+    lines.map_while(Result::ok).filter_map(|line| serde_json::from_slice(&line).ok())
+}

@@ -1,0 +1,115 @@
+//! Systems whose nodes run a container image.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::{NodeContext, System, SystemError, Version, programs};
+use crate::linux::container::Image;
+use crate::packages::{ImageName, UnpackedImage};
+
+/// The number of digits of an image's id that engines show.
+const SHORT_ID_DIGITS: usize = 12;
+
+impl System {
+    /// Returns the name of the image of a release, or of the one without a release.
+    fn image_of(&self, release: Option<&Version>) -> Option<ImageName> {
+        let image = self.image.as_ref()?;
+        Some(release.map_or_else(|| image.clone(), |release| image.of_release(release.as_str())))
+    }
+
+    /// Returns the images that its nodes may run.
+    pub(crate) fn used_images(&self) -> BTreeSet<ImageName> {
+        let releases = [self.release.as_ref()].into_iter().chain(self.used_releases().map(Some));
+        releases.filter_map(|release| self.image_of(release)).collect()
+    }
+
+    /// Checks that it has a command or an image.
+    pub(super) fn check_command(&self) -> Result<(), String> {
+        match &self.image {
+            None if self.command.is_empty() => Err("missing field `command`, or an `image` that has one".to_owned()),
+            None if self.args.is_some() => {
+                Err("`args` can only be used with `image`: add them to `command`".to_owned())
+            }
+            Some(_) if self.releases.iter().any(|source| !source.from.is_empty()) => {
+                Err("the releases of an `image` are its tags: leave `from` out of `[[releases]]`".to_owned())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that it names one image for its nodes to begin with.
+    pub(super) fn check_image_is_chosen(&self) -> Result<(), SystemError> {
+        match self.image_of(self.release.as_ref()).filter(ImageName::needs_release) {
+            Some(image) => Err(self.unusable(format!("the image {image} needs a release: name one with --release"))),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns its image as it lies in the cache; none if it runs the machine's programs.
+    ///
+    /// # Errors
+    /// The image is not installed.
+    pub(crate) fn unpacked_image(&self) -> Result<Option<UnpackedImage>, SystemError> {
+        let Some(name) = self.image_of(self.release.as_ref()) else { return Ok(None) };
+        let missing = || SystemError::Missing {
+            system: self.name.clone(),
+            file: format!("the image {name}").into(),
+            install: "grudge install FILE.toml".to_owned(),
+        };
+        name.unpacked().map(Some).ok_or_else(missing)
+    }
+
+    /// Describes its image for a report: its name and its id.
+    pub(super) fn describe_image(&self) -> Option<String> {
+        let name = self.image_of(self.release.as_ref())?;
+        Some(format!("image {name} ({})", name.unpacked()?.id.get(..SHORT_ID_DIGITS)?))
+    }
+
+    /// Returns the command line of a node in that image. As in Kubernetes, `command` replaces the entry point and its
+    /// arguments, and `args` only the arguments.
+    ///
+    /// # Errors
+    /// Neither the system nor the image has a command.
+    pub(crate) fn line_in(&self, image: &UnpackedImage, node: &NodeContext<'_>) -> Result<Vec<String>, SystemError> {
+        let args = self.args.as_ref().map(|args| self.line(args, node));
+        let parts = match self.command.is_empty() {
+            true => [image.config.entrypoint.clone(), args.or_else(|| image.config.cmd.clone())],
+            false => [Some(self.command_line(node)), args],
+        };
+
+        let line: Vec<String> = parts.into_iter().flatten().flatten().collect();
+        match line.is_empty() {
+            true => Err(self.unusable("its image has no entry point: add a `command`".to_owned())),
+            false => Ok(line),
+        }
+    }
+
+    /// Describes the container of a node in that image, whose commands get these variables too.
+    pub(crate) fn container_of(&self, image: &UnpackedImage, inherited: Vec<String>) -> Image {
+        let config = &image.config;
+        let variables = config.env.iter().flatten().filter_map(|variable| variable.split_once('='));
+        let volumes = config.volumes.iter().flatten().map(|(path, _)| Path::new("/").join(path));
+        let volumes: BTreeSet<PathBuf> = volumes.filter(|path| path.file_name().is_some()).collect();
+
+        Image {
+            root: image.root(),
+            environment: variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
+            inherited,
+            user: config.user.clone().filter(|user| !user.is_empty()),
+            folder: Path::new("/").join(config.working_dir.as_deref().unwrap_or_default()),
+            volumes: volumes.into_iter().collect(),
+            shown: self.mentioned_folders(),
+        }
+    }
+
+    /// Returns the folders of the machine that the nodes' commands and files refer to by `{here}`.
+    fn mentioned_folders(&self) -> Vec<PathBuf> {
+        let texts: Vec<&String> = self.arguments().chain(self.texts()).chain(self.call_texts()).collect();
+        let is_mentioned = |word: &str| texts.iter().any(|text| text.contains(word));
+
+        let here = self.source.as_ref().and_then(|source| source.path().parent().map(Path::to_owned));
+        let here = here.filter(|folder| folder.parent().is_some() && is_mentioned(&folder.to_string_lossy()));
+        let of_programs = is_mentioned(programs::PLACEHOLDER).then(programs::folder);
+        here.into_iter().chain(of_programs).collect()
+    }
+}

@@ -1,0 +1,130 @@
+//! A client of a Maelstrom node. It sends the bodies of its messages as lines to the harness, which delivers them.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use serde_json::Value;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use crate::client::error::token;
+use crate::client::operations::RealSession;
+use crate::client::{Asks, ClientSession, Connect, Effect, RequestError, Role, Target};
+
+/// The error of a reply that lacks a key, or has a value of the wrong type.
+pub(super) const MALFORMED: &str = "malformed-reply";
+
+/// The errors after which a request certainly has no effect, from Maelstrom's `doc/protocol.md`.
+const DEFINITE: [(i64, &str); 9] = [
+    (1, "node-not-found"),
+    (10, "not-supported"),
+    (11, "temporarily-unavailable"),
+    (12, "malformed-request"),
+    (14, "abort"),
+    (20, KEY_DOES_NOT_EXIST),
+    (21, "key-already-exists"),
+    (22, PRECONDITION_FAILED),
+    (30, "txn-conflict"),
+];
+pub(crate) const KEY_DOES_NOT_EXIST: &str = "key-does-not-exist";
+pub(crate) const PRECONDITION_FAILED: &str = "precondition-failed";
+
+pub(super) struct Session {
+    /// None once it is unknown what was sent.
+    stream: Option<BufReader<TcpStream>>,
+    timeout: Duration,
+    last_id: u64,
+    /// The text of the last error.
+    refusal: Option<String>,
+}
+
+impl Session {
+    /// Sends a request, and returns the body of its successful reply.
+    pub(super) async fn call(&mut self, effect: Effect, mut body: Value) -> Result<Value, RequestError> {
+        let mut stream = self.stream.take().ok_or(RequestError::NotSent)?;
+        self.last_id += 1;
+        body["msg_id"] = self.last_id.into();
+
+        let reply = timeout_at(Instant::now() + self.timeout, exchange(&mut stream, &body)).await;
+        let reply = reply.map_err(|_| RequestError::Timeout(effect))?.ok_or(RequestError::ConnectionLost(effect))?;
+        self.stream = Some(stream);
+
+        match reply["type"].as_str() {
+            Some("error") => {
+                self.refusal = reply["text"].as_str().map(str::to_owned);
+                Err(error(effect, reply["code"].as_i64()))
+            }
+            kind if kind.and_then(|kind| kind.strip_suffix("_ok")) == body["type"].as_str() => Ok(reply),
+            _ => Err(RequestError::Ambiguous(effect, "wrong-type-of-reply".to_owned())),
+        }
+    }
+}
+
+/// Returns the reply to a request, or none if the connection has ended. Replies to earlier requests are skipped.
+async fn exchange(stream: &mut BufReader<TcpStream>, request: &Value) -> Option<Value> {
+    stream.get_mut().write_all(format!("{request}\n").as_bytes()).await.ok()?;
+    loop {
+        let mut line = Vec::new();
+        stream.read_until(b'\n', &mut line).await.ok()?;
+
+        let reply: Value = serde_json::from_slice(&line).ok()?;
+        if reply["in_reply_to"] == request["msg_id"] {
+            return Some(reply);
+        }
+    }
+}
+
+fn error(effect: Effect, code: Option<i64>) -> RequestError {
+    if let Some((_, name)) = DEFINITE.iter().find(|(definite, _)| Some(*definite) == code) {
+        return RequestError::Rejected((*name).to_owned());
+    }
+
+    let name = match code {
+        Some(0) => "node-timeout".to_owned(),
+        Some(13) => "crash".to_owned(),
+        Some(code) => format!("error-{code}"),
+        None => MALFORMED.to_owned(),
+    };
+    RequestError::Ambiguous(effect, name)
+}
+
+impl ClientSession for Session {
+    type Error = RequestError;
+
+    async fn sleep(&mut self, time: Duration) {
+        sleep(time).await;
+    }
+
+    fn refused_with(&self) -> Option<String> {
+        self.refusal.clone()
+    }
+}
+
+#[async_trait]
+impl RealSession for Session {
+    async fn open(target: &Target) -> Result<Session, String> {
+        let connected = timeout(target.timeout, TcpStream::connect(target.address)).await.map_err(|_| "timeout")?;
+        let stream = connected.and_then(|stream| stream.set_nodelay(true).map(|()| stream));
+
+        let stream = stream.map_err(|error| token(&error.kind().to_string()))?;
+        Ok(Session { stream: Some(BufReader::new(stream)), timeout: target.timeout, last_id: 0, refusal: None })
+    }
+
+    fn begin(&mut self) {
+        self.refusal = None;
+    }
+
+    fn alive(&self) -> bool {
+        self.stream.is_some()
+    }
+
+    async fn close(&mut self) {
+        self.stream = None;
+    }
+
+    /// The port of a node opens when it has answered `init`.
+    async fn role(target: &Target) -> Result<Role, String> {
+        Asks::default().role(target).await.map_err(|_| "no answer to `init`".to_owned())
+    }
+}

@@ -1,0 +1,39 @@
+//! Replicas that take the operations of any workload as they are: `POST /operations` with `f`, `key` and `value`.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use serde_json::{Value, json};
+
+use super::{RestApi, RestOperations, body_or_error, connect, unreadable};
+use crate::client::{Connect, Effect, RequestError};
+use crate::operation::{Invocation, Outcome};
+
+pub(in crate::client) fn clients() -> Arc<dyn Connect> {
+    connect::clients(&PlainOperations)
+}
+
+pub(in crate::client) fn command_line(one: &str, _all: &str) -> String {
+    format!(r#"curl http://{one}/operations -d '{{"f": "read", "key": "0"}}'"#)
+}
+
+struct PlainOperations;
+
+#[async_trait]
+impl RestOperations for PlainOperations {
+    async fn perform(&self, api: &mut dyn RestApi, invocation: &Invocation) -> Result<Outcome, RequestError> {
+        let Invocation { f, key, value } = invocation;
+        let effect = if *f == "read" { Effect::None } else { Effect::Write };
+        let request = json!({ "f": f, "key": key, "value": value }).to_string();
+
+        let body = body_or_error(effect, api.call(effect, "POST", "/operations", request).await?)?;
+        let result: Value = serde_json::from_slice(&body).map_err(|_| unreadable(effect))?;
+
+        // In a history, an update without a result repeats its argument.
+        Ok(Outcome::ok(if result.is_null() { value.clone() } else { result }, None))
+    }
+
+    fn has_cas(&self) -> bool {
+        true
+    }
+}

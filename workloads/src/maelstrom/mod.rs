@@ -1,0 +1,143 @@
+//! The workloads of [Maelstrom](https://github.com/jepsen-io/maelstrom), for programs that speak its protocol.
+
+mod answers;
+mod kafka;
+mod transactions;
+
+use grudge_checkers::transactions::{Isolation, Kind};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::check::Check;
+use crate::operation::Invocation;
+use crate::plan::{Gen, Plan};
+use crate::workload::{Behaviour, Setup, WorkloadInfo};
+
+/// The number of values of a register. With few, many compare-and-sets succeed.
+const REGISTER_VALUES: u64 = 5;
+
+/// The number of operations after which a register is left. Since its values repeat, a long history is hard to check.
+const OPERATIONS_PER_REGISTER: usize = 32;
+
+/// The choices of a test about these workloads.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct LoadOptions {
+    /// The share of operations that must succeed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub availability: Option<Share>,
+    /// The levels that transactions have to satisfy; strict serializability if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub consistency_models: Vec<Isolation>,
+    /// The most steps of a transaction; 4 if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_txn_length: Option<std::num::NonZeroU16>,
+    /// The number of writes after which a key is left; 16 if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_writes_per_key: Option<std::num::NonZeroU32>,
+    /// Set if clients make no requests, so that the nodes can be watched alone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub idle: bool,
+}
+
+impl LoadOptions {
+    fn writes_per_key(&self) -> u64 {
+        self.max_writes_per_key.map_or(16, |count| count.get().into())
+    }
+}
+
+/// A number from 0 to 1.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(try_from = "f64")]
+pub struct Share(f64);
+
+// It is never NaN.
+impl Eq for Share {}
+impl Eq for LoadOptions {}
+
+impl TryFrom<f64> for Share {
+    type Error = &'static str;
+
+    fn try_from(share: f64) -> Result<Share, Self::Error> {
+        if (0.0..=1.0).contains(&share) { Ok(Share(share)) } else { Err("expected a number from 0 to 1") }
+    }
+}
+
+/// All of them.
+pub const WORKLOADS: &[WorkloadInfo] = &[
+    WorkloadInfo::new("echo", "nodes send a text back", |setup| {
+        let echo = Gen::draw(|dice| Invocation::new("echo").with(format!("Please echo {}", dice.below(128))));
+        build(Plan::new(load(echo, setup)).check(answers::echoes()), setup)
+    }),
+    WorkloadInfo::new("unique-ids", "nodes generate ids, which must all differ", |setup| {
+        let generate = Gen::repeat(Invocation::new("generate"));
+        build(Plan::new(load(generate, setup)).check(Check::named("ids")), setup)
+    }),
+    WorkloadInfo::new("broadcast", "each message must reach all nodes in the end", |setup| set("broadcast", setup)),
+    WorkloadInfo::new("g-set", "a set that only grows, on which nodes agree in the end", |setup| set("add", setup)),
+    WorkloadInfo::new("g-counter", "a counter that only grows, on which nodes agree in the end", |setup| {
+        counter(Gen::draw(|dice| Invocation::new("add").with(dice.below(5))), setup)
+    }),
+    WorkloadInfo::new("pn-counter", "a counter that also shrinks, on which nodes agree in the end", |setup| {
+        counter(Gen::draw(|dice| Invocation::new("add").with(dice.below(10).cast_signed() - 5)), setup)
+    }),
+    WorkloadInfo::new("lin-kv", "read, write and compare-and-set; checked for linearizability", registers),
+    WorkloadInfo::new("txn-list-append", "transactions that append to lists and read them", |setup| {
+        transactions::workload(Kind::ListAppend, setup)
+    }),
+    WorkloadInfo::new("txn-rw-register", "transactions that write and read registers", |setup| {
+        transactions::workload(Kind::RwRegister, setup)
+    }),
+    WorkloadInfo::new("kafka", "logs with offsets, whose messages consumers poll in order", kafka::workload),
+];
+
+/// Returns true if a workload ends with reads that its checks need. Only those demand in Maelstrom that nodes recover.
+#[must_use]
+pub fn has_final_reads(workload: &str) -> bool {
+    ["broadcast", "g-set", "g-counter", "pn-counter", "kafka"].contains(&workload)
+}
+
+/// Returns the main operations, or none if the test wants none.
+fn load(main: Gen, setup: &Setup<'_>) -> Gen {
+    if setup.options.maelstrom.idle { Gen::sleep(setup.options.time) } else { main }
+}
+
+/// Adds the checks that all these workloads have.
+fn build(plan: Plan, setup: &Setup<'_>) -> Behaviour {
+    let plan = plan.check(answers::every_operation_succeeds());
+    match setup.options.maelstrom.availability {
+        Some(Share(share)) => plan.check(answers::availability(share, setup.options.time)).build(setup),
+        None => plan.build(setup),
+    }
+}
+
+/// Mixes updates with reads, and ends with one read by each worker after a quiet time. Repeated reads would forgive more
+/// than Maelstrom does, and change the number of messages for each operation.
+fn eventual(update: Gen, setup: &Setup<'_>) -> Plan {
+    let read = Invocation::new("read");
+    let last = Gen::phases([Gen::sleep(setup.options.settling_time()), Gen::once(read.clone())]);
+    Plan::new(load(Gen::mix([update, Gen::repeat(read)]), setup)).finally(last)
+}
+
+fn set(add: &'static str, setup: &Setup<'_>) -> Behaviour {
+    let plan = eventual(Gen::draw(move |dice| Invocation::new(add).with(dice.unique() - 1)), setup);
+    build(plan.check(Check::named("eventual-set")).check(Check::named("set-full")), setup)
+}
+
+fn counter(add: Gen, setup: &Setup<'_>) -> Behaviour {
+    build(eventual(add, setup).check(Check::named("pn-counter")), setup)
+}
+
+fn registers(setup: &Setup<'_>) -> Behaviour {
+    let read = Gen::repeat(Invocation::new("read"));
+    let write = Gen::draw(|dice| Invocation::new("write").with(dice.below(REGISTER_VALUES)));
+    let cas = Gen::draw(|dice| {
+        Invocation::new("cas").with(json!([dice.below(REGISTER_VALUES), dice.below(REGISTER_VALUES)]))
+    });
+
+    // As in Jepsen, two workers of each node share a key.
+    let options = setup.options;
+    let open = options.keys.unwrap_or(options.workers / (2 * options.nodes()));
+    let main = Gen::weighted([(3, read), (1, write), (2, cas)]).limit(OPERATIONS_PER_REGISTER).each_key(open);
+    build(Plan::new(load(main, setup)).check(Check::named("cas-register")), setup)
+}

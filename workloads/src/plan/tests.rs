@@ -1,0 +1,133 @@
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use grudge_checkers::history::{Event, History, Kind};
+
+use super::*;
+use crate::check::check_all;
+use crate::generator::simulate::simulate;
+use crate::operation::{Invocation, Outcome};
+use crate::workload::Options;
+
+const WORKERS: usize = 4;
+
+fn scope(seed: u64) -> Scope {
+    Scope::of_run(&Options { seed, workers: WORKERS, ..Options::default() })
+}
+
+/// Runs a generator against a system whose workers differ in speed, and which refuses the operations for which
+/// `succeeds` is false.
+fn run_in(scope: &mut Scope, work: &Gen, mut succeeds: impl FnMut() -> bool) -> History {
+    simulate(&mut work.start(scope), WORKERS, |_, worker, operation| {
+        let outcome = if succeeds() { Outcome::ok(operation.value.clone(), None) } else { Outcome::fail("no") };
+        (Duration::from_millis(1 + 3 * worker.0 as u64), outcome)
+    })
+}
+
+fn run(work: &Gen) -> History {
+    run_in(&mut scope(1), work, || true)
+}
+
+fn repeat(f: &'static str) -> Gen {
+    Gen::repeat(Invocation::new(f))
+}
+
+fn successes<'h>(history: &'h History, f: &str) -> Vec<&'h Event> {
+    history.events.iter().filter(|event| event.kind == Kind::Ok && event.f == f).collect()
+}
+
+#[test]
+fn a_mix_follows_its_weights() {
+    let history = run(&Gen::weighted([(3, repeat("a")), (1, repeat("b")), (0, repeat("c"))]).limit(4000));
+    assert!((2850..3150).contains(&successes(&history, "a").len()));
+    assert!(successes(&history, "c").is_empty());
+}
+
+#[test]
+fn a_mix_goes_on_until_all_parts_have_ended() {
+    let slow = repeat("b").stagger(Duration::from_secs(1)).limit(5);
+    let history = run(&Gen::mix([repeat("a").limit(50), slow]));
+    assert_eq!([successes(&history, "a").len(), successes(&history, "b").len()], [50, 5]);
+}
+
+#[test]
+fn a_phase_begins_when_all_operations_before_it_have_ended() {
+    let pause = Duration::from_secs(2);
+    let history = run(&Gen::phases([repeat("a").limit(9), Gen::sleep(pause), repeat("b").limit(1).each_worker()]));
+
+    let last_end = successes(&history, "a").last().expect("there are nine").time;
+    let first_call = history.events.iter().find(|event| event.f == "b").expect("each worker has one").time;
+    assert!(Duration::from_nanos(first_call - last_end) >= pause);
+    assert_eq!(successes(&history, "b").len(), WORKERS);
+}
+
+#[test]
+fn each_key_gets_a_whole_copy_and_a_group_of_workers() {
+    let copy = Gen::phases([repeat("create").limit(1), repeat("use").limit(10)]);
+    let history = run(&copy.each_key(2).limit(110));
+
+    let mut keys: BTreeMap<&str, Vec<&Event>> = BTreeMap::new();
+    for event in history.events.iter().filter(|event| event.kind == Kind::Ok) {
+        keys.entry(event.key.as_deref().expect("it has a key")).or_default().push(event);
+    }
+
+    assert!(keys.values().filter(|events| events.len() == 11).count() >= 7, "{:?}", keys.keys());
+    for events in keys.values() {
+        assert!(events[0].f == "create" && events.len() <= 11);
+        assert!(events.iter().map(|event| event.process).collect::<BTreeSet<_>>().len() <= 2);
+    }
+}
+
+#[test]
+fn each_key_of_an_empty_generator_ends() {
+    assert!(run(&Gen::sequence([]).each_key(2)).events.is_empty());
+}
+
+#[test]
+fn final_reads_are_repeated_until_each_worker_has_read_each_key() {
+    let mut scope = scope(1);
+    run_in(&mut scope, &repeat("write").limit(2).each_key(1).limit(6), || true);
+
+    let mut calls = 0;
+    let last = Gen::once(Invocation::new("read")).each_used_key().until_ok().each_worker();
+    let history = run_in(&mut scope, &last, || {
+        calls += 1;
+        calls % 3 == 0
+    });
+
+    let reads: BTreeSet<_> = successes(&history, "read").iter().map(|event| (event.process, &event.key)).collect();
+    assert_eq!((reads.len(), successes(&history, "read").len()), (3 * WORKERS, 3 * WORKERS));
+}
+
+#[test]
+fn a_seed_fixes_the_operations_and_unique_values_differ_among_copies() {
+    let write = Gen::draw(|dice| Invocation::new("write").with(dice.unique()).on(dice.below(100).to_string()));
+    let work = write.limit(20).each_worker();
+    let [first, again, other] = [1, 1, 2].map(|seed| run_in(&mut scope(seed), &work, || true));
+    assert!(first == again && first != other);
+
+    let values: BTreeSet<_> = successes(&first, "write").iter().map(|event| event.value.as_u64()).collect();
+    assert_eq!(values.len(), 20 * WORKERS);
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+struct Tickets(u64);
+
+impl Model for Tickets {
+    const NAME: &str = "tickets";
+
+    fn step(&self, call: &Call) -> Option<Tickets> {
+        call.may_return(self.0).then_some(Tickets(self.0 + 1))
+    }
+}
+
+#[test]
+fn a_model_counts_unknown_outcomes_as_possible_and_failures_as_absent() {
+    for (second, verdict) in [(Outcome::info("timeout"), "valid"), (Outcome::fail("busy"), "invalid")] {
+        let mut outcomes = [Outcome::ok(0, None), second, Outcome::ok(2, None)].into_iter();
+        let history = simulate(&mut repeat("take").limit(3).start(&mut scope(1)), 1, |_, _, _| {
+            (Duration::from_millis(1), outcomes.next().expect("there are three"))
+        });
+        assert_eq!(check_all(vec![Check::model::<Tickets>()], &history)[0].verdict.name(), verdict);
+    }
+}
