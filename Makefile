@@ -5,6 +5,7 @@
 #                  make test GRUDGE_REQUIRE= installs only the runner, skips the tests that lack something, and lists them
 # make lint        rustfmt, clippy, rustdoc, ruff and mypy
 # make test-long   the same tests with many more seeds, and those that run other people's systems again and again
+# make example     the example of a user's crate, built and tested outside the workspace
 # make vm-test     tests on three virtual machines of the Vagrantfile, without KVM: half an hour, as root
 # make fuzz        random histories against programs that try everything: CASES a model, on all cores
 # make build       the release binary, target/release/grudge
@@ -121,7 +122,7 @@ test: export PROPTEST_RNG_SEED ?= 1
 test-long: export GRUDGE_LONG := 1
 test-long: export CARGO_PROFILE_TEST_DEBUG_ASSERTIONS := true
 test-long: RUN := --profile long --run-ignored all
-test-long: $(if $(GRUDGE_REQUIRE),test-long-setup)
+test-long: $(if $(GRUDGE_REQUIRE),test-long-setup example)
 test test-long: nextest $(if $(GRUDGE_REQUIRE),test-setup)
 	@rm -f "$$GRUDGE_SKIPPED"
 	trap 'sort -u "$$GRUDGE_SKIPPED" 2>/dev/null || true' EXIT; cargo nextest run $(TESTS) $(RUN)
@@ -134,6 +135,12 @@ PACKAGES = $(subst grudge-harness,grudge,$(addprefix grudge-,$(CRATE)))
 
 quick: nextest fmt
 	cargo nextest run $(TESTS) --profile quick $(foreach package,$(PACKAGES),--filterset 'package(=$(package))')
+
+# It begins with the workspace's versions of the libraries.
+.PHONY: example
+example: cargo iptables
+	cp Cargo.lock docs/examples/raft-kv/
+	cargo test --manifest-path docs/examples/raft-kv/Cargo.toml --target-dir target/example
 
 vm-test: build
 	.ci/vm-test $(GRUDGE)
@@ -198,6 +205,7 @@ lint: fmt clippy alone doc ruff mypy
 ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/explore.py harness/tests/integration/zoo nodes/systems/programs \
 	  harness/benches/locks.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
+	  harness/tests/integration/maelstrom harness/tests/integration/own_code \
 	  harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 
 # The programs that are part of the binary.

@@ -8,7 +8,7 @@ use std::fmt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{LazyLock, OnceLock};
 
 use grudge_checkers::verdict::Verdict;
 use grudge_workloads::client::own::Error;
@@ -22,8 +22,14 @@ use crate::run::subprocess;
 /// The variable with the name of the test binary that shall be the harness.
 const MARK: &str = "GRUDGE_TEST_BINARY";
 
-/// Set if this binary would become the harness.
-static CAN_BECOME_HARNESS: AtomicBool = AtomicBool::new(false);
+/// The additions of this binary, if it would become the harness.
+static HARNESS: OnceLock<fn() -> Harness> = OnceLock::new();
+
+/// The result of making them known in the process of the tests, since the results of a run name them.
+static REGISTERED: LazyLock<Result<(), String>> = LazyLock::new(|| {
+    let harness = HARNESS.get().ok_or("this is not a test binary with `grudge::main!(…)`: add that to its file")?;
+    harness().register()
+});
 
 /// A run that has ended with a verdict. It is displayed as the summary that the command line prints.
 #[derive(Clone, Debug)]
@@ -60,9 +66,7 @@ pub fn simulate<S: AsRef<str>>(arguments: impl IntoIterator<Item = S>) -> Result
 }
 
 fn run(subcommand: &str, mut arguments: Vec<String>) -> Result<TestRun, Error> {
-    if !CAN_BECOME_HARNESS.load(Ordering::Relaxed) {
-        return Err("this is not a test binary with `grudge::main!(…)`: add that to the file of the test".into());
-    }
+    REGISTERED.clone()?;
 
     let has = |option: &str| arguments.iter().any(|argument| argument.split('=').next() == Some(option));
     if let Some(option) = ["--seeds", "--until-failure", "--shrink", "--json"].into_iter().find(|option| has(option)) {
@@ -102,7 +106,7 @@ fn store_of(arguments: &mut Vec<String>) -> PathBuf {
 /// Runs the command line and ends the process, if a test has started it for that. It is called before `main`.
 #[doc(hidden)]
 pub fn become_harness_if_asked(harness: fn() -> Harness) {
-    CAN_BECOME_HARNESS.store(true, Ordering::Relaxed);
+    HARNESS.get_or_init(|| harness);
 
     // Nodes inherit the mark, and may be other test binaries.
     let name = env::current_exe().ok().and_then(|path| Some(path.file_name()?.to_owned()));

@@ -280,7 +280,7 @@ impl ProgramArgs {
         // These are the timeouts of Maelstrom's clients.
         let timeout = if self.workload == "lin-kv" { (10 * self.latency).max(1000) } else { 5000 };
         line.option("timeout", Some(format!("{timeout}ms")));
-        line.option("known", (!maelstrom::has_final_reads(&self.workload)).then_some("recovery"));
+        line.option("known", (!maelstrom::has_final_reads(&self.workload)).then_some("liveness"));
         Ok(line)
     }
 

@@ -23,6 +23,8 @@ use crate::store::lanes::{LaneEvent, LaneKind, LaneWriter};
 
 /// Interval between two reads of the nodes' files.
 const READ_INTERVAL: Duration = Duration::from_millis(100);
+/// The least pause after a read, as a multiple of the time that the read has taken.
+const IDLE_FACTOR: u32 = 9;
 /// Pause between two questions for the roles of nodes that write no events.
 const ASK_INTERVAL: Duration = Duration::from_millis(500);
 /// The largest number of log lines that are taken from one node at one read.
@@ -72,6 +74,12 @@ pub(crate) async fn record(
                 let now = start.elapsed();
                 new.extend(event_files.iter_mut().zip(&names).flat_map(|(tail, node)| replica_events(tail, now, node)));
                 new.extend(lanes.new_log_lines());
+
+                // The runner shares this task, so a flood of lines must leave it most of the time.
+                let busy = start.elapsed() - now;
+                if busy * IDLE_FACTOR > READ_INTERVAL {
+                    ticks.reset_after(busy * IDLE_FACTOR);
+                }
             }
 
             Some(roles) = answers.next() => {

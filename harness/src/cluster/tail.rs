@@ -43,6 +43,12 @@ impl Tail {
         }
     }
 
+    /// Returns the number of reads that reach the present end of the file, if its lines are short.
+    pub(crate) fn reads_behind(&self) -> u64 {
+        let length = self.path.metadata().map_or(0, |file| file.len());
+        length.saturating_sub(self.read).div_ceil(MAX_READ_BYTES)
+    }
+
     /// Returns what follows the last complete line, up to a limit.
     pub(crate) fn incomplete_line(&mut self) -> String {
         String::from_utf8_lossy(&self.unread().unwrap_or_default()).into_owned()

@@ -166,7 +166,7 @@ impl Evidence {
             Evidence::Packets { .. } => "packet faults on",
             Evidence::Exited(exits) if exits.iter().any(|exit| exit.killed) => "killed after its grace period:",
             Evidence::Exited(_) => "shut down",
-            Evidence::Messages { .. } => "messages hit of",
+            Evidence::Messages { .. } => "hit messages of",
             Evidence::Wiped(_) => "disk wiped on",
             Evidence::Files(_) => "files changed on",
             Evidence::Action(_) => "done on",

@@ -36,6 +36,7 @@ impl Receipt {
         match &self.evidence {
             Evidence::Simulated(effect) => format!("{effect} {nodes}").trim_end().to_owned(),
             Evidence::Links { silent, .. } => format!("{verb} {} ({took_ms:.1} ms)", NamedLink::list(silent)),
+            Evidence::Messages { kind, .. } => format!("{verb} {nodes} with type `{kind}` ({took_ms:.1} ms)"),
             _ => format!("{verb} {nodes} ({took_ms:.1} ms)"),
         }
     }

@@ -104,7 +104,7 @@ impl Generator<Invocation> for Phases {
         self.done.clear();
 
         // No event will wake the workers that wait, so all are asked again.
-        Next::At(now)
+        Next::At(now + Duration::from_nanos(1))
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {

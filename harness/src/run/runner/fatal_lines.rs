@@ -1,7 +1,7 @@
 //! Lines in the nodes' logs that show a defect, such as a panic of one thread.
 
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use grudge_workloads::check::CheckRecord;
@@ -28,10 +28,12 @@ const RECORDING_DELAY: Duration = Duration::from_secs(1);
 const MAX_LINE_CHARS: usize = 300;
 
 /// The number of reads at the end of a run, each of up to a megabyte.
-const MAX_LAST_READS: usize = 1_000;
+const MAX_LAST_READS: u64 = 1_000;
 
 /// Follows the logs of all nodes from their beginning.
-pub(super) struct LogWatch {
+pub(super) struct LogWatch(Arc<Mutex<LogSearch>>);
+
+struct LogSearch {
     system: Arc<System>,
     mask: SecretMask,
     logs: Vec<(String, Tail)>,
@@ -53,25 +55,48 @@ impl LogWatch {
         let logs = observer.names().into_iter().zip(tails).collect();
         let system = observer.system.clone()?;
 
-        let mut watch = LogWatch { system, mask: observer.mask.clone(), logs, found: Vec::new() };
-        watch.read(None);
-        Some(watch)
+        let mut search = LogSearch { system, mask: observer.mask.clone(), logs, found: Vec::new() };
+        search.read(None);
+        Some(LogWatch(Arc::new(Mutex::new(search))))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, LogSearch> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reads the logs until the future is dropped. The run has begun at `start`.
-    pub(super) async fn follow(&mut self, start: Instant) -> Infallible {
+    pub(super) async fn follow(&self, start: Instant) -> Infallible {
         loop {
             sleep(READ_INTERVAL).await;
-            self.read(Some(start.elapsed()));
+
+            // Nodes that log each message would otherwise keep the runner from its operations.
+            let watch = LogWatch(Arc::clone(&self.0));
+            drop(tokio::task::spawn_blocking(move || watch.lock().read(Some(start.elapsed()))).await);
         }
     }
 
-    /// Reads what is left of the logs, within a limit, since the nodes still write.
-    pub(super) fn read_rest(&mut self, time: Duration) {
-        let _ = (0..MAX_LAST_READS).all(|_| self.read(Some(time)));
-        self.search(Some(time), Tail::incomplete_line);
+    /// Reads what the logs have by now, although the nodes still write.
+    pub(super) fn read_rest(&self, time: Duration) {
+        let mut search = self.lock();
+        let behind = search.logs.iter().map(|(_, log)| log.reads_behind()).max().unwrap_or(0);
+
+        // A read ends with a complete line, so it may take as little as half of its limit.
+        let _ = (0..MAX_LAST_READS.min(2 * behind)).all(|_| search.read(Some(time)));
+        search.search(Some(time), Tail::incomplete_line);
     }
 
+    /// See [`LogSearch::add_fatal_line`].
+    pub(super) fn add_fatal_line(&self, crash: &mut Crash) {
+        self.lock().add_fatal_line(crash);
+    }
+
+    /// See [`LogSearch::judge`].
+    pub(super) fn judge(&self, outcome: &RunOutcome) -> Option<CheckRecord> {
+        self.lock().judge(outcome)
+    }
+}
+
+impl LogSearch {
     /// Reads the next lines of each log. Returns false if there were none.
     fn read(&mut self, time: Option<Duration>) -> bool {
         self.search(time, Tail::new_lines)
@@ -94,7 +119,7 @@ impl LogWatch {
 
     /// Takes the last fatal line of a node as its last words, if it has no others, or if the line is among its last.
     /// The system's own patterns are known only here.
-    pub(super) fn add_fatal_line(&self, crash: &mut Crash) {
+    fn add_fatal_line(&self, crash: &mut Crash) {
         let is_recent = crash.log.iter().any(|line| self.system.is_fatal(line));
         let is_better = crash.last_words.as_ref().is_none_or(|words| is_recent && !self.system.is_fatal(&words.line));
 
@@ -105,7 +130,7 @@ impl LogWatch {
 
     /// Judges the first line that no fault explains, or else reports the first one for information. The lines of a node
     /// that has crashed are shown with its crash.
-    pub(super) fn judge(&self, outcome: &RunOutcome) -> Option<CheckRecord> {
+    fn judge(&self, outcome: &RunOutcome) -> Option<CheckRecord> {
         let has_crashed = |node: &str| {
             outcome.crashes.iter().any(|crash| crash.node == node && !crash.killed && crash.after.is_none())
         };

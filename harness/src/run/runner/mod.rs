@@ -168,8 +168,8 @@ impl Run {
     pub async fn record(mut self, cluster: &Arc<dyn Backend>, mut stop: Stop) -> Result<RecordedRun> {
         let faults = !self.scheduler.is_empty();
         let (live, last) = watch::channel(LiveState::default());
-        let mut logs = cluster.nodes_observer().and_then(LogWatch::of);
-        let outcome = self.drive(cluster, &mut stop, live, &mut logs).await?;
+        let logs = cluster.nodes_observer().and_then(LogWatch::of);
+        let outcome = self.drive(cluster, &mut stop, live, logs.as_ref()).await?;
         let longest_stall = last.borrow().longest_stall;
 
         let Run { workload, recovery, require, history, events, folders, .. } = self;
@@ -185,7 +185,7 @@ impl Run {
         cluster: &Arc<dyn Backend>,
         stop: &mut Stop,
         live: watch::Sender<LiveState>,
-        logs: &mut Option<LogWatch>,
+        logs: Option<&LogWatch>,
     ) -> Result<RunOutcome> {
         let (rows, inbox) = mpsc::unbounded_channel();
         let history_file = HistoryFile::create(&self.history)?;
