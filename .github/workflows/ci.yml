@@ -23,6 +23,13 @@ jobs:
       - uses: actions/checkout@v7
       - run: sudo env "PATH=$PATH" "HOME=$HOME" make test
 
+  example:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" make example
+
   lint:
     runs-on: ubuntu-24.04
     timeout-minutes: 20

@@ -62,9 +62,9 @@ impl Simulation<'_> {
     fn ask(&mut self, now: Duration, system: &mut impl FnMut(Duration, Worker, &Invocation) -> Answer) {
         let mut worker = 0;
         while worker < self.workers.len() {
-            let due =
-                matches!(self.workers[worker], WorkerState::Free { wake_at } if wake_at.is_none_or(|at| at <= now));
-            if due && self.ask_one(now, Worker(worker), system) {
+            // As in the runner, all free workers ask whenever one wakes.
+            let is_free = matches!(self.workers[worker], WorkerState::Free { .. });
+            if is_free && self.ask_one(now, Worker(worker), system) {
                 worker = 0;
             } else {
                 worker += 1;
@@ -153,12 +153,5 @@ impl Simulation<'_> {
 
         self.generator.update(now, Some(worker), &event);
         self.history.events.push(event);
-
-        // Any event may change the generator's answer, so all free workers ask again.
-        for state in &mut self.workers {
-            if let WorkerState::Free { wake_at } = state {
-                *wake_at = None;
-            }
-        }
     }
 }
