@@ -149,7 +149,7 @@ impl WorkloadInfo {
     /// Returns the protocols that support it.
     #[doc(hidden)]
     pub fn protocols(&self) -> impl Iterator<Item = Protocol> {
-        Protocol::ALL.iter().copied().filter(|protocol| protocol.clients(self.operations(), self.program).is_some())
+        Protocol::every().filter(|protocol| protocol.clients(self.operations(), self.program).is_some())
     }
 }
 

@@ -36,6 +36,7 @@ mod written_values;
 pub(crate) use by_key::by_key;
 pub use calls::Call;
 pub use format::{Format, Reader};
+pub use numbers::json as parse_json;
 pub use operation::{HistoryError, Operation, Outcome};
 pub use pairing::Pairing;
 pub use process::Process;

@@ -13,7 +13,10 @@ const MAX_EXACT: f64 = 9_007_199_254_740_992.0;
 const MAX_WHOLE_DIGITS: i64 = 400;
 
 /// Reads JSON. A whole number is the same with and without a point or an exponent: `1.0` and `1E0` are `1`.
-pub(super) fn json(text: &str) -> Result<Value, serde_json::Error> {
+///
+/// # Errors
+/// The text is not JSON.
+pub fn json(text: &str) -> Result<Value, serde_json::Error> {
     let value = serde_json::from_str(text);
 
     // Most values have no float, and are parsed only once.

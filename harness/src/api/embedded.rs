@@ -5,6 +5,7 @@
 
 use std::env;
 use std::fmt;
+use std::fs;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -16,6 +17,7 @@ use nix::sys::prctl;
 use nix::sys::signal::{SigHandler, Signal, signal};
 
 use super::Harness;
+use crate::console::names::quoted;
 use crate::report::terminal;
 use crate::run::subprocess;
 
@@ -70,7 +72,7 @@ fn run(subcommand: &str, mut arguments: Vec<String>) -> Result<TestRun, Error> {
 
     let has = |option: &str| arguments.iter().any(|argument| argument.split('=').next() == Some(option));
     if let Some(option) = ["--seeds", "--until-failure", "--shrink", "--json"].into_iter().find(|option| has(option)) {
-        return Err(format!("{option} cannot be used in a call that returns one run: call it for each --seed").into());
+        return Err(format!("{option} cannot be used in a call that returns one run").into());
     }
 
     let store = store_of(&mut arguments);
@@ -81,16 +83,27 @@ fn run(subcommand: &str, mut arguments: Vec<String>) -> Result<TestRun, Error> {
     // SAFETY: between fork and exec only prctl is called, a plain system call.
     unsafe { command.pre_exec(|| Ok(prctl::set_pdeathsig(Signal::SIGKILL)?)) };
 
-    let results = subprocess::results(&command.output()?).map_err(|failure| failure.to_string())?;
+    let output = command.output()?;
+    let results = subprocess::results(&output).map_err(|failure| failure.to_string())?;
     let family = if results.environment.simulated { format!("sim-{}", results.test) } else { results.test.clone() };
-    let folder = store.join(family).join("latest").canonicalize()?;
+    let folder = folder_with(&output.stdout, &store.join(family))?;
 
     let summary = anstream::adapter::strip_str(&terminal::summary(&results, Some(&folder))).to_string();
     Ok(TestRun { verdict: results.verdict, folder, summary })
 }
 
-/// Takes `--store` out of the arguments, and returns its folder. By default each test has its own, so that the latest
-/// run there is that of the test.
+/// Finds the run that has these results. It need not be the latest, since other threads may share the store.
+fn folder_with(results: &[u8], family: &Path) -> Result<PathBuf, Error> {
+    let mut folders: Vec<PathBuf> = fs::read_dir(family)?.flatten().map(|entry| entry.path()).collect();
+    folders.retain(|folder| !folder.is_symlink());
+    folders.sort();
+
+    let has_them = |folder: &&PathBuf| fs::read(folder.join("results.json")).is_ok_and(|file| file == results);
+    let folder = folders.iter().rfind(has_them).ok_or_else(|| format!("the run is not in {}", family.display()))?;
+    Ok(folder.canonicalize()?)
+}
+
+/// Takes `--store` out of the arguments, and returns its folder. By default each test has its own.
 fn store_of(arguments: &mut Vec<String>) -> PathBuf {
     let Some(place) = arguments.iter().position(|argument| argument.split('=').next() == Some("--store")) else {
         return Path::new("store").join(std::thread::current().name().unwrap_or("test").replace("::", "-"));
@@ -109,13 +122,12 @@ pub fn become_harness_if_asked(harness: fn() -> Harness) {
     HARNESS.get_or_init(|| harness);
 
     // Nodes inherit the mark, and may be other test binaries.
-    let name = env::current_exe().ok().and_then(|path| Some(path.file_name()?.to_owned()));
-    if name.is_none() || env::var_os(MARK) != name {
-        return;
-    }
+    let Ok(path) = env::current_exe() else { return };
+    let Some(name) = env::var_os(MARK).filter(|name| path.file_name() == Some(name)) else { return };
+    let command = format!("{MARK}={} {}", quoted(&name.to_string_lossy()), quoted(&path.to_string_lossy()));
 
     // Rust's runtime would do this before `main`, so that a write to a closed socket is an error.
     // SAFETY: no handler is installed.
     let _ = unsafe { signal(Signal::SIGPIPE, SigHandler::SigIgn) };
-    std::process::exit(harness().run(env::args_os().collect()) as i32);
+    std::process::exit(harness().run(command) as i32);
 }

@@ -2,7 +2,7 @@
 
 mod embedded;
 
-use std::ffi::OsString;
+use std::env;
 use std::process::ExitCode;
 
 use grudge_nodes::kind::ReplicaKind;
@@ -15,6 +15,7 @@ use grudge_workloads::workload::WorkloadInfo;
 
 use crate::cli;
 use crate::console::exit::Exit;
+use crate::console::names::quoted;
 use crate::console::program;
 use crate::fault::FaultKind;
 use crate::report::terminal::print_error;
@@ -77,13 +78,15 @@ impl Harness {
     /// at each start, since the program starts itself for containers, replicas and the runs of a search.
     #[must_use]
     pub fn main(self) -> ExitCode {
-        self.run(std::env::args_os().collect()).into()
+        let path = env::args_os().next().unwrap_or_default();
+        self.run(quoted(&path.to_string_lossy())).into()
     }
 
-    fn run(self, arguments: Vec<OsString>) -> Exit {
-        program::set_extended(arguments.first().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default());
+    /// Runs the command line. `command` starts this program in a shell.
+    fn run(self, command: String) -> Exit {
+        program::set_extended(command);
         match self.register() {
-            Ok(()) => cli::main(arguments),
+            Ok(()) => cli::main(env::args_os()),
             Err(why) => {
                 print_error(&format!("the additions of this program cannot be used: {why}"));
                 Exit::HarnessFailed

@@ -2,6 +2,8 @@
 //!
 //! The options become a system and the arguments of `grudge test` or `grudge explore`, which do the rest.
 
+use std::fs::File;
+use std::io::Read;
 use std::num::{NonZeroU16, NonZeroU32};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -290,6 +292,14 @@ impl ProgramArgs {
         let program = self.bin.canonicalize().map_err(|error| unusable(&error))?;
         if !program.is_file() || nix::unistd::access(&program, nix::unistd::AccessFlags::X_OK).is_err() {
             return Err(unusable(&"it is not an executable file; `chmod +x` makes a script one"));
+        }
+
+        let mut beginning = [0; 2];
+        if File::open(&program).and_then(|mut file| file.read_exact(&mut beginning)).is_ok()
+            && beginning.is_ascii()
+            && ![*b"#!", *b"\x7fE"].contains(&beginning)
+        {
+            return Err(unusable(&"a script must begin with a line such as `#!/usr/bin/env python3`"));
         }
 
         let options = MaelstromOptions {

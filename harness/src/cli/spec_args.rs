@@ -79,7 +79,7 @@ impl SpecArgs {
 
         // A test has either random faults or a script.
         if let Some(menu) = &self.faults {
-            spec.faults = menu.choices(backend, spec.system.replica());
+            spec.faults = menu.choices_of(backend, &spec.system);
             spec.script.clear();
         }
 

@@ -13,7 +13,9 @@ use super::maelstrom::{NodePipes, Router};
 use super::start::{NodeStart, ReleaseAge};
 use super::tail::{complete_last_line, last_lines};
 use super::{ClusterError, assertions};
-use crate::linux::container::{self, GivenFile, Launch, Machine, OwnKills, StartError, Started, describe_exit};
+use crate::linux::container::{
+    self, GivenFile, Launch, Machine, OutputCopy, OwnKills, StartError, Started, describe_exit,
+};
 use crate::linux::disk::sync_calls;
 use crate::linux::net::enter_namespace;
 use crate::linux::seccomp::Interceptor;
@@ -194,7 +196,12 @@ impl Launcher {
             Streams::OfNode => (&self.log, self.router.as_ref()),
             Streams::To(file) => (file, None),
         };
-        command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output.try_clone()?);
+        // A command beside the node may leave a process behind, which would keep a pipe open.
+        let (copy, output) = match program.image.is_some() && launch.machine.is_some() {
+            true => OutputCopy::begin(output.try_clone()?).map(|(copy, pipe)| (Some(copy), pipe))?,
+            false => (None, output.try_clone()?),
+        };
+        command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
         let pipes = router.map(|_| NodePipes::connect(&mut command, self.network.as_fd())).transpose()?;
 
         let mut rules = OwnKills::RULES.to_vec();
@@ -203,7 +210,8 @@ impl Launcher {
         }
         let interceptor = Interceptor::install(&mut command, &rules)?;
 
-        let started = container::start(command, launch.inside)?;
+        let mut started = container::start(command, launch.inside)?;
+        started.output = copy;
         self.handle_calls(interceptor);
         if let Some((router, pipes)) = router.zip(pipes) {
             pipes.serve(router, &self.start.node, self.log.try_clone()?)?;

@@ -173,7 +173,7 @@ fn start(
 fn program(system: &System, spec: &ClusterSpec, context: &NodeContext<'_>) -> Result<Program, ClusterError> {
     let mut env = system.environment(context);
     env.extend(spec.env.clone());
-    if let Some(user) = system.node_user() {
+    if let Some(user) = system.node_user().filter(|_| system.image.is_none()) {
         // The user may have no home folder, or none that it can write to.
         env.entry("HOME".to_owned()).or_insert_with(|| context.home.display().to_string());
         env.extend(["USER", "LOGNAME"].map(|name| (name.to_owned(), user.clone())));
@@ -193,7 +193,7 @@ fn program(system: &System, spec: &ClusterSpec, context: &NodeContext<'_>) -> Re
     // A tag need not be the version that the program in the image reports.
     let inherited = env.keys().cloned().chain([assertions::VARIABLE.to_owned()]).collect();
     let line = system.line_in(&image, context)?;
-    Ok(Program { line, beside, env, version: None, image: Some(system.container_of(&image, inherited)) })
+    Ok(Program { line, beside, env, version: None, image: Some(system.container_of(&image, &spec.system, inherited)) })
 }
 
 /// Creates a folder of the run if it is missing, and returns its canonical path.

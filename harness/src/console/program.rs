@@ -2,13 +2,11 @@
 
 use std::sync::OnceLock;
 
-use super::names::quoted;
-
 static EXTENDED: OnceLock<String> = OnceLock::new();
 
-/// Notes that the program has additions of its own, and was started by this path.
-pub(crate) fn set_extended(path: String) {
-    EXTENDED.get_or_init(|| quoted(&path).to_string());
+/// Notes that the program has additions of its own, and is started by this command.
+pub(crate) fn set_extended(command: String) {
+    EXTENDED.get_or_init(|| command);
 }
 
 pub(crate) fn is_extended() -> bool {

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::console::names::value_name;
 use crate::fault::{ActionFault, BackendKind, Fault, FaultKind, Targets};
 use crate::linux::disk::FileCall;
-use crate::system::{System, SystemAction, own_fault};
+use crate::system::{System, SystemAction, SystemRef, own_fault};
 
 /// The name of any failpoint in `kill@point`.
 const ANY_POINT: &str = "point";
@@ -280,12 +280,29 @@ impl FaultSet {
     /// Returns its entries for a backend and replicas of a protocol (none: an external system).
     #[must_use]
     pub fn choices(&self, backend: BackendKind, protocol: Option<ReplicaKind>) -> Vec<FaultSelector> {
-        let all = FaultSelector::all(backend, protocol);
+        self.among(&FaultSelector::all(backend, protocol), backend)
+    }
+
+    /// Returns its entries for a backend and a system.
+    pub(crate) fn choices_of(&self, backend: BackendKind, system: &SystemRef) -> Vec<FaultSelector> {
+        // An unknown system is reported by a later check.
+        let Some(system) = system.system().ok().filter(System::is_maelstrom) else {
+            return self.choices(backend, system.replica());
+        };
+
+        // Its nodes have messages instead of packets.
+        let mut all = FaultSelector::all(backend, None);
+        all.retain(|selector| selector.example().check_system(&system).is_ok());
+        all.push(FaultSelector::Any(FaultKind::Messages));
+        self.among(&all, backend)
+    }
+
+    fn among(&self, all: &[FaultSelector], backend: BackendKind) -> Vec<FaultSelector> {
         match self {
-            FaultSet::Usual => all.into_iter().filter(|selector| selector.kind().is_default(backend)).collect(),
-            FaultSet::All => all,
+            FaultSet::Usual => all.iter().filter(|selector| selector.kind().is_default(backend)).cloned().collect(),
+            FaultSet::All => all.to_vec(),
             FaultSet::These(choices) => choices.clone(),
-            FaultSet::Plus(set, more) => [set.choices(backend, protocol), more.clone()].concat(),
+            FaultSet::Plus(set, more) => [set.among(all, backend), more.clone()].concat(),
         }
     }
 }

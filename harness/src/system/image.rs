@@ -84,13 +84,22 @@ impl System {
         }
     }
 
-    /// Describes the container of a node in that image, whose commands get these variables too.
-    pub(crate) fn container_of(&self, image: &UnpackedImage, inherited: Vec<String>) -> Image {
+    /// Describes the container of a node in that image, whose commands get these variables too. `first` is the system in
+    /// the release with which nodes begin.
+    pub(crate) fn container_of(&self, image: &UnpackedImage, first: &System, inherited: Vec<String>) -> Image {
         let config = &image.config;
         let variables = config.env.iter().flatten().filter_map(|variable| variable.split_once('='));
-        let volumes = config.volumes.iter().flatten().map(|(path, _)| Path::new("/").join(path));
-        let volumes: BTreeSet<PathBuf> = volumes.filter(|path| path.file_name().is_some()).collect();
 
+        // A release that lacks a volume of another one must find its files all the same.
+        let releases: Vec<UnpackedImage> = first.used_images().iter().filter_map(ImageName::unpacked).collect();
+        let volumes: BTreeSet<PathBuf> = releases.iter().flat_map(UnpackedImage::volumes).collect();
+
+        // An engine begins each image afresh, so no old program hides a new one. A node without a place for its data
+        // would lose that.
+        let has_place = !volumes.is_empty() || self.node_texts().any(|text| text.contains("{data}"));
+        let layer = if has_place { image.root() } else { PathBuf::from("/") };
+
+        let of_programs = self.node_texts().any(|text| text.contains(programs::PLACEHOLDER)).then(programs::folder);
         Image {
             root: image.root(),
             environment: variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
@@ -98,18 +107,23 @@ impl System {
             user: config.user.clone().filter(|user| !user.is_empty()),
             folder: Path::new("/").join(config.working_dir.as_deref().unwrap_or_default()),
             volumes: volumes.into_iter().collect(),
-            shown: self.mentioned_folders(),
+            layer,
+            shown: self.shared_folders.iter().map(PathBuf::from).chain(of_programs).collect(),
         }
     }
 
-    /// Returns the folders of the machine that the nodes' commands and files refer to by `{here}`.
-    fn mentioned_folders(&self) -> Vec<PathBuf> {
-        let texts: Vec<&String> = self.arguments().chain(self.texts()).chain(self.call_texts()).collect();
-        let is_mentioned = |word: &str| texts.iter().any(|text| text.contains(word));
+    fn node_texts(&self) -> impl Iterator<Item = &String> {
+        self.arguments().chain(self.texts()).chain(self.call_texts())
+    }
 
-        let here = self.source.as_ref().and_then(|source| source.path().parent().map(Path::to_owned));
-        let here = here.filter(|folder| folder.parent().is_some() && is_mentioned(&folder.to_string_lossy()));
-        let of_programs = is_mentioned(programs::PLACEHOLDER).then(programs::folder);
-        here.into_iter().chain(of_programs).collect()
+    /// Shares the folder of its file with its nodes, if their commands or files refer to it.
+    pub(super) fn share_here(&mut self) {
+        let here = "{here}".to_owned();
+        let mut values = self.parameter_values().into_values();
+        let is_mentioned = self.node_texts().any(|text| text.contains(&here)) || values.any(|it| it.0.contains(&here));
+
+        if is_mentioned && !self.shared_folders.contains(&here) {
+            self.shared_folders.push(here);
+        }
     }
 }

@@ -98,6 +98,9 @@ fn drop_outdated(system: &DeTable<'_>, inherited: &mut DeTable<'_>) {
             inherited.remove(key);
         }
     }
+    if !system.contains_key("image") && !inherited.contains_key("image") {
+        inherited.remove("shared-folders");
+    }
     if system.contains_key("args") {
         inherited.remove("command");
     }

@@ -80,6 +80,10 @@ impl System {
         if !from.has_like() {
             system.hide_secrets();
         }
+        // A file that is like this one may add an image.
+        if from.has_like() {
+            system.share_here();
+        }
         system.resolve_paths(file.parent().unwrap_or(Path::new(""))).map_err(|error| invalid(file, &error))?;
         system.source = SourceFile::of(file).ok();
         Ok(system)
@@ -103,6 +107,13 @@ impl System {
 
     pub(super) fn resolve_paths(&mut self, folder: &Path) -> io::Result<()> {
         let here = absolute_folder(folder)?.display().to_string();
+        if self.image.is_some() {
+            self.share_here();
+        }
+        for folder in &mut self.shared_folders {
+            *folder = Path::new(&here).join(folder.replace("{here}", &here)).display().to_string();
+        }
+
         self.resolve_here_in_certificates(&here);
         self.replace_in_texts("{here}", &here, |substitute| substitute);
 

@@ -167,6 +167,9 @@ pub struct System {
     /// The arguments of the image's entry point; the image's own if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub args: Option<Vec<String>>,
+    /// The folders of this machine that nodes in an image can read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shared_folders: Vec<String>,
     /// The command line of a second process of each node. Both are paused and killed together, and when one exits the
     /// other is stopped. Faults of a single process hit the first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -5,7 +5,6 @@ use std::io;
 use std::path::Path;
 
 use grudge_nodes::kind::ReplicaKind;
-use grudge_workloads::registry::Protocol;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -108,12 +107,8 @@ impl SystemRef {
     /// Returns the workload of a test that names none.
     #[must_use]
     pub fn usual_workload(&self) -> String {
-        let of_system = |system: System| {
-            // The clients that a program brings may not know registers.
-            let is_own = matches!(system.protocol, Some(Protocol::Own(_)));
-            let supported = if is_own { system.client_binding().workloads() } else { Vec::new() };
-            system.workload.or_else(|| supported.first().map(ToString::to_string))
-        };
+        let of_system =
+            |system: System| system.workload.or_else(|| Some(system.protocol?.usual_workload()?.to_owned()));
         self.system().ok().and_then(of_system).unwrap_or_else(SystemRef::common_workload)
     }
 

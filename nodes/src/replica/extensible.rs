@@ -57,7 +57,7 @@ impl<T: ValueEnum> Extension<T> {
     }
 }
 
-fn name_of<T: ValueEnum>(value: &T) -> String {
+pub(crate) fn name_of<T: ValueEnum>(value: &T) -> String {
     value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
@@ -78,7 +78,7 @@ pub(crate) fn deserialize<'de, T: ValueEnum, D: Deserializer<'de>>(deserializer:
 macro_rules! extensible {
     ($(#[$about:meta])* pub enum $Enum:ident { $($(#[$doc:meta])* $Variant:ident $(= $name:literal)?,)* }) => {
         $(#[$about])*
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum $Enum {
             $($(#[$doc])* $Variant,)*
             /// One that the program has added.
@@ -111,6 +111,15 @@ macro_rules! extensible {
                     match self {
                         $($Enum::$Variant => BuiltIn::$Variant.to_possible_value(),)*
                         $Enum::Own(index) => EXTENSION.possible_value(*index),
+                    }
+                }
+            }
+
+            impl std::fmt::Debug for $Enum {
+                fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                    match self {
+                        $($Enum::$Variant => f.write_str(stringify!($Variant)),)*
+                        $Enum::Own(_) => f.write_str(&extensible::name_of(self)),
                     }
                 }
             }

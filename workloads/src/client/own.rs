@@ -2,9 +2,12 @@
 
 use std::marker::PhantomData;
 use std::sync::Arc;
+use std::thread;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::error::token;
@@ -16,7 +19,9 @@ use crate::operation::{Invocation, Outcome};
 pub type Error = Box<dyn std::error::Error + Send + Sync>;
 
 /// One connection to one node, which performs one operation at a time.
-pub trait Client: Send + Sized + 'static {
+///
+/// Each client has a thread of its own, so [`connect`](Client::connect) and [`invoke`](Client::invoke) may block.
+pub trait Client: Sized + 'static {
     /// The name by which a system's file chooses these clients, as its `protocol`.
     const PROTOCOL: &'static str;
 
@@ -30,13 +35,13 @@ pub trait Client: Send + Sized + 'static {
     const TELLS_LEADER: bool = false;
 
     /// Connects to the node at `target.address`.
-    fn connect(target: &Target) -> impl Future<Output = Result<Self, Error>> + Send;
+    fn connect(target: &Target) -> impl Future<Output = Result<Self, Error>>;
 
     /// Performs an operation once. It must not retry a request that may have taken effect.
     ///
     /// After an error, or after the test's `--timeout`, the outcome is unknown and a new client takes over. So return
     /// [`Outcome::fail`] only if the operation certainly did not happen.
-    fn invoke(&mut self, operation: &Invocation) -> impl Future<Output = Result<Outcome, Error>> + Send;
+    fn invoke(&mut self, operation: &Invocation) -> impl Future<Output = Result<Outcome, Error>>;
 
     /// Asks a node for its role. A test begins when all nodes have one; by default, when their port is open.
     fn role(target: &Target) -> impl Future<Output = Result<Role, Error>> + Send {
@@ -53,6 +58,7 @@ impl OwnProtocol {
     pub fn of<C: Client>() -> OwnProtocol {
         OwnProtocol(ProtocolInfo {
             clients: |workload, _| C::WORKLOADS.contains(&workload).then(|| Arc::new(Clients::<C>(PhantomData)) as _),
+            usual_workload: C::WORKLOADS.first().copied(),
             tells_leader: C::TELLS_LEADER,
             ..ProtocolInfo::named(C::PROTOCOL)
         })
@@ -74,49 +80,83 @@ impl OwnProtocol {
 
 struct Clients<C>(PhantomData<fn() -> C>);
 
-/// Waits for an answer, and turns an error or a timeout into a short token.
-async fn within<T>(limit: Duration, answer: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
-    match timeout(limit, answer).await {
-        Ok(answer) => answer.map_err(|error| token(&error.to_string())),
-        Err(_) => Err("timeout".to_owned()),
+type Answer<T> = oneshot::Sender<Result<T, Error>>;
+
+/// Waits for the answer of a client's thread, and turns an error or a timeout into a short token.
+async fn within<T>(limit: Duration, answer: oneshot::Receiver<Result<T, Error>>) -> Result<T, String> {
+    // The panic of a client must end the run as a failure of the test, and not pass for an outcome.
+    let answer = timeout(limit, answer).await.map_err(|_| "timeout")?.expect("the thread of a client has panicked");
+    answer.map_err(|error| token(&error.to_string()))
+}
+
+/// Connects a client and performs its operations, until nobody waits for an answer any more.
+async fn serve<C: Client>(
+    target: Target,
+    mut connected: Answer<()>,
+    mut calls: mpsc::UnboundedReceiver<(Invocation, Answer<Outcome>)>,
+) {
+    let mut client = tokio::select! {
+        () = connected.closed() => return,
+        client = C::connect(&target) => match client {
+            Ok(client) => client,
+            Err(error) => return drop(connected.send(Err(error))),
+        },
+    };
+    drop(connected.send(Ok(())));
+
+    while let Some((invocation, mut answer)) = calls.recv().await {
+        tokio::select! {
+            () = answer.closed() => return,
+            outcome = client.invoke(&invocation) => drop(answer.send(outcome)),
+        }
     }
 }
 
 #[async_trait]
 impl<C: Client> Connect for Clients<C> {
     async fn connect(&self, target: &Target) -> Result<Box<dyn super::Client>, String> {
-        let client = within(target.timeout, C::connect(target)).await?;
-        Ok(Box::new(TimedClient { client: Some(client), timeout: target.timeout }))
+        let (connected, is_connected) = oneshot::channel();
+        let (calls, inbox) = mpsc::unbounded_channel();
+        let runtime = Handle::current();
+        let own_target = target.clone();
+        thread::spawn(move || runtime.block_on(serve::<C>(own_target, connected, inbox)));
+
+        within(target.timeout, is_connected).await?;
+        Ok(Box::new(ClientThread { calls: Some(calls), reads: C::READS, timeout: target.timeout }))
     }
 
     async fn role(&self, target: &Target) -> Result<Role, String> {
-        within(target.timeout, C::role(target)).await
+        let role = timeout(target.timeout, C::role(target)).await.map_err(|_| "timeout")?;
+        role.map_err(|error| token(&error.to_string()))
     }
 }
 
-struct TimedClient<C> {
+struct ClientThread {
     /// None after an error, since a late answer could be taken for that of the next request.
-    client: Option<C>,
+    calls: Option<mpsc::UnboundedSender<(Invocation, Answer<Outcome>)>>,
+    reads: &'static [&'static str],
     timeout: Duration,
 }
 
 #[async_trait]
-impl<C: Client> super::Client for TimedClient<C> {
+impl super::Client for ClientThread {
     async fn invoke(&mut self, invocation: &Invocation) -> Outcome {
-        let Some(client) = &mut self.client else { return Outcome::fail("disconnected") };
-        let effect = if C::READS.contains(&invocation.f) { Effect::None } else { Effect::Write };
+        let Some(calls) = &self.calls else { return Outcome::fail("disconnected") };
+        let effect = if self.reads.contains(&invocation.f) { Effect::None } else { Effect::Write };
 
-        within(self.timeout, client.invoke(invocation)).await.unwrap_or_else(|token| {
-            self.client = None;
+        let (answer, answered) = oneshot::channel();
+        drop(calls.send((invocation.clone(), answer)));
+        within(self.timeout, answered).await.unwrap_or_else(|token| {
+            self.calls = None;
             effect.unknown(token)
         })
     }
 
     fn alive(&self) -> bool {
-        self.client.is_some()
+        self.calls.is_some()
     }
 
     async fn close(&mut self) {
-        self.client = None;
+        self.calls = None;
     }
 }

@@ -112,7 +112,7 @@ impl Protocol {
     }
 
     /// Returns the built-in protocols and those of the program.
-    fn every() -> impl Iterator<Item = Protocol> {
+    pub(crate) fn every() -> impl Iterator<Item = Protocol> {
         Protocol::ALL.iter().copied().chain((0..own().len()).map(|index| Protocol::Own(OwnIndex(index))))
     }
 
@@ -126,6 +126,12 @@ impl Protocol {
     #[must_use]
     pub fn is_compiled(self) -> bool {
         self.info().is_compiled
+    }
+
+    /// Returns the workload of a test that names none, if the protocol has a choice of its own.
+    #[must_use]
+    pub fn usual_workload(self) -> Option<&'static str> {
+        self.info().usual_workload
     }
 
     /// True if a client may go to another node than its own, to find the one that accepts writes.

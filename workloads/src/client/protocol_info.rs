@@ -17,6 +17,8 @@ pub(super) struct ProtocolInfo {
     /// Returns the command line of the standard client program. `one` is the address of one node, and `all` those of
     /// all nodes, separated by commas.
     pub(super) command_line: fn(one: &str, all: &str) -> String,
+    /// The workload of a test that names none, if that is not `register`.
+    pub(super) usual_workload: Option<&'static str>,
     /// True if a client may go to another node than its own, to find the one that accepts writes.
     pub(super) follows_leader: bool,
     /// True if nodes say whether they lead.
@@ -37,6 +39,7 @@ impl ProtocolInfo {
             is_compiled: true,
             clients: |_, _| None,
             command_line: |_, _| String::new(),
+            usual_workload: None,
             follows_leader: false,
             tells_leader: true,
             numbers_writes: false,

@@ -13,6 +13,9 @@ use crate::client::maelstrom::{KEY_DOES_NOT_EXIST, PRECONDITION_FAILED};
 /// The number of unsuccessful operations that a counterexample shows.
 const SHOWN: usize = 3;
 
+/// The most compare-and-sets that a correct register refuses before one succeeds, of which about one in eight does.
+const MAX_REFUSALS: usize = 80;
+
 fn error<'h>(operation: &Operation<'h>) -> &'h str {
     operation.completion.and_then(|event| event.error.as_deref()).unwrap_or("no answer")
 }
@@ -44,12 +47,14 @@ pub(super) fn every_operation_succeeds() -> Check {
             kinds.entry(operation.f()).or_default().push(operation);
         }
 
-        // A compare-and-set that finds another value has worked.
-        let is_answered = |operation: &&Operation<'_>| {
-            operation.outcome() == Outcome::Ok
-                || (operation.f() == "cas" && [KEY_DOES_NOT_EXIST, PRECONDITION_FAILED].contains(&error(operation)))
+        // A few compare-and-sets may all find another value by chance.
+        let is_refusal =
+            |it: &&&Operation<'_>| it.f() == "cas" && [KEY_DOES_NOT_EXIST, PRECONDITION_FAILED].contains(&error(it));
+        let has_worked = |all: &[&Operation<'_>]| {
+            all.iter().any(|it| it.outcome() == Outcome::Ok)
+                || (1..=MAX_REFUSALS).contains(&all.iter().filter(is_refusal).count())
         };
-        match kinds.into_iter().find(|(_, operations)| !operations.iter().any(is_answered)) {
+        match kinds.into_iter().find(|(_, operations)| !has_worked(operations)) {
             Some((f, all)) => Diagnosis::unknown(format!(
                 "none of {} `{f}` has succeeded; the first ended with `{}`",
                 all.len(),
@@ -64,7 +69,10 @@ pub(super) fn every_operation_succeeds() -> Check {
 /// Creates the check that this share of the operations of the main phase has succeeded.
 pub(super) fn availability(wanted: f64, main_phase: Duration) -> Check {
     Check::paired("availability", move |history| {
-        let all = history.operations().iter().filter(|it| Duration::from_nanos(it.invoke.time) <= main_phase);
+        let all = history
+            .operations()
+            .iter()
+            .filter(|it| it.f() != "crash" && Duration::from_nanos(it.invoke.time) <= main_phase);
         let (succeeded, others): (Vec<Operation<'_>>, Vec<Operation<'_>>) =
             all.partition(|it| it.outcome() == Outcome::Ok);
 
@@ -77,4 +85,10 @@ pub(super) fn availability(wanted: f64, main_phase: Duration) -> Check {
         let reason = format!("only {count}, and the test demands a share of {wanted}");
         Diagnosis::invalid(Some("unavailable"), Witness::of(None, reason, others.into_iter().take(SHOWN)))
     })
+}
+
+/// Creates the check of a test in which some nodes have no worker, and so no last read.
+pub(super) fn unread_nodes(count: usize) -> Check {
+    let reason = format!("{count} of the nodes have no client, and were never read: raise --concurrency to 1n");
+    Check::paired("all nodes are read", |_| Diagnosis::unknown(reason))
 }

@@ -116,7 +116,12 @@ fn build(plan: Plan, setup: &Setup<'_>) -> Behaviour {
 fn eventual(update: Gen, setup: &Setup<'_>) -> Plan {
     let read = Invocation::new("read");
     let last = Gen::phases([Gen::sleep(setup.options.settling_time()), Gen::once(read.clone())]);
-    Plan::new(load(Gen::mix([update, Gen::repeat(read)]), setup)).finally(last)
+    let plan = Plan::new(load(Gen::mix([update, Gen::repeat(read)]), setup)).finally(last);
+
+    match setup.options.nodes().saturating_sub(setup.options.workers) {
+        0 => plan,
+        unread => plan.check(answers::unread_nodes(unread)),
+    }
 }
 
 fn set(add: &'static str, setup: &Setup<'_>) -> Behaviour {

@@ -1,17 +1,14 @@
 //! Copies of a generator on independent keys, as in Jepsen's `independent/concurrent-generator`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
-use grudge_checkers::history::{Event, Kind};
+use grudge_checkers::history::Event;
 
-use super::generate::{Gen, Scope};
+use super::generate::{Gen, RunState, Scope};
 use crate::generator::{Boxed, Generator, Next, Worker};
-use crate::keys::OpenKey;
 use crate::operation::Invocation;
-
-/// The most keys that are visited again.
-const MAX_USED_KEYS: usize = 200;
 
 /// The keys on which some workers are, oldest first. A worker that has finished a key does not wait for the others.
 struct Group {
@@ -20,7 +17,7 @@ struct Group {
 }
 
 struct KeyCopy {
-    key: usize,
+    key: String,
     generator: Boxed<Invocation>,
     /// The workers for which it has ended.
     done: BTreeSet<Worker>,
@@ -31,7 +28,7 @@ impl Group {
         Group { workers, copies: VecDeque::new() }
     }
 
-    fn open(&mut self, key: usize, template: &Gen, scope: &mut Scope) {
+    fn open(&mut self, key: String, template: &Gen, scope: &mut Scope) {
         let generator = template.start(&mut scope.fork(self.workers));
         self.copies.push_back(KeyCopy { key, generator, done: BTreeSet::new() });
     }
@@ -42,7 +39,7 @@ impl Group {
 
         for copy in self.copies.iter_mut().filter(|copy| !copy.done.contains(&worker)) {
             match copy.generator.next(now, worker) {
-                Next::Op(operation) => return Some(Next::Op(operation.on(copy.key.to_string()))),
+                Next::Op(operation) => return Some(Next::Op(operation.on(copy.key.clone()))),
                 Next::Done => drop(copy.done.insert(worker)),
                 later => return Some(later),
             }
@@ -51,14 +48,9 @@ impl Group {
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
-        let key = key_of(event);
-        let concerned = self.copies.iter_mut().filter(|copy| worker.is_none() || key == Some(copy.key));
+        let concerned = self.copies.iter_mut().filter(|copy| worker.is_none() || event.key.as_ref() == Some(&copy.key));
         concerned.for_each(|copy| copy.generator.update(now, worker, event));
     }
-}
-
-fn key_of(event: &Event) -> Option<usize> {
-    event.key.as_deref()?.parse().ok()
 }
 
 pub(super) struct EachKey {
@@ -90,15 +82,11 @@ impl Generator<Invocation> for EachKey {
         }
 
         // If even a fresh copy has nothing for the worker, no further one would.
-        group.open(OpenKey::fresh(&self.scope.keys).key, &self.template, &mut self.scope);
+        group.open(self.scope.run.fresh_key(), &self.template, &mut self.scope);
         group.next(now, worker).unwrap_or(Next::Done)
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
-        if let (Kind::Info, Some(key)) = (event.kind, key_of(event).filter(|key| *key < self.scope.keys.opened())) {
-            self.scope.keys.doubt(key);
-        }
-
         match worker.map(|worker| self.members.get(&worker)) {
             Some(Some(group)) => self.groups[*group].update(now, worker, event),
             Some(None) => {}
@@ -112,7 +100,7 @@ pub(super) struct UsedKeys {
     scope: Scope,
     group: Group,
     /// The keys that have had no copy yet. They are chosen when the first worker asks.
-    left: Option<BTreeSet<usize>>,
+    left: Option<BTreeSet<String>>,
 }
 
 impl UsedKeys {
@@ -123,7 +111,7 @@ impl UsedKeys {
 
 impl Generator<Invocation> for UsedKeys {
     fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
-        let left = self.left.get_or_insert_with(|| self.scope.keys.keys_to_read(MAX_USED_KEYS));
+        let left = self.left.get_or_insert_with(|| self.scope.run.used_keys().clone());
         loop {
             if let Some(next) = self.group.next(now, worker) {
                 return next;
@@ -136,5 +124,31 @@ impl Generator<Invocation> for UsedKeys {
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
         self.group.update(now, worker, event);
+    }
+}
+
+/// Notes the keys of a generator's operations.
+pub(super) struct NotingKeys {
+    inner: Boxed<Invocation>,
+    run: Arc<RunState>,
+}
+
+impl NotingKeys {
+    pub(super) fn new(inner: Boxed<Invocation>, scope: &Scope) -> NotingKeys {
+        NotingKeys { inner, run: Arc::clone(&scope.run) }
+    }
+}
+
+impl Generator<Invocation> for NotingKeys {
+    fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
+        let next = self.inner.next(now, worker);
+        if let Next::Op(Invocation { key: Some(key), .. }) = &next {
+            self.run.used_keys().insert(key.clone());
+        }
+        next
+    }
+
+    fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
+        self.inner.update(now, worker, event);
     }
 }

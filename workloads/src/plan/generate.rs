@@ -3,8 +3,9 @@
 //! A description has no state, so it can be started many times: for each run, each worker and each key. Each start gets
 //! a stream of random numbers of its own, which follows from the seed of the run.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
@@ -14,7 +15,6 @@ use super::compose::{EachWorker, Mix, Phases, Sleep};
 use super::each_key::{EachKey, UsedKeys};
 use super::retry::UntilOk;
 use crate::generator::{Boxed, Build, Draw, Generator, Sequence};
-use crate::keys::KeyPool;
 use crate::operation::Invocation;
 use crate::workload::{Options, RETRY_PAUSE};
 
@@ -22,8 +22,25 @@ use crate::workload::{Options, RETRY_PAUSE};
 pub(super) struct Scope {
     pub rng: ChaCha8Rng,
     pub workers: usize,
-    pub keys: KeyPool,
-    last_unique: Arc<AtomicU64>,
+    pub run: Arc<RunState>,
+}
+
+#[derive(Default)]
+pub(super) struct RunState {
+    last_unique: AtomicU64,
+    next_key: AtomicU64,
+    /// The keys of all operations of the main phase.
+    used_keys: Mutex<BTreeSet<String>>,
+}
+
+impl RunState {
+    pub(super) fn fresh_key(&self) -> String {
+        self.next_key.fetch_add(1, Ordering::Relaxed).to_string()
+    }
+
+    pub(super) fn used_keys(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.used_keys.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl Scope {
@@ -31,13 +48,13 @@ impl Scope {
         // The first stream of the seed times the operations.
         let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
         rng.set_stream(1);
-        Scope { rng, workers: options.workers, keys: KeyPool::default(), last_unique: Arc::default() }
+        Scope { rng, workers: options.workers, run: Arc::default() }
     }
 
     /// Returns a scope for so many workers, with other random numbers.
     pub(super) fn fork(&mut self, workers: usize) -> Scope {
         let rng = ChaCha8Rng::seed_from_u64(self.rng.random());
-        Scope { rng, workers, keys: self.keys.clone(), last_unique: Arc::clone(&self.last_unique) }
+        Scope { rng, workers, run: Arc::clone(&self.run) }
     }
 }
 
@@ -53,7 +70,7 @@ impl Dice {
     /// Returns a number from 1 on that no other call returns in this run. If each value is written only once, a read
     /// shows which write it has seen.
     pub fn unique(&mut self) -> u64 {
-        self.0.last_unique.fetch_add(1, Ordering::Relaxed) + 1
+        self.0.run.last_unique.fetch_add(1, Ordering::Relaxed) + 1
     }
 }
 
@@ -134,7 +151,7 @@ impl Gen {
         Gen::new(move |scope| Phases::new(&phases, scope).boxed())
     }
 
-    /// Ends after so many operations.
+    /// Ends after so many operations. Each attempt of [`until_ok`](Gen::until_ok) inside of it is one.
     #[must_use]
     pub fn limit(self, count: usize) -> Gen {
         Gen::new(move |scope| self.start(scope).limit(count).boxed())
@@ -172,8 +189,7 @@ impl Gen {
         Gen::new(move |scope| EachKey::new(self.clone(), open, scope).boxed())
     }
 
-    /// Runs a copy on each key that [`each_key`](Gen::each_key) has used so far, as final reads do. Of more than 200
-    /// keys it takes those with an operation of unknown outcome, and an even choice of the others.
+    /// Runs a copy on each key that an operation of the main phase has had, as final reads do.
     #[must_use]
     pub fn each_used_key(self) -> Gen {
         Gen::new(move |scope| UsedKeys::new(self.clone(), scope).boxed())

@@ -3,6 +3,7 @@
 mod compose;
 mod each_key;
 mod generate;
+mod last_phase;
 mod model;
 mod retry;
 #[cfg(test)]
@@ -13,8 +14,10 @@ use std::sync::{Arc, Mutex};
 use crate::check::Check;
 use crate::generator::Build;
 use crate::workload::{Behaviour, RETRY_PAUSE, Setup};
+use each_key::NotingKeys;
 use generate::Scope;
 pub use generate::{Dice, Gen};
+use last_phase::LastPhase;
 pub(crate) use model::Searched;
 pub use model::{Call, Model};
 use retry::{Shared, UntilFirstOk};
@@ -54,7 +57,8 @@ impl Plan {
     #[must_use]
     pub fn build(mut self, setup: &Setup<'_>) -> Behaviour {
         let mut scope = Scope::of_run(setup.options);
-        let main = Shared(Arc::new(Mutex::new(self.main.start(&mut scope))));
+        let main = NotingKeys::new(self.main.start(&mut scope), &scope).boxed();
+        let main = Shared(Arc::new(Mutex::new(main)));
         let liveness = match self.last {
             Some(last) => last.until_ok().each_worker().start(&mut scope),
             None => UntilFirstOk::new(main.clone()).patient(RETRY_PAUSE).boxed(),
@@ -63,6 +67,9 @@ impl Plan {
         if self.checks.is_empty() {
             self.checks.push(Check::missing());
         }
-        Behaviour { main: setup.options.timed(main.boxed()), liveness, checks: self.checks }
+
+        let liveness = LastPhase::new(liveness, setup.options.recovery());
+        self.checks.push(liveness.check());
+        Behaviour { main: setup.options.timed(main.boxed()), liveness: liveness.boxed(), checks: self.checks }
     }
 }

@@ -1,7 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use grudge_checkers::history::{Event, History, Kind};
+use grudge_checkers::history::{Event, History, Kind, Process};
 
 use super::*;
 use crate::check::check_all;
@@ -18,7 +18,7 @@ fn scope(seed: u64) -> Scope {
 /// Runs a generator against a system whose workers differ in speed, and which refuses the operations for which
 /// `succeeds` is false.
 fn run_in(scope: &mut Scope, work: &Gen, mut succeeds: impl FnMut() -> bool) -> History {
-    simulate(&mut work.start(scope), WORKERS, |_, worker, operation| {
+    simulate(&mut NotingKeys::new(work.start(scope), scope), WORKERS, |_, worker, operation| {
         let outcome = if succeeds() { Outcome::ok(operation.value.clone(), None) } else { Outcome::fail("no") };
         (Duration::from_millis(1 + 3 * worker.0 as u64), outcome)
     })
@@ -108,6 +108,23 @@ fn a_seed_fixes_the_operations_and_unique_values_differ_among_copies() {
 
     let values: BTreeSet<_> = successes(&first, "write").iter().map(|event| event.value.as_u64()).collect();
     assert_eq!(values.len(), 20 * WORKERS);
+}
+
+#[test]
+fn a_last_phase_that_is_empty_or_too_long_is_unknown() {
+    let pause = Gen::phases([Gen::sleep(Duration::from_secs(60)), repeat("a").limit(1)]);
+    for (last, verdict) in [
+        (repeat("a").limit(9), None),
+        (repeat("a"), Some("unknown")),
+        (pause, Some("unknown")),
+        (Gen::sequence([]), Some("unknown")),
+    ] {
+        let mut phase = LastPhase::new(last.start(&mut scope(1)), Duration::from_secs(1));
+        let mut history = simulate(&mut phase, WORKERS, |_, _, _| (Duration::from_millis(5), Outcome::ok(0, None)));
+        history.events.push(Event { process: Process::Nemesis, kind: Kind::Info, ..Event::empty() });
+
+        assert_eq!(check_all(vec![phase.check()], &history).first().map(|check| check.verdict.name()), verdict);
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

@@ -6,27 +6,37 @@ grudge::main!(grudge::Harness::new().replica::<store::Store>());
 
 #[cfg(test)]
 mod tests {
-    /// Cuts the power of nodes just before they write.
-    const POWER: [&str; 7] = ["raft-kv", "--nodes", "3", "--faults", "power@before-persist", "--seed", "1"];
+    use std::fs;
+
+    use grudge::{Error, TestRun, Verdict};
+
+    /// Simulates the script `lost-entry.toml` with further arguments.
+    fn lose_an_entry(name: &str, arguments: &[&str]) -> Result<TestRun, Error> {
+        let script = format!("store/{name}.toml");
+        fs::create_dir_all("store")?;
+        fs::write(&script, include_str!("../lost-entry.toml"))?;
+        grudge::simulate([&[script.as_str()], arguments].concat())
+    }
 
     #[test]
-    fn the_store_survives_losses_of_power() -> Result<(), grudge::Error> {
-        let run = grudge::simulate(POWER)?;
-        assert_eq!(run.verdict, grudge::Verdict::Valid, "{run}");
+    fn the_store_survives_kills_before_its_writes() -> Result<(), Error> {
+        let run = lose_an_entry("correct", &[])?;
+        assert_eq!(run.verdict, Verdict::Valid, "{run}");
         Ok(())
     }
 
     #[test]
-    fn messages_that_are_sent_too_early_are_noticed() -> Result<(), grudge::Error> {
-        let run = grudge::simulate(POWER.into_iter().chain(["--bug", "send-before-persist"]))?;
-        assert_eq!(run.verdict.name(), "invalid", "{run}");
+    fn messages_that_are_sent_too_early_are_noticed() -> Result<(), Error> {
+        let run = lose_an_entry("planted", &["--bug", "send-before-persist"])?;
+        assert!(matches!(run.verdict, Verdict::Invalid { .. }), "{run}");
         Ok(())
     }
 
     #[test]
-    fn the_same_code_runs_as_processes() -> Result<(), grudge::Error> {
-        let run = grudge::test(POWER.into_iter().chain(["--time", "4s", "--fault-gap", "1s", "--fault-hold", "1s"]))?;
-        assert_eq!(run.verdict, grudge::Verdict::Valid, "{run}");
+    fn the_same_code_runs_as_processes() -> Result<(), Error> {
+        let line = "raft-kv --nodes 3 --faults power@before-persist --time 3s --fault-gap 1s --fault-hold 1s --seed 1";
+        let run = grudge::test(line.split(' '))?;
+        assert_eq!(run.verdict, Verdict::Valid, "{run}");
         Ok(())
     }
 }

@@ -164,7 +164,7 @@ impl Planner {
 
     /// Gives a test the random faults of `grudge test`.
     fn with_usual_faults(&self, spec: TestSpec) -> TestSpec {
-        let all = FaultSet::All.choices(self.space.backend, self.space.system.replica).into_iter();
+        let all = FaultSet::All.choices_of(self.space.backend, &self.space.base().system).into_iter();
         let at_moments = all.filter(|selector| match selector {
             FaultSelector::AtFailpoint(kind, _) => {
                 self.uses(Mechanism::Failpoints) && self.space.faults.contains(&FaultSelector::Any(*kind))

@@ -144,7 +144,7 @@ impl SearchSpace {
     }
 
     fn choose_faults(&mut self) -> Result<(), Failure> {
-        let named = self.request.faults.as_ref().map(|set| set.choices(self.backend, self.system.replica));
+        let named = self.request.faults.as_ref().map(|set| set.choices_of(self.backend, &self.request.base.system));
         if let Some(named) = &named {
             let spec = TestSpec { faults: named.clone(), nodes: self.fewest_nodes(), ..self.request.base.clone() };
             spec.resolve(self.backend)?;
@@ -183,11 +183,10 @@ impl SearchSpace {
             (FaultKind::Action, true),
             (FaultKind::Upgrade, system.upgrade.is_some()),
             (FaultKind::Downgrade, system.downgrade.is_some()),
-            (FaultKind::Messages, system.is_maelstrom()),
         ];
         let further = further.into_iter().filter(|(kind, is_declared)| *is_declared && kind.supports(self.backend));
-        let usual = FaultSelector::all(self.backend, None).into_iter();
-        let usual = usual.filter(|selector| !system.is_maelstrom() || selector.example().check_system(system).is_ok());
+        let all = FaultSet::All.choices_of(self.backend, &self.request.base.system).into_iter();
+        let usual = all.filter(|selector| matches!(selector, FaultSelector::Any(_)));
         usual.chain(further.map(|(kind, _)| FaultSelector::Any(kind))).collect()
     }
 

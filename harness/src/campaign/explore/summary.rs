@@ -138,7 +138,7 @@ impl SearchReport {
             true => ("sim", format!("always fails with its seed, and with {} others", small.tries)),
             false => ("test", format!("has failed in {} runs", small.tries)),
         };
-        lines.push(format!("  small test: grudge {command} {}", quoted(&small.file)));
+        lines.push(format!("  small test: {} {command} {}", program::name(), quoted(&small.file)));
         lines.push(format!(
             "    {}, {}, {:#}; {reliability}",
             small.spec.workload,

@@ -9,6 +9,7 @@ use grudge_checkers::verdict::Verdict;
 use crate::campaign::shrink::FailureKind;
 use crate::console::exit::Failure;
 use crate::console::names::{counted, value_name};
+use crate::console::program;
 use crate::report::{CheckRecord, first_line, terminal};
 use crate::spec::TestSpec;
 
@@ -75,7 +76,7 @@ fn header(spec: &TestSpec, judgements: &[CheckRecord], command: &str) -> String 
         comment(&mut text, &format!("{}. {step}", index + 1));
     }
 
-    let _ = writeln!(text, "# run it: grudge {command} FILE\n# written by grudge shrink\n");
+    let _ = writeln!(text, "# run it: {} {command} FILE\n# written by grudge shrink\n", program::name());
     text
 }
 

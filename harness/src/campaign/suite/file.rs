@@ -402,7 +402,7 @@ impl Reader<'_> {
         let nodes = set.nodes.or(self.file.set.nodes);
         let mut spec = TestSpec::usual(system_ref, nodes, 0, BackendKind::Processes);
         workload.clone_into(&mut spec.workload);
-        spec.faults = faults.menu.choices(BackendKind::Processes, spec.system.replica());
+        spec.faults = faults.menu.choices_of(BackendKind::Processes, &spec.system);
 
         // The options of the entry take precedence over those of the whole suite.
         self.file.set.apply_to(&mut spec);

@@ -22,6 +22,7 @@ pub(super) struct Head {
     #[serde(rename = "type")]
     pub kind: Value,
     pub msg_id: Value,
+    pub in_reply_to: Value,
 }
 
 impl Message {

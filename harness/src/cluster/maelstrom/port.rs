@@ -29,8 +29,9 @@ const MAX_LINE_BYTES: u64 = 64 << 20;
 /// The number of characters of a wrong line that are quoted.
 const QUOTED_CHARS: usize = 200;
 
-/// The time for which the messages of peers wait for a node to answer `init`. It may need them for that.
-const HOLD: Duration = Duration::from_secs(1);
+/// The time for which the requests of peers wait for the first life of a node to answer `init`. The nodes may need each
+/// other's answers for that. In a later life they wait until it is ready.
+const FIRST_HOLD: Duration = Duration::from_secs(1);
 
 /// The harness's ends of the pipes of a node that is about to start, and a socket in its network.
 pub(in crate::cluster) struct NodePipes {
@@ -59,14 +60,17 @@ impl NodePipes {
         let input = pipe::Sender::from_owned_fd(self.input.into())?;
         let output = pipe::Receiver::from_owned_fd(self.output.into())?;
         let index = usize::try_from(node.id.0 - 1).expect("a cluster has few nodes");
+        let hold = if router.has_started(index) { Duration::MAX } else { FIRST_HOLD };
         let parcels = router.open_node(index);
         let port = Port { router: router.clone(), index, name: node.name.clone(), address: node.client_address, log };
 
         tasks::spawn(async move {
             let (ready, is_ready) = watch::channel(false);
             let serve = async {
-                let served =
-                    futures::future::join(write_messages(input, parcels, is_ready), port.listen(self.socket, ready));
+                let served = futures::future::join(
+                    write_messages(input, parcels, is_ready, hold),
+                    port.listen(self.socket, ready),
+                );
                 served.await;
 
                 // A node that has closed its input may still send.
@@ -176,14 +180,15 @@ async fn write_messages(
     mut input: pipe::Sender,
     mut parcels: mpsc::UnboundedReceiver<Parcel>,
     mut is_ready: watch::Receiver<bool>,
+    hold: Duration,
 ) -> Option<()> {
     let mut held = Vec::new();
-    let mut is_released = pin!(async { timeout(HOLD, is_ready.wait_for(|ready| *ready)).await.is_ok() });
+    let mut is_released = pin!(async { timeout(hold, is_ready.wait_for(|ready| *ready)).await.is_ok() });
     let mut is_greeted = false;
     loop {
         tokio::select! {
             parcel = parcels.recv() => match parcel? {
-                parcel @ Parcel { sender: Sender::Node(_), .. } => held.push(parcel),
+                parcel @ Parcel { sender: Sender::Node(_), is_reply, .. } if !(is_reply && is_greeted) => held.push(parcel),
                 parcel => {
                     is_greeted = true;
                     write_all(&mut input, &mut vec![parcel]).await?;

@@ -44,6 +44,7 @@ pub(super) enum Sender {
 pub(super) struct Parcel {
     pub message: Message,
     pub sender: Sender,
+    pub is_reply: bool,
     kind: String,
     sent: Instant,
     /// Its share of the memory for waiting messages.
@@ -81,8 +82,8 @@ struct Network {
     services: Services,
     cut: Links,
     rules: BTreeMap<u64, MessageRule>,
-    /// The types of the messages that each node has sent to others.
-    types: Vec<BTreeSet<String>>,
+    /// The types of the messages of each node, and whether any went to another node and not only to or from services.
+    types: Vec<BTreeMap<String, bool>>,
     late: mpsc::UnboundedSender<(Instant, Parcel)>,
     room: Arc<Semaphore>,
     rng: ChaCha8Rng,
@@ -95,6 +96,8 @@ struct Network {
     has_overflowed: bool,
     /// The first recipient that does not exist.
     unknown_recipient: Option<String>,
+    /// The type of the first message to a client that answers no request.
+    stray_reply: Option<String>,
 }
 
 impl Router {
@@ -122,7 +125,7 @@ impl Router {
             services: Services::default(),
             cut: Links::new(),
             rules: BTreeMap::new(),
-            types: vec![BTreeSet::new(); spec.nodes],
+            types: vec![BTreeMap::new(); spec.nodes],
             late,
             room: Arc::new(Semaphore::new(MAX_WAITING_BYTES)),
             rng: ChaCha8Rng::seed_from_u64(spec.seed),
@@ -134,6 +137,7 @@ impl Router {
             violation: None,
             has_overflowed: false,
             unknown_recipient: None,
+            stray_reply: None,
         }));
 
         tasks::spawn(deliver_late(Arc::downgrade(&network), parcels));
@@ -163,10 +167,14 @@ impl Router {
         self.lock().rules.remove(&number)
     }
 
-    /// Draws one of the types of the messages that these nodes have sent to others.
-    pub(crate) fn draw_type(&self, nodes: &[usize], rng: &mut ChaCha8Rng) -> Option<String> {
+    /// Draws one of the types of the messages of these nodes. Maelstrom's services lose nothing, so a program need not
+    /// expect that, and only a delay may hit their types.
+    pub(crate) fn draw_type(&self, nodes: &[usize], effect: MessageEffect, rng: &mut ChaCha8Rng) -> Option<String> {
         let network = self.lock();
-        let types: BTreeSet<&String> = nodes.iter().flat_map(|node| &network.types[*node]).collect();
+        let types = nodes.iter().flat_map(|node| &network.types[*node]);
+        let types = types.filter(|(_, is_between_nodes)| **is_between_nodes || effect == MessageEffect::Delay);
+
+        let types: BTreeSet<&String> = types.map(|(kind, _)| kind).filter(|kind| !kind.is_empty()).collect();
         types.into_iter().choose(rng).cloned()
     }
 
@@ -181,6 +189,7 @@ impl Router {
         let notes = [
             network.options.from_zero.then(|| format!("the program knows n{} as n0", network.ids.len())),
             network.unknown_recipient.as_ref().map(|id| format!("a message was sent to `{id}`, which does not exist")),
+            network.stray_reply.as_ref().map(|kind| format!("a client has ignored a `{kind}` without `in_reply_to`")),
             network.journal.flush().map(|why| format!("the journal of messages is incomplete: {why}")),
         ];
         NetworkReport {
@@ -210,6 +219,10 @@ impl Router {
         let init = json!({ "type": "init", "msg_id": 1, "node_id": network.ids[node], "node_ids": ids });
         let topology = json!({ "type": "topology", "msg_id": 2, "topology": topology });
         [init].into_iter().chain(network.has_topology.then_some(topology)).collect()
+    }
+
+    pub(super) fn has_started(&self, node: usize) -> bool {
+        !self.lock().unstarted.contains_key(&node)
     }
 
     /// Returns the messages for a new life of a node. The first life also gets those that were sent before its start.
@@ -274,18 +287,16 @@ impl Network {
             return self.record(&parcel, Fate::Partitioned);
         }
 
-        if let Some((from, _)) = link.filter(|(from, _)| self.types[*from].len() < MAX_TYPES && !parcel.kind.is_empty())
-        {
-            self.types[from].insert(parcel.kind.clone());
+        // Clients have a perfect link to their nodes, as in Maelstrom.
+        let node = match sender {
+            Sender::Node(node) if !parcel.message.dest.starts_with('c') => Some(node),
+            Sender::Service => recipient,
+            Sender::Node(_) | Sender::Client => None,
+        };
+        if let Some(types) = node.map(|node| &mut self.types[node]).filter(|types| types.len() < MAX_TYPES) {
+            *types.entry(parcel.kind.clone()).or_default() |= link.is_some();
         }
 
-        // A node that is not told its id would never start, which no network causes.
-        let node = match sender {
-            _ if ["init_ok", "topology_ok"].contains(&parcel.kind.as_str()) => None,
-            Sender::Node(node) => Some(node),
-            Sender::Service => recipient,
-            Sender::Client => None,
-        };
         let rule = node.and_then(|node| self.rules.values().find(|rule| rule.hit(node, &parcel.kind, link.is_some())));
         let effect = rule.map(|rule| (rule.effect, rule.delay));
 
@@ -308,8 +319,13 @@ impl Network {
         let room = Arc::clone(&self.room).try_acquire_many_owned(bytes).ok();
         self.has_overflowed |= room.is_none();
 
-        let kind = shortened(message.head().kind.as_str().unwrap_or_default(), MAX_NAME_CHARS);
-        Some(Parcel { message, sender, kind, sent: Instant::now(), _room: room? })
+        let head = message.head();
+        let kind = shortened(head.kind.as_str().unwrap_or_default(), MAX_NAME_CHARS);
+        let is_reply = !head.in_reply_to.is_null();
+        if !is_reply && message.dest.starts_with('c') {
+            self.stray_reply.get_or_insert_with(|| kind.clone());
+        }
+        Some(Parcel { message, sender, is_reply, kind, sent: Instant::now(), _room: room? })
     }
 
     fn draw_latency(&mut self) -> Duration {

@@ -156,7 +156,7 @@ impl MessageFault {
     /// Gives it a type if it has none, so that a replay hits the same messages.
     pub(in crate::fault) fn choose_type(&mut self, router: &Router, nodes: &[usize], rng: &mut ChaCha8Rng) {
         if self.kind.is_none() {
-            let drawn = router.draw_type(nodes, rng);
+            let drawn = router.draw_type(nodes, self.effect, rng);
             self.kind = drawn.map(|kind| if rng.random_ratio(1, 5) { ANY_TYPE.to_owned() } else { kind });
         }
     }

@@ -10,6 +10,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use nix::sys::stat::{Mode, umask};
 use serde::{Deserialize, Serialize};
 
 use super::Machine;
@@ -35,6 +36,8 @@ pub struct Image {
     pub folder: PathBuf,
     /// The folders that are the node's data.
     pub volumes: Vec<PathBuf>,
+    /// The name of the layer with the node's changes outside these. Releases with the same name share it.
+    pub layer: PathBuf,
     /// Files and folders of the machine that the node can read.
     pub shown: Vec<PathBuf>,
 }
@@ -42,9 +45,19 @@ pub struct Image {
 impl Image {
     /// Gives the calling process, which has a mount namespace of its own, the files of the image.
     pub(super) fn set_up(&self, machine: &Machine) -> io::Result<()> {
+        // Engines set this mask, and images rely on it.
+        umask(Mode::from_bits_truncate(0o022));
+
         let root = NewRoot(machine.scratch.join("root"));
         fs::create_dir_all(&root.0)?;
         self.mount_overlay(machine, &root.0)?;
+
+        // A machine empties this folder when it starts. `/tmp` stays on the disk, where images keep data by default.
+        let run = Path::new("/run");
+        let lower = rooted::resolve(&self.root, run)?;
+        if lower.is_dir() {
+            files::overlay(&lower, &Layer::of(run, &machine.memory()), &root.point(&lower, run)?)?;
+        }
 
         for folder in OF_KERNEL.map(Path::new) {
             files::bind_with_mounts(folder, &root.point(folder, folder)?)?;
@@ -59,6 +72,12 @@ impl Image {
             root.show(&self.volume(volume, machine)?, volume)?;
         }
         for path in &self.shown {
+            if fs::read_dir(rooted::resolve(&self.root, path)?).is_ok_and(|mut entries| entries.next().is_some()) {
+                let path = path.display();
+                return Err(io::Error::other(format!(
+                    "the machine's {path} would hide that of the image: move the system's file"
+                )));
+            }
             files::bind_read_only(path, &root.point(path, path)?)?;
         }
 
@@ -84,9 +103,9 @@ impl Image {
         command.envs(self.inherited.iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
     }
 
-    /// Mounts the image with the node's changes. All releases share those, as they would after an upgrade of a package.
+    /// Mounts the image with the node's changes.
     fn mount_overlay(&self, machine: &Machine, place: &Path) -> io::Result<()> {
-        let mount = |store: &Path| files::overlay(&self.root, &Layer::of(Path::new("/"), store), place);
+        let mount = |store: &Path| files::overlay(&self.root, &Layer::of_root(&self.layer, store), place);
         if machine.has_disk_layer && mount(&machine.disk().join(MACHINE_FOLDER)).is_ok() {
             return Ok(());
         }
@@ -162,9 +181,13 @@ fn copy_entries(from: &Path, to: &Path) -> io::Result<()> {
 
 fn finish_copy(original: &Path, copy: &Path) -> io::Result<()> {
     let original = fs::metadata(original)?;
+    let kept_bits = if original.is_dir() { 0o3777 } else { 0o777 };
 
     // An ordinary user cannot change owners. The run's folder must get no setuid programs.
     drop(lchown(copy, Some(original.uid()), Some(original.gid())));
-    fs::set_permissions(copy, fs::Permissions::from_mode(original.mode() & 0o1777))?;
-    File::open(copy)?.sync_all()
+    fs::set_permissions(copy, fs::Permissions::from_mode(original.mode() & kept_bits))?;
+
+    let copy = File::open(copy)?;
+    drop(copy.set_modified(original.modified()?));
+    copy.sync_all()
 }

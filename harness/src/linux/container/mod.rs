@@ -17,6 +17,7 @@ mod image;
 mod init;
 pub(crate) mod limits;
 mod logs;
+mod output;
 mod own_kills;
 mod scratch;
 mod status;
@@ -46,6 +47,7 @@ pub(crate) use files::{bind, detach};
 pub use given_files::GivenFile;
 pub use image::Image;
 pub use init::run;
+pub(crate) use output::OutputCopy;
 pub(crate) use own_kills::OwnKills;
 pub(crate) use scratch::Scratch;
 pub(crate) use status::{describe_exit, is_crash_signal};
@@ -138,6 +140,8 @@ pub(crate) struct Started {
     pub container: Container,
     init: Child,
     reports: BufReader<PipeReader>,
+    /// The copy of its output to a log, if it writes to a pipe.
+    pub output: Option<OutputCopy>,
 }
 
 /// The processes of a container.
@@ -177,7 +181,7 @@ pub(crate) fn start(mut command: Command, inside: Option<i32>) -> Result<Started
     let number =
         init.id().and_then(|pid| i32::try_from(pid).ok()).expect("a child that was not waited for has a number");
     let container = Container { init: Pid::from_raw(number), main: Pid::from_raw(number) };
-    let mut started = Started { container, init, reports: BufReader::new(reader) };
+    let mut started = Started { container, init, reports: BufReader::new(reader), output: None };
 
     match started.report() {
         Some(InitReport::Started) => {}
@@ -217,6 +221,10 @@ impl Started {
     /// it was killed as a whole.
     pub(crate) async fn ended(mut self) -> io::Result<(ExitStatus, Option<Ended>)> {
         let status = self.init.wait().await?;
+        if let Some(output) = self.output.take() {
+            output.finished().await;
+        }
+
         // No writer is left, so reading does not block.
         match self.report() {
             Some(InitReport::Ended(ended)) => Ok((ExitStatus::from_raw(ended.status), Some(ended))),

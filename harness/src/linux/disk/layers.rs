@@ -23,7 +23,16 @@ pub(crate) struct Layer {
 impl Layer {
     /// Returns the place in `store` for the overlay of that folder.
     pub(crate) fn of(folder: &Path, store: &Path) -> Layer {
-        let own = store.join(format!("{:08x}", crc32fast::hash(folder.as_os_str().as_encoded_bytes())));
+        Layer::named(folder, folder, store)
+    }
+
+    /// Returns the place in `store` for the overlay of a root, of which a node has one for each name.
+    pub(crate) fn of_root(name: &Path, store: &Path) -> Layer {
+        Layer::named(name, Path::new("/"), store)
+    }
+
+    fn named(name: &Path, folder: &Path, store: &Path) -> Layer {
+        let own = store.join(format!("{:08x}", crc32fast::hash(name.as_os_str().as_encoded_bytes())));
         Layer { upper: own.join(FILES).join(folder.strip_prefix("/").unwrap_or(folder)), work: own.join("work") }
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn apply(layer: &Path, root: &Path) -> Result<String> {
     archive.set_preserve_permissions(true);
     archive.set_preserve_ownerships(sandbox::has_all_users());
 
-    let mut target = Target { root, written: HashSet::new() };
+    let mut target = Target { root, written: HashSet::new(), skipped: HashSet::new() };
     for entry in archive.entries()? {
         let mut entry = entry?;
         let path = entry.path()?.into_owned();
@@ -45,7 +45,7 @@ pub(super) fn apply(layer: &Path, root: &Path) -> Result<String> {
 /// Unpacks the wanted entries of an archive of images, without their owners and setuid bits.
 pub(super) fn unpack_archive(archive: &Path, folder: &Path, is_wanted: fn(&Path) -> bool) -> Result<()> {
     fs::create_dir_all(folder)?;
-    let mut target = Target { root: folder, written: HashSet::new() };
+    let mut target = Target { root: folder, written: HashSet::new(), skipped: HashSet::new() };
 
     for entry in Archive::new(decompressed(archive)?).entries()? {
         let mut entry = entry?;
@@ -87,6 +87,8 @@ struct Target<'a> {
     root: &'a Path,
     /// The places that the archive has written, and the folders above them. Its own whiteouts spare them.
     written: HashSet<PathBuf>,
+    /// The places of its devices and pipes.
+    skipped: HashSet<PathBuf>,
 }
 
 impl Target<'_> {
@@ -114,17 +116,20 @@ impl Target<'_> {
     fn write(&mut self, entry: &mut Entry<'_, impl Read>, place: &Path) -> Result<()> {
         // Devices are the machine's, and an image must not make its own.
         let kind = entry.header().entry_type();
-        if matches!(kind, EntryType::Char | EntryType::Block | EntryType::Fifo | EntryType::XGlobalHeader) {
+        let original = entry.link_name()?.map(|name| self.place_of(&name)).transpose()?.flatten();
+        let is_special =
+            matches!(kind, EntryType::Char | EntryType::Block | EntryType::Fifo | EntryType::XGlobalHeader);
+        if is_special || (kind.is_hard_link() && original.as_ref().is_some_and(|it| self.skipped.contains(it))) {
+            self.skipped.insert(place.to_owned());
             return Ok(());
         }
 
-        fs::create_dir_all(place.parent().expect("it lies below the root"))?;
+        create_folders(place.parent().expect("it lies below the root"))?;
         if !(kind.is_dir() && is_folder(place)) {
             remove(place)?;
         }
 
         if kind.is_hard_link() {
-            let original = entry.link_name()?.map(|name| self.place_of(&name)).transpose()?.flatten();
             fs::hard_link(original.context("the link has no target")?, place)?;
         } else {
             entry.unpack(place)?;
@@ -154,6 +159,16 @@ impl Target<'_> {
         }
         fs::read_dir(folder)?.try_for_each(|entry| self.remove_older(&entry?.path()))
     }
+}
+
+/// Creates a folder and those above it, so that all users of the image can enter them whatever the umask is.
+pub(super) fn create_folders(folder: &Path) -> io::Result<()> {
+    let missing: Vec<&Path> = folder.ancestors().take_while(|folder| !folder.is_dir()).collect();
+    for folder in missing.into_iter().rev() {
+        fs::create_dir(folder)?;
+        fs::set_permissions(folder, Permissions::from_mode(0o755))?;
+    }
+    Ok(())
 }
 
 /// Returns true for a folder, and false for a symbolic link to one.

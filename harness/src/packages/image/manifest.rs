@@ -174,6 +174,9 @@ impl Manifest {
     pub(super) fn choose(layout: &Path, tag: Option<&str>) -> Result<Manifest> {
         let (config_file, files) = chosen(list(layout)?, tag)?.files(layout)?;
         let id = cache::hexadecimal(&Sha256::digest(read(layout, &config_file)?));
+        let named = config_file.file_stem().and_then(|stem| stem.to_str()).filter(|stem| stem.len() == id.len());
+        ensure!(named.is_none_or(|named| named == id), "its configuration is damaged: the digest is sha256:{id}");
+
         let ConfigFile { platform, config, rootfs } = parse(layout, &config_file)?;
 
         let Platform { os, architecture } = &platform;

@@ -45,6 +45,13 @@ impl UnpackedImage {
         self.folder().join("root")
     }
 
+    /// Returns its volumes that are folders below the root.
+    pub(crate) fn volumes(&self) -> impl Iterator<Item = PathBuf> {
+        let is_file = |path: &Path| rooted::resolve(&self.root(), path).is_ok_and(|place| place.is_file());
+        let paths = self.config.volumes.iter().flatten().map(|(path, _)| Path::new("/").join(path));
+        paths.filter(move |path| path.file_name().is_some() && !is_file(path))
+    }
+
     fn is_complete(&self) -> bool {
         self.folder().join(MARK).exists()
     }
@@ -77,8 +84,14 @@ impl ImageName {
         let stamp = origin.stamp()?;
         let place = self.place();
         let _lock = lock(&place)?;
-        if let Some(image) = self.unpacked().filter(|image| image.stamp == stamp) {
-            return Ok(image);
+        match self.unpacked() {
+            Some(image) if image.stamp == stamp => return Ok(image),
+            // The engine may only be down, and the registry may have a stranger's image under the same name.
+            Some(image) if matches!(origin, Origin::Registry) => {
+                tracing::warn!("no engine has the image {self} now; the one that was taken from it earlier is used");
+                return Ok(image);
+            }
+            _ => {}
         }
 
         let installation = Installation::begin(&format!("the image {self}"), &place);
@@ -176,7 +189,7 @@ fn unpack(manifest: &Manifest, image: &UnpackedImage) -> Result<()> {
 
     // Other users must not reach the image's setuid programs.
     cache::remove(&folder)?;
-    let created = DirBuilder::new().mode(0o700).create(&folder).and_then(|()| fs::create_dir(image.root()));
+    let created = DirBuilder::new().mode(0o700).create(&folder).and_then(|()| layer::create_folders(&image.root()));
     created.with_context(|| cache::unwritable(&folder))?;
 
     let applied = apply_layers(manifest, &image.root());

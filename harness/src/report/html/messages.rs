@@ -70,7 +70,7 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
     html! {
         section {
             h2 { "Messages around the counterexample" }
-            .wide { (diagram(&chosen)) }
+            .wide { (diagram(&chosen, run.results.spec.nodes)) }
             p.quiet {
                 "Time runs down, one step for each message that is sent or received. A cross marks a message that was \
                  lost. Point at a message for its body; " a href=(FILE_NAME) { (FILE_NAME) } " has all of them."
@@ -123,7 +123,7 @@ struct Step {
     is_arrival: bool,
 }
 
-fn diagram(messages: &[MessageRecord]) -> Markup {
+fn diagram(messages: &[MessageRecord], nodes: usize) -> Markup {
     // Clients share one lane, and `n2` comes before `n10`.
     let lane_name = |party: &str| if is_client(party) { "clients".to_owned() } else { plain(party).to_string() };
     let parties = messages.iter().flat_map(|message| [&message.from, &message.to]);
@@ -154,7 +154,7 @@ fn diagram(messages: &[MessageRecord]) -> Markup {
         svg.messages width=(width) height=(height) role="img" aria-label="Lamport diagram of the messages" {
             @for (place, lane) in lanes.iter().enumerate() {
                 @let x = MARGIN + LANE * place;
-                text.party x=(x) y=(HEADING / 2) { (lane) }
+                text.party x=(x) y=(HEADING / 2) { (lane) @if lane == "n0" { " (n" (nodes) " above)" } }
                 line.lane x1=(x) x2=(x) y1=(HEADING) y2=(height) {}
             }
             @for (index, message) in messages.iter().enumerate() {

@@ -10,11 +10,18 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Node, Replica, Request};
-use crate::replica::NodeId;
 use crate::replica::request_id::RequestId;
+use crate::replica::{NodeId, Time};
 use crate::service::{Handled, HttpRequest, Io, Service};
 
-pub(crate) struct Adapter<R>(R);
+/// The most messages that a node can send itself in one step. With more, it is taken to be in an endless loop.
+const MAX_OWN_MESSAGES: u32 = 100_000;
+
+pub(crate) struct Adapter<R> {
+    replica: R,
+    /// The number of messages that it has sent itself in this step.
+    own_messages: u32,
+}
 
 /// An encoded message.
 #[derive(Clone, Serialize, Deserialize)]
@@ -56,7 +63,7 @@ impl<R: Replica> Service for Adapter<R> {
 
         let records = records.iter().map(|bytes| rmp_serde::from_slice(bytes)).collect::<Result<_, _>>();
         let records = records.map_err(|error| format!("a record of the log cannot be decoded: {error}"))?;
-        R::recover(&mut Node(io), records).map(Adapter)
+        R::recover(&mut Node(io), records).map(|replica| Adapter { replica, own_messages: 0 })
     }
 
     fn request(&mut self, io: &mut Io<Self>, id: RequestId, request: &HttpRequest) -> Handled {
@@ -65,23 +72,31 @@ impl<R: Replica> Service for Adapter<R> {
         }
 
         let Operation { f, key, value } = request.json()?;
-        self.0.request(&mut Node(io), Request { id, f, key: key.unwrap_or_default(), value });
+        self.replica.request(&mut Node(io), Request { id, f, key: key.unwrap_or_default(), value });
         Ok(None)
     }
 
     fn receive(&mut self, io: &mut Io<Self>, from: NodeId, message: NamedMessage) {
+        self.own_messages += u32::from(from == io.me);
+        assert!(self.own_messages <= MAX_OWN_MESSAGES, "the node sends itself `{message:?}` without end");
+
         match rmp_serde::from_slice(&message.bytes) {
-            Ok(message) => self.0.receive(&mut Node(io), from, message),
+            Ok(message) => self.replica.receive(&mut Node(io), from, message),
             Err(error) => tracing::warn!(%from, %error, "dropped a message that cannot be decoded"),
         }
     }
 
     fn timer(&mut self, io: &mut Io<Self>, timer: R::Timer) {
-        self.0.timer(&mut Node(io), timer);
+        self.replica.timer(&mut Node(io), timer);
+    }
+
+    fn settle(&mut self, _: &mut Io<Self>) -> Time {
+        self.own_messages = 0;
+        Time::MAX
     }
 
     fn checkpoint(&self) -> Option<Vec<Bytes>> {
-        Some(self.0.checkpoint()?.iter().map(encode).collect())
+        Some(self.replica.checkpoint()?.iter().map(encode).collect())
     }
 }
 

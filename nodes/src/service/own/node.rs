@@ -16,6 +16,8 @@ use crate::replica::request_id::RequestId;
 use crate::replica::{NodeId, ReplicaEvent, variant_name};
 use crate::service::{HttpRequest, HttpResponse, Io};
 
+const MAX_REASON_CHARS: usize = 32;
+
 /// A replica's view of the world, and its means to act.
 ///
 /// Actions take effect in the order of their calls, and **all that follows [`persist`](Node::persist) waits until those
@@ -57,6 +59,7 @@ impl<R: Replica> Node<'_, R> {
     /// # Panics
     /// It has no such setting.
     #[must_use]
+    #[track_caller]
     pub fn setting(&self, name: &str) -> &str {
         assert_declared(R::SETTINGS, "SETTINGS", name);
         &self.0.config.settings[name]
@@ -67,6 +70,7 @@ impl<R: Replica> Node<'_, R> {
     /// # Panics
     /// It has no such bug.
     #[must_use]
+    #[track_caller]
     pub fn has_bug(&self, name: &str) -> bool {
         assert_declared(R::BUGS, "BUGS", name);
         self.0.config.bugs.iter().flat_map(Bug::to_possible_value).any(|bug| bug.get_name() == name)
@@ -81,7 +85,12 @@ impl<R: Replica> Node<'_, R> {
     }
 
     /// Sends a message. One to this node itself is handled right after the present call, before any write is durable.
+    ///
+    /// # Panics
+    /// There is no such node.
+    #[track_caller]
     pub fn send(&mut self, to: NodeId, message: &R::Message) {
+        assert!(self.0.nodes.contains(&to), "there is no node {to}; ids begin at 1");
         self.0.send(to, NamedMessage { name: variant_name(message), bytes: encode(message) });
     }
 
@@ -91,14 +100,19 @@ impl<R: Replica> Node<'_, R> {
         self.0.after(time.max(Duration::from_micros(1)), timer);
     }
 
-    /// Answers that a request has happened, with this result. Any node may answer, and only the first answer counts.
+    /// Answers that a request has happened, with this result. Any node may answer, and the first answer that reaches
+    /// the client counts.
     pub fn succeed(&mut self, request: RequestId, result: impl Into<Value>) {
         self.0.reply(request, HttpResponse::json(result));
     }
 
     /// Answers that a request has not happened, and never will. The reason is a word such as `no-leader`.
     pub fn fail(&mut self, request: RequestId, reason: &str) {
-        self.0.reply(request, HttpResponse::text(409, reason.to_owned()));
+        // Histories have the reason as one short word.
+        let words: Vec<&str> =
+            reason.split(|c: char| !c.is_ascii_alphabetic()).filter(|word| !word.is_empty()).collect();
+        let word: String = words.join("-").to_ascii_lowercase().chars().take(MAX_REASON_CHARS).collect();
+        self.0.reply(request, HttpResponse::text(409, word));
     }
 
     /// Has another node handle a request. Each life of that node does so at most once.
@@ -113,6 +127,7 @@ impl<R: Replica> Node<'_, R> {
     ///
     /// # Panics
     /// It has no such failpoint.
+    #[track_caller]
     pub fn failpoint(&mut self, name: &str) {
         assert_declared(R::FAILPOINTS, "FAILPOINTS", name);
 
@@ -151,6 +166,7 @@ impl<R: Replica> Node<'_, R> {
 }
 
 /// Keeps a mistyped name from disabling a bug or a failpoint in silence.
+#[track_caller]
 fn assert_declared(declared: &[(&str, &str)], list: &str, name: &str) {
     assert!(declared.iter().any(|(known, _)| *known == name), "`{name}` is not in the replica's {list}");
 }

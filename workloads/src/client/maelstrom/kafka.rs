@@ -12,6 +12,9 @@ use crate::operation::{Invocation, Outcome};
 /// The effect of every request. A client that loses its connection loses its positions, so its process must end, too.
 const EFFECT: Effect = Effect::Write;
 
+/// An offset and its message, as the protocol writes them.
+type Record = (i64, Value);
+
 #[derive(Default)]
 pub(super) struct Consumer {
     /// The next offset of each key that it polls.
@@ -24,7 +27,8 @@ impl Consumer {
     async fn assign(&mut self, session: &mut Session, keys: &Value) -> Result<Value, RequestError> {
         let names: Vec<&str> = keys.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
         if !names.is_empty() {
-            session.call(EFFECT, json!({ "type": "list_committed_offsets", "keys": keys })).await?;
+            let reply = session.call(EFFECT, json!({ "type": "list_committed_offsets", "keys": keys })).await?;
+            reply.get("offsets").ok_or_else(|| malformed(EFFECT, "offsets"))?;
         }
 
         let position = |key: &str| (key.to_owned(), self.positions.get(key).copied().unwrap_or(0));
@@ -34,12 +38,12 @@ impl Consumer {
 
     async fn poll(&mut self, session: &mut Session) -> Result<Value, RequestError> {
         let mut reply = session.call(EFFECT, json!({ "type": "poll", "offsets": self.positions })).await?;
-        let messages = reply.get_mut("msgs").map(Value::take).ok_or_else(|| malformed(EFFECT))?;
-        let messages: Option<BTreeMap<String, Option<Vec<(i64, Value)>>>> =
-            serde_json::from_value(messages).map_err(|_| malformed(EFFECT))?;
+        let messages = reply.get_mut("msgs").map(Value::take).ok_or_else(|| malformed(EFFECT, "msgs"))?;
+        let messages: Option<BTreeMap<String, Option<Vec<Record>>>> =
+            serde_json::from_value(messages).map_err(|_| malformed(EFFECT, "msgs"))?;
 
         let messages = messages.into_iter().flatten().map(|(key, pairs)| (key, pairs.unwrap_or_default()));
-        let messages: BTreeMap<String, Vec<(i64, Value)>> = messages.filter(|(_, pairs)| !pairs.is_empty()).collect();
+        let messages: BTreeMap<String, Vec<Record>> = messages.filter(|(_, pairs)| !pairs.is_empty()).collect();
         let highest = messages.iter().filter_map(|(key, pairs)| Some((key, pairs.iter().map(|pair| pair.0).max()?)));
         let highest: BTreeMap<&String, i64> = highest.collect();
 
@@ -58,7 +62,7 @@ impl Consumer {
 /// Performs the step `["send", key, message]`.
 async fn send(session: &mut Session, step: &Value) -> Result<Value, RequestError> {
     let reply = session.call(EFFECT, json!({ "type": "send", "key": step[1], "msg": step[2] })).await?;
-    let offset = reply["offset"].as_i64().ok_or_else(|| malformed(EFFECT))?;
+    let offset = reply["offset"].as_i64().ok_or_else(|| malformed(EFFECT, "offset"))?;
     Ok(json!([["send", step[1], [offset, step[2]]]]))
 }
 

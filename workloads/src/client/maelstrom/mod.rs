@@ -10,8 +10,8 @@ use super::operations::Clients;
 use super::protocol_info::ProtocolInfo;
 use super::{Effect, Operations, RequestError};
 use crate::operation::{Invocation, Outcome};
+use session::Session;
 pub(crate) use session::{KEY_DOES_NOT_EXIST, PRECONDITION_FAILED};
-use session::{MALFORMED, Session};
 
 pub(super) const PROTOCOL: ProtocolInfo = ProtocolInfo {
     clients: |workload, _| Clients::of(workload, operations),
@@ -27,6 +27,8 @@ enum ResultKey {
     Any(&'static str),
     Integer(&'static str),
     List(&'static str),
+    /// The steps of the request, with the values of its reads.
+    Transaction,
 }
 
 fn operations(workload: &str) -> Option<Box<dyn Operations<Session>>> {
@@ -37,7 +39,7 @@ fn operations(workload: &str) -> Option<Box<dyn Operations<Session>>> {
         "broadcast" => |call| update_or_read(call, "message", ResultKey::List("messages")),
         "g-set" => |call| update_or_read(call, "element", ResultKey::List("value")),
         "g-counter" | "pn-counter" => |call| update_or_read(call, "delta", ResultKey::Integer("value")),
-        "txn-list-append" | "txn-rw-register" => |call| (json!({ "txn": call.value }), ResultKey::List("txn")),
+        "txn-list-append" | "txn-rw-register" => |call| (json!({ "txn": call.value }), ResultKey::Transaction),
         "lin-kv" => of_register,
         _ => return None,
     };
@@ -78,19 +80,53 @@ impl Operations<Session> for OneRequest {
         };
 
         let mut take = |key| reply.get_mut(key).map(Value::take);
-        let value = match result {
-            ResultKey::None => Some(invocation.value.clone()),
-            ResultKey::Any(key) => take(key),
-            ResultKey::Integer(key) => take(key).filter(Value::is_i64),
+        let (key, value) = match result {
+            ResultKey::None => return Ok(Outcome::ok(invocation.value.clone(), None)),
+            ResultKey::Any(key) => (key, take(key)),
+            ResultKey::Integer(key) => (key, take(key).filter(Value::is_i64)),
             // Go writes an empty slice as `null`, and Maelstrom accepts that.
             ResultKey::List(key) => {
-                take(key).map(|list| if list.is_null() { json!([]) } else { list }).filter(Value::is_array)
+                (key, take(key).map(|it| if it.is_null() { json!([]) } else { it }).filter(Value::is_array))
             }
+            ResultKey::Transaction => ("txn", take("txn").and_then(|steps| completed(&invocation.value, &steps))),
         };
-        value.map(|value| Outcome::ok(value, None)).ok_or_else(|| malformed(effect))
+        value.map(|value| Outcome::ok(value, None)).ok_or_else(|| malformed(effect, key))
     }
 }
 
-fn malformed(effect: Effect) -> RequestError {
-    RequestError::Ambiguous(effect, MALFORMED.to_owned())
+/// Fills the values of a reply's reads into a transaction. Returns none if the reply has other steps.
+fn completed(asked: &Value, answered: &Value) -> Option<Value> {
+    // The keys of a JSON object are texts, so some programs return a key as one.
+    let is_same = |asked: &Value, answered: &Value| asked == answered || answered.as_str() == Some(&asked.to_string());
+    let step = |(asked, answered): (&Value, &Value)| {
+        let [f, key, value] = answered.as_array()?.as_slice() else { return None };
+        let fits = *f == asked[0] && is_same(&asked[1], key) && (f == "r" || *value == asked[2]);
+        fits.then(|| json!([f, asked[1], value]))
+    };
+
+    let asked = asked.as_array()?;
+    let answered = answered.as_array().filter(|answered| answered.len() == asked.len())?;
+    asked.iter().zip(answered).map(step).collect()
+}
+
+/// Returns the error of a reply that lacks this key, or has a wrong value there.
+fn malformed(effect: Effect, key: &str) -> RequestError {
+    RequestError::Ambiguous(effect, format!("reply-with-bad-{key}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reply_must_have_the_steps_of_its_transaction() {
+        let asked = json!([["r", 1, null], ["w", 2, 7]]);
+        assert_eq!(completed(&asked, &json!([["r", "1", 5], ["w", 2, 7]])), Some(json!([["r", 1, 5], ["w", 2, 7]])));
+
+        for other in
+            [json!([]), json!([["r", 1, 5]]), json!([["r", 3, 5], ["w", 2, 7]]), json!([["r", 1, 5], ["w", 2, 8]])]
+        {
+            assert_eq!(completed(&asked, &other), None, "{other}");
+        }
+    }
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use grudge_checkers::history::parse_json;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -11,9 +12,6 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::client::error::token;
 use crate::client::operations::RealSession;
 use crate::client::{Asks, ClientSession, Connect, Effect, RequestError, Role, Target};
-
-/// The error of a reply that lacks a key, or has a value of the wrong type.
-pub(super) const MALFORMED: &str = "malformed-reply";
 
 /// The errors after which a request certainly has no effect, from Maelstrom's `doc/protocol.md`.
 const DEFINITE: [(i64, &str); 9] = [
@@ -68,7 +66,8 @@ async fn exchange(stream: &mut BufReader<TcpStream>, request: &Value) -> Option<
         let mut line = Vec::new();
         stream.read_until(b'\n', &mut line).await.ok()?;
 
-        let reply: Value = serde_json::from_slice(&line).ok()?;
+        // Ids may have 128 bits.
+        let reply = parse_json(str::from_utf8(&line).ok()?).ok()?;
         if reply["in_reply_to"] == request["msg_id"] {
             return Some(reply);
         }
@@ -84,7 +83,7 @@ fn error(effect: Effect, code: Option<i64>) -> RequestError {
         Some(0) => "node-timeout".to_owned(),
         Some(13) => "crash".to_owned(),
         Some(code) => format!("error-{code}"),
-        None => MALFORMED.to_owned(),
+        None => return super::malformed(effect, "code"),
     };
     RequestError::Ambiguous(effect, name)
 }
@@ -125,6 +124,9 @@ impl RealSession for Session {
 
     /// The port of a node opens when it has answered `init`.
     async fn role(target: &Target) -> Result<Role, String> {
-        Asks::default().role(target).await.map_err(|_| "no answer to `init`".to_owned())
+        Asks::default()
+            .role(target)
+            .await
+            .map_err(|_| "no answer to `init` or `topology`; does it flush its output after each line?".to_owned())
     }
 }

@@ -29,8 +29,9 @@ impl RestOperations for PlainOperations {
         let body = body_or_error(effect, api.call(effect, "POST", "/operations", request).await?)?;
         let result: Value = serde_json::from_slice(&body).map_err(|_| unreadable(effect))?;
 
-        // In a history, an update without a result repeats its argument.
-        Ok(Outcome::ok(if result.is_null() { value.clone() } else { result }, None))
+        // In the histories of the built-in workloads, these repeat their argument.
+        let is_acknowledgement = result.is_null() && ["write", "cas", "add"].contains(f);
+        Ok(Outcome::ok(if is_acknowledgement { value.clone() } else { result }, None))
     }
 
     fn has_cas(&self) -> bool {
