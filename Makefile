@@ -17,6 +17,7 @@
 # make bench-explore   how soon `grudge explore` finds each planted bug; MODE=real or MODE=museum on real processes: hours
 # make bench-locks ZooKeeper's lock beside that of Redis
 # make bench-logs  a million rows from ten hosts whose clocks differ
+# make bench-maelstrom the rate of Maelstrom's `echo`, and the time to its first operation; NODE=PATH for another program
 # make bench-network   how long a partition takes until it is proven, and what the packets' switch costs
 # make bench-replicas  the built-in replicas beside ZooKeeper and etcd: most of an hour, as root; ONLY=rates for one scenario,
 #                      and GRUDGE_BEFORE=PATH for another binary beside this one
@@ -37,7 +38,7 @@ GRUDGE := target/release/grudge
 DEMO_GRUDGE := target/demo/grudge
 DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
 
-.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-network bench-replicas bench-runner bench-triage fuzz alone build proto fmt clippy doc ruff mypy python deps cargo iptables
+.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-maelstrom bench-network bench-replicas bench-runner bench-triage fuzz alone build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
 	cargo build --profile demo --locked -p grudge --bin grudge --no-default-features
@@ -67,6 +68,9 @@ bench-locks: build python
 
 bench-logs: build
 	python3 harness/benches/logs.py $(GRUDGE)
+
+bench-maelstrom: build
+	python3 harness/benches/maelstrom.py $(GRUDGE) $(NODE)
 
 bench-triage: build
 	python3 harness/benches/triage.py $(GRUDGE) $(or $(filter-out sim,$(MODE)),planted)
@@ -145,9 +149,8 @@ example: cargo iptables
 vm-test: build
 	.ci/vm-test $(GRUDGE)
 
-# With the benchmarks and examples.
 test-build: cargo
-	cargo build --workspace --locked --all-targets --profile test
+	cargo build $(TESTS) --bins --profile test
 
 python:
 	@.ci/need "python3 -c 'import ensurepip'" python3-venv
@@ -204,7 +207,7 @@ lint: fmt clippy alone doc ruff mypy
 
 ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/explore.py harness/tests/integration/zoo nodes/systems/programs \
-	  harness/benches/locks.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
+	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code \
 	  harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 

@@ -117,7 +117,8 @@ fn assert_layers(member: &str, layers: &[&str]) {
 
         let text = read(&file);
         let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-        for line in code.lines().filter(|line| !line.trim_start().starts_with("//")) {
+        // A macro for users names the exports of the crate's root, by `$crate`.
+        for line in code.lines().filter(|line| !line.trim_start().starts_with("//") && !line.contains("$crate::")) {
             // A group such as `crate::{a, b}` has the empty name, and is refused.
             let mut named = line.split("crate::").skip(1).filter_map(|path| path.split(is_separator).next());
             if named.any(|name| !allowed.contains(&name)) {

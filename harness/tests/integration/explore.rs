@@ -44,6 +44,7 @@ fn a_search_until_a_failure_runs_nothing_after_it() {
 }
 
 #[test]
+#[ignore = "runs in `make test-long`"]
 fn the_explanation_of_a_stale_read_names_a_step_during_the_partition() {
     let folder = folder();
     let script = "system = 'raft'\nbugs = ['raft-stale-read']\nnodes = 3\nconcurrency = 12\nkeys = 1\n\

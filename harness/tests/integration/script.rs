@@ -232,6 +232,7 @@ fn paused_redis_owners_overlap_unless_fenced() {
 }
 
 #[test]
+#[ignore = "runs in `make test-long`"]
 fn paused_session_owners_overlap_unless_fenced() {
     assert_overlap_unless_fenced("zab");
 }

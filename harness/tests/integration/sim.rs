@@ -54,6 +54,7 @@ const ALL: [&str; 12] = [
 ];
 
 #[test]
+#[ignore = "runs in `make test-long`"]
 fn the_same_seed_gives_the_same_run() {
     for text in ALL {
         let spec = spec(text, 11);

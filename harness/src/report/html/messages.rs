@@ -147,7 +147,7 @@ fn diagram(messages: &[MessageRecord], nodes: usize) -> Markup {
             steps.iter().position(|step| (step.message, step.is_arrival) == (message, is_arrival)).unwrap_or_default(),
         )
     };
-    let width = MARGIN + LANE * lanes.len() + LANE / 2;
+    let width = MARGIN + LANE * (lanes.len() + 1);
     let height = y_of_row(steps.len());
 
     html! {

@@ -104,7 +104,10 @@ fn assert_right_under_every_fault(habit: &str) {
 #[test]
 fn the_matrix_has_every_kind_of_fault() {
     let tried: BTreeSet<&str> = FAULTS.iter().flat_map(|fault| fault.split(' ').next()).collect();
-    assert_eq!(tried, FaultKind::ALL.iter().map(|kind| kind.name()).collect());
+
+    // Only the nodes of Maelstrom have messages.
+    let of_servers = FaultKind::ALL.iter().filter(|kind| **kind != FaultKind::Messages);
+    assert_eq!(tried, of_servers.map(|kind| kind.name()).collect());
 }
 
 /// Defines a test for each habit.

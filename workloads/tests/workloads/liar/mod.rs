@@ -88,15 +88,21 @@ fn cell(info: &'static WorkloadInfo, lie: Lie) -> String {
     }
 }
 
-/// Tells a lie to every workload, and compares the results with the manual.
+/// Tells a lie to the workloads, and compares the results with the manual. The short tests tell each lie to every other
+/// workload, so that each workload hears half of them.
 fn is_noticed_as_the_manual_says(lie: Lie) {
-    let column: Vec<page::Cell> =
-        workloads().map(|info| page::Cell { workload: info.name.to_owned(), text: cell(info, lie) }).collect();
-
+    let cell_of = |info: &'static WorkloadInfo| page::Cell { workload: info.name.to_owned(), text: cell(info, lie) };
     if std::env::var("INSTA_UPDATE").is_ok_and(|update| update == "always") {
-        page::write_column(lie, &column);
+        page::write_column(lie, &workloads().map(cell_of).collect::<Vec<_>>());
     }
-    assert_eq!(page::column(lie), column, "seed {SEED}; INSTA_UPDATE=always writes the table");
+
+    let documented = page::column(lie);
+    assert_eq!(documented.len(), workloads().count(), "INSTA_UPDATE=always writes the table");
+
+    let step = grudge_testing::scaled(2, 1);
+    for (info, documented) in workloads().zip(documented).skip(lie as usize % step).step_by(step) {
+        assert_eq!(documented, cell_of(info), "seed {SEED}; INSTA_UPDATE=always writes the table");
+    }
 }
 
 /// Lists the lies in the order of the table, and gives each a test, so that they run side by side.

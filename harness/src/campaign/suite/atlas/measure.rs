@@ -191,6 +191,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "runs in `make test-long`"]
     fn peers_are_available_and_only_converge() {
         let row = row("eureka-like");
         assert!(matches!(row.levels, Some(["invalid", .., "valid"])), "{row:?}");

@@ -80,6 +80,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "runs in `make test-long`"]
     fn peers_are_refuted_in_all_but_convergence() {
         assert_agrees_with_theory(&System::named("eureka-like").expect("built in"), "register-eventual", 2);
     }
