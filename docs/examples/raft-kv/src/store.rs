@@ -28,6 +28,7 @@ pub struct Store {
 #[derive(Serialize, Deserialize)]
 pub struct Packet {
     kind: String,
+    #[serde(with = "serde_bytes")]
     bytes: Vec<u8>,
 }
 
@@ -40,9 +41,9 @@ impl fmt::Debug for Packet {
 
 #[derive(Serialize, Deserialize)]
 pub enum Record {
-    HardState(Vec<u8>),
+    HardState(#[serde(with = "serde_bytes")] Vec<u8>),
     /// It replaces the entries from its index on.
-    Entry(Vec<u8>),
+    Entry(#[serde(with = "serde_bytes")] Vec<u8>),
 }
 
 #[derive(Debug)]
