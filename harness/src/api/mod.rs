@@ -122,9 +122,9 @@ impl Claim {
     }
 }
 
-/// Defines `main` as Grudge's command line, with the additions of a [`Harness`](crate::Harness).
+/// Defines `main` as Grudge's command line, with the additions of a [`Harness`].
 ///
-/// In a file with tests, it lets them call [`test`](fn@crate::test) and [`simulate`](crate::simulate).
+/// In a file with tests, it lets them call [`test`](fn@crate::test) and [`simulate`].
 ///
 /// ```no_run
 /// grudge::main!(grudge::Harness::new());
