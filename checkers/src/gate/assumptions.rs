@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::model::{FailedCas, NullReads, Parameters, RegisterRules};
 
-/// Facts beside a history. Each is absent unless the user has stated it, so that one without an effect can be refused.
+/// Facts beside a history. Each is absent unless the user has stated it, so that one without an effect can be named.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Assumptions {
@@ -85,7 +85,7 @@ impl Assumptions {
     }
 
     /// Returns those that were stated. One that only repeats what every checker assumes is not among them.
-    pub(super) fn stated(&self) -> impl Iterator<Item = Assumption> {
+    pub fn stated(&self) -> impl Iterator<Item = Assumption> {
         [
             (Assumption::Initial, self.initial.as_ref().is_some_and(|initial| !initial.is_null())),
             (Assumption::UnknownInitial, self.has_unknown_initial),
@@ -97,6 +97,19 @@ impl Assumptions {
         ]
         .into_iter()
         .filter_map(|(assumption, is_stated)| is_stated.then_some(assumption))
+    }
+
+    /// Withdraws an assumption.
+    pub(super) fn forget(&mut self, assumption: Assumption) {
+        match assumption {
+            Assumption::Initial => self.initial = None,
+            Assumption::UnknownInitial => self.has_unknown_initial = false,
+            Assumption::NullReads => self.null_reads = None,
+            Assumption::FailedCas => self.failed_cas = FailedCas::TellsNothing,
+            Assumption::Permits => self.permits = None,
+            Assumption::Total => self.total = None,
+            Assumption::OneVersionCounter => self.has_one_version_counter = false,
+        }
     }
 
     /// Returns the initial value of a counter.

@@ -4,7 +4,7 @@
 //!
 //! * Each operation is checked, or counted and named as left out. One that may matter makes the verdict `unknown`.
 //! * A history in which no answer could have been wrong is `unknown`, never `valid`.
-//! * An assumption without an effect is refused, and a field without an effect is named.
+//! * An assumption or a field without an effect is named.
 
 mod assumptions;
 mod canonical;
@@ -80,7 +80,7 @@ pub enum Refusal {
     /// No checker was named, and none fits the operations with these names.
     #[error("cannot infer a model from the operations ({})", if .0.is_empty() { "there are none".to_owned() } else { .0.join(", ") })]
     NoModel(Vec<String>),
-    /// An assumption has no effect.
+    /// Not returned any more: an assumption without an effect is named in the notes of the judgement.
     #[error("the model `{model}` does not use {}", .assumption.option())]
     UnusedAssumption {
         /// The name of the checker.
@@ -117,11 +117,23 @@ impl Criterion {
         self.checker().map_or(Profile::OF_PROGRAM, Checker::profile)
     }
 
-    /// Refuses assumptions that it does not use.
-    pub(crate) fn accept(&self, assumptions: &Assumptions) -> Result<(), Refusal> {
-        let profile = self.profile();
-        let unused = assumptions.stated().find(|assumption| !profile.assumptions.contains(assumption));
-        unused.map_or(Ok(()), |assumption| Err(Refusal::UnusedAssumption { model: self.name(), assumption }))
+    /// Returns the assumptions without those that it does not use.
+    pub(crate) fn used(&self, assumptions: &Assumptions) -> Assumptions {
+        let mut used = assumptions.clone();
+        self.unused(assumptions).for_each(|assumption| used.forget(assumption));
+        used
+    }
+
+    /// Returns a warning for each assumption that it does not use.
+    pub(crate) fn warnings(&self, assumptions: &Assumptions) -> Vec<String> {
+        let model = self.name();
+        let options = self.unused(assumptions).map(Assumption::option);
+        options.map(|option| format!("warning: {option} had no effect, since `{model}` does not use it")).collect()
+    }
+
+    fn unused(&self, assumptions: &Assumptions) -> impl Iterator<Item = Assumption> {
+        let used = self.profile().assumptions;
+        assumptions.stated().filter(move |assumption| !used.contains(assumption))
     }
 
     fn begin(&self, assumptions: &Assumptions, limits: &Limits) -> Box<dyn Checking> {
@@ -144,14 +156,14 @@ impl Judged {
     /// A sentence with the mistake in the proof.
     pub fn verify(&self, tape: &dyn Tape, assumptions: &Assumptions) -> Result<Proof, String> {
         let Some(checker) = self.criterion.checker() else { return Ok(Proof::Nothing) };
-        checker.verify(&assumptions.parameters(), tape, &self.judgement)
+        checker.verify(&self.criterion.used(assumptions).parameters(), tape, &self.judgement)
     }
 }
 
 /// Judges a history whose events are in the order in which they happened.
 ///
 /// # Errors
-/// No checker fits the history, or the request does not fit the checker.
+/// No checker fits the history, or the request needs a log.
 pub fn judge(tape: &dyn Tape, request: &Request) -> Result<Judged, Refusal> {
     let Request { criterion, assumptions, limits } = request;
     if assumptions.has_unknown_initial {
@@ -159,18 +171,17 @@ pub fn judge(tape: &dyn Tape, request: &Request) -> Result<Judged, Refusal> {
     }
 
     let pass = match criterion {
-        Some(criterion) => {
-            criterion.accept(assumptions)?;
-            Pass::whole(criterion.clone(), tape, assumptions, limits)
-        }
+        Some(criterion) => Pass::whole(criterion.clone(), tape, &criterion.used(assumptions), limits),
         None => Pass::guessed(tape, assumptions, limits)?,
     };
 
-    pass.criterion.accept(assumptions)?;
     if pass.lacks_values() && !pass.census.unused_fields().is_empty() {
         return Err(Refusal::NoValues(pass.census.unused_fields()));
     }
-    Ok(pass.in_order_of_time())
+
+    let mut judged = pass.in_order_of_time();
+    judged.judgement.notes.extend(judged.criterion.warnings(assumptions));
+    Ok(judged)
 }
 
 /// The result of one checker, as far as the gate admits it.
@@ -201,7 +212,8 @@ impl Pass {
 
         while let Some(checker) = guess.checker() {
             let criterion = Criterion::Checker(checker);
-            if let Some(pass) = Pass::run(criterion, tape, assumptions, limits, &mut |event| !guess.push(event)) {
+            let used = criterion.used(assumptions);
+            if let Some(pass) = Pass::run(criterion, tape, &used, limits, &mut |event| !guess.push(event)) {
                 return Ok(pass);
             }
         }

@@ -73,7 +73,11 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
         return Err(Refusal::NoTimeUnit);
     }
 
-    let mut assumptions = request.request.assumptions.clone();
+    if skew == 0 {
+        log.forget_false_causes();
+    }
+
+    let mut assumptions = criterion.used(&request.request.assumptions);
     assumptions.is_jepsen |= log.is_jepsen();
     let can_be_wrong = assumptions.has_unknown_initial.then(|| initial::assume(&log, &criterion, &mut assumptions));
     initial::set_writes(&mut log, &criterion, &assumptions, skew);
@@ -108,6 +112,7 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     if !uses_clocks && (skew > 0 || request.finds_skew) {
         judgement.notes.push(format!("`{}` does not compare the times of different clients", criterion.name()));
     }
+    judgement.notes.extend(criterion.warnings(&request.request.assumptions));
 
     Ok(JudgedLog {
         judged: Judged { criterion, judgement: outcome.judgement, time_jump: None },
@@ -127,7 +132,6 @@ fn criterion(log: &OperationLog, LogRequest { request, clock_skew, .. }: &LogReq
         None => Criterion::Checker(guess(log, !clock_skew.is_zero() || request.assumptions.has_unknown_initial)?),
     };
 
-    criterion.accept(&request.assumptions)?;
     if matches!(criterion.profile().order, OrderUse::Clients | OrderUse::Both) && !log.has_clients() {
         return Err(Refusal::NoClients(criterion.name()));
     }

@@ -473,3 +473,118 @@ fn a_checker_that_keeps_the_whole_history_is_held_to_the_memory() {
     assert_eq!(code(&output), 2);
     assert!(text(&output.stdout).contains("out of memory"), "{}", text(&output.stdout));
 }
+
+#[test]
+fn an_option_without_effect_is_named_and_changes_no_verdict() {
+    let folder = folder();
+    let events = "process,type,f,value\n0,invoke,enqueue,1\n0,ok,enqueue,1\n1,invoke,dequeue,\n1,ok,dequeue,";
+    let operations = "process,type,f,value,start,end\n0,ok,enqueue,1,0,1\n1,ok,dequeue,";
+    let files = [
+        (write_file(&folder, "valid.csv", &format!("{events}1\n")), 0),
+        (write_file(&folder, "invalid.csv", &format!("{events}\n")), 1),
+        (write_file(&folder, "valid-log.csv", &format!("{operations}1,2,3\n")), 0),
+        (write_file(&folder, "invalid-log.csv", &format!("{operations},2,3\n")), 1),
+    ];
+
+    for option in [
+        &["--initial", "0"][..],
+        &["--initial", "0", "--model", "queue", "--verify"],
+        &["--unknown-initial"],
+        &["--null-reads", "ignore"],
+        &["--failed-cas", "observe"],
+        &["--permits", "2"],
+        &["--total", "5"],
+        &["--one-version-counter"],
+        &["--map", "host=node"],
+    ] {
+        for (file, expected) in &files {
+            let output = check(&[&[path(file)], option].concat());
+            let said = text(&output.stdout) + &text(&output.stderr);
+            assert_eq!(code(&output), *expected, "{option:?}: {said}");
+            assert!(said.lines().any(|line| line.contains(option[0]) && line.contains("had no effect")), "{said}");
+        }
+    }
+}
+
+#[test]
+fn a_conversion_names_the_options_that_it_does_not_keep() {
+    let folder = folder();
+    let valid = write_file(&folder, "valid.csv", VALID);
+    let output = check(&[path(&valid), "--total", "5", "--to", path(&folder.path().join("valid.edn"))]);
+    assert!(code(&output) == 0 && text(&output.stderr).contains("--total is not kept"), "{}", text(&output.stderr));
+}
+
+/// Asserts the exit code for operations that follow each other, as CSV, as JSON lines, and after a conversion. A row is
+/// a name, a `value`, and the cell of one more column; the ids count from 1.
+#[track_caller]
+fn assert_code_with_column(column: &str, rows: &[(&str, &str, &str)], expected: i32) {
+    let mut csv = format!("id,process,type,start,end,f,value,{column}\n");
+    let mut json = String::new();
+    for (id, (f, value, cell)) in (1..).zip(rows) {
+        let quoted = |text: &str| format!("\"{}\"", text.replace('"', "\"\""));
+        csv += &format!("{id},{id},ok,{},{},{f},{},{}\n", 10 * id, 10 * id + 5, quoted(value), quoted(cell));
+
+        let mut record =
+            serde_json::json!({ "id": id, "process": id, "type": "ok", "start": 10 * id, "end": 10 * id + 5, "f": f });
+        for (name, text) in [("value", *value), (column, *cell)].into_iter().filter(|(_, text)| !text.is_empty()) {
+            record[name] = serde_json::from_str(text).unwrap_or_else(|_| text.into());
+        }
+        json += &format!("{record}\n");
+    }
+
+    let folder = folder();
+    let table = write_file(&folder, "log.csv", &csv);
+    let converted = folder.path().join("converted.edn");
+    assert_eq!(code(&check(&[path(&table), "--to", path(&converted)])), 0, "{csv}");
+
+    for file in [table, write_file(&folder, "log.jsonl", &json), converted] {
+        let output = check(&[path(&file)]);
+        assert_eq!(code(&output), expected, "{csv}{}{}", text(&output.stdout), text(&output.stderr));
+    }
+}
+
+#[test]
+fn a_further_column_result_changes_no_verdict() {
+    let assert_code = |rows: &[_], expected| assert_code_with_column("result", rows, expected);
+    assert_code(&[("read", "", "[not found"), ("write", "1", "stored"), ("read", "1", "found")], 0);
+    assert_code(&[("write", "1", "1"), ("write", "2", "2"), ("read", "1", "2")], 1);
+    assert_code(&[("read", "", "success"), ("write", "1", "success")], 0);
+    assert_code(&[("acquire", "", "200"), ("release", "", "204"), ("acquire", "", "200")], 0);
+    assert_code(&[("txn", r#"[["append",1,5]]"#, "fine"), ("txn", r#"[["r",1,[5]]]"#, "fine")], 0);
+}
+
+#[test]
+fn a_column_result_has_the_answers_that_value_lacks() {
+    let assert_code = |rows: &[_], expected| assert_code_with_column("result", rows, expected);
+    assert_code(&[("write", "1", ""), ("read", "", "1")], 0);
+    assert_code(&[("write", "200", "OK"), ("read", "", "200")], 0);
+    assert_code(&[("read", "", "7"), ("write", "1", "")], 1);
+    assert_code(&[("add", "1", "true"), ("contains", "1", "true"), ("remove", "1", "true")], 0);
+
+    let append = r#"[["append",1,5]]"#;
+    assert_code(&[("txn", append, append), ("txn", r#"[["r",1,null]]"#, r#"[["r",1,[5]]]"#)], 0);
+}
+
+#[test]
+fn a_column_expected_counts_only_where_a_cas_lacks_its_old_value() {
+    let assert_code = |rows: &[_], expected| assert_code_with_column("expected", rows, expected);
+    assert_code(&[("write", "1", "yes"), ("cas", "[1,2]", "yes"), ("read", "2", "yes")], 0);
+    assert_code(&[("write", "1", ""), ("cas", "[3,2]", "1")], 1);
+    assert_code(&[("write", "1", ""), ("cas", "2", "1"), ("read", "2", "")], 0);
+    assert_code(&[("write", "[0,1]", ""), ("cas", "[0,2]", "[0,1]"), ("read", "[0,2]", "")], 0);
+}
+
+#[test]
+fn a_column_after_that_cannot_have_causes_changes_no_verdict() {
+    let assert_code = |rows: &[_], expected| assert_code_with_column("after", rows, expected);
+    assert_code(&[("write", "1", "1"), ("write", "2", "2"), ("read", "2", "2")], 0);
+    assert_code(&[("write", "3", "3"), ("write", "7", "7"), ("read", "7", "7")], 0);
+    assert_code(&[("write", "3", "3"), ("write", "7", "7"), ("read", "3", "7")], 1);
+}
+
+#[test]
+fn a_column_after_with_causes_orders_operations_that_overlap() {
+    let folder = folder();
+    let rows = "id,after,process,type,f,value,start,end\nw,,0,ok,write,1,0,20\nr,w,1,ok,read,,10,30\n";
+    assert_eq!(code(&check(&[path(&write_file(&folder, "log.csv", rows))])), 1);
+}

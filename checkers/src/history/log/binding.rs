@@ -9,7 +9,7 @@ use crate::history::{USED_EXTRAS, clients};
 const DESCRIPTIONS: [&str; 1] = ["faults"];
 
 /// The places of the fields among some columns.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Binding {
     places: [Option<usize>; Field::ALL.len()],
     /// The units that the mapping or the names of the columns give.
@@ -60,6 +60,11 @@ impl Binding {
             others.filter(|at| !columns[*at].trim().is_empty() && !DESCRIPTIONS.contains(&columns[*at].as_str()));
         (binding.extras, binding.unused) = others.partition(|at| USED_EXTRAS.contains(&columns[*at].as_str()));
         binding
+    }
+
+    /// Takes the column of a field for one without an effect.
+    pub(super) fn ignore(&mut self, field: Field) {
+        self.unused.extend(self.places[field as usize].take());
     }
 
     pub(super) fn get(&self, field: Field) -> Option<usize> {

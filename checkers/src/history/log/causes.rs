@@ -18,7 +18,7 @@ struct Reference {
     cause: u32,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Causes {
     ids: Names,
     rows: Vec<LinkedRow>,
@@ -69,6 +69,11 @@ impl Causes {
     /// Gives the operations their new numbers.
     pub(super) fn renumber(&mut self, new: &[OpId]) {
         self.rows.iter_mut().for_each(|row| row.op = renumbered(row.op, new));
+    }
+
+    /// Returns true if a row names itself as a cause.
+    pub(super) fn has_own_cause(&self) -> bool {
+        self.references.iter().any(|reference| self.rows[reference.row as usize].id == reference.cause)
     }
 
     /// Returns the edges. Rows without an operation get the numbers from `first_free` on.

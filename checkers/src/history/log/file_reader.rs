@@ -17,7 +17,7 @@ use crate::history::{Event, Kind, Process, ReadError, rules};
 const MAX_IGNORED_NAMES: usize = 8;
 
 /// What was read of one file.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct FileContents {
     pub(super) kind: TableKind,
     pub(super) store: Store,
@@ -38,14 +38,16 @@ pub(super) struct FileContents {
     pub(super) used_operations: BTreeSet<String>,
 }
 
+#[derive(Clone)]
 pub(super) struct FileReader<'r> {
     reading: &'r LogReading,
+    ignores_result: bool,
     binding: Binding,
     collector: Collector,
 }
 
 /// The operations so far.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Collector {
     contents: FileContents,
     /// True if each row is an event, false if it is an operation. The first row of a client decides.
@@ -58,7 +60,26 @@ struct Collector {
 
 impl<'r> FileReader<'r> {
     pub(super) fn new(reading: &'r LogReading) -> FileReader<'r> {
-        FileReader { reading, binding: Binding::default(), collector: Collector::default() }
+        FileReader { reading, ignores_result: false, binding: Binding::default(), collector: Collector::default() }
+    }
+
+    /// Returns true if this row brings new columns, and `result` is among them with a `value` that is or may come.
+    pub(super) fn gains_result(&self, row: &TableRow<'_>) -> bool {
+        if self.binding.width == row.columns.len() {
+            return false;
+        }
+
+        let binding = Binding::new(row.columns, &self.reading.mapping, row.kind);
+        binding.get(Field::Result).is_some() && (binding.get(Field::Value).is_some() || row.kind != TableKind::Csv)
+    }
+
+    /// Returns a copy that takes `result` for a further column, from the next row with new columns on.
+    pub(super) fn without_result(&self) -> FileReader<'r> {
+        FileReader { ignores_result: true, ..self.clone() }
+    }
+
+    pub(super) fn mapped<'m>(&'m self, row: &'m TableRow<'m>) -> MappedRow<'m> {
+        MappedRow { row, binding: &self.binding, reading: self.reading }
     }
 
     pub(super) fn push(&mut self, row: &TableRow<'_>) -> Result<(), ReadError> {
@@ -66,6 +87,9 @@ impl<'r> FileReader<'r> {
         let has_new_columns = self.binding.width != row.columns.len();
         if has_new_columns {
             self.binding = Binding::new(row.columns, &self.reading.mapping, row.kind);
+            if self.ignores_result {
+                self.binding.ignore(Field::Result);
+            }
         }
 
         let mapped = MappedRow { row, binding: &self.binding, reading: self.reading };

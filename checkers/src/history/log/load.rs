@@ -9,8 +9,9 @@ use rustc_hash::FxHashMap;
 
 use super::binding::place;
 use super::causes::Causes;
-use super::file_reader::{FileContents, FileReader};
-use super::mapping::{ANY, Mapping, TimeUnit};
+use super::file_reader::FileContents;
+use super::further_result::ResultReader;
+use super::mapping::{ANY, Field, Mapping, TimeUnit};
 use super::store::{NONE, Part};
 use super::table::{self, Columns, Extent, LogFile};
 use super::times::TimeForms;
@@ -76,12 +77,16 @@ impl OperationLog {
     /// Reads the rest of a table with a row for each operation, and returns its events up to the first error.
     pub(in crate::history) fn events_of_table<R: Read>(rows: &mut Rows<R>) -> (Vec<Event>, Option<ReadError>) {
         let reading = LogReading { keyed: Some(false), keeps_all_columns: true, ..LogReading::default() };
-        let mut reader = FileReader::new(&reading);
-        let error = table::read_csv(rows, &mut |row| reader.push(row).map(ControlFlow::Continue)).err();
+        let mut reader = ResultReader::new(&reading);
+        let read = table::read_csv(rows, &mut |row| reader.push(row).map(ControlFlow::Continue));
+        let (contents, error) = reader.finish(read);
 
-        let file = ReadFile { name: String::new(), contents: reader.finish(), error: None };
+        let file = ReadFile { name: String::new(), contents, error: None };
         match OperationLog::join([file].into_iter(), 1, &reading) {
-            Ok(log) => (log.events(), error),
+            Ok(mut log) => {
+                log.forget_false_causes();
+                (log.events(), error)
+            }
             Err(problem) => (Vec::new(), error.or(Some(ReadError::new(1, None, problem.to_string())))),
         }
     }
@@ -128,8 +133,16 @@ impl OperationLog {
             }
         }
 
+        let is_named = [Field::Id, Field::After].iter().any(|field| reading.mapping.columns.contains_key(field));
+        log.has_doubtful_causes = !is_named && !reading.orders_by_time;
+
         // The numbers behind those of the operations are left for the writes of unknown initial values.
-        log.causes = totals.causes.resolve(u32::MAX / 2).map_err(LogError::Whole)?;
+        match totals.causes.resolve(u32::MAX / 2) {
+            Ok(causes) if is_named || !totals.causes.has_own_cause() => log.causes = causes,
+            Err(problem) if !log.has_doubtful_causes => return Err(LogError::Whole(problem)),
+            _ => totals.unused_columns.extend([Field::Id, Field::After].map(|field| field.to_string())),
+        }
+
         log.number_clients();
         log.is_keyed = !totals.has_keys && reading.keyed.unwrap_or_else(|| log.has_keyed_values());
         log.assumed_unit = totals.times.has_bare_numbers.then_some(TimeUnit::Nanoseconds);
@@ -204,10 +217,11 @@ impl OperationLog {
 }
 
 fn read_file(file: &dyn LogFile, reading: &LogReading) -> ReadFile {
-    let mut reader = FileReader::new(reading);
+    let mut reader = ResultReader::new(reading);
     let extent = Extent::Whole { keyed: reading.keyed };
     let read = table::read(file, &reading.mapping, extent, &mut |row| reader.push(row).map(ControlFlow::Continue));
-    ReadFile { name: file.name().to_owned(), contents: reader.finish(), error: read.err() }
+    let (contents, error) = reader.finish(read);
+    ReadFile { name: file.name().to_owned(), contents, error }
 }
 
 /// What is known of all files together.

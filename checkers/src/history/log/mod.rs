@@ -7,6 +7,7 @@ mod binding;
 mod causes;
 mod details;
 mod file_reader;
+mod further_result;
 mod halves;
 mod load;
 mod mapping;
@@ -26,7 +27,7 @@ use std::ops::Range;
 pub use load::LogError;
 pub use mapping::{Field, Mapping, Status, TimeUnit, ValueForm};
 pub(crate) use store::NONE;
-pub use survey::{Survey, WrittenRow, written_rows};
+pub use survey::{Survey, WrittenRow, lacks_column, written_rows};
 pub use table::{LogFile, Records};
 pub(crate) use timeline::Timeline;
 
@@ -63,6 +64,8 @@ pub struct OperationLog {
     files: Vec<FileInfo>,
     clients: Vec<Client>,
     causes: ResolvedCauses,
+    /// True if nothing but the name of a column says that it has causes.
+    has_doubtful_causes: bool,
     nemesis: Vec<Event>,
     /// The fields that are about the whole history.
     declarations: Vec<(String, String)>,
@@ -132,7 +135,7 @@ impl OperationLog {
     /// # Errors
     /// The sink's own, and `InvalidData` if its causes contradict its times.
     pub fn convert<W: Write>(&self, sink: W, to: Format) -> io::Result<()> {
-        let order = self.happened_before(0);
+        let order = if self.has_false_causes() { self.order_with(Vec::new(), 0) } else { self.happened_before(0) };
         let timeline = Timeline::tight(self, &order)
             .map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "its causes contradict its times"))?;
 

@@ -1,13 +1,31 @@
 //! What happened before what in a log.
 
-use super::OperationLog;
+use super::causes::ResolvedCauses;
 use super::store::{LoggedOp, NONE};
+use super::{Field, OperationLog, Timeline};
 use crate::graph::{Edge, HappenedBefore, Interval, NEVER, OWN_CLOCK, OpId, Relation};
 use crate::history::Kind;
 
 impl OperationLog {
     /// Returns the order of its operations if clocks differ by at most `skew` nanoseconds.
     pub(crate) fn happened_before(&self, skew: i64) -> HappenedBefore {
+        self.order_with(self.causes.edges.clone(), skew)
+    }
+
+    /// Takes `after` for a further column if it cannot have causes, given that the clocks agree.
+    pub(crate) fn forget_false_causes(&mut self) {
+        if self.has_false_causes() {
+            self.causes = ResolvedCauses::default();
+            self.unused_columns.extend([Field::Id, Field::After].map(|field| field.to_string()));
+        }
+    }
+
+    pub(super) fn has_false_causes(&self) -> bool {
+        self.has_doubtful_causes && self.has_causes() && Timeline::tight(self, &self.happened_before(0)).is_err()
+    }
+
+    /// Returns the order by times, by clients, and by these causes.
+    pub(super) fn order_with(&self, mut edges: Vec<Edge>, skew: i64) -> HappenedBefore {
         // Unless the log names the clock, each client has one of its own.
         let named_clocks = self.store.clocks.len() as u32;
         let interval = |op: &LoggedOp| Interval {
@@ -20,7 +38,6 @@ impl OperationLog {
             },
         };
 
-        let mut edges = self.causes.edges.clone();
         edges.extend(self.touching());
         HappenedBefore::new(self.store.ops.iter().map(interval).collect(), skew, edges)
     }

@@ -11,7 +11,7 @@ use crate::history::{Event, Kind, text};
 pub(crate) const NONE: u32 = u32::MAX;
 
 /// Texts that are numbered in the order in which they come.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Names(IndexSet<Box<str>, FxBuildHasher>);
 
 impl Names {
@@ -75,7 +75,7 @@ pub(super) enum Part {
 }
 
 /// The operations of a log.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Store {
     pub(super) ops: Vec<LoggedOp>,
     details: Vec<u8>,

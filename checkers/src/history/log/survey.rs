@@ -3,10 +3,11 @@
 use std::ops::ControlFlow;
 
 use super::LogReading;
-use super::binding::Binding;
+use super::binding::{Binding, place};
 use super::mapping::{Field, Mapping};
 use super::proposal;
 use super::table::{self, Columns, Extent, LogFile, TableKind};
+use crate::history::schema::COLUMNS;
 use crate::history::{Kind, rules, text};
 
 /// The number of rows that are looked at.
@@ -64,6 +65,23 @@ impl Survey {
     pub(super) fn cells(&self, column: Option<usize>) -> impl Iterator<Item = &str> + Clone {
         self.rows.iter().filter_map(move |row| row.get(column?)).map(String::as_str)
     }
+}
+
+/// Returns true if a file has rows, and none of them has the column that the mapping names for a field.
+#[must_use]
+pub fn lacks_column(file: &dyn LogFile, mapping: &Mapping, field: Field) -> bool {
+    let Some(name) = mapping.columns.get(&field) else { return false };
+    let mut is_lacking = false;
+
+    let read = table::read(file, mapping, Extent::Whole { keyed: Some(false) }, &mut |row| {
+        // An event has all fields of the schema, and its row only those that are set.
+        let is_implied = row.kind == TableKind::Events && COLUMNS.contains(&name.as_str());
+        is_lacking = !is_implied && place(row.columns, name).is_none();
+
+        let may_come_later = is_lacking && row.kind != TableKind::Csv;
+        Ok(if may_come_later { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+    });
+    read.is_ok() && is_lacking
 }
 
 /// A row as its file has it.

@@ -5,7 +5,7 @@ mod samples;
 use std::time::Duration;
 
 use grudge_checkers::checker::Checker;
-use grudge_checkers::gate::{self, Criterion, Refusal, Request};
+use grudge_checkers::gate::{self, Criterion, Request};
 use grudge_checkers::history::{Event, Format, History, Kind, Process, Recording, Tape};
 use grudge_checkers::linearizability::Limits;
 use serde_json::{Value, json};
@@ -203,7 +203,7 @@ fn an_operation_that_is_not_checked_is_named() {
 }
 
 #[test]
-fn an_initial_value_has_an_effect_or_is_refused() {
+fn an_initial_value_has_an_effect_or_is_named() {
     for checker in Checker::all() {
         let mut request = Request { criterion: Some(Criterion::Checker(checker)), ..Request::default() };
         request.assumptions.initial = Some(9.into());
@@ -216,11 +216,12 @@ fn an_initial_value_has_an_effect_or_is_refused() {
             history
         });
 
-        let has_effect = |history: &History| match gate::judge(history, &request) {
-            Ok(judged) => judged.judgement.verdict != checker.judge(history, &Limits::default()).verdict,
-            Err(refusal) => matches!(refusal, Refusal::UnusedAssumption { .. }),
+        let has_effect_or_is_named = |history: &History| {
+            let judgement = gate::judge(history, &request).expect("no assumption is refused").judgement;
+            let is_named = judgement.notes.iter().any(|note| note.contains("--initial had no effect"));
+            is_named != (judgement.verdict != checker.judge(history, &Limits::default()).verdict)
         };
-        assert!(reads.iter().any(has_effect), "{}", checker.name());
+        assert!(reads.iter().any(has_effect_or_is_named), "{}", checker.name());
     }
 }
 

@@ -4,8 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use grudge_checkers::checker::Checker;
-use grudge_checkers::gate::{Assumptions, Criterion, Request};
-use grudge_checkers::history::Reading;
+use grudge_checkers::gate::{Assumption, Assumptions, Criterion, Request};
 use grudge_checkers::history::log::{Field, TimeUnit, ValueForm};
 use grudge_checkers::linearizability::Limits;
 use grudge_checkers::model::{FailedCas, NullReads};
@@ -52,7 +51,7 @@ pub(in crate::cli) struct CheckArgs {
     model: Option<Checker>,
     /// Check linearizability by a model of your own: a program that gets each operation as a line of JSON with the
     /// state before it, and answers with the state after it; --initial is the first state
-    #[arg(long, value_name = "COMMAND", conflicts_with_all = ["model", "verify"])]
+    #[arg(long, value_name = "COMMAND", conflicts_with = "model")]
     model_program: Option<String>,
     /// Time limit for each history, once it is read; beyond it the verdict is `unknown`
     #[arg(long, value_name = "T", value_parser = spec::parse_duration, default_value = "60s")]
@@ -66,7 +65,7 @@ pub(in crate::cli) struct CheckArgs {
     #[arg(long, value_name = "VALUE", value_parser = parse_json, help_heading = MODEL)]
     initial: Option<Value>,
     /// The history begins after its registers were first written, so each may have held any value
-    #[arg(long, conflicts_with_all = ["initial", "to"], help_heading = MODEL)]
+    #[arg(long, conflicts_with = "initial", help_heading = MODEL)]
     unknown_initial: bool,
     /// How to use a failed compare-and-set: ignore it (drop), or conclude that the value was another one (observe)
     #[arg(long, value_name = "HOW", value_enum, default_value = "drop", help_heading = MODEL)]
@@ -80,10 +79,10 @@ pub(in crate::cli) struct CheckArgs {
     #[arg(long, value_name = "HOW", value_enum, help_heading = MODEL)]
     null_reads: Option<NullReadsArg>,
     /// Sum of all balances of a bank [default: the sum that most reads found]
-    #[arg(long, value_name = "N", allow_negative_numbers = true, conflicts_with = "to", help_heading = MODEL)]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, help_heading = MODEL)]
     total: Option<i64>,
     /// The versions of all keys come from one counter, as zxids and revisions do
-    #[arg(long, conflicts_with = "to", help_heading = MODEL)]
+    #[arg(long, help_heading = MODEL)]
     one_version_counter: bool,
 
     /// A TOML file that says what the columns and values of a log mean
@@ -108,10 +107,10 @@ pub(in crate::cli) struct CheckArgs {
     #[arg(long, help_heading = LOGS)]
     merge: bool,
     /// The most by which the clocks of two clients differ, as in 50ms; implies --merge
-    #[arg(long, value_name = "T", value_parser = parse_skew, conflicts_with = "to", help_heading = LOGS)]
+    #[arg(long, value_name = "T", value_parser = parse_skew, help_heading = LOGS)]
     pub(super) clock_skew: Option<SignedDuration>,
     /// If the history is invalid, search the smallest --clock-skew that would explain it; implies --merge
-    #[arg(long, conflicts_with = "to", help_heading = LOGS)]
+    #[arg(long, help_heading = LOGS)]
     pub(super) find_skew: bool,
 
     /// Verify each verdict with an independent program: it replays a linearization, or tries every order of the
@@ -164,7 +163,23 @@ impl CheckArgs {
             [Field::Duration, Field::Argument, Field::Result, Field::Expected, Field::Clock, Field::Id, Field::After];
         let has_mapping = self.mapping.is_some() || self.map.iter().any(|mapped| of_logs.contains(&mapped.field));
         let has_other_forms = self.values == Some(ValueForm::Text) || self.time_unit.is_some();
-        self.merges() || has_mapping || has_other_forms || self.unknown_initial || self.graph.is_some()
+        let has_unknown_initial = self.unknown_initial && self.to.is_none();
+        self.merges() || has_mapping || has_other_forms || has_unknown_initial || self.graph.is_some()
+    }
+
+    /// Returns the options that were given and say how to check a history, not how to read it.
+    pub(super) fn options_of_checking(&self) -> Vec<&'static str> {
+        let others = [
+            ("--model", self.model.is_some()),
+            ("--model-program", self.model_program.is_some()),
+            ("--clock-skew", self.clock_skew.is_some()),
+            ("--find-skew", self.find_skew),
+            ("--verify", self.verify),
+        ];
+
+        let mut options: Vec<&str> = self.assumptions(false).stated().map(Assumption::option).collect();
+        options.extend(others.into_iter().filter_map(|(option, is_given)| is_given.then_some(option)));
+        options
     }
 
     /// Returns true if no option says what to check, or how to read it.
@@ -183,11 +198,6 @@ impl CheckArgs {
     /// Returns the title of the model, if one is named.
     pub(super) fn title(&self) -> Option<String> {
         self.model.map(Checker::title)
-    }
-
-    pub(super) fn reading(&self) -> Reading {
-        let renamed = self.map.iter().map(|mapped| (mapped.column.clone(), mapped.field.to_string())).collect();
-        Reading { renamed, keyed: self.independent }
     }
 
     /// Returns the question about one history, and starts the user's model if there is one.

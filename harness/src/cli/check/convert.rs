@@ -18,8 +18,12 @@ pub(super) fn run(task: &Task<'_>, to: &Path) -> Result<Exit, Failure> {
         return Err(Failure::BadArguments(format!("cannot write {name}: {problem}")));
     };
 
+    for option in task.args.options_of_checking() {
+        tracing::warn!("{option} is not kept in the converted history; give it again when you check {name}");
+    }
+
     if task.is_log() {
-        let mut reading = task.reading.clone();
+        let mut reading = task.readings.of_log.clone();
         reading.keeps_all_columns = true;
 
         // The rows have no order, so a part of them is no history.
@@ -33,7 +37,7 @@ pub(super) fn run(task: &Task<'_>, to: &Path) -> Result<Exit, Failure> {
     }
 
     let input = &task.inputs[0];
-    let recording = Recording::with(|| input.open(), input.format(), task.args.reading())
+    let recording = Recording::with(|| input.open(), input.format(), task.readings.of_events.clone())
         .map_err(|error| task.misfit(0, &format!("{}: {error}", input.name())))?;
     create(task, to, &|sink| recording.convert(sink, format))
 }

@@ -11,10 +11,10 @@ use super::{Task, draw, own_checks};
 use crate::console::exit::Failure;
 
 pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
-    let Task { args, reading, inputs, .. } = task;
+    let Task { args, readings, inputs, .. } = task;
     let input = &inputs[0];
     let open = || input.open().map(|read| ShownRead::new(read, task));
-    let recording = Recording::with(open, input.format(), args.reading())
+    let recording = Recording::with(open, input.format(), readings.of_events.clone())
         .map_err(|error| task.misfit(0, &format!("{}: {error}", input.name())))?;
 
     let run = input.run_folder().filter(|_| args.is_plain());
@@ -34,6 +34,7 @@ pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
             .push(format!("its run may have asked for less than this model; `{command}` applies the run's own checks"));
     }
 
+    let reading = &readings.of_log;
     let jump = judged.time_jump.map(|jump| written_rows(input, reading, 1, &|position, _| position == jump.position));
     if let (Some([row]), Verdict::Unknown { reason }) = (jump.as_deref(), &mut judgement.verdict) {
         *reason = format!("{} {}: {reason}", row.unit, row.line);

@@ -24,7 +24,7 @@ const MAX_CELL_CHARS: usize = 60;
 pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
     let args = task.args;
     let graph = args.graph.as_deref().map(GraphFile::new).transpose()?;
-    let log = read(task, task.reading)?;
+    let log = read(task, &task.readings.of_log)?;
 
     let count = log.operation_count();
     if graph.is_some() && count > MAX_DRAWN {
@@ -38,7 +38,7 @@ pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
     let mut request = LogRequest::default();
     request.request = args.request(false)?;
     if let (Some(initial @ (Value::Number(_) | Value::Bool(_))), ValueForm::Text) =
-        (&mut request.request.assumptions.initial, task.reading.mapping.values)
+        (&mut request.request.assumptions.initial, task.readings.of_log.mapping.values)
     {
         *initial = initial.to_string().into();
     }
@@ -90,7 +90,7 @@ fn table(task: &Task<'_>, places: &[RowPlace]) -> String {
     for (file, input) in task.inputs.iter().enumerate() {
         let lines: BTreeSet<u64> = places.iter().filter(|place| place.file == file).map(|place| place.line).collect();
         if !lines.is_empty() {
-            let rows = written_rows(input, task.reading, lines.len(), &|_, line| lines.contains(&line));
+            let rows = written_rows(input, &task.readings.of_log, lines.len(), &|_, line| lines.contains(&line));
             written.extend(rows.into_iter().map(|row| (RowPlace { file, line: row.line }, row)));
         }
     }

@@ -13,6 +13,7 @@ use rayon::prelude::*;
 
 pub(super) use self::args::CheckArgs;
 use self::checked::CheckedHistory;
+use self::mapping::Readings;
 use self::watchdog::Watchdog;
 use super::history_input::{HistoryInput, is_standard_input};
 use crate::console::exit::{Exit, Failure};
@@ -39,7 +40,7 @@ mod watching;
 /// The files of one history, with what was asked about them.
 struct Task<'a> {
     args: &'a CheckArgs,
-    reading: &'a LogReading,
+    readings: Readings,
     inputs: Vec<HistoryInput>,
     /// The line that shows the progress, if this is the only history.
     status: Option<&'a StatusLine>,
@@ -133,13 +134,14 @@ impl<'a> Task<'a> {
     fn new(
         files: &[PathBuf],
         args: &'a CheckArgs,
-        reading: &'a LogReading,
+        reading: &LogReading,
         status: Option<&'a StatusLine>,
     ) -> Result<Task<'a>, Failure> {
         let input =
             |file: &PathBuf| if store::is_run(file) { HistoryInput::of_run(file) } else { HistoryInput::new(file) };
         let watchdog = status.and_then(|_| args.watchdog());
-        Ok(Task { args, reading, inputs: files.iter().map(input).collect::<Result<_, _>>()?, status, watchdog })
+        let inputs: Vec<HistoryInput> = files.iter().map(input).collect::<Result<_, _>>()?;
+        Ok(Task { args, readings: Readings::new(reading, args, &inputs), inputs, status, watchdog })
     }
 
     /// Returns the name of the history in results.
@@ -153,7 +155,7 @@ impl<'a> Task<'a> {
     }
 
     fn survey(&self, file: usize) -> Survey {
-        Survey::of(&self.inputs[file], &self.reading.mapping)
+        Survey::of(&self.inputs[file], &self.readings.of_log.mapping)
     }
 
     fn check(&self) -> Result<CheckedHistory, Failure> {
@@ -186,7 +188,8 @@ impl<'a> Task<'a> {
 
     /// Returns the error for a file that is not understood, with a mapping that may fit it.
     fn misfit(&self, file: usize, problem: &str) -> Failure {
-        let proposal = self.args.mapping.is_none().then(|| self.survey(file).proposal(&self.reading.mapping)).flatten();
+        let mapping = &self.readings.of_log.mapping;
+        let proposal = self.args.mapping.is_none().then(|| self.survey(file).proposal(mapping)).flatten();
         let advice = proposal.map(|toml| {
             let toml = toml.lines().map(escaped).collect::<Vec<_>>().join("\n");
             format!("\nThis mapping may fit. Correct it, save it, and name the file with --mapping:\n\n{toml}")

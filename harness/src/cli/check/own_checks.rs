@@ -17,7 +17,7 @@ pub(super) fn check(folder: &Path, args: &CheckArgs) -> Result<CheckedHistory, F
     let name = folder.display().to_string();
     let unreadable = |error: anyhow::Error| Failure::BadArguments(format!("{name}: {error:#}"));
     if args.verify {
-        return Err(Failure::BadArguments(format!("{name}: --verify needs one model; name it with --model")));
+        tracing::warn!("{name}: --verify had no effect, since it needs one model; name one with --model");
     }
 
     let run = RunFolder::open(folder).map_err(unreadable)?;

@@ -17,6 +17,7 @@ impl MappedRow<'_> {
 
         if let (Some(expected), Some(new), true) =
             (self.binding.get(Field::Expected), argument, name.eq_ignore_ascii_case("cas"))
+            && !self.has_whole_cas(expected, new)
         {
             let pair = Value::Array(vec![self.parsed(expected)?, self.parsed(new)?]);
             pack(details, Detail::Value, &pair.to_string());
@@ -31,6 +32,18 @@ impl MappedRow<'_> {
         }
         self.pack_value(details, argument, Detail::Argument)?;
         self.pack_value(details, result, Detail::Result)
+    }
+
+    /// Returns true if the `value` of a `cas` is `[old, new]` already, so that `expected` is a further column.
+    fn has_whole_cas(&self, expected: usize, new: usize) -> bool {
+        let is_named = self.reading.mapping.columns.contains_key(&Field::Expected);
+        if is_named || self.binding.get(Field::Value) != Some(new) {
+            return false;
+        }
+
+        // Two different pairs are the old and the new value of a register that holds pairs.
+        let pair = |at| self.parsed(at).ok().filter(|value| value.as_array().is_some_and(|list| list.len() == 2));
+        pair(new).is_some_and(|new| pair(expected).is_none_or(|expected| expected == new))
     }
 
     pub(in crate::history::log) fn pack_value(
