@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use crate::diagnosis::Diagnosis;
+use crate::diagnosis::{AnomalyName, Diagnosis};
 use crate::gate::{Assumptions, Canonical, Criterion, Pass};
 use crate::history::{Event, History, Tape};
 use crate::integrity::{Durability, Shape, unless_invented};
@@ -274,15 +274,20 @@ impl Checking for WholeHistory {
         None
     }
 
-    fn finish(self: Box<Self>, _: &dyn Tape) -> Judgement {
+    fn finish(self: Box<Self>, tape: &dyn Tape) -> Judgement {
+        self.finish_with_name(tape).0
+    }
+
+    fn finish_with_name(self: Box<Self>, _: &dyn Tape) -> (Judgement, Option<AnomalyName>) {
         let history = match PairedHistory::new(&self.history) {
             Ok(history) => history,
-            Err(error) => return Judgement::bare(Verdict::Unknown { reason: error.to_string() }, 0),
+            Err(error) => return (Judgement::bare(Verdict::Unknown { reason: error.to_string() }, 0), None),
         };
 
         let operations = history.operations().len();
-        let Diagnosis { verdict, notes, .. } = (self.check)(&history, &self.limits);
-        Judgement { notes, ..Judgement::bare(verdict, operations) }
+        let diagnosis = (self.check)(&history, &self.limits);
+        let name = diagnosis.name();
+        (Judgement { notes: diagnosis.notes, ..Judgement::bare(diagnosis.verdict, operations) }, name)
     }
 }
 

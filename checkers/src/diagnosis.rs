@@ -35,6 +35,16 @@ pub struct Violation {
     pub witness: Witness,
 }
 
+/// What a violation is called: the fields of a [`Diagnosis`] with these names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AnomalyName {
+    /// The name of the anomaly.
+    pub anomaly: String,
+    /// The rule that is broken, if the anomaly is only called after an operation.
+    pub detail: Option<String>,
+}
+
 /// The name of a violation, and the field of a [`Diagnosis`] that holds it.
 #[derive(Clone, Copy)]
 pub(crate) enum ViolationName {
@@ -112,6 +122,11 @@ impl Diagnosis {
             Verdict::Unknown { reason } => Diagnosis::unknown(reason),
             Verdict::Invalid { witness } => Diagnosis::invalid(None, witness),
         }
+    }
+
+    /// Returns the name of its violation, if it has one.
+    pub(crate) fn name(&self) -> Option<AnomalyName> {
+        Some(AnomalyName { anomaly: self.anomaly.clone()?, detail: self.detail.clone() })
     }
 
     /// Sets the measurements.

@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::Serialize;
 
+use crate::diagnosis::AnomalyName;
 use crate::history::{Event, ReadError, Tape, rules};
 use crate::verdict::{Verdict, Witness};
 
@@ -140,6 +141,11 @@ pub trait Checking: Send {
     /// Returns the judgement of all events that were pushed. The tape contains the same events; those of the
     /// counterexample are read from it.
     fn finish(self: Box<Self>, tape: &dyn Tape) -> Judgement;
+
+    /// Does the same, and also returns the name of the anomaly if the check has names for them.
+    fn finish_with_name(self: Box<Self>, tape: &dyn Tape) -> (Judgement, Option<AnomalyName>) {
+        (self.finish(tape), None)
+    }
 }
 
 /// Feeds a whole history to a checker.

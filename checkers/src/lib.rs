@@ -18,6 +18,7 @@ pub mod lease;
 pub mod linearizability;
 pub mod log_check;
 mod mentions;
+mod missed_since;
 pub mod model;
 mod models;
 pub mod online;

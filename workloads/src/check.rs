@@ -3,7 +3,7 @@
 //! A check takes events one by one through [`Checking`], as in `grudge check`. One that needs the whole history gets
 //! the run's own, without a copy and already paired. It returns a [`Diagnosis`], which names the anomaly.
 
-mod linearizability_anomaly;
+mod passed_over;
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -21,7 +21,9 @@ use grudge_checkers::online::Watch;
 use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::verdict::{Verdict, Witness};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
+use self::passed_over::RemainingEvents;
 use crate::plan::{self, Searched};
 
 /// The reason why a check of final reads has no verdict.
@@ -294,7 +296,12 @@ impl Check {
         let lacks_final_reads = self.has_final_reads.is_some_and(|flag| !flag.load(Ordering::Relaxed));
         let mut diagnosis = match self.method {
             _ if lacks_final_reads => Diagnosis::unknown(NO_FINAL_READS),
-            CheckMethod::Streaming(checking) => Diagnosis::unnamed(checking.finish(history.history()).verdict),
+            CheckMethod::Streaming(mut checking) => {
+                // A counterexample is fetched by its positions, so the check must be fed from the same tape.
+                let events = RemainingEvents { history: history.history(), passed_over: self.passed_over };
+                events.iter().for_each(|event| drop(checking.push(event)));
+                Diagnosis::unnamed(checking.finish(&events).verdict)
+            }
             CheckMethod::Whole(check) => check(history)?,
         };
 
@@ -307,7 +314,8 @@ impl Check {
 
         let finding = self.informational || (self.is_excused_by_faults && follows_fault(&diagnosis.verdict, history));
         if let Verdict::Invalid { witness } = &diagnosis.verdict
-            && let Some(name) = linearizability_anomaly::name(&self.name, witness, history)
+            && let Some(model) = self.name.strip_prefix("linearizable ")
+            && let Some(name) = linearizability::anomaly_name(model, &Value::Null, witness, history.history())
         {
             diagnosis.detail = Some(name.to_owned());
         }
@@ -340,19 +348,9 @@ pub fn check_all(checks: Vec<Check>, history: &History) -> Vec<CheckRecord> {
     }
 }
 
-/// Runs checks on a history; the streaming ones share one pass over its events.
+/// Runs checks on a history.
 #[must_use]
-pub fn check_paired(mut checks: Vec<Check>, history: &PairedHistory<'_>) -> Vec<CheckRecord> {
-    for event in history.events() {
-        for check in &mut checks {
-            if let CheckMethod::Streaming(checking) = &mut check.method
-                && check.passed_over != Some(&event.f)
-            {
-                checking.push(event);
-            }
-        }
-    }
-
+pub fn check_paired(checks: Vec<Check>, history: &PairedHistory<'_>) -> Vec<CheckRecord> {
     checks.into_iter().filter_map(|check| check.finish(history)).collect()
 }
 

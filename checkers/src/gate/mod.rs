@@ -23,6 +23,7 @@ pub(crate) use profile::{OrderUse, Profile};
 pub use time_jump::TimeJump;
 
 use crate::checker::Checker;
+use crate::diagnosis::{AnomalyName, Diagnosis};
 use crate::guess::Guess;
 use crate::history::{Event, ReadError, Tape};
 use crate::judgement::{Checking, HistoryHeader, Judgement};
@@ -65,6 +66,8 @@ pub struct Judged {
     pub judgement: Judgement,
     /// The place at which the order of the events contradicts their times. The verdict is then `unknown`.
     pub time_jump: Option<TimeJump>,
+    /// What its violation is called, if the checker has a name for it.
+    pub name: Option<AnomalyName>,
 }
 
 /// The reason why a history was not judged.
@@ -143,6 +146,16 @@ impl Criterion {
         }
     }
 
+    /// Names a violation of linearizability, for which the search itself has no name.
+    fn name_of_violation(&self, verdict: &Verdict, tape: &dyn Tape, assumptions: &Assumptions) -> Option<AnomalyName> {
+        let Some(Checker::Linearizable(model)) = self.checker() else { return None };
+        let Verdict::Invalid { witness } = verdict else { return None };
+
+        let initial = assumptions.initial.clone().unwrap_or_default();
+        let detail = linearizability::anomaly_name(model.name(), &initial, witness, tape)?;
+        Diagnosis::detailed(detail, witness.clone()).name()
+    }
+
     /// Withdraws a judgement if the user's model has failed to compute a step.
     pub(crate) fn confirm(&self, judgement: Judgement) -> Judgement {
         if let Criterion::Program(model) = self { model.confirm(judgement) } else { judgement }
@@ -150,6 +163,16 @@ impl Criterion {
 }
 
 impl Judged {
+    pub(crate) fn new(
+        criterion: Criterion,
+        judgement: Judgement,
+        name: Option<AnomalyName>,
+        time_jump: Option<TimeJump>,
+    ) -> Judged {
+        let name = name.filter(|_| matches!(judgement.verdict, Verdict::Invalid { .. }));
+        Judged { criterion, judgement, time_jump, name }
+    }
+
     /// Verifies the judgement with an independent implementation, if it has a proof.
     ///
     /// # Errors
@@ -188,6 +211,8 @@ pub fn judge(tape: &dyn Tape, request: &Request) -> Result<Judged, Refusal> {
 pub(crate) struct Pass {
     pub(crate) criterion: Criterion,
     pub(crate) judgement: Judgement,
+    /// The name of the violation that the checker has found, even if the gate has withdrawn that verdict.
+    pub(crate) name: Option<AnomalyName>,
     census: Census,
 }
 
@@ -253,7 +278,10 @@ impl Pass {
             return None;
         }
 
-        let mut judgement = criterion.confirm(checking.finish(&canonical));
+        let (judgement, name) = checking.finish_with_name(&canonical);
+        let mut judgement = criterion.confirm(judgement);
+        let name = name.or_else(|| criterion.name_of_violation(&judgement.verdict, &canonical, assumptions));
+
         if let Some(reason) = canonical.doubt().or_else(|| missing_end(&criterion, &judgement, played.as_ref().err())) {
             judgement = Judgement::bare(Verdict::Unknown { reason }, judgement.operations);
         }
@@ -271,7 +299,7 @@ impl Pass {
         }
 
         let judgement = census.admit(judgement.with_reservations(played, header), &profile, assumptions);
-        Some(Pass { criterion, judgement, census })
+        Some(Pass { criterion, judgement, name, census })
     }
 
     pub(crate) fn lacks_values(&self) -> bool {
@@ -280,7 +308,7 @@ impl Pass {
 
     /// Withdraws the verdict if the order of the events, on which it rests, contradicts their times.
     pub(crate) fn in_order_of_time(self) -> Judged {
-        let Pass { criterion, mut judgement, census } = self;
+        let Pass { criterion, mut judgement, name, census } = self;
         let time_jump = census.time_jump(&criterion.profile());
         if let Some(TimeJump { index, .. }) = time_jump {
             let reason = format!(
@@ -289,7 +317,7 @@ impl Pass {
             );
             judgement = Judgement::bare(Verdict::Unknown { reason }, judgement.operations);
         }
-        Judged { criterion, judgement, time_jump }
+        Judged::new(criterion, judgement, name, time_jump)
     }
 }
 

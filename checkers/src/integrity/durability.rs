@@ -1,7 +1,8 @@
 //! Durability: acknowledged writes are there in the end, at every node.
 //!
 //! Only the last read of each key at each node counts, since an earlier one may be stale. A write that all of them miss
-//! is *lost*. If only some do, the nodes have *diverged*. The check takes O(n log n).
+//! is *lost*. If only some do, the nodes have *diverged*. The counterexample shows the read since which the write is
+//! missing. The check takes O(n log n).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -45,8 +46,8 @@ impl Durability {
 
         let audit = match self.shape {
             Shape::Counters | Shape::Balances(_) => sums::audit(self.shape, operations, &finals, &tolerance),
-            Shape::Logs => unique::audit(self.shape, operations, &logs::last_reads(&finals), &tolerance, self.since),
-            shape => unique::audit(shape, operations, &unique::last_reads(shape, &finals), &tolerance, self.since),
+            Shape::Logs => unique::audit(self.shape, history, &logs::last_reads(&finals), &tolerance, self.since),
+            shape => unique::audit(shape, history, &unique::last_reads(shape, &finals), &tolerance, self.since),
         };
         audit.diagnosis(self.shape)
     }
@@ -183,6 +184,11 @@ impl Audit<'_> {
 
 /// Names a read for a sentence: `the last read at n2 (events 8 and 9)`.
 pub(super) fn last_read(read: &Operation<'_>) -> String {
+    format!("the last {}", read_at_node(read))
+}
+
+/// Names a read without an article: `read at n2 (events 8 and 9)`.
+pub(super) fn read_at_node(read: &Operation<'_>) -> String {
     let node = read.node().map_or_else(String::new, |node| format!(" at {node}"));
-    format!("the last read{node} ({})", read.events())
+    format!("read{node} ({})", read.events())
 }

@@ -4,9 +4,11 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
 use super::access::{Found, Key, Shape, Update, Written};
-use super::durability::{Audit, LastRead, LastReads, Loss, last_read};
+use super::durability::{Audit, LastRead, LastReads, Loss, last_read, read_at_node};
 use super::tolerance::Tolerance;
 use crate::history::{Operation, Outcome};
+use crate::missed_since::missed_since;
+use crate::paired::PairedHistory;
 
 /// The values that a read has found.
 pub(super) type Content<'h> = FxHashSet<&'h Value>;
@@ -28,29 +30,31 @@ impl KeyWrite<'_> {
 pub(super) fn last_reads<'h>(shape: Shape, finals: &[Operation<'h>]) -> LastReads<'h, Content<'h>> {
     let mut reads = LastReads::new();
     for read in finals {
-        // A transaction that writes may read from an old snapshot, and cannot be repeated until that is recent.
-        let Some(end) = read.completion.filter(|_| shape.writes(read.f(), read.key(), &read.invoke.value).is_empty())
-        else {
-            continue;
-        };
-
-        for Found { key, values } in shape.reads(read.f(), read.key(), &end.value) {
+        for Found { key, values } in found_by(shape, read) {
             reads.add(key, *read, values.iter().collect());
         }
     }
     reads
 }
 
+/// Returns the objects that a successful operation has read, unless it also writes.
+fn found_by<'h>(shape: Shape, read: &Operation<'h>) -> Vec<Found<'h>> {
+    // A transaction that writes may read from an old snapshot, and cannot be repeated until that is recent.
+    let only_reads = read.outcome() == Outcome::Ok && shape.writes(read.f(), read.key(), &read.invoke.value).is_empty();
+    let end = read.completion.filter(|_| only_reads);
+    end.map(|end| shape.reads(read.f(), read.key(), &end.value)).unwrap_or_default()
+}
+
 /// Compares all writes with the last reads of their keys.
 pub(super) fn audit<'h>(
     shape: Shape,
-    operations: &[Operation<'h>],
+    history: &PairedHistory<'h>,
     reads: &LastReads<'h, Content<'h>>,
     tolerance: &Tolerance,
     since: u64,
 ) -> Audit<'h> {
     let mut writes: FxHashMap<Key<'h>, Vec<KeyWrite<'h>>> = FxHashMap::default();
-    for operation in operations.iter().filter(|operation| operation.outcome() != Outcome::Fail) {
+    for operation in history.operations().iter().filter(|operation| operation.outcome() != Outcome::Fail) {
         for Written { key, value, update } in shape.writes(operation.f(), operation.key(), &operation.invoke.value) {
             writes.entry(key).or_default().push(KeyWrite { operation: *operation, value, update });
         }
@@ -59,6 +63,7 @@ pub(super) fn audit<'h>(
     // Other keys are only written after the last fault, to show that the system has recovered.
     let is_old = |writes: &Vec<KeyWrite<'h>>| writes[0].operation.invoke.index < since;
     let mut audit = Audit { keys: writes.values().filter(|writes| is_old(writes)).count(), ..Audit::default() };
+    let mut key_audits = Vec::new();
     for (key, reads) in reads.by_key() {
         let Some(writes) = writes.get(key) else { continue };
 
@@ -73,6 +78,18 @@ pub(super) fn audit<'h>(
         writes.iter().for_each(|write| key_audit.compare(write, &mut audit));
         key_audit.compare_nodes(writes, &mut audit);
         audit.keys_read += usize::from(is_old(writes));
+        key_audits.push((key_audit, writes));
+    }
+
+    for (losses, is_at_all_nodes) in [(&mut audit.lost, true), (&mut audit.diverged, false)] {
+        let Some(loss) = &mut losses.example else { continue };
+        let narrower = key_audits.iter().find_map(|(key_audit, writes)| {
+            let write = writes.iter().rfind(|write| write.operation.call == loss.write.call)?;
+            key_audit.narrowed(shape, history, write, loss, is_at_all_nodes)
+        });
+        if let Some(narrower) = narrower {
+            *loss = narrower;
+        }
     }
     audit
 }
@@ -102,13 +119,13 @@ impl<'h> KeyAudit<'_, 'h> {
         let operation = write.operation;
         audit.read_back.insert(operation.call);
 
-        let Some(lacking) = later.clone().find(|read| self.lacks(read, write)) else { return };
+        let Some(lacking) = later.clone().find(|read| self.lacks(&read.result, write)) else { return };
         if self.tolerance.excuses(&operation) {
             audit.excused.insert(operation.call);
             return;
         }
 
-        let kept = later.find(|read| !self.lacks(read, write)).map(|read| read.operation);
+        let kept = later.find(|read| !self.lacks(&read.result, write)).map(|read| read.operation);
         let other = kept.or(shown_by.filter(|_| write.acknowledged().is_none()));
 
         // A node that was last read before the write may have it.
@@ -158,13 +175,13 @@ impl<'h> KeyAudit<'_, 'h> {
     }
 
     /// Returns true if a read shows neither a write nor one that may have replaced it.
-    fn lacks(&self, read: &LastRead<'h, Content<'h>>, write: &KeyWrite<'h>) -> bool {
+    fn lacks(&self, content: &Content<'h>, write: &KeyWrite<'h>) -> bool {
         let is_older = |value| self.ends.get(value).is_some_and(|end| *end < write.operation.call);
         match write.update {
-            Update::Adds => !read.result.contains(write.value),
+            Update::Adds => !content.contains(write.value),
             // Writing `null` empties a register, and cannot be told from a loss.
-            _ if read.result.is_empty() => self.ends.get(&Value::Null).is_none_or(|end| *end < write.operation.call),
-            Update::Replaces => read.result.iter().all(is_older),
+            _ if content.is_empty() => self.ends.get(&Value::Null).is_none_or(|end| *end < write.operation.call),
+            Update::Replaces => content.iter().all(is_older),
             Update::Competes => false,
         }
     }
@@ -175,20 +192,46 @@ impl<'h> KeyAudit<'_, 'h> {
         read: &LastRead<'h, Content<'h>>,
         other: Option<Operation<'h>>,
     ) -> Loss<'h> {
-        let found = match (write.update, read.result.iter().next()) {
+        let mut words = self.sentence(write, &last_read(&read.operation), &read.result);
+        words.extend(other.map(|other| format!(", unlike {}", last_read(&other))));
+        Loss { write: write.operation, read: read.operation, words, others: other.into_iter().collect() }
+    }
+
+    /// Returns the example of a loss with the read since which the write is missing, if that is before the last read.
+    fn narrowed(
+        &self,
+        shape: Shape,
+        history: &PairedHistory<'h>,
+        write: &KeyWrite<'h>,
+        loss: &Loss<'h>,
+        is_at_all_nodes: bool,
+    ) -> Option<Loss<'h>> {
+        let of_key = |read: &Operation<'h>| found_by(shape, read).into_iter().filter(|found| found.key == *self.key);
+        let content = |read: &Operation<'h>| of_key(read).next_back().map(|found| Content::from_iter(found.values));
+        let lacks = |read: &Operation<'h>| content(read).is_some_and(|content| self.lacks(&content, write));
+
+        let is_compared = |read: &&Operation<'h>| is_at_all_nodes || read.node() == loss.read.node();
+        let reads = history.operations().iter().filter(is_compared).filter(|read| of_key(read).next().is_some());
+        let reads: Vec<_> = reads.copied().collect();
+
+        let read = missed_since(history.events(), &reads, write.acknowledged()?, lacks)?;
+        if read.call >= loss.read.call {
+            return None;
+        }
+
+        let mut words = self.sentence(write, &format!("the {}", read_at_node(&read)), &content(&read)?);
+        words += if is_at_all_nodes { "; no later read has it" } else { "; no later read there has it" };
+        words.extend(loss.others.iter().map(|other| format!(", unlike {}", last_read(other))));
+        Some(Loss { write: write.operation, read, words, others: loss.others.clone() })
+    }
+
+    /// Says that the read with these words has found a content without the write.
+    fn sentence(&self, write: &KeyWrite<'h>, read: &str, content: &Content<'h>) -> String {
+        let found = match (write.update, content.iter().next()) {
             (_, None) => "found nothing".to_owned(),
             (Update::Adds, _) => "lacks it".to_owned(),
             (_, Some(value)) => format!("found the older {value}"),
         };
-
-        let mut words = format!(
-            "{} was written to key {} ({}), and {} {found}",
-            write.value,
-            self.key,
-            write.operation.events(),
-            last_read(&read.operation)
-        );
-        words.extend(other.map(|other| format!(", unlike {}", last_read(&other))));
-        Loss { write: write.operation, read: read.operation, words, others: other.into_iter().collect() }
+        format!("{} was written to key {} ({}), and {read} {found}", write.value, self.key, write.operation.events())
     }
 }

@@ -5,6 +5,7 @@
 //! key. Keys are decided by polynomial algorithms where these apply, and otherwise by searches that share the time. If
 //! a key is not linearizable, its operations are reduced to a small counterexample, which is explained.
 
+mod anomaly;
 mod budget;
 mod by_number;
 mod choices;
@@ -31,6 +32,7 @@ use std::time::{Duration, Instant};
 
 use rustc_hash::FxHashMap;
 
+pub use self::anomaly::anomaly_name;
 use crate::history::{Event, History, HistoryError, Operation, Pairing, Tape};
 use crate::judgement::{Checking, Judgement};
 use crate::models::Model;

@@ -115,7 +115,7 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     judgement.notes.extend(criterion.warnings(&request.request.assumptions));
 
     Ok(JudgedLog {
-        judged: Judged { criterion, judgement: outcome.judgement, time_jump: None },
+        judged: Judged::new(criterion, outcome.judgement, outcome.name, None),
         rows: outcome.evidence.shown.iter().flat_map(|op| log.rows(*op)).collect(),
         explaining_skew: explanation.and_then(|explanation| explanation.skew()),
         proof: outcome.proof,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{certainty, unknown, wording};
 use crate::checker::Checker;
+use crate::diagnosis::AnomalyName;
 use crate::gate::{Assumptions, Canonical, Census, Criterion, OrderUse, Pass};
 use crate::graph::{Bounds, Found, GAVE_UP, GraphSearch, HappenedBefore, Objects, OpId};
 use crate::history::log::{OperationLog, Timeline};
@@ -25,6 +26,7 @@ pub(super) struct Evidence {
 
 pub(super) struct Outcome {
     pub(super) judgement: Judgement,
+    pub(super) name: Option<AnomalyName>,
     pub(super) evidence: Evidence,
     pub(super) proof: Option<Result<Proof, String>>,
     pub(super) lacks_values: bool,
@@ -156,7 +158,7 @@ impl Trial<'_> {
         let ops_at = |order: &Linearization| order.order.iter().filter_map(|at| timeline.op_at(*at)).collect();
         let orders = judgement.orders.iter().map(ops_at).collect();
         let shown = wording::translate(&mut judgement, timeline, self.log);
-        Outcome { judgement, evidence: Evidence { shown, orders }, proof, lacks_values }
+        Outcome { judgement, name: pass.name, evidence: Evidence { shown, orders }, proof, lacks_values }
     }
 
     fn verify(&self, tape: &dyn Tape, judgement: &Judgement) -> Option<Result<Proof, String>> {
@@ -167,6 +169,7 @@ impl Trial<'_> {
     pub(super) fn undecided(&self, reason: String) -> Outcome {
         Outcome {
             judgement: unknown(reason, self.log),
+            name: None,
             evidence: Evidence::default(),
             proof: None,
             lacks_values: false,
@@ -245,7 +248,7 @@ impl Trial<'_> {
         });
 
         let evidence = Evidence { shown: Vec::new(), orders: vec![ops] };
-        Outcome { judgement, evidence, proof: proof.flatten(), lacks_values: false }
+        Outcome { judgement, name: None, evidence, proof: proof.flatten(), lacks_values: false }
     }
 
     fn of_contradiction(
@@ -275,6 +278,6 @@ impl Trial<'_> {
         let shown = wording::translate(&mut judgement, &timeline, self.log);
 
         let proof = self.verifies.then_some(Ok(Proof::Nothing));
-        Outcome { judgement, evidence: Evidence { shown, orders: Vec::new() }, proof, lacks_values: false }
+        Outcome { judgement, name: None, evidence: Evidence { shown, orders: Vec::new() }, proof, lacks_values: false }
     }
 }

@@ -99,6 +99,11 @@ impl AddedElement<'_> {
     }
 }
 
+/// Returns true if a successful read shows an element.
+pub(super) fn shows(read: &Operation<'_>, element: &Value) -> bool {
+    read.completion.and_then(|completion| completion.value.as_array()).is_some_and(|shown| shown.contains(element))
+}
+
 /// An element that a read showed though it had not been added.
 pub(super) struct Phantom<'h> {
     pub(super) value: &'h Value,
@@ -108,11 +113,14 @@ pub(super) struct Phantom<'h> {
 }
 
 /// All elements of one set.
+#[derive(Default)]
 pub(super) struct SetElements<'h> {
     pub(super) elements: Vec<AddedElement<'h>>,
     pub(super) phantoms: Vec<Phantom<'h>>,
     /// Number of successful reads.
     pub(super) reads: usize,
+    /// The successful reads that must not be behind, in the order of their invocations.
+    pub(super) judged: Vec<Operation<'h>>,
     /// The streaks of each element.
     streaks: Vec<Streaks>,
 }
@@ -147,7 +155,7 @@ impl<T: Copy> ElementMap<T> {
 impl<'h> SetElements<'h> {
     /// Collects the elements from one key's operations. The error names the events.
     pub(super) fn new(operations: &[Operation<'h>], local: LocalReads) -> Result<Self, String> {
-        let mut set = SetElements { elements: Vec::new(), phantoms: Vec::new(), reads: 0, streaks: Vec::new() };
+        let mut set = SetElements::default();
         let mut refused = ElementMap::new();
         let numbers = set.additions(operations, &mut refused)?;
         set.streaks = vec![Streaks::default(); set.elements.len()];
@@ -174,7 +182,7 @@ impl<'h> SetElements<'h> {
             element.behind = streaks.all.last_absent(&all, element.known);
         }
 
-        Ok(set)
+        Ok(SetElements { judged, ..set })
     }
 
     /// Collects the elements that may have been added, and returns their numbers. Failed additions go to `refused`.

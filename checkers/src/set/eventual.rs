@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use super::elements::{AddedElement, SetElements};
+use super::elements::{AddedElement, SetElements, shows};
 use super::report::LOST;
 use super::{LocalReads, diagnose, is_addition};
 use crate::diagnosis::Diagnosis;
 use crate::history::{History, Operation, Outcome, by_key};
+use crate::missed_since::missed_since;
 use crate::paired::PairedHistory;
 use crate::verdict::{Verdict, Witness};
 
@@ -46,7 +47,7 @@ pub(crate) fn check_convergence(
     }
 
     match first_missing(history.operations(), counts) {
-        Ok((Some(lost), _)) => Diagnosis::invalid(Some(LOST), lost.witness()),
+        Ok((Some(lost), _)) => Diagnosis::invalid(Some(LOST), lost.witness(history)),
         Ok((None, 0)) => Diagnosis::unknown(
             "no read of a set succeeded in the end, so nobody knows whether all nodes have everything",
         ),
@@ -100,17 +101,31 @@ fn first_missing<'h>(
 }
 
 impl MissingElement<'_> {
-    fn witness(self) -> Witness {
-        let MissingElement { key, element, read } = self;
-        let node = read.node().map_or_else(|| format!("by process {}", read.process()), |node| format!("at {node}"));
+    fn witness(self, history: &PairedHistory<'_>) -> Witness {
+        let MissingElement { key, element, read: last } = self;
+        let node = last.node().map_or_else(|| format!("by process {}", last.process()), |node| format!("at {node}"));
         let known = match (element.added.outcome(), &element.shown) {
             (Outcome::Info, Some(shown)) => format!("was shown by the read of {}", shown.events()),
             _ => format!("was added and acknowledged ({})", element.added.events()),
         };
 
-        let value = element.value;
-        let reason = format!("lost: {value} {known}, and is missing from the last read {node}, of {}", read.events());
-        Witness::of(key, reason, [Some(element.added), element.shown, Some(read)].into_iter().flatten())
+        let is_alike = |read: &&Operation<'_>| {
+            let is_read = !is_addition(read.f()) && read.outcome() == Outcome::Ok && read.call <= last.call;
+            is_read && read.key() == key && read.node().ok_or(read.process()) == last.node().ok_or(last.process())
+        };
+        let reads: Vec<_> = history.operations().iter().filter(is_alike).copied().collect();
+        let read = missed_since(history.events(), &reads, element.known, |read| !shows(read, element.value));
+        let read = read.unwrap_or(last);
+
+        let missing = match read.call == last.call {
+            true => format!("the last read {node}, of {}", last.events()),
+            false => format!("the read {node} of {}, and from all that followed there", read.events()),
+        };
+
+        // A later read of another node says nothing about the moment of the loss.
+        let shown = element.shown.filter(|shown| element.added.outcome() == Outcome::Info || shown.call < read.call);
+        let reason = format!("lost: {} {known}, and is missing from {missing}", element.value);
+        Witness::of(key, reason, [Some(element.added), shown, Some(read)].into_iter().flatten())
     }
 }
 

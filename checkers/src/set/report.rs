@@ -1,9 +1,10 @@
 //! Counts the outcomes of all elements, and explains the worst violation.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use super::LocalReads;
-use super::elements::{AddedElement, ElementOutcome, Phantom, SetElements};
+use super::elements::{AddedElement, ElementOutcome, Phantom, SetElements, shows};
 use super::latency::Latencies;
 use crate::diagnosis::Violation;
 use crate::history::{Operation, by_key};
@@ -110,7 +111,8 @@ impl Counts {
 
 enum SetViolation<'h> {
     Phantom(Phantom<'h>),
-    Missed(AddedElement<'h>, Operation<'h>),
+    /// An element that one of these reads has missed. They are in the order of their invocations.
+    Missed(AddedElement<'h>, Rc<[Operation<'h>]>),
 }
 
 struct WorstViolation<'h> {
@@ -119,8 +121,9 @@ struct WorstViolation<'h> {
 }
 
 fn findings(set: SetElements<'_>) -> impl Iterator<Item = SetViolation<'_>> {
-    let missed =
-        set.elements.into_iter().filter_map(|element| element.missed.map(|read| SetViolation::Missed(element, read)));
+    let reads: Rc<[_]> = set.judged.into();
+    let missed = set.elements.into_iter().filter(|element| element.missed.is_some());
+    let missed = missed.map(move |element| SetViolation::Missed(element, Rc::clone(&reads)));
     set.phantoms.into_iter().map(SetViolation::Phantom).chain(missed)
 }
 
@@ -139,7 +142,7 @@ impl WorstViolation<'_> {
     fn anomaly(&self) -> &'static str {
         match &self.finding {
             SetViolation::Phantom(_) => "phantom",
-            SetViolation::Missed(element, read) if element.shown.is_some_and(|shown| shown.call > read.call) => STALE,
+            SetViolation::Missed(element, _) if element.outcome() == ElementOutcome::Stale => STALE,
             SetViolation::Missed(..) => LOST,
         }
     }
@@ -147,11 +150,10 @@ impl WorstViolation<'_> {
     fn witness(self, counts: &Counts) -> Witness {
         let (reason, operations) = match self.finding {
             SetViolation::Phantom(phantom) => (phantom.reason(), [Some(phantom.read), phantom.added, None, None]),
-            SetViolation::Missed(element, read) => {
-                let after = element.shown.filter(|shown| shown.call > read.call);
-                let operations = [Some(element.added), element.first_shown, Some(read), after];
-                (missed(&element, &read, after.as_ref()), operations)
+            SetViolation::Missed(element, reads) if element.outcome() == ElementOutcome::Stale => {
+                stale(&element, &reads)
             }
+            SetViolation::Missed(element, reads) => lost(&element, &reads),
         };
 
         let reason = format!("{reason} (in all: {})", counts.summary());
@@ -175,19 +177,46 @@ impl Phantom<'_> {
     }
 }
 
-fn missed(element: &AddedElement<'_>, read: &Operation<'_>, after: Option<&Operation<'_>>) -> String {
-    let value = element.value;
-    let how = match &element.first_shown {
-        Some(shown) => format!("was shown by the read of {}", shown.events()),
-        None => format!("was added and acknowledged ({})", element.added.events()),
-    };
+/// A sentence, with the operations that it names.
+type Example<'h> = (String, [Option<Operation<'h>>; 4]);
 
-    let read = read.events();
-    match after {
-        None => format!("lost: {value} {how}, and is missing from the read of {read} and from all that followed"),
-        Some(after) => format!(
-            "stale: {value} {how}, and is missing from the read of {read}, which began later; the read of {} shows it",
-            after.events()
-        ),
+/// Explains a loss by the first read from which on all miss the element, and by the last one that showed it.
+fn lost<'h>(element: &AddedElement<'h>, reads: &[Operation<'h>]) -> Example<'h> {
+    let since = element.shown.map_or(element.known, |shown| shown.call.max(element.known));
+    let read = reads[reads.partition_point(|read| read.call <= since)];
+
+    let is_named = |shown: &Operation<'_>| element.first_shown.is_some_and(|first| first.call == shown.call);
+    let last_shown = element.shown.filter(|shown| !is_named(shown));
+    let until = last_shown.map(|shown| format!(", was last shown by the read of {}", shown.events()));
+
+    let reason = format!(
+        "lost: {}{}, and is missing from the read of {} and from all that followed",
+        how_known(element),
+        until.unwrap_or_default(),
+        read.events()
+    );
+    (reason, [Some(element.added), element.first_shown, last_shown, Some(read)])
+}
+
+/// Explains a stale read by the first read that misses the element, and by the next one that shows it.
+fn stale<'h>(element: &AddedElement<'h>, reads: &[Operation<'h>]) -> Example<'h> {
+    let mut later = reads.iter().copied().filter(|read| read.call > element.known);
+    let read =
+        later.find(|read| !shows(read, element.value)).or(element.missed).expect("a read has missed a stale element");
+    let after = later.find(|read| shows(read, element.value)).or(element.shown).expect("a later read shows it");
+
+    let reason = format!(
+        "stale: {}, and is missing from the read of {}, which began later; the read of {} shows it",
+        how_known(element),
+        read.events(),
+        after.events()
+    );
+    (reason, [Some(element.added), element.first_shown, Some(read), Some(after)])
+}
+
+fn how_known(element: &AddedElement<'_>) -> String {
+    match &element.first_shown {
+        Some(shown) => format!("{} was shown by the read of {}", element.value, shown.events()),
+        None => format!("{} was added and acknowledged ({})", element.value, element.added.events()),
     }
 }

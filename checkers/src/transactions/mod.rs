@@ -70,7 +70,7 @@ pub use promise::Promise;
 pub use report::{Analysis, Cycle, Finding, Shown, Step};
 pub(crate) use strongest::diagnose;
 
-use crate::diagnosis::Diagnosis;
+use crate::diagnosis::{AnomalyName, Diagnosis};
 use crate::history::{Event, Outcome, Tape};
 use crate::judgement::{Checking, Decider, Judgement, Linearization};
 use crate::linearizability::Limits;
@@ -132,6 +132,10 @@ impl Checking for TransactionChecker {
     }
 
     fn finish(self: Box<Self>, tape: &dyn Tape) -> Judgement {
+        self.finish_with_name(tape).0
+    }
+
+    fn finish_with_name(self: Box<Self>, tape: &dyn Tape) -> (Judgement, Option<AnomalyName>) {
         let TransactionChecker { promise, limits, collector } = *self;
         let lacks_times = collector.store.lacks_times;
         let keys = collector.store.keys();
@@ -148,8 +152,11 @@ impl Checking for TransactionChecker {
             && keys <= repeated::MAX_REGISTERS
             && let Some(decided) = repeated::decide(promise, tape, &limits)
         {
-            return decided;
+            return (decided, None);
         }
+
+        let found = analysis.against(checkable.level);
+        let name = found.map(|finding| AnomalyName { anomaly: finding.anomaly.to_string(), detail: None });
 
         let mut judgement = judge(analysis, checkable);
         if checkable != promise && judgement.verdict == Verdict::Valid {
@@ -158,7 +165,7 @@ impl Checking for TransactionChecker {
             judgement.verdict = Verdict::Unknown { reason };
         }
 
-        judgement
+        (judgement, name)
     }
 }
 

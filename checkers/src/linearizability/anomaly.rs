@@ -1,25 +1,47 @@
-//! Names the anomaly behind a violation of linearizability, of which the checker only knows that no order is legal.
+//! Names the anomaly behind a violation of linearizability, of which the search only knows that no order is legal.
 
-use grudge_checkers::history::{Event, Operation, Outcome};
-use grudge_checkers::paired::PairedHistory;
-use grudge_checkers::verdict::Witness;
+use rustc_hash::FxHashSet;
 use serde_json::Value;
 
-/// Returns the name of the anomaly that a check has found, if it is one of registers, locks or queues that has a name.
-pub(super) fn name(check: &str, witness: &Witness, history: &PairedHistory<'_>) -> Option<&'static str> {
-    let model = check.strip_prefix("linearizable ")?;
-    let is_shown = |call: &&Operation<'_>| witness.events.iter().any(|event| event.index == call.invoke.index);
-    let key = &witness.events.first()?.key;
+use crate::history::{Event, History, Operation, Outcome, Pairing, Tape};
+use crate::verdict::Witness;
 
-    let calls: Vec<_> = history.operations().iter().filter(|call| call.invoke.key == *key).collect();
-    let shown: Vec<_> = calls.iter().copied().filter(is_shown).filter_map(Success::of).collect();
+/// Returns the name of the anomaly that a counterexample shows, if it is one of registers, locks or queues that has a
+/// name. `initial` is the value of a register before its first write. The history is read once more, and is not kept.
+#[must_use]
+pub fn anomaly_name(model: &str, initial: &Value, witness: &Witness, tape: &dyn Tape) -> Option<&'static str> {
+    let counterexample = History { events: witness.events.clone() };
+    let shown: Vec<_> = counterexample.operations().ok()?.iter().filter_map(Success::of).collect();
+    let calls = KeyCalls { tape, key: witness.events.first()?.key.as_deref() };
 
     match model {
         "mutex" => (shown.iter().filter(|call| call.end.f == "acquire").count() > 1).then_some("two holders"),
         "fenced-mutex" => of_fenced_mutex(&shown),
         "queue" => of_queue(&shown, &calls),
-        _ if model.ends_with("register") => of_register(&shown, &calls),
+        _ if model.ends_with("register") => of_register(&shown, initial, &calls),
         _ => None,
+    }
+}
+
+/// All operations on the key of a counterexample.
+struct KeyCalls<'a> {
+    tape: &'a dyn Tape,
+    key: Option<&'a str>,
+}
+
+impl KeyCalls<'_> {
+    /// Passes them to `each` in the order of their completions, and then those without one.
+    fn for_each(&self, mut each: impl FnMut(&Operation<'_>)) {
+        let mut of_key = |call: &Operation<'_>| {
+            if call.key() == self.key {
+                each(call);
+            }
+        };
+
+        // The check has read the same events, and has reported any damage.
+        let mut pairing = Pairing::default();
+        let _ = self.tape.play(&mut |event| drop(pairing.push(event, &mut of_key)));
+        pairing.finish(of_key);
     }
 }
 
@@ -34,14 +56,16 @@ fn of_fenced_mutex(shown: &[Success<'_>]) -> Option<&'static str> {
     }
 }
 
-/// Names the anomaly of the last dequeue that is `shown`. `calls` are all operations on its queue.
-fn of_queue(shown: &[Success<'_>], calls: &[&Operation<'_>]) -> Option<&'static str> {
+/// Names the anomaly of the last dequeue that is `shown`.
+fn of_queue(shown: &[Success<'_>], calls: &KeyCalls<'_>) -> Option<&'static str> {
     let dequeues = shown.iter().filter(|call| call.end.f == "dequeue");
     let element = &dequeues.clone().max_by_key(|call| call.start)?.end.value;
-
-    let adds_it = |call: &&&Operation<'_>| call.f() == "enqueue" && call.invoke.value == *element;
-    let added = calls.iter().filter(adds_it).filter(|call| call.outcome() != Outcome::Fail).count();
     let taken = dequeues.filter(|call| call.end.value == *element).count();
+
+    let mut added = 0;
+    calls.for_each(|call| {
+        added += usize::from(call.f() == "enqueue" && call.invoke.value == *element && call.outcome() != Outcome::Fail);
+    });
 
     Some(match added {
         _ if element.is_null() => "missed element",
@@ -81,50 +105,85 @@ fn written(event: &Event) -> Option<&Value> {
     }
 }
 
-/// Names the anomaly among the `shown` operations. `calls` are all operations on their register.
-fn of_register(shown: &[Success<'_>], calls: &[&Operation<'_>]) -> Option<&'static str> {
+/// Names the anomaly among the `shown` operations of a register.
+fn of_register(shown: &[Success<'_>], initial: &Value, calls: &KeyCalls<'_>) -> Option<&'static str> {
     let wrong = shown.iter().filter(|call| call.seen().is_some()).max_by_key(|call| call.start)?;
     let old = wrong.seen()?;
 
-    let writers: Vec<_> = calls.iter().filter(|call| written(call.invoke) == Some(old)).collect();
-    let may_be_source = |call: &&&Operation<'_>| call.outcome() != Outcome::Fail && call.invoke.index < wrong.end.index;
-    if !old.is_null() && !writers.iter().any(may_be_source) {
-        let has_failed = writers.iter().any(|call| call.outcome() == Outcome::Fail);
-        return Some(if has_failed { "read of a failed write" } else { "phantom value" });
+    // The operation which shows that the register had a newer value.
+    let mut earlier = shown.iter().filter(|call| call.end.index < wrong.start);
+    let mut fate = earlier.find_map(|newer| Fate::of(newer, wrong));
+
+    let mut has_source = old.is_null() || old == initial;
+    let mut has_failed_source = false;
+    calls.for_each(|call| {
+        if written(call.invoke) == Some(old) {
+            has_failed_source |= call.outcome() == Outcome::Fail;
+            has_source |= call.outcome() != Outcome::Fail && call.invoke.index < wrong.end.index;
+        }
+        if let (Some(fate), Some(call)) = (&mut fate, Success::of(call)) {
+            fate.follow(&call);
+        }
+    });
+
+    if !has_source {
+        return Some(if has_failed_source { "read of a failed write" } else { "phantom value" });
     }
 
-    // The operation which shows that the register had a newer value.
-    let newer_value = |call: &Success<'_>| written(call.end).or(call.seen()).filter(|value| *value != old).cloned();
-    let mut earlier = shown.iter().filter(|call| call.end.index < wrong.start);
-    let Some((newer, value)) = earlier.find_map(|call| Some((call, newer_value(call)?))) else {
+    let Some(fate) = fate else {
         let replacing = shown.iter().filter(|call| call.end.f == "cas" && call.seen() == Some(old));
         return (replacing.count() > 1).then_some("lost write");
     };
-
-    let successes: Vec<_> = calls.iter().copied().filter_map(Success::of).collect();
-    Some(if is_lost(&successes, newer, &value, wrong) { "lost write" } else { "stale read" })
+    Some(if fate.is_lost() { "lost write" } else { "stale read" })
 }
 
-/// Returns true if a `value` that `newer` has shown was gone for good once `wrong` had seen an older one. A node that
-/// only lags behind has not lost it, so an update must build on the older value, or the node of `newer` return it.
-fn is_lost(successes: &[Success<'_>], newer: &Success<'_>, value: &Value, wrong: &Success<'_>) -> bool {
-    let between = successes.iter().filter(|call| call.end.index > newer.end.index && call.end.index < wrong.start);
-    let newer_values: Vec<_> = between.filter_map(|call| written(call.end)).chain([value]).collect();
+/// What became of the value that `newer` has shown, once `wrong` had seen an older one.
+struct Fate<'a, 'h> {
+    newer: &'a Success<'h>,
+    wrong: &'a Success<'h>,
+    /// That value, and those that were written between the two operations.
+    newer_values: FxHashSet<Value>,
+    /// Set if one of them was seen again after `wrong`.
+    has_returned: bool,
+    /// Set if an update has built on the older value, or the node of `newer` has returned it.
+    is_undone: bool,
+}
 
-    let mut afterwards = successes.iter().filter(|call| call.start > wrong.end.index);
-    let has_returned = afterwards.any(|call| call.seen().is_some_and(|seen| newer_values.contains(&seen)));
+impl<'a, 'h> Fate<'a, 'h> {
+    /// Returns `None` unless `newer` has written or seen another value than `wrong`.
+    fn of(newer: &'a Success<'h>, wrong: &'a Success<'h>) -> Option<Fate<'a, 'h>> {
+        let value = written(newer.end).or(newer.seen()).filter(|value| Some(*value) != wrong.seen())?;
+        let newer_values = FxHashSet::from_iter([value.clone()]);
+        Some(Fate { newer, wrong, newer_values, has_returned: false, is_undone: false })
+    }
 
-    let mut outdated = successes.iter().filter(|call| call.start > newer.end.index && call.seen() == wrong.seen());
-    !has_returned && outdated.any(|call| call.end.f == "cas" || call.end.node == newer.end.node)
+    /// Takes the operation that has completed next.
+    fn follow(&mut self, call: &Success<'_>) {
+        let Fate { newer, wrong, .. } = *self;
+        if call.end.index > newer.end.index && call.end.index < wrong.start {
+            self.newer_values.extend(written(call.end).cloned());
+        }
+
+        let sees_newer = call.seen().is_some_and(|seen| self.newer_values.contains(seen));
+        self.has_returned |= call.start > wrong.end.index && sees_newer;
+
+        let is_outdated = call.start > newer.end.index && call.seen() == wrong.seen();
+        self.is_undone |= is_outdated && (call.end.f == "cas" || call.end.node == newer.end.node);
+    }
+
+    /// Returns true if the value was gone for good. A node that only lags behind has not lost it.
+    fn is_lost(&self) -> bool {
+        self.is_undone && !self.has_returned
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use grudge_checkers::history::csv;
-    use grudge_checkers::linearizability::Limits;
-    use grudge_checkers::model::Named;
-
-    use crate::check::{Check, check_all};
+    use super::*;
+    use crate::history::csv;
+    use crate::linearizability::Limits;
+    use crate::model::Named;
+    use crate::verdict::Verdict;
 
     /// Checks operations that follow each other, each given as `f`, value and node.
     fn anomaly(operations: &[[&str; 3]]) -> Option<String> {
@@ -138,8 +197,9 @@ mod tests {
             file += &format!("0,invoke,{f},\"{argument}\",{node}\n0,ok,{f},\"{value}\",{node}\n");
         }
 
-        let check = Check::linearizable_as(model, Limits::default());
-        check_all(vec![check], &csv::read(file.as_bytes()).0).remove(0).detail
+        let (history, _) = csv::read(file.as_bytes());
+        let Verdict::Invalid { witness } = model.check(&history, &Limits::default()) else { panic!("valid: {file}") };
+        anomaly_name(model.name(), &Value::Null, &witness, &history).map(str::to_owned)
     }
 
     #[test]
