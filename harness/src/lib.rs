@@ -14,6 +14,7 @@ pub mod cluster;
 pub mod console;
 #[doc(hidden)]
 pub mod fault;
+mod finding;
 #[doc(hidden)]
 pub mod fuzzing;
 #[doc(hidden)]

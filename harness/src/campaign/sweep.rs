@@ -9,9 +9,9 @@ use std::time::Duration;
 use grudge_checkers::verdict::Verdict;
 use jiff::Timestamp;
 
-use super::shrink::FailureKind;
 use super::trials::{self, Budget};
 use crate::console::exit::Failure;
+use crate::finding::Findings;
 use crate::report::{CheckRecord, Triage};
 use crate::run::sim;
 use crate::spec::TestSpec;
@@ -39,7 +39,7 @@ pub(crate) struct SeedResult {
     pub(crate) seed: u64,
     pub(crate) verdict: Verdict,
     /// The checks that failed.
-    pub(crate) kind: FailureKind,
+    pub(crate) kind: Findings,
     pub(crate) triage: Option<Triage>,
     /// The run folder, if it was kept.
     pub(crate) folder: Option<RunFolder>,
@@ -78,7 +78,7 @@ impl Sweep<'_> {
         let mut result = SeedResult {
             seed,
             verdict: run.verdict(),
-            kind: FailureKind::of(&run.judgements),
+            kind: Findings::of(&run.judgements),
             triage: Triage::of(&spec.name(), &run.judgements, 0.0),
             folder: None,
             operations: run.operations(),

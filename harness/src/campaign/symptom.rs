@@ -1,4 +1,4 @@
-//! Symptoms: the ways in which a run fails, told apart more finely than by the names of checks.
+//! What a search learns from the checks of a run: its findings with their reasons, or why it has none.
 
 use std::fmt;
 
@@ -6,25 +6,30 @@ use grudge_checkers::verdict::Verdict;
 use serde::Serialize;
 
 use crate::console::names::shortened;
+use crate::finding::{CheckId, Finding};
 use crate::report::{CheckRecord, FailureClass, Triage, first_line};
 
-/// Checks whose violations are causes of what clients see, and so say more.
-const CAUSES: [&str; 3] = ["replicas", "processes", "logs"];
-/// Checks whose reasons quote the log of a node.
-const QUOTING: [&str; 2] = ["processes", "logs"];
 /// The most characters of a reason.
 const MAX_REASON: usize = 300;
 
 const CROWDED: &str = "no recovery in time, while other runs kept all processors busy; try fewer --jobs";
 
-/// A failed check with its anomaly. Two are equal whatever their reasons.
+/// A finding with the first line of its reason.
 #[derive(Clone, Debug, Serialize)]
+#[serde(into = "SymptomRecord")]
 pub(crate) struct Symptom {
-    pub(crate) check: String,
-    /// The anomaly, for a crash with what the node has logged.
-    pub(crate) anomaly: Option<String>,
-    /// The first line of the reason.
+    pub(crate) finding: Finding,
     pub(crate) reason: String,
+}
+
+/// A symptom in JSON.
+#[derive(Serialize)]
+struct SymptomRecord {
+    name: Finding,
+    check: String,
+    /// The part of the name that follows the check.
+    anomaly: Option<String>,
+    reason: String,
 }
 
 impl Symptom {
@@ -36,32 +41,18 @@ impl Symptom {
 
         let failed = judgements.iter().filter(|record| !record.finding && record.class == class);
         let mut symptoms: Vec<Symptom> = failed.filter_map(Symptom::of).collect();
-        symptoms.sort_by_key(|symptom| !CAUSES.contains(&symptom.check.as_str()));
+        symptoms.sort_by_key(|symptom| !symptom.finding.check().is_cause());
         symptoms
     }
 
     fn of(record: &CheckRecord) -> Option<Symptom> {
         let Verdict::Invalid { witness } = &record.verdict else { return None };
-
-        let quotes_log = QUOTING.contains(&record.checker.as_str());
-        let logged = record.detail.as_ref().filter(|_| quotes_log);
-
-        let anomaly = match (&record.anomaly, logged) {
-            (Some(anomaly), Some(logged)) => Some(format!("{anomaly}: {logged}")),
-            (anomaly, _) => anomaly.clone(),
-        };
-
-        let reason = shortened(first_line(&witness.reason), MAX_REASON);
-        Some(Symptom { check: record.checker.clone(), anomaly, reason })
+        Some(Symptom { finding: Finding::of(record), reason: shortened(first_line(&witness.reason), MAX_REASON) })
     }
 
-    /// Returns true if a run with these symptoms shows the same defect, as far as symptoms tell.
+    /// Returns true if a run with these symptoms shows the same defect, as far as their names tell.
     pub(crate) fn is_among(&self, symptoms: &[Symptom]) -> bool {
-        // One defect may give a check several anomalies, but a crash with another message has another cause.
-        match QUOTING.contains(&self.check.as_str()) {
-            true => symptoms.contains(self),
-            false => symptoms.iter().any(|other| other.check == self.check),
-        }
+        symptoms.iter().any(|other| other.finding.is_same_defect(&self.finding))
     }
 }
 
@@ -72,13 +63,13 @@ pub(crate) fn doubt(judgements: &[CheckRecord], symptoms: &[Symptom]) -> Option<
     }
 
     // Steps of a drawn script wait for cues that may not come, which is no flaw of the run.
-    let mut counted = judgements.iter().filter(|record| !record.finding && record.checker != "faults");
+    let mut counted = judgements.iter().filter(|record| !record.finding && !CheckId::Faults.made(record));
     counted.find_map(|record| Some(format!("{}: {}", record.checker, record.verdict.reason()?)))
 }
 
 /// Makes a failure to recover inconclusive if its only errors are timeouts, for a run that shared saturated processors.
 pub(crate) fn blame_crowding(judgements: &mut [CheckRecord]) {
-    for record in judgements.iter_mut().filter(|record| record.checker == "liveness") {
+    for record in judgements.iter_mut().filter(|record| CheckId::Liveness.made(record)) {
         let Verdict::Invalid { witness } = &record.verdict else { continue };
 
         let mut errors = witness.events.iter().filter_map(|event| event.error.as_deref());
@@ -90,33 +81,22 @@ pub(crate) fn blame_crowding(judgements: &mut [CheckRecord]) {
     }
 }
 
-impl PartialEq for Symptom {
-    fn eq(&self, other: &Symptom) -> bool {
-        self.check == other.check && self.anomaly == other.anomaly
+impl From<Symptom> for SymptomRecord {
+    fn from(Symptom { finding, reason }: Symptom) -> SymptomRecord {
+        let anomaly = finding.kind().or_else(|| finding.anomaly().map(str::to_owned));
+        SymptomRecord { check: finding.check().to_string(), anomaly, name: finding, reason }
     }
 }
 
 impl fmt::Display for Symptom {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.check)?;
-        self.anomaly.iter().filter(|anomaly| **anomaly != self.check).try_for_each(|anomaly| write!(f, ": {anomaly}"))
+        self.finding.fmt(f)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn symptom(check: &str, anomaly: &str) -> Symptom {
-        Symptom { check: check.to_owned(), anomaly: Some(anomaly.to_owned()), reason: String::new() }
-    }
-
-    #[test]
-    fn a_crash_with_another_message_is_another_defect() {
-        let closed = symptom("processes", "exited: tx closed");
-        assert!(closed.is_among(&[symptom("processes", "exited: tx closed")]));
-        assert!(!closed.is_among(&[symptom("processes", "exited: out of range")]));
-    }
 
     #[test]
     fn a_crowded_run_is_inconclusive_unless_the_server_answers_with_an_error() {
@@ -134,10 +114,5 @@ mod tests {
             doubt(&judgements, &Symptom::all(&judgements, 0.0))
         };
         assert_eq!(["timeout", "BucketNotFoundError"].map(doubt_after), [Some(format!("liveness: {CROWDED}")), None]);
-    }
-
-    #[test]
-    fn another_anomaly_of_a_history_is_the_same_defect() {
-        assert!(symptom("set-full", "lost").is_among(&[symptom("set-full", "stale")]));
     }
 }

@@ -13,8 +13,8 @@ use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::names::{counted, shortened};
 use crate::fault::BackendKind;
+use crate::finding::Finding;
 use crate::report::terminal;
-use crate::spec::FindingName;
 use crate::system::Version;
 
 /// The number of characters to which the reason of a run is shortened.
@@ -35,7 +35,7 @@ pub(super) struct BisectArgs {
     releases: ReleaseRange,
     /// Look for this finding only: the name of a check, or `CHECK: ANOMALY`; can be repeated [default: any violation]
     #[arg(long = "finding", value_name = "FINDING")]
-    findings: Vec<FindingName>,
+    findings: Vec<Finding>,
     /// How sure it must be, in percent, that the clean release has not just missed the finding
     #[arg(long, value_name = "P", default_value_t = 99, value_parser = clap::value_parser!(u8).range(50..=99))]
     confidence: u8,

@@ -12,12 +12,12 @@ use super::shrink;
 use crate::campaign::hunt::report::{self, BugRow, HuntReport};
 use crate::campaign::hunt::scenario::BugScenario;
 use crate::campaign::hunt::{Hunt, real, table};
-use crate::campaign::shrink::FailureKind;
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::names::value_name;
 use crate::console::status::StatusLine;
 use crate::fault::BackendKind;
+use crate::finding::Findings;
 use crate::report::terminal;
 use crate::run::sim;
 use crate::spec::{self, fresh_seed};
@@ -156,12 +156,12 @@ fn save_reduced_test(
 ) -> Result<(), Failure> {
     let Some(find) = row.rounds.iter().find_map(|round| round.found.as_ref()) else { return Ok(()) };
     let spec = scenario.sim.spec(Some(row.bug), row.bug, find.seed, BackendKind::Simulation);
-    let schedule = sim::run(&spec)?.schedule;
-    let kind: FailureKind = find.checkers.iter().cloned().collect();
+    let run = sim::run(&spec)?;
+    let kind = Findings::of(&run.judgements);
     let name = value_name(&row.bug);
 
-    match shrink::in_simulation(&spec, &schedule, kind, shrink::DEFAULT_SEEDS, budget.unsigned_abs())? {
-        Some(text) => store::write(&folder.join(format!("{name}.toml")), text.as_bytes())?,
+    match shrink::in_simulation(&spec, &run.schedule, kind, shrink::DEFAULT_SEEDS, budget.unsigned_abs())? {
+        Some(small) => store::write(&folder.join(format!("{name}.toml")), small.text()?.as_bytes())?,
         None => terminal::print_error(&format!(
             "{name}: the violation could not be reproduced from its recorded faults, so it was not shrunk"
         )),

@@ -74,8 +74,8 @@ pub(super) fn run(args: &ReplayArgs) -> Result<Exit, Failure> {
     Ok(exit(&replayed, args.bisect))
 }
 
-/// Runs the tries. A replay that has failed does not become `latest`, and neither does one of a bisection, whose next
-/// step would then replay another run.
+/// Runs the tries. After the replay of a violation, `latest` is the last try that has shown it again, or else stays as
+/// it was, so that the next command still finds a failure there. A bisection never moves it.
 fn replay(args: &ReplayArgs, recorded: &StoredRun) -> Result<ReplaySummary, Failure> {
     let backend = if args.sim { BackendKind::Simulation } else { BackendKind::Processes };
     let family = format!("{}{}", if args.sim { "sim-" } else { "" }, recorded.spec.name());
@@ -84,9 +84,16 @@ fn replay(args: &ReplayArgs, recorded: &StoredRun) -> Result<ReplaySummary, Fail
     let mode = args.by.unwrap_or_else(|| recorded.best_mode(backend));
     let replayed = recorded.replay(mode, backend, args.tries, &args.store);
 
-    if let Some(latest) = latest.ok().filter(|run| run.is_dir() && !run.ends_with("latest"))
-        && (args.bisect || replayed.is_err())
-    {
+    let before = latest.ok().filter(|run| run.is_dir() && !run.ends_with("latest"));
+    let wanted = match &replayed {
+        Ok(_) if !recorded.signature.is_invalid() => None,
+        Ok(replayed) if !args.bisect => {
+            replayed.tries.iter().rfind(|it| it.came_back).map(|it| it.run.clone()).or(before)
+        }
+        _ => before,
+    };
+
+    if let Some(latest) = wanted {
         store::point_latest(&latest).with_context(|| format!("cannot link {}: {}", latest.display(), store::ADVICE))?;
     }
     replayed

@@ -1,6 +1,6 @@
 //! `grudge shrink`: reduces the test of a failed run.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -9,14 +9,15 @@ use jiff::SignedDuration;
 
 use super::recorded_system::RecordedSystemArgs;
 use crate::campaign::shrink::{
-    self, CandidateRunner, FailedRun, FailureKind, ProcessRunner, ShrinkSearch, SimulationRunner,
+    self, CandidateRunner, FailedRun, ProcessRunner, Reproducer, ShrinkSearch, SimulationRunner,
 };
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::names::counted;
 use crate::console::status::StatusLine;
+use crate::finding::Findings;
 use crate::nemesis::Schedule;
-use crate::report::terminal;
+use crate::report::{self, terminal};
 use crate::run::sim;
 use crate::spec::{self, TestSpec};
 use crate::store::{self, RunFolder};
@@ -35,9 +36,9 @@ const AFTER_HELP: &str = "\
 Example:
   grudge shrink store/sim-raft-register/latest --budget 5m
 
-Shrinking removes faults, nodes, workers, keys and time while the checks that were invalid in the run stay invalid: in \
-simulation for the run's seed or one of --tries others, on real processes at least once in --tries runs. Ctrl-C ends \
-the search and writes the smallest test that was found.
+Shrinking removes faults, nodes, workers, keys and time while the test still has the findings of the run: in \
+simulation for the run's seed or one of --tries others, on real processes at least once in --tries runs. The test that \
+is written has itself failed, and says how often. Ctrl-C ends the search and writes the smallest test that was found.
 
 Exit codes: 0 a smaller test was written, 2 the failure could not be reproduced, 254 bad arguments, 255 grudge itself \
 failed.";
@@ -73,9 +74,7 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
     interrupt::install_handlers().context("cannot install signal handlers")?;
 
     let file = args.output.clone().unwrap_or_else(|| args.run.join("small.toml"));
-    let text = search(args, &run, &file)?;
-
-    let Some(text) = text else {
+    let Some(small) = search(args, &run)? else {
         terminal::print_error(match interrupt::requested() {
             true => "interrupted before the failure was reproduced",
             false => "the failure could not be reproduced from the run's recorded faults; try more --tries",
@@ -83,62 +82,78 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
         return Ok(Exit::Unknown);
     };
 
+    // This also lays the programs of a bundled test beside the file.
+    small.spec.write(&file)?;
+    let text = small.text_for(&file)?;
     store::write(&file, text.as_bytes())?;
 
     if args.json {
         let test = text.parse::<toml::Table>().ok();
-        terminal::print_json(&serde_json::json!({ "file": file.to_string_lossy(), "test": test }))?;
+        let findings = Findings::of(&small.judgements);
+        terminal::print_json(&serde_json::json!({
+            "file": file.to_string_lossy(),
+            "test": test,
+            "findings": Vec::from_iter(findings.iter()),
+            "tries": small.reliability.tries(),
+        }))?;
     } else {
         terminal::print(&text);
+    }
+
+    // The bug report of the run offers the small test in its folder.
+    if args.output.is_none() {
+        report::rewrite(&RunFolder::open(&args.run)?)?;
     }
 
     terminal::print_status(&format!("written to {}\n", file.display()));
     Ok(Exit::Valid)
 }
 
-/// Returns the text of `file`: from the simulation if the failure shows there, and otherwise from real processes.
-fn search(args: &ShrinkArgs, run: &FailedRun, file: &Path) -> Result<Option<String>, Failure> {
+/// Returns a small test: from the simulation if the failure shows there, and otherwise from real processes.
+fn search(args: &ShrinkArgs, run: &FailedRun) -> Result<Option<Reproducer>, Failure> {
     let FailedRun { spec, schedule, kind, simulated } = run;
     let budget = |default| args.budget.map_or(default, SignedDuration::unsigned_abs);
 
     if !args.real && sim::can_simulate(spec) {
         let seeds = args.tries.unwrap_or(DEFAULT_SEEDS);
-        let mut runner = SimulationRunner::new(kind.clone(), seeds, budget(DEFAULT_BUDGET));
-        match smallest(&shrink::scripted(spec, schedule), &mut runner) {
-            Ok(Some(small)) => return shrink::text_for(file, &small, &shrink::simulate(&small)?, "sim").map(Some),
-            missed if *simulated || interrupt::requested() => return missed.map(|_| None),
+        match in_simulation(spec, schedule, kind.clone(), seeds, budget(DEFAULT_BUDGET)) {
+            Ok(Some(small)) => return Ok(Some(small)),
+            missed if *simulated || interrupt::requested() => return missed,
             _ => terminal::print_status("the simulation does not show this failure, so real processes are used\n"),
         }
     }
 
     let tries = args.tries.unwrap_or(DEFAULT_TRIES);
     let mut runner = ProcessRunner::new(kind.clone(), tries, budget(DEFAULT_REAL_BUDGET), &args.run.join("tries"));
-    let Some(small) = smallest(&shrink::scripted_for_processes(spec, schedule), &mut runner)? else { return Ok(None) };
-    shrink::text_for(file, &small, runner.last_failure(), "test").map(Some)
+    smallest(&shrink::scripted_for_processes(spec, schedule), &mut runner)?;
+
+    let status = StatusLine::new("measuring");
+    Ok(runner.most_reliable(&|spec| status.set_step(format!("measuring how often it fails: {}", size(spec)))))
 }
 
-/// Returns the file of a small test that fails like this in simulation; `None` if the failure is not reproduced.
+/// Returns a small test that fails like this in simulation; `None` if the failure is not reproduced.
 pub(super) fn in_simulation(
     spec: &TestSpec,
     schedule: &Schedule,
-    kind: FailureKind,
+    kind: Findings,
     seeds: u64,
     budget: Duration,
-) -> Result<Option<String>, Failure> {
+) -> Result<Option<Reproducer>, Failure> {
     let mut runner = SimulationRunner::new(kind, seeds, budget);
     let Some(small) = smallest(&shrink::scripted(spec, schedule), &mut runner)? else { return Ok(None) };
-    shrink::text(&small, &shrink::simulate(&small)?, "sim").map(Some)
+    runner.confirm(small)
+}
+
+fn size(spec: &TestSpec) -> String {
+    format!("{}, {}, {:#}", counted(spec.script.len(), "fault"), spec.nodes_and_workers(), spec.time)
 }
 
 /// Shrinks the first of these tests that fails, and prints statistics of the search.
 fn smallest(tests: &[TestSpec], runner: &mut dyn CandidateRunner) -> Result<Option<TestSpec>, Failure> {
     let status = StatusLine::new("shrinking: reproducing the failure");
-    let size = |spec: &TestSpec| {
-        let faults = counted(spec.script.len(), "fault");
-        status.set_step(format!("shrinking: {faults}, {}, {:#}", spec.nodes_and_workers(), spec.time));
-    };
+    let show = |spec: &TestSpec| status.set_step(format!("shrinking: {}", size(spec)));
 
-    let mut search = ShrinkSearch::new(runner, &size);
+    let mut search = ShrinkSearch::new(runner, &show);
     let small = search.reproduce_by(tests)?.map(|failing| search.shrink(failing));
     let tried = search.tried.to_string();
     drop(status);

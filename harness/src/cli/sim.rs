@@ -14,7 +14,6 @@ use serde_json::{Value, json};
 
 use super::spec_args::SpecArgs;
 use super::{heading, shrink};
-use crate::campaign::shrink::FailureKind;
 use crate::campaign::sweep::{self, FailureGroup, SeedResult, Sweep};
 use crate::campaign::trials;
 use crate::console::exit::{Exit, Failure};
@@ -23,6 +22,7 @@ use crate::console::names::quoted;
 use crate::console::program;
 use crate::console::status::StatusLine;
 use crate::fault::BackendKind;
+use crate::finding::Findings;
 use crate::nemesis::Schedule;
 use crate::report::{CheckRecord, terminal};
 use crate::run::{FinishedRun, sim};
@@ -96,7 +96,7 @@ fn run_single(args: &SimArgs, spec: &TestSpec) -> Result<Exit, Failure> {
         terminal::print(&format!("{text}{}\n", speed(simulated.simulated, simulated.wall)));
     }
 
-    let kind = FailureKind::of(&results.judgements);
+    let kind = Findings::of(&results.judgements);
     if args.shrink && !kind.is_valid() {
         interrupt::install_handlers().context("cannot install signal handlers")?;
         save_reduced_test(spec, &simulated.schedule, kind, &folder, shrink::DEFAULT_BUDGET)?;
@@ -109,13 +109,16 @@ fn run_single(args: &SimArgs, spec: &TestSpec) -> Result<Exit, Failure> {
 fn save_reduced_test(
     spec: &TestSpec,
     schedule: &Schedule,
-    kind: FailureKind,
+    kind: Findings,
     folder: &RunFolder,
     budget: Duration,
 ) -> Result<(), Failure> {
-    let Some(text) = shrink::in_simulation(spec, schedule, kind, shrink::DEFAULT_SEEDS, budget)? else { return Ok(()) };
+    let small = shrink::in_simulation(spec, schedule, kind, shrink::DEFAULT_SEEDS, budget)?;
+    let Some(small) = small else { return Ok(()) };
+
     let file = folder.path().join("small.toml");
-    store::write(&file, text.as_bytes())?;
+    store::write(&file, small.text()?.as_bytes())?;
+    crate::report::rewrite(folder)?;
     terminal::print_status(&format!("reduced test: {} sim {}\n", program::name(), store::relative(&file)));
     Ok(())
 }

@@ -28,7 +28,6 @@ mod fault_words;
 mod headline;
 pub(crate) mod html;
 pub(crate) mod junit;
-mod legacy;
 pub(crate) mod plot;
 mod receipt;
 pub mod summary;
@@ -42,7 +41,8 @@ pub(crate) use headline::first_line;
 pub use receipt::RecordedReceipt;
 pub use summary::{Counts, FaultSpan, Latency, Operations};
 pub use triage::Triage;
-pub(crate) use triage::{defect_name, first_words};
+
+pub(crate) use crate::finding::first_words;
 
 /// The results of one run, as `results.json` holds them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -8,7 +8,9 @@ use grudge_checkers::verdict::Verdict;
 use grudge_workloads::check::{CheckRecord, FailureClass};
 use serde::{Deserialize, Serialize};
 
-use super::legacy;
+pub(super) use crate::finding::is_unnamed;
+use crate::finding::legacy::class;
+use crate::finding::{CheckId, Finding, first_words};
 
 /// A harness that got no processor for so many seconds cannot hold a system to its time limits.
 const OVERLOAD_STALL_SECONDS: f64 = 2.0;
@@ -18,7 +20,7 @@ const OVERLOAD_STALL_SECONDS: f64 = 2.0;
 pub struct Triage {
     /// Its class.
     pub class: FailureClass,
-    /// The check and the name of the anomaly, without anything that depends on the seed.
+    /// The name of the finding, without anything that depends on the seed.
     pub shape: String,
     /// A hash of the test's name, the class and the shape.
     pub fingerprint: String,
@@ -31,16 +33,11 @@ impl Triage {
         // A broken invariant or a crash is a cause, while what clients see of it differs from run to run. And a new
         // crash must not hide behind a violation that is known.
         let is_cause = |record: &&CheckRecord| {
-            ["replicas", "processes"].contains(&record.checker.as_str()) && !record.finding && record.anomaly.is_some()
+            CheckId::named(&record.checker).is_cause() && !record.finding && record.anomaly.is_some()
         };
         let record = judgements.iter().find(is_cause).or_else(|| decisive(judgements))?;
         let class = class(record)?;
-        let anomaly = anomaly(record).filter(|_| class == FailureClass::Violation);
-
-        // A detail replaces a name that only tells the operation.
-        let anomaly = anomaly.filter(|anomaly| record.detail.is_none() || !is_unnamed(anomaly));
-        let parts = [Some(record.checker.clone()), anomaly, record.detail.clone()];
-        let shape = parts.into_iter().flatten().collect::<Vec<_>>().join(": ");
+        let shape = Finding::of(record).to_string();
 
         // A stalled machine can explain any failure but a violation of safety.
         let overloaded = class != FailureClass::Violation && longest_stall >= OVERLOAD_STALL_SECONDS;
@@ -76,40 +73,9 @@ pub(super) fn decisive(judgements: &[CheckRecord]) -> Option<&CheckRecord> {
     failed.min_by_key(|record| class(record))
 }
 
-/// Returns the class of a check's failure.
-fn class(record: &CheckRecord) -> Option<FailureClass> {
-    record.class.or_else(|| legacy::class(record))
-}
-
 /// Returns the name of the anomaly that a check has found.
 pub(super) fn anomaly(record: &CheckRecord) -> Option<String> {
-    let Verdict::Invalid { witness } = &record.verdict else { return None };
-    Some(record.anomaly.clone().unwrap_or_else(|| legacy::anomaly(witness)))
-}
-
-/// Returns the name by which a failure of one check is told from other failures of it, if it has one.
-pub(crate) fn defect_name(record: &CheckRecord) -> Option<String> {
-    // Which invariant of the replicas breaks first, and which error persists, differs between runs with one defect.
-    if ["replicas", "liveness"].contains(&record.checker.as_str()) {
-        return None;
-    }
-
-    // A read that misses a write is stale or shows a loss, depending only on what the later reads see.
-    let name = record.detail.as_ref().or(record.anomaly.as_ref()).filter(|name| !is_unnamed(name))?;
-    let misses_write = ["stale", "lost", "stale read", "lost write"].contains(&name.as_str());
-    Some(if misses_write { "missed write" } else { name }.to_owned())
-}
-
-/// Returns true for what stands in the place of a name: ``at `read` ``.
-pub(super) fn is_unnamed(anomaly: &str) -> bool {
-    anomaly.starts_with("at `") || anomaly == "contradiction"
-}
-
-/// Makes a name of a text that is not ours to change: its first words, without numbers, names of nodes and paths.
-pub(crate) fn first_words(text: &str) -> String {
-    let clause = text.split([';', '(', '\n']).next().unwrap_or_default();
-    let words = clause.split_whitespace().filter(|word| !word.contains(|c: char| c.is_ascii_digit() || c == '/'));
-    words.take(8).collect::<Vec<_>>().join(" ")
+    Finding::of(record).anomaly().map(str::to_owned)
 }
 
 #[cfg(test)]

@@ -5,21 +5,21 @@ use grudge_checkers::verdict::Verdict;
 use grudge_workloads::check::{Check, CheckRecord};
 
 use super::runner::check_outcome::CheckOutcome;
-use crate::spec::FindingName;
+use crate::finding::{CheckId, Finding};
 
 const KNOWN: &str = "the test lists this as known";
 
 const MAY_HIDE: &str = "this check ends at its first violation, so it may hide others of its own";
 
 /// Keeps the checks with known findings from ending a run early, which would hide all that comes later.
-pub(super) fn unwatch(checks: &mut [Check], known: &[FindingName]) {
+pub(super) fn unwatch(checks: &mut [Check], known: &[Finding]) {
     for check in checks.iter_mut().filter(|check| known.iter().any(|finding| finding.concerns(check.name()))) {
         check.take_watch();
     }
 }
 
 /// Makes the known violations informational. A check that has found new ones, too, gets a second record for those.
-pub(super) fn set_aside(records: Vec<CheckRecord>, known: &[FindingName]) -> Vec<CheckRecord> {
+pub(super) fn set_aside(records: Vec<CheckRecord>, known: &[Finding]) -> Vec<CheckRecord> {
     let mut judged = Vec::new();
     for record in records {
         if !known.iter().any(|finding| finding.is_in(&record)) {
@@ -27,17 +27,17 @@ pub(super) fn set_aside(records: Vec<CheckRecord>, known: &[FindingName]) -> Vec
             continue;
         }
 
-        let is_known =
-            |found: &Violation| known.iter().any(|finding| finding.names(&record.checker, Some(&found.anomaly)));
-        let (old, new): (Vec<_>, Vec<_>) = violations(&record).into_iter().partition(is_known);
+        let is_known = |(found, _): &(Finding, Violation)| known.iter().any(|finding| finding.names(found));
+        let found = Finding::all_of(&record).into_iter().zip(violations(&record));
+        let (old, new): (Vec<_>, Vec<_>) = found.partition(is_known);
 
         let remarks = [KNOWN].into_iter().chain(record.further.is_none().then_some(MAY_HIDE)).map(str::to_owned);
         let informational = CheckRecord { finding: true, notes: remarks.collect(), ..record.clone() };
         judged.extend(with_violations(informational, old));
 
-        if record.checker == "processes" {
+        if CheckId::Processes.made(&record) {
             let reason = "a known crash ended the run early; the other checks cover the operations until then";
-            judged.push(CheckOutcome::Inconclusive(reason.to_owned()).record("completeness"));
+            judged.push(CheckOutcome::Inconclusive(reason.to_owned()).record(CheckId::Completeness.name()));
         }
         judged.extend(with_violations(record, new));
     }
@@ -52,11 +52,14 @@ fn violations(record: &CheckRecord) -> Vec<Violation> {
 }
 
 /// Returns a record with only these violations, unless there are none.
-fn with_violations(record: CheckRecord, violations: Vec<Violation>) -> Option<CheckRecord> {
-    let mut violations = violations.into_iter();
+fn with_violations(record: CheckRecord, violations: Vec<(Finding, Violation)>) -> Option<CheckRecord> {
+    let mut violations = violations.into_iter().map(|(_, violation)| violation);
     let Violation { anomaly, witness } = violations.next()?;
     let further = record.further.is_some().then(|| violations.collect());
-    Some(CheckRecord { verdict: Verdict::Invalid { witness }, anomaly: Some(anomaly), further, ..record })
+
+    // The detail belongs to the first anomaly of the record.
+    let detail = record.detail.filter(|_| record.anomaly.as_ref() == Some(&anomaly));
+    Some(CheckRecord { verdict: Verdict::Invalid { witness }, anomaly: Some(anomaly), detail, further, ..record })
 }
 
 #[cfg(test)]
@@ -74,7 +77,7 @@ mod tests {
         let (history, _) = history::csv::read(text.as_bytes());
         let diagnosis = set::diagnose(&PairedHistory::new(&history).expect("it pairs"), LocalReads::MayBeStale);
 
-        let known: Vec<FindingName> = known.iter().map(|name| name.parse().expect(name)).collect();
+        let known: Vec<Finding> = known.iter().map(|name| name.parse().expect(name)).collect();
         set_aside(vec![CheckRecord::new("set", diagnosis)], &known)
     }
 

@@ -5,7 +5,6 @@
 //! backend.
 
 mod assignments;
-mod finding;
 mod options;
 pub mod require;
 
@@ -15,6 +14,7 @@ use std::fmt::Display;
 use std::hash::{BuildHasher, Hasher};
 use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -32,6 +32,7 @@ use toml::de::DeValue;
 use crate::console::exit::Failure;
 use crate::console::names::counted;
 use crate::fault::{self, BackendKind, FaultKind, Preparation};
+use crate::finding::Finding;
 use crate::nemesis::episodes::Outline;
 use crate::nemesis::{FaultGenerator, FaultScheduler, FaultSelector, LeaderDiscovery, Step, Trigger};
 use crate::store;
@@ -39,10 +40,12 @@ use crate::store::bundled::{self, BundledFile};
 use crate::system::{self, Origin, Release, System, SystemError, SystemRef};
 
 pub(crate) use assignments::Assignments;
-pub use finding::FindingName;
 pub(crate) use options::Overrides;
 pub use options::TestSpec;
 use options::default_concurrency;
+
+#[doc(hidden)]
+pub use crate::finding::Finding as FindingName;
 
 impl TestSpec {
     /// Returns the same test of another system, with no more nodes than that system can have.
@@ -321,8 +324,29 @@ impl TestSpec {
             )));
         }
 
-        let workload = self.workload_over(system.client_binding())?;
+        let workload = self.workload_to_run(system.client_binding())?;
         Ok((system, workload))
+    }
+
+    /// Builds its workload for a new run, which refuses a known finding that no run can have.
+    pub(crate) fn workload_to_run(&self, clients: impl Into<ClientBinding>) -> Result<Workload, Failure> {
+        let workload = self.workload_over(clients)?;
+        for known in &self.known {
+            self.check_finding(known, &workload)
+                .map_err(|why| Failure::BadArguments(format!("known finding {why}")))?;
+        }
+        Ok(workload)
+    }
+
+    /// Checks that a run of its `workload` can have a finding of that name, or a run of another workload: suites and
+    /// searches give one list of findings to all their tests.
+    pub(crate) fn check_finding(&self, finding: &Finding, workload: &Workload) -> Result<(), String> {
+        let fits = |other: &WorkloadInfo| {
+            let clients = ClientBinding::External(vec![other.name.to_owned()], Arc::clone(&workload.connect));
+            let other = registry::find(other.name, clients, &self.options());
+            other.is_ok_and(|other| finding.check_name(&other.checks).is_ok())
+        };
+        finding.check_name(&workload.checks).or_else(|why| if registry::all().any(fits) { Ok(()) } else { Err(why) })
     }
 
     /// Builds its workload with these clients.

@@ -18,7 +18,6 @@ use grudge_workloads::workload::MaxLoss;
 use jiff::SignedDuration;
 use serde::{Deserialize, Serialize};
 
-use super::FindingName;
 use super::assignments::Assignments;
 use super::require::Require;
 use super::{fresh_seed, parse_duration};
@@ -26,6 +25,7 @@ use crate::console::exit::Failure;
 use crate::console::heading;
 use crate::console::names::{quoted, value_name};
 use crate::fault::BackendKind;
+use crate::finding::Finding;
 use crate::nemesis::{FaultSelector, FaultSet, Step, TimeRange, unrolled};
 use crate::system::{ParameterValues, SystemRef, Version};
 
@@ -56,7 +56,7 @@ pub struct TestSpec {
     pub parameters: ParameterValues,
     /// Findings that are reported, but do not decide the verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub known: Vec<FindingName>,
+    pub known: Vec<Finding>,
     /// The workload's name; a file may leave it to the system.
     #[serde(default = "SystemRef::common_workload")]
     pub workload: String,
@@ -269,10 +269,10 @@ pub(crate) struct Overrides {
     #[command(flatten)]
     #[serde(default)]
     parameters: Assignments,
-    /// Report this finding without failing for it: the name of a check, or `CHECK: ANOMALY`; can be repeated
+    /// Report this finding without failing for it: its name in a summary, or that of a check; can be repeated
     #[arg(long, value_name = "FINDING")]
     #[serde(default)]
-    known: Vec<FindingName>,
+    known: Vec<Finding>,
 }
 
 impl Overrides {

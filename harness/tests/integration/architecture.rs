@@ -136,8 +136,8 @@ fn is_separator(character: char) -> bool {
 
 #[test]
 fn a_layer_of_the_harness_uses_only_those_below_it() {
-    let layers = "tasks linux console store packages system cluster fault nemesis host spec report run campaign \
- catalog cli api fuzzing";
+    let layers = "tasks linux console store finding packages system cluster fault nemesis host spec report run \
+ campaign catalog cli api fuzzing";
     assert_layers("harness", &Vec::from_iter(layers.split(' ')));
 }
 

@@ -10,6 +10,7 @@ mod cli;
 mod docs_complete;
 mod etcd;
 mod explore;
+mod findings;
 mod foreign;
 mod formation;
 mod images;

@@ -11,9 +11,10 @@ use serde::Serialize;
 use crate::console::exit::Failure;
 use crate::console::interrupt;
 use crate::fault::BackendKind;
+use crate::finding::Finding;
 use crate::report::Results;
 use crate::run::subprocess;
-use crate::spec::{FindingName, TestSpec};
+use crate::spec::TestSpec;
 use crate::system::Version;
 pub(crate) use search::Counts;
 use search::{Search, Step};
@@ -40,7 +41,7 @@ pub(crate) struct Bisection<'a> {
     pub spec: &'a TestSpec,
     pub range: &'a ReleaseRange,
     /// The findings of which one makes a hit; any violation if there are none.
-    pub findings: &'a [FindingName],
+    pub findings: &'a [Finding],
     /// The chance that the answer may have of resting on luck.
     pub doubt: f64,
     /// The most runs of each end before one of them hits.
@@ -128,7 +129,12 @@ impl Bisection<'_> {
     fn releases(&self) -> Result<Vec<Version>, Failure> {
         let ReleaseRange { oldest, newest } = self.range.clone();
         for end in [&oldest, &newest] {
-            self.test_of(end, 0).resolve(BackendKind::Processes)?;
+            let test = self.test_of(end, 0);
+            let (_, workload) = test.resolve(BackendKind::Processes)?;
+            for finding in self.findings {
+                test.check_finding(finding, &workload)
+                    .map_err(|why| Failure::BadArguments(format!("--finding {why}")))?;
+            }
         }
 
         let mut releases = self.spec.system.system()?.listed_releases();
@@ -160,7 +166,7 @@ impl Bisection<'_> {
 
     fn judge(&self, results: &Results) -> RunResult {
         let shape = results.triage.as_ref().map(|triage| triage.shape.clone()).unwrap_or_default();
-        let is_found = |finding: &&FindingName| results.judgements.iter().any(|record| finding.is_in(record));
+        let is_found = |finding: &&Finding| results.judgements.iter().any(|record| finding.is_in(record));
         if let Some(finding) = self.findings.iter().find(is_found) {
             return RunResult::Hit(finding.to_string());
         }

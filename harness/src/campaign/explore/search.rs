@@ -14,6 +14,7 @@ use super::planner::Planner;
 use super::trial::{Recording, Trial};
 use super::{Exploration, Progress};
 use crate::campaign::clusters::{self, Campaign, Job};
+use crate::campaign::symptom::Symptom;
 use crate::campaign::trials::{self, Budget};
 use crate::console::exit::Failure;
 use crate::run::{FinishedRun, sim};
@@ -124,7 +125,7 @@ impl<'a> Search<'a> {
         let is_new = trial.symptoms.is_empty() && self.planner.corpus.absorb(&trial);
         self.coverage.add(&trial, is_new);
 
-        let is_known = |symptom: &&_| self.findings.iter().any(|finding| finding.symptoms.contains(symptom));
+        let is_known = |symptom: &&Symptom| self.findings.iter().any(|finding| symptom.is_among(&finding.symptoms));
         let new: Vec<_> = trial.symptoms.iter().filter(|symptom| !is_known(symptom)).cloned().collect();
 
         if let Some(symptom) = new.first() {
@@ -141,7 +142,7 @@ impl<'a> Search<'a> {
             self.save_corpus()?;
             self.findings.push(Finding::new(new, trial, folder, self.coverage.runs, after));
         } else if let Some(symptom) = trial.symptoms.first() {
-            let same = self.findings.iter_mut().filter(|finding| finding.symptoms.contains(symptom));
+            let same = self.findings.iter_mut().filter(|finding| symptom.is_among(&finding.symptoms));
             same.for_each(|finding| finding.runs += 1);
         }
 

@@ -27,6 +27,7 @@ use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
 use crate::console::interrupt;
 use crate::fault::BackendKind;
+use crate::finding::Findings;
 use crate::run::sim;
 use crate::spec::TestSpec;
 use report::{BugRow, ControlRow, FalsePositive};
@@ -79,7 +80,7 @@ impl Hunt {
 
         let find = rounds.iter().find_map(|round| round.found.as_ref());
         let spec = |find: &Detection| scenario.sim.spec(Some(bug), bug, find.seed, BackendKind::Simulation);
-        let faults = find.map(|find| isolate_faults(&spec(find), find, self.budget.min(ISOLATION_BUDGET)));
+        let faults = find.map(|find| isolate_faults(&spec(find), self.budget.min(ISOLATION_BUDGET)));
         Ok(BugRow::new(bug, scenario, rounds, faults.transpose()?.unwrap_or_default()))
     }
 
@@ -129,11 +130,11 @@ fn first_seed(rng: &mut ChaCha8Rng) -> u64 {
 }
 
 /// Returns the faults that a run needs in order to fail, in words.
-fn isolate_faults(spec: &TestSpec, find: &Detection, budget: Duration) -> Result<Vec<String>, Failure> {
-    let schedule = sim::run(spec)?.schedule;
-    let mut runner = SimulationRunner::new(find.checkers.iter().cloned().collect(), ISOLATION_SEEDS, budget);
+fn isolate_faults(spec: &TestSpec, budget: Duration) -> Result<Vec<String>, Failure> {
+    let run = sim::run(spec)?;
+    let mut runner = SimulationRunner::new(Findings::of(&run.judgements), ISOLATION_SEEDS, budget);
     let mut search = ShrinkSearch::new(&mut runner, &|_| {});
 
-    let Some(failing) = search.reproduce(spec, &schedule)? else { return Ok(Vec::new()) };
+    let Some(failing) = search.reproduce(spec, &run.schedule)? else { return Ok(Vec::new()) };
     Ok(search.isolate(failing).script.iter().map(|step| step.fault.to_string()).collect())
 }

@@ -6,9 +6,10 @@ use std::time::Instant;
 use grudge_checkers::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::shrink::{FailureKind, simulate};
+use crate::campaign::shrink::simulate;
 use crate::campaign::trials::{self, Budget};
 use crate::console::exit::Failure;
+use crate::finding::{CheckId, Findings};
 use crate::report::{CheckRecord, overall};
 use crate::spec::TestSpec;
 
@@ -40,7 +41,7 @@ impl Detection {
     /// Returns the failed checks of a run, if there are any.
     #[must_use]
     pub fn of(seed: u64, judgements: &[CheckRecord]) -> Option<Detection> {
-        let kind = FailureKind::of(judgements);
+        let kind = Findings::of(judgements);
         let reason = judgements.iter().filter(|judged| !judged.finding).find_map(|judged| match &judged.verdict {
             Verdict::Invalid { witness } => witness.reason.lines().next().map(str::to_owned),
             _ => None,
@@ -76,7 +77,7 @@ impl SeedSweep {
 
             // Some faults of a scenario's script may not occur, with or without the bug: only what clients observed
             // counts here.
-            judged.retain(|judged| judged.checker != "faults");
+            judged.retain(|judged| !CheckId::Faults.made(judged));
 
             let is_unknown = matches!(overall(&judged), Verdict::Unknown { .. });
             let run = SeedOutcome { is_unknown, found: Detection::of(seed, &judged) };

@@ -13,10 +13,10 @@ use grudge_checkers::verdict::Verdict;
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 
-use crate::campaign::shrink::FailureKind;
 use crate::campaign::trials::{self, Budget};
 use crate::console::exit::Failure;
 use crate::fault::BackendKind;
+use crate::finding::Findings;
 use crate::nemesis::schedule::{ReplayTrigger, TargetMode};
 use crate::nemesis::{Schedule, Step};
 use crate::report::{CheckRecord, Results, overall};
@@ -51,7 +51,7 @@ pub struct StoredRun {
 pub struct VerdictSignature {
     verdict: &'static str,
     checkers: BTreeSet<String>,
-    violations: FailureKind,
+    violations: Findings,
 }
 
 /// A test that repeats the faults of a recorded run.
@@ -211,7 +211,7 @@ impl VerdictSignature {
         let verdict = overall(judgements).name();
         let same = judgements.iter().filter(|judged| !judged.finding && judged.verdict.name() == verdict);
         let checkers = same.map(|judged| judged.checker.clone()).collect();
-        VerdictSignature { verdict, checkers, violations: FailureKind::of(judgements) }
+        VerdictSignature { verdict, checkers, violations: Findings::of(judgements) }
     }
 
     /// Returns true if a check has found a violation.

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::campaign::shrink::FailureKind;
 use crate::console::exit::Failure;
+use crate::finding::Findings;
 use crate::nemesis::schedule::{ReplayTrigger, TargetMode};
 use crate::nemesis::{Schedule, Trigger};
 use crate::report::Results;
@@ -19,7 +19,7 @@ pub struct FailedRun {
     /// Its faults with their times.
     pub schedule: Schedule,
     /// The checks that failed.
-    pub kind: FailureKind,
+    pub kind: Findings,
     /// Set if it was simulated.
     pub simulated: bool,
 }
@@ -32,7 +32,7 @@ impl FailedRun {
     pub fn read(folder: &Path) -> Result<FailedRun, Failure> {
         let folder = RunFolder::open(folder).map_err(|error| Failure::BadArguments(format!("{error:#}")))?;
         let results = Results::read(&folder)?;
-        let kind = FailureKind::of(&results.judgements);
+        let kind = Findings::of(&results.judgements);
         if kind.is_valid() {
             let path = folder.path().display();
             let sentence = format!("{path}: this run was not invalid, so there is nothing to shrink");

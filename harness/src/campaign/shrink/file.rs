@@ -1,15 +1,15 @@
 //! The file of a small test: comments that explain it, and the test for `grudge sim FILE` or `grudge test FILE`.
 
 use std::fmt::Write as _;
-use std::path::Path;
 
 use anyhow::Context;
 use grudge_checkers::verdict::Verdict;
 
-use crate::campaign::shrink::FailureKind;
+use super::Reliability;
 use crate::console::exit::Failure;
 use crate::console::names::{counted, value_name};
 use crate::console::program;
+use crate::finding::Findings;
 use crate::report::{CheckRecord, first_line, terminal};
 use crate::spec::TestSpec;
 
@@ -17,13 +17,25 @@ use crate::spec::TestSpec;
 const WIDTH: usize = 116;
 /// The beginning of a line with a failed check.
 const INVALID: &str = "invalid: ";
+/// The beginning of a line with the name of a finding.
+const FINDING: &str = "finding: ";
 
 /// Returns the text of the file of a test with these results; `grudge COMMAND FILE` runs it.
 ///
 /// # Errors
 /// None that a test can cause.
 pub fn text(spec: &TestSpec, judgements: &[CheckRecord], command: &str) -> Result<String, Failure> {
-    let mut text = header(spec, judgements, command);
+    text_with(spec, judgements, command, None)
+}
+
+/// Returns the same text, with a line that says how often the test has failed.
+pub(super) fn text_with(
+    spec: &TestSpec,
+    judgements: &[CheckRecord],
+    command: &str,
+    reliability: Option<Reliability>,
+) -> Result<String, Failure> {
+    let mut text = header(spec, judgements, command, reliability);
 
     // The script is written step by step below, because `toml` would spread each step over many tables.
     let head = TestSpec { script: Vec::new(), ..spec.clone() };
@@ -43,19 +55,8 @@ pub fn text(spec: &TestSpec, judgements: &[CheckRecord], command: &str) -> Resul
     Ok(text)
 }
 
-/// Returns the same text for a file at that path. It names the file of its system, so it works in every checkout.
-pub(crate) fn text_for(
-    file: &Path,
-    spec: &TestSpec,
-    judgements: &[CheckRecord],
-    command: &str,
-) -> Result<String, Failure> {
-    let system = spec.system.as_file_from(file.parent().unwrap_or(Path::new("")));
-    text(&TestSpec { system: system.unwrap_or_else(|| spec.system.clone()), ..spec.clone() }, judgements, command)
-}
-
 /// Returns the comments at the top of the file: the bugs, the failed checks, the size of the test and its steps.
-fn header(spec: &TestSpec, judgements: &[CheckRecord], command: &str) -> String {
+fn header(spec: &TestSpec, judgements: &[CheckRecord], command: &str, reliability: Option<Reliability>) -> String {
     let mut text = String::new();
     let bugs: Vec<String> = spec.bugs.iter().map(value_name).collect();
     let faults = spec.script.len();
@@ -70,6 +71,15 @@ fn header(spec: &TestSpec, judgements: &[CheckRecord], command: &str) -> String 
         }
     }
 
+    // A name stands on one line, however long it is, so that it can be copied and read back.
+    for finding in Findings::of(judgements).iter() {
+        let _ = writeln!(text, "# {FINDING}{}", terminal::escaped(&finding.to_string()).replace('\n', " "));
+    }
+
+    if let Some(reliability) = reliability {
+        comment(&mut text, &reliability.to_string());
+    }
+
     let _ = writeln!(text, "# {}, {}, {:#}", counted(faults, "fault"), spec.nodes_and_workers(), spec.time);
 
     for (index, step) in spec.script.iter().enumerate() {
@@ -80,11 +90,13 @@ fn header(spec: &TestSpec, judgements: &[CheckRecord], command: &str) -> String 
     text
 }
 
-/// Returns the failed checks that such a file lists.
+/// Returns the findings that such a file lists. One of an earlier release lists only their checks.
 #[must_use]
-pub fn recorded_failure(text: &str) -> FailureKind {
-    let lines = text.lines().filter_map(|line| line.strip_prefix("# ")?.strip_prefix(INVALID)?.split_once(": "));
-    lines.map(|(checker, _)| checker).collect()
+pub fn recorded_failure(text: &str) -> Findings {
+    let after = |beginning| text.lines().filter_map(move |line| line.strip_prefix("# ")?.strip_prefix(beginning));
+    let findings: Findings = after(FINDING).collect();
+    let checks = || after(INVALID).filter_map(|line| Some(line.split_once(": ")?.0)).collect();
+    if findings.is_valid() { checks() } else { findings }
 }
 
 /// Appends a paragraph of comment lines.
@@ -129,7 +141,7 @@ mod tests {
 
         let spec = TestSpec { faults: Vec::new(), script, ..example() };
         let judged: CheckRecord = serde_json::from_value(serde_json::json!({
-            "checker": "set", "verdict": "invalid", "finding": false,
+            "checker": "set", "verdict": "invalid", "finding": false, "anomaly": "lost",
             "witness": {"key": null, "reason": "element 3 was lost ".repeat(10), "events": []}
         }))
         .expect("a judgement");
@@ -137,6 +149,6 @@ mod tests {
         let text = text(&spec, &[judged], "sim").expect("a test is expressible");
         insta::assert_snapshot!(text);
         assert_eq!(toml::from_str::<TestSpec>(&text).expect("what was written can be read"), spec);
-        assert_eq!(recorded_failure(&text), FailureKind::from_iter(["set"]));
+        assert_eq!(recorded_failure(&text), Findings::from_iter(["set: lost"]));
     }
 }

@@ -3,6 +3,7 @@
 //! # Guarantee
 //!
 //! The result fails as the original did: the checks that failed before fail again, with the same anomaly or crash.
+//! Only a test that has itself been run and has failed becomes a [`Reproducer`], which says how often it did.
 //! It is not the smallest possible test, but no single simplification known here makes it smaller,
 //! unless the time limit was reached first.
 //!
@@ -20,10 +21,11 @@
 //! A test is never made larger temporarily in order to become smaller later.
 
 mod failed_run;
-mod failure_kind;
 mod file;
+mod missed_steps;
 pub(crate) mod passes;
 mod processes;
+mod reproducer;
 mod simulation;
 #[cfg(test)]
 mod tests;
@@ -39,11 +41,14 @@ use crate::spec::TestSpec;
 
 pub(crate) use failed_run::scripted_for_processes;
 pub use failed_run::{FailedRun, scripted};
-pub use failure_kind::FailureKind;
-pub(crate) use file::text_for;
 pub use file::{recorded_failure, text};
 pub use processes::ProcessRunner;
+pub(crate) use reproducer::{Reliability, Reproducer};
+pub(crate) use simulation::with_other_seeds;
 pub use simulation::{SimulationRunner, simulate};
+
+#[doc(hidden)]
+pub use crate::finding::Findings as FailureKind;
 
 /// Runs candidates to see whether they still fail.
 pub trait CandidateRunner {

@@ -14,10 +14,11 @@ pub(crate) type Pass = fn(&TestSpec) -> Vec<TestSpec>;
 
 /// All passes. Those that make later ones cheaper come first: a run that is half as long costs half as much and has
 /// lost half of its faults.
-pub(crate) const ALL: [Pass; 9] = [
+pub(crate) const ALL: [Pass; 10] = [
     shorter_time,
     lower_rate,
     fewer_faults,
+    fewer_rounds,
     fewer_nodes,
     fewer_workers,
     fewer_keys,
@@ -43,6 +44,18 @@ pub(crate) fn fewer_faults(spec: &TestSpec) -> Vec<TestSpec> {
             candidates.push(TestSpec { script, ..spec.clone() });
         }
         size /= 2;
+    }
+
+    candidates
+}
+
+/// Repeats a step once, half as often, or once less.
+fn fewer_rounds(spec: &TestSpec) -> Vec<TestSpec> {
+    let mut candidates = Vec::new();
+    for (index, step) in spec.script.iter().enumerate() {
+        let times = step.times();
+        let fewer = distinct([1, times / 2, times.saturating_sub(1)].into_iter().filter(|it| (1..times).contains(it)));
+        candidates.extend(fewer.into_iter().map(|times| with_step(spec, index, step.repeated(times))));
     }
 
     candidates

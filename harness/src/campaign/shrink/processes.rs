@@ -1,88 +1,131 @@
 //! Runs candidates on real processes, several times each, because no two runs are the same.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use jiff::SignedDuration;
 
-use super::{CandidateRunner, FailureKind};
+use super::{CandidateRunner, Reliability, Reproducer, missed_steps};
 use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
 use crate::console::interrupt;
-use crate::nemesis::Step;
-use crate::report::CheckRecord;
-use crate::report::{FaultSpan, Results};
+use crate::finding::Findings;
+use crate::report::explanation::Tries;
+use crate::report::{CheckRecord, Results};
 use crate::run::subprocess;
 use crate::spec::{self, TestSpec};
 
+/// The runs by which a chosen test is measured, and those of them that must fail for it to be reliable.
+const RELIABLE: Tries = Tries { failed: 4, runs: 5 };
+/// At most one in so many parts of the budget is kept back for measuring.
+const MEASURING_PART: u32 = 2;
+
 /// Runs each candidate until it fails, at most `tries` times: one failure proves that it can fail.
 pub struct ProcessRunner {
-    kind: FailureKind,
+    kind: Findings,
     tries: u64,
     store: PathBuf,
     budget: Budget,
+    max_reserve: Duration,
     runs: u64,
-    failure: Vec<CheckRecord>,
+    /// The candidates that have failed, each smaller than the one before.
+    failed: Vec<FailedCandidate>,
+}
+
+/// A candidate, with its run that has failed as the original did.
+struct FailedCandidate {
+    spec: TestSpec,
+    judgements: Vec<CheckRecord>,
+    /// Its runs up to that one.
+    tries: Tries,
+    /// The duration of that run, with the start and the end of its cluster.
+    took: Duration,
 }
 
 impl ProcessRunner {
     /// Creates a runner that looks for this kind of failure. Run folders are created in `store`.
     #[must_use]
-    pub fn new(kind: FailureKind, tries: u64, budget: Duration, store: &Path) -> ProcessRunner {
-        let budget = Budget::of(budget);
-        ProcessRunner { kind, tries, store: store.to_path_buf(), budget, runs: 0, failure: Vec::new() }
+    pub fn new(kind: Findings, tries: u64, budget: Duration, store: &Path) -> ProcessRunner {
+        ProcessRunner {
+            kind,
+            tries,
+            store: store.to_path_buf(),
+            budget: Budget::of(budget),
+            max_reserve: budget / MEASURING_PART,
+            runs: 0,
+            failed: Vec::new(),
+        }
     }
 
     /// Returns the check results of the last candidate that failed.
     #[must_use]
     pub fn last_failure(&self) -> &[CheckRecord] {
-        &self.failure
+        self.failed.last().map_or(&[], |candidate| &candidate.judgements)
     }
-}
 
-impl ProcessRunner {
-    /// Leaves out the steps of a failing test that were not injected in its run, which had these faults. With them the
-    /// test would be `unknown` once the defect is mended.
-    fn without_missed_steps(&mut self, failing: &TestSpec, faults: &[FaultSpan]) -> Result<TestSpec, Failure> {
-        let is_missed = |span: &&FaultSpan| !span.was_in_force() && !span.unproven;
-        let mut shorter = failing.clone();
+    /// Returns the smallest candidate that fails reliably, or else the one that fails most often; `None` if none has
+    /// failed. One lucky failure is enough to be chosen, so the smallest may fail far more rarely than the original.
+    pub(crate) fn most_reliable(mut self, on_measuring: &dyn Fn(&TestSpec)) -> Option<Reproducer> {
+        let mut best: Option<(usize, Tries)> = None;
+        let smallest = self.failed.len().checked_sub(1)?;
 
-        // Nothing counts from the last steps, so the run was the same without them.
-        let mut spans = faults.iter().rev().peekable();
-        while spans
-            .next_if(|span| is_missed(span) && shorter.script.last().is_some_and(|step| is_of(span, step)))
-            .is_some()
-        {
-            shorter.script.pop();
+        for index in steps_back(smallest) {
+            on_measuring(&self.failed[index].spec);
+            let tries = self.measure(&self.failed[index]);
+
+            if tries.runs > 0 && best.is_none_or(|(_, best)| tries.failed > best.failed) {
+                best = Some((index, tries));
+            }
+            if tries.failed >= RELIABLE.failed || tries.runs < RELIABLE.runs {
+                break;
+            }
         }
 
-        // Without an earlier step, later ones may begin at other times. So that test must fail, too.
-        let missed = spans.find(is_missed).and_then(|span| shorter.script.iter().position(|step| is_of(span, step)));
-        let Some(missed) = missed else { return Ok(shorter) };
+        let chosen = self.failed.swap_remove(best.map_or(smallest, |(index, _)| index));
+        let reliability =
+            best.map_or(Reliability::WhileChosen(chosen.tries), |(_, tries)| Reliability::Measured(tries));
+        Some(Reproducer { spec: chosen.spec, judgements: chosen.judgements, reliability })
+    }
 
-        let mut shortest = shorter.clone();
-        shortest.script.remove(missed);
-        Ok(self.still_fails(&shortest)?.unwrap_or(shorter))
+    /// Runs a candidate again, as far as the time allows. A run that the harness cannot finish is no try.
+    fn measure(&self, candidate: &FailedCandidate) -> Tries {
+        let in_time = (0..RELIABLE.runs).take_while(|_| self.budget.fits(candidate.took));
+        let results = in_time.filter_map(|_| subprocess::run(&candidate.spec, &self.store).ok());
+        let finished = results.take_while(|_| !interrupt::requested());
+        finished.map(|results| self.kind.within(&Findings::of(&results.judgements))).collect()
+    }
+
+    /// Returns the time that is kept back to measure the smallest candidate so far.
+    fn reserve(&self) -> Duration {
+        let measuring = self.failed.last().map_or(Duration::ZERO, |candidate| candidate.took * (RELIABLE.runs + 1));
+        measuring.min(self.max_reserve)
     }
 }
 
-fn is_of(span: &FaultSpan, step: &Step) -> bool {
-    span.drawn == step.fault.to_string()
+/// Returns that index, and then earlier ones in steps that double, down to 0.
+fn steps_back(last: usize) -> impl Iterator<Item = usize> {
+    std::iter::successors(Some(last), move |index| (*index > 0).then(|| index.saturating_sub(last - index + 1)))
 }
 
 impl CandidateRunner for ProcessRunner {
     fn still_fails(&mut self, candidate: &TestSpec) -> Result<Option<TestSpec>, Failure> {
-        for _ in 0..self.tries {
-            if self.out_of_time(candidate.time) {
-                break;
-            }
-
+        let mut tries = Tries::default();
+        while u64::from(tries.runs) < self.tries && !self.out_of_time(candidate.time) {
+            let began = Instant::now();
             self.runs += 1;
             let Results { judgements, faults, .. } = subprocess::run(candidate, &self.store)?;
-            if self.kind.within(&FailureKind::of(&judgements)) {
-                self.failure = judgements;
-                return self.without_missed_steps(candidate, &faults).map(Some);
+
+            tries.add(self.kind.within(&Findings::of(&judgements)));
+            if tries.failed == 0 {
+                continue;
             }
+            self.failed.push(FailedCandidate { spec: candidate.clone(), judgements, tries, took: began.elapsed() });
+
+            // With steps that were not injected, the test would be `unknown` once the defect is mended. The test
+            // without them is another candidate, which has to fail by itself.
+            let shorter = missed_steps::without(candidate, &faults);
+            let shorter = shorter.and_then(|shorter| self.still_fails(&shorter).ok().flatten());
+            return Ok(Some(shorter.unwrap_or_else(|| candidate.clone())));
         }
 
         Ok(None)
@@ -90,6 +133,17 @@ impl CandidateRunner for ProcessRunner {
 
     /// Lets only the first run start although it cannot end in time.
     fn out_of_time(&self, length: SignedDuration) -> bool {
-        interrupt::requested() || self.runs > 0 && !self.budget.fits(spec::to_std(length))
+        interrupt::requested() || self.runs > 0 && !self.budget.fits(spec::to_std(length) + self.reserve())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn larger_candidates_are_measured_in_steps_that_double() {
+        assert_eq!(Vec::from_iter(steps_back(9)), [9, 8, 6, 2, 0]);
+        assert_eq!(Vec::from_iter(steps_back(0)), [0]);
     }
 }

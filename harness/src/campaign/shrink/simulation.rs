@@ -1,15 +1,17 @@
 //! Runs candidates in simulation, exactly and on all cores.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
 use jiff::SignedDuration;
 use tracing::subscriber::NoSubscriber;
 
-use super::{CandidateRunner, FailureKind};
+use super::{CandidateRunner, Reliability, Reproducer};
 use crate::campaign::trials::{self, Budget};
 use crate::console::exit::Failure;
+use crate::finding::Findings;
 use crate::report::CheckRecord;
+use crate::report::explanation::Tries;
 use crate::run::sim;
 use crate::spec::TestSpec;
 
@@ -18,13 +20,15 @@ const ENOUGH_ONE_IN: usize = 4;
 /// Number of seeds that are run before checking whether more are needed. It is the same on every machine, so the result
 /// is, too.
 const BATCH_SIZE: usize = 4;
+/// The seeds with which it is measured how reliably a test fails. They are not those that it was chosen by.
+const MEASURING_SEEDS: Range<u64> = 1_000..1_020;
 
 /// Runs each candidate with its own seed and with some others: removing something from a test changes the rest of the
 /// run, and another seed may bring the failure back. A test that fails with one lucky seed only is worth little, so a
 /// candidate must fail with as many seeds as its predecessor, until that is one in four. The result does not depend on
 /// the number of cores, unless the time limit is reached.
 pub struct SimulationRunner {
-    kind: FailureKind,
+    kind: Findings,
     seeds: u64,
     /// Number of seeds with which a candidate must fail.
     wanted: usize,
@@ -35,13 +39,24 @@ pub struct SimulationRunner {
 impl SimulationRunner {
     /// Creates a runner that looks for this kind of failure, with so many seeds besides each candidate's own.
     #[must_use]
-    pub fn new(kind: FailureKind, seeds: u64, budget: Duration) -> SimulationRunner {
+    pub fn new(kind: Findings, seeds: u64, budget: Duration) -> SimulationRunner {
         SimulationRunner { kind, seeds, wanted: 1, budget: Budget::of(budget), jobs: trials::all_cores() }
     }
 
     /// Limits the number of simulations that run at a time.
     pub(crate) fn on_threads(self, jobs: usize) -> SimulationRunner {
         SimulationRunner { jobs, ..self }
+    }
+
+    /// Runs a test once more, and with other seeds. Returns `None` unless it fails as the original did.
+    pub(crate) fn confirm(&self, spec: TestSpec) -> Result<Option<Reproducer>, Failure> {
+        let judgements = simulate(&spec)?;
+        if !self.kind.within(&Findings::of(&judgements)) {
+            return Ok(None);
+        }
+
+        let other_seeds = with_other_seeds(&spec, &self.kind, self.jobs)?;
+        Ok(Some(Reproducer { spec, judgements, reliability: Reliability::Simulated { other_seeds } }))
     }
 
     /// Returns the seeds with which a candidate fails, its own first. Stops as soon as they are enough, or cannot be
@@ -61,7 +76,7 @@ impl SimulationRunner {
             let jobs = self.jobs.min(batch.len());
             let tried = trials::run(0..batch.len() as u64, jobs, self.budget, |index| {
                 let seed = batch[index as usize];
-                let kind = FailureKind::of(&simulate(&TestSpec { seed, ..candidate.clone() })?);
+                let kind = Findings::of(&simulate(&TestSpec { seed, ..candidate.clone() })?);
                 Ok(ControlFlow::Continue(self.kind.within(&kind).then_some(seed)))
             })?;
             failing.extend(tried.into_iter().flatten());
@@ -84,6 +99,15 @@ impl SimulationRunner {
 pub fn simulate(spec: &TestSpec) -> Result<Vec<CheckRecord>, Failure> {
     let simulated = tracing::subscriber::with_default(NoSubscriber::default(), || sim::run(spec))?;
     Ok(simulated.judgements)
+}
+
+/// Counts how often a test shows these findings with other seeds than its own.
+pub(crate) fn with_other_seeds(spec: &TestSpec, wanted: &Findings, jobs: usize) -> Result<Tries, Failure> {
+    let failures = trials::run(MEASURING_SEEDS, jobs, Budget::UNLIMITED, |seed| {
+        let judgements = simulate(&TestSpec { seed, ..spec.clone() })?;
+        Ok(ControlFlow::Continue(wanted.within(&Findings::of(&judgements))))
+    })?;
+    Ok(failures.into_iter().collect())
 }
 
 impl CandidateRunner for SimulationRunner {

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use jiff::SignedDuration;
 
-use super::{CandidateRunner, FailureKind, ShrinkSearch, passes, scripted};
+use super::{CandidateRunner, ShrinkSearch, passes, scripted};
 use crate::console::exit::Failure;
 use crate::fault::{Fault, KillFault, PartitionFault, PartitionShape, PauseFault, Targets};
+use crate::finding::Findings;
 use crate::nemesis::{FailpointStop, LeaderDiscovery, Schedule, Step, Trigger};
 use crate::report::CheckRecord;
 use crate::spec::TestSpec;
@@ -259,9 +260,7 @@ fn failures_are_compared_by_their_checks() {
     ];
 
     let more = [judged("linearizable", "invalid", false), judged("replicas", "invalid", false)];
-    assert_eq!(FailureKind::of(&one), FailureKind::from_iter(["linearizable"]));
-    assert!(
-        FailureKind::of(&one).within(&FailureKind::of(&more)) && !FailureKind::of(&more).within(&FailureKind::of(&one))
-    );
-    assert!(FailureKind::of(&one[1..]).is_valid());
+    assert_eq!(Vec::from_iter(Findings::of(&one).names()), ["linearizable"]);
+    assert!(Findings::of(&one).within(&Findings::of(&more)) && !Findings::of(&more).within(&Findings::of(&one)));
+    assert!(Findings::of(&one[1..]).is_valid());
 }

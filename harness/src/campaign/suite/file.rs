@@ -453,7 +453,9 @@ impl Reader<'_> {
         let Draft { name, from, spec, expect, fault_set, museum } = draft;
         let sentence = |error: Failure| format!("{name}: {error}");
         spec.check().map_err(sentence)?;
-        spec.resolve(BackendKind::Processes).map_err(sentence)?;
+        let (_, workload) = spec.resolve(BackendKind::Processes).map_err(sentence)?;
+        let check = |finding: &_| spec.check_finding(finding, &workload);
+        expect.check_names(&check).map_err(|why| format!("{name}: expected finding {why}"))?;
 
         let in_atlas = match (&from, &self.file.atlas) {
             (TestSource::File { path, .. }, Some(atlas)) => stem(path) == stem(&atlas.script),

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::console::exit::Exit;
-use crate::report::{CheckRecord, Results};
-use crate::spec::FindingName;
+use crate::finding::{CheckId, Finding};
+use crate::report::Results;
 
 /// The outcome of a test.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,7 +17,7 @@ pub enum TestOutcome {
         /// The name of the check.
         #[serde(default)]
         check: String,
-        /// The name of the anomaly; absent in reports of earlier releases.
+        /// The name of the anomaly, with its detail if that is expected; absent in reports of earlier releases.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         anomaly: Option<String>,
         /// The name of the check and its explanation.
@@ -77,23 +77,26 @@ impl TestOutcome {
         }
     }
 
-    /// Returns the outcome of a run. If several checks failed, the expected one is reported.
+    /// Returns the outcome of a run. If several checks failed, the expected one is reported, unless a node has crashed
+    /// unexpectedly.
     #[must_use]
     pub fn of(results: &Results, expect: &Expect) -> TestOutcome {
         // The results of the checks that determine the verdict.
         let counted = results.judgements.iter().filter(|judged| !judged.finding);
-        let worst = || counted.clone().filter(|judged| judged.verdict.name() == results.verdict.name());
-        let is_expected =
-            |judged: &CheckRecord, anomaly: &str| expect.expects_failure_of(&judged.checker, Some(anomaly));
-        let mut found = worst().flat_map(|judged| judged.anomalies().map(move |anomaly| (judged, anomaly)));
-        let expected = found.find(|(judged, anomaly)| is_expected(judged, anomaly));
+        let mut worst = counted.filter(|judged| judged.verdict.name() == results.verdict.name());
+        let found = worst.clone().flat_map(|judged| Finding::all_of(judged).into_iter().map(move |it| (judged, it)));
+        let found: Vec<_> = found.collect();
 
-        let reported = expected.map(|(judged, _)| judged).or_else(|| worst().next());
-        let anomaly = expected.map(|(_, anomaly)| anomaly.to_owned()).or_else(|| reported?.anomaly.clone());
+        let crash = found.iter().find(|(_, it)| *it.check() == CheckId::Processes && !expect.expects(it));
+        let chosen = crash.or_else(|| found.iter().find(|(_, it)| expect.expects(it))).or(found.first());
+
+        let reported = chosen.map(|(judged, _)| *judged).or_else(|| worst.next());
+        let anomaly = chosen.and_then(|(_, finding)| expect.anomaly_to_record(finding));
 
         let check = reported.map(|judged| judged.checker.clone()).unwrap_or_default();
         let reason = reported.and_then(|judged| judged.verdict.reason()).unwrap_or_default();
-        let crash = results.crash_reason().filter(|_| check != "processes").map(|line| format!("\nbesides, {line}"));
+        let crash = results.crash_reason().filter(|_| check != CheckId::Processes.name());
+        let crash = crash.map(|line| format!("\nbesides, {line}"));
         let reason = format!("{check}: {reason}{}", crash.unwrap_or_default());
 
         match Exit::from(&results.verdict) {
@@ -122,17 +125,51 @@ impl Expect {
     /// What stands between several findings, of which one is expected.
     pub(super) const OR: &str = " or ";
 
-    /// Returns whether this check is expected to fail. Unless it is named, the check `processes` is not: a node that
-    /// crashes by itself is another problem than the known one.
-    fn expects_failure_of(&self, check: &str, anomaly: Option<&str>) -> bool {
+    /// The most parts of an expectation that are read as one name, which may itself contain ` or `.
+    const MAX_JOINED: usize = 8;
+
+    /// Returns whether this finding is expected. Unless it is named, a crash is not: a node that crashes by itself is
+    /// another problem than the known one.
+    fn expects(&self, found: &Finding) -> bool {
         match self {
-            Expect::Valid => false,
-            Expect::Invalid(None) => check != "processes",
-            Expect::Invalid(Some(names)) | Expect::Either(names) => {
-                let names = [names.as_str()].into_iter().chain(names.split(Expect::OR));
-                names.flat_map(str::parse).any(|name: FindingName| name.names(check, anomaly))
-            }
+            Expect::Invalid(None) => *found.check() != CheckId::Processes,
+            _ => (0..self.parts().len()).flat_map(|start| self.names_from(start)).any(|(name, _)| name.names(found)),
         }
+    }
+
+    /// Returns the anomaly for the outcome of a test, which is compared with the expectation again when it is read.
+    fn anomaly_to_record(&self, found: &Finding) -> Option<String> {
+        let without_detail = Finding::of_anomaly(found.check().name(), found.anomaly());
+        match self.expects(found) && !self.expects(&without_detail) {
+            true => found.kind(),
+            false => found.anomaly().map(str::to_owned),
+        }
+    }
+
+    /// Checks that it consists of names which `check` accepts.
+    pub(super) fn check_names(&self, check: &dyn Fn(&Finding) -> Result<(), String>) -> Result<(), String> {
+        let mut start = 0;
+        while start < self.parts().len() {
+            let mut readings = self.names_from(start).map(|(name, end)| check(&name).map(|()| end));
+            let shortest = readings.next().unwrap_or_else(|| Err("a name is missing".to_owned()));
+            start = shortest.or_else(|why| readings.find_map(Result::ok).ok_or(why))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the texts between its ` or `s.
+    fn parts(&self) -> Vec<&str> {
+        match self {
+            Expect::Valid | Expect::Invalid(None) => Vec::new(),
+            Expect::Invalid(Some(names)) | Expect::Either(names) => names.split(Expect::OR).collect(),
+        }
+    }
+
+    /// Returns the names that may begin with that part, the shortest first, each with the part that follows it.
+    fn names_from(&self, start: usize) -> impl Iterator<Item = (Finding, usize)> {
+        let parts = self.parts();
+        let ends = (start + 1..=parts.len()).take(Expect::MAX_JOINED);
+        ends.filter_map(move |end| Some((parts[start..end].join(Expect::OR).parse().ok()?, end)))
     }
 }
 
@@ -189,7 +226,7 @@ impl TestStatus {
         match (outcome, expect) {
             (TestOutcome::Valid, Expect::Valid | Expect::Either(_)) => TestStatus::AsExpected,
             (TestOutcome::Invalid { check, anomaly, .. }, expect)
-                if expect.expects_failure_of(check, anomaly.as_deref()) =>
+                if expect.expects(&Finding::of_anomaly(check, anomaly.as_deref())) =>
             {
                 TestStatus::AsExpected
             }
@@ -219,10 +256,53 @@ impl TestStatus {
 
 #[cfg(test)]
 mod tests {
+    use grudge_checkers::diagnosis::Diagnosis;
+    use grudge_checkers::history::History;
+    use grudge_checkers::verdict::Witness;
+    use jiff::Timestamp;
+
     use super::*;
+    use crate::report::CheckRecord;
 
     fn failed(check: &str) -> TestOutcome {
         TestOutcome::Invalid { check: check.to_owned(), anomaly: Some("lost".to_owned()), reason: String::new() }
+    }
+
+    /// Returns the status of a run with these violations, each a check, an anomaly and perhaps a detail.
+    fn status_after(violations: &[(&str, &str, Option<&str>)], expect: &str) -> TestStatus {
+        let record = |(check, anomaly, detail): &(&str, &str, Option<&str>)| {
+            let diagnosis = Diagnosis::invalid(Some(anomaly), Witness::of(None, String::new(), []));
+            CheckRecord { detail: detail.map(str::to_owned), ..CheckRecord::new(check, diagnosis) }
+        };
+
+        let spec = crate::spec::tests::example();
+        let judgements = violations.iter().map(record).collect();
+        let results = Results::new(spec, Timestamp::UNIX_EPOCH, &History::default(), judgements).expect("no events");
+
+        let expect = Expect::try_from(expect.to_owned()).expect(expect);
+        assert_eq!(expect.check_names(&|name| name.check_name(&[])), Ok(()));
+        TestStatus::of(&TestOutcome::of(&results, &expect), &expect)
+    }
+
+    #[test]
+    fn an_expectation_may_name_the_detail() {
+        let found = [("unordered queue", "at `dequeue`", Some("phantom or duplicate element"))];
+        for expect in ["invalid: liveness or unordered queue: phantom or duplicate element", "invalid: unordered queue"]
+        {
+            assert_eq!(status_after(&found, expect), TestStatus::AsExpected, "{expect}");
+        }
+    }
+
+    #[test]
+    fn a_crash_beside_the_expected_violation_is_unexpected() {
+        let found = [("set-full", "lost", None), ("processes", "crashed: exit code", Some("1"))];
+        for (expect, status) in [
+            ("invalid", TestStatus::Unexpected),
+            ("invalid: set-full", TestStatus::Unexpected),
+            ("invalid: set-full or processes", TestStatus::AsExpected),
+        ] {
+            assert_eq!(status_after(&found, expect), status, "{expect}");
+        }
     }
 
     #[test]

@@ -14,6 +14,7 @@ use owo_colors::OwoColorize;
 use serde::Serialize;
 
 use crate::console::text::escaped;
+use crate::finding::Finding;
 use crate::report::{CheckRecord, terminal};
 
 /// The result of checking one file.
@@ -23,6 +24,14 @@ pub(super) struct CheckedHistory {
     checker: String,
     #[serde(flatten)]
     pub(super) verdict: Verdict,
+    /// The name of the anomaly, as a run records it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    anomaly: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    detail: Option<String>,
+    /// The names by which `--known` and `expect` mean its violations.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    findings: Vec<Finding>,
     operations: usize,
     /// Number of keys that each algorithm decided.
     deciders: BTreeMap<Decider, usize>,
@@ -65,13 +74,24 @@ impl CheckedHistory {
         };
 
         let ordered = prefix.map(|prefix| prefix.order.len());
-        CheckedHistory { deciders, notes, ordered, proof, ..CheckedHistory::bare(file, checker, verdict, operations) }
+
+        let mut record = CheckRecord::required(&checker, verdict);
+        if let Some(name) = judged.name.filter(|_| matches!(record.verdict, Verdict::Invalid { .. })) {
+            record.anomaly = Some(name.anomaly);
+            record.detail = name.detail;
+        }
+
+        let findings = Finding::all_of(&record);
+        let CheckRecord { verdict, anomaly, detail, .. } = record;
+        let bare = CheckedHistory::bare(file, checker, verdict, operations);
+        CheckedHistory { anomaly, detail, findings, deciders, notes, ordered, proof, ..bare }
     }
 
     /// Combines the checks of a run.
     pub(super) fn of_run(folder: String, operations: usize, checks: Vec<CheckRecord>, note: Option<String>) -> Self {
         let bare = CheckedHistory::bare(folder, "the run's own checks".to_owned(), overall(&checks), operations);
-        CheckedHistory { checks, notes: note.into_iter().collect(), ..bare }
+        let findings = checks.iter().flat_map(Finding::all_of).collect();
+        CheckedHistory { findings, checks, notes: note.into_iter().collect(), ..bare }
     }
 
     pub(super) fn bare(file: String, checker: String, verdict: Verdict, operations: usize) -> CheckedHistory {
@@ -79,6 +99,9 @@ impl CheckedHistory {
             file,
             checker,
             verdict,
+            anomaly: None,
+            detail: None,
+            findings: Vec::new(),
             operations,
             deciders: BTreeMap::new(),
             seconds: 0.0,
@@ -133,6 +156,10 @@ impl CheckedHistory {
 
         for note in &self.notes {
             let _ = writeln!(text, "  {}", escaped(note));
+        }
+
+        for finding in &self.findings {
+            let _ = writeln!(text, "finding: {}", escaped(&finding.to_string()));
         }
         text
     }

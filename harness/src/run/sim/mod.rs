@@ -184,7 +184,7 @@ impl ReplicaVisitor for Simulation<'_> {
     type Output = Result<SimulatedRun, Failure>;
 
     fn etcd<L: ReplicatedLog>(self) -> Self::Output {
-        let workload = self.spec.workload_over(Protocol::Etcd)?;
+        let workload = self.spec.workload_to_run(Protocol::Etcd)?;
         run::play::<kv::KvReplica<L>>(self.spec, self.node, workload, self.study, |node, wall| {
             // Each disk of a node needs a token of its own, and no two starts have the same time.
             let joining = node.join.then_some(wall.as_nanos() as u64);
@@ -195,7 +195,7 @@ impl ReplicaVisitor for Simulation<'_> {
     }
 
     fn zookeeper(self) -> Self::Output {
-        let workload = self.spec.workload_over(Protocol::ZooKeeper)?;
+        let workload = self.spec.workload_to_run(Protocol::ZooKeeper)?;
 
         // A simulated process has its own time, up to an hour, already when it starts. The replica adds that, so that no
         // two processes start in the same millisecond: real ones do not either, because their start takes longer.
@@ -206,7 +206,7 @@ impl ReplicaVisitor for Simulation<'_> {
 
     fn http(self, launcher: Launcher) -> Self::Output {
         launcher.check(&self.node.service_config(Duration::ZERO)).map_err(Failure::BadArguments)?;
-        let workload = self.spec.workload_over(self.system.client_binding())?;
+        let workload = self.spec.workload_to_run(self.system.client_binding())?;
         if workload.connect.rest().is_none() {
             return Err(Failure::BadArguments(format!(
                 "the clients of `{}` cannot be simulated; use `grudge test`",

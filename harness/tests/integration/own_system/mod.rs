@@ -112,6 +112,33 @@ fn a_replay_uses_the_programs_of_the_current_checkout() {
 }
 
 #[test]
+fn a_green_replay_does_not_become_the_latest_run() {
+    let Some(_turn) = turn("replay") else { return };
+    let checkout = Checkout::new("FATAL: bad checksum");
+    checkout.run(TEST, 1);
+    let failed = checkout.path("store/mine-register/latest").canonicalize().ok();
+
+    checkout.write("mood", "");
+    checkout.run("replay store/mine-register/latest", 0);
+    assert_eq!(checkout.path("store/mine-register/latest").canonicalize().ok(), failed);
+}
+
+#[test]
+fn a_small_test_is_one_that_has_been_run() {
+    let Some(_turn) = turn("shrink") else { return };
+    let checkout = Checkout::new("");
+
+    // The server keeps its values in memory. The last step is missed, and there is no time to try the test without it.
+    let kill = "[[script]]\nwhen = { acknowledged = 20 }\nfault = { kill = 'one' }\nhold = '0s'\n";
+    let missed = "[[script]]\nwhen = { acknowledged = 1000000 }\nwithin = '100ms'\nfault = { kill = 'one' }\n";
+    checkout.write("kills.toml", &format!("system = 'mine.toml'\nconcurrency = 2\ntime = '1s'\n{kill}{missed}"));
+    checkout.run("test kills.toml", 1);
+
+    let small = checkout.run("shrink store/mine-register/latest --budget 1s --output small.toml", 0);
+    assert!(small.contains("# failed in 1 of 1 runs") && small.contains("# 2 faults"), "{small}");
+}
+
+#[test]
 fn a_bisection_refuses_a_run_that_was_valid() {
     let checkout = Checkout::new("");
     checkout.run("sim raft --time 1s --faults none --seed 1", 0);

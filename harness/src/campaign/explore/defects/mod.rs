@@ -15,7 +15,7 @@ use serde::Serialize;
 use super::finding::Finding;
 use super::lab::Lab;
 use super::{Exploration, Progress};
-use crate::campaign::shrink;
+use crate::campaign::shrink::{Reliability, Reproducer};
 use crate::campaign::symptom::Symptom;
 use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
@@ -111,7 +111,7 @@ pub(super) fn of(
 /// Returns the index of the defect of which a finding is a sign.
 fn find_same(finding: &Finding, defects: &[Defect], lab: &Lab, budget: Budget) -> Result<Option<usize>, Failure> {
     let shares_symptom = |defect: &Defect| {
-        defect.signs.iter().flat_map(|sign| &sign.symptoms).any(|symptom| finding.all_symptoms.contains(symptom))
+        defect.signs.iter().flat_map(|sign| &sign.symptoms).any(|symptom| symptom.is_among(&finding.all_symptoms))
     };
     if let Some(index) = defects.iter().position(shares_symptom) {
         return Ok(Some(index));
@@ -147,7 +147,10 @@ impl SmallTest {
         file: &Path,
         lab: &Lab,
     ) -> Result<SmallTest, Failure> {
-        let command = if matches!(lab, Lab::Simulation { .. }) { "sim" } else { "test" };
+        let reliability = match lab {
+            Lab::Simulation { .. } => Reliability::Simulated { other_seeds: tries },
+            Lab::Processes(_) => Reliability::WhileChosen(tries),
+        };
 
         // It has few operations, and should be valid once the defect is mended. A number that the user has set stays.
         if spec.require.ok == Require::default().ok {
@@ -156,7 +159,8 @@ impl SmallTest {
 
         // This also lays the programs of a bundled test beside the file.
         spec.write(file)?;
-        store::write(file, shrink::text_for(file, &spec, &Results::read(&folder)?.judgements, command)?.as_bytes())?;
+        let judgements = Results::read(&folder)?.judgements;
+        store::write(file, Reproducer { spec: spec.clone(), judgements, reliability }.text_for(file)?.as_bytes())?;
 
         if let Some(explanation) = &explanation {
             explanation.attach_to(&folder)?;

@@ -7,10 +7,14 @@ use grudge_checkers::history::Kind;
 use grudge_checkers::verdict::{Verdict, Witness};
 use grudge_workloads::check::{CheckRecord, FailureClass};
 
-use super::triage::first_words;
+use super::first_words;
 
-/// Infers the class of a record; none if it is valid.
-pub(super) fn class(record: &CheckRecord) -> Option<FailureClass> {
+/// Returns the class of a record, which is inferred if it has none; none if it is valid.
+pub(crate) fn class(record: &CheckRecord) -> Option<FailureClass> {
+    record.class.or_else(|| inferred_class(record))
+}
+
+fn inferred_class(record: &CheckRecord) -> Option<FailureClass> {
     Some(match (&record.verdict, record.checker.as_str()) {
         (Verdict::Valid, _) => return None,
         (Verdict::Invalid { .. }, "liveness") => FailureClass::Liveness,

@@ -1,0 +1,73 @@
+//! A small test, with the evidence that it fails.
+
+use std::fmt;
+use std::path::Path;
+
+use super::file;
+use crate::console::exit::Failure;
+use crate::report::CheckRecord;
+use crate::report::explanation::Tries;
+use crate::spec::TestSpec;
+
+/// A test that has been run, and has failed as the original did.
+pub(crate) struct Reproducer {
+    pub(crate) spec: TestSpec,
+    /// The check results of one of its own runs.
+    pub(crate) judgements: Vec<CheckRecord>,
+    pub(crate) reliability: Reliability,
+}
+
+/// How often a test has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reliability {
+    /// It fails in simulation with its own seed, and with so many others.
+    Simulated { other_seeds: Tries },
+    /// Its runs on real processes after it was chosen.
+    Measured(Tries),
+    /// The runs on real processes by which it was chosen. They overstate its rate, since a lucky test is preferred.
+    WhileChosen(Tries),
+}
+
+impl Reproducer {
+    /// Returns the text of its file, which names the file of its system in a way that works in every checkout.
+    pub(crate) fn text_for(&self, file: &Path) -> Result<String, Failure> {
+        let system = self.spec.system.as_file_from(file.parent().unwrap_or(Path::new("")));
+        self.text_of(&TestSpec { system: system.unwrap_or_else(|| self.spec.system.clone()), ..self.spec.clone() })
+    }
+
+    /// Returns the text of its file, with its system as the original run has recorded it.
+    pub(crate) fn text(&self) -> Result<String, Failure> {
+        self.text_of(&self.spec)
+    }
+
+    fn text_of(&self, spec: &TestSpec) -> Result<String, Failure> {
+        let command = if matches!(self.reliability, Reliability::Simulated { .. }) { "sim" } else { "test" };
+        file::text_with(spec, &self.judgements, command, Some(self.reliability))
+    }
+}
+
+impl Reliability {
+    /// Returns the runs of the test as it is written.
+    pub(crate) fn tries(self) -> Tries {
+        match self {
+            Reliability::Simulated { .. } => Tries { failed: 1, runs: 1 },
+            Reliability::Measured(tries) | Reliability::WhileChosen(tries) => tries,
+        }
+    }
+}
+
+impl fmt::Display for Reliability {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "failed in {} runs", self.tries())?;
+        match self {
+            Reliability::Simulated { other_seeds } => {
+                write!(f, " with its seed, which repeats exactly, and with {other_seeds} other seeds")
+            }
+            Reliability::Measured(Tries { failed: 0, .. }) => {
+                write!(f, " after the one failure for which it was chosen, so it fails rarely")
+            }
+            Reliability::Measured(_) => write!(f, " after it was chosen"),
+            Reliability::WhileChosen(_) => write!(f, ", by which it was chosen; its true rate may be lower"),
+        }
+    }
+}
