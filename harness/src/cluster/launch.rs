@@ -7,12 +7,14 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use nix::unistd::Pid;
 use tokio::time::{Instant, timeout_at};
 
 use super::maelstrom::{NodePipes, Router};
 use super::start::{NodeStart, ReleaseAge};
 use super::tail::{complete_last_line, last_lines};
 use super::{ClusterError, assertions};
+use crate::linux::clock::NodeClock;
 use crate::linux::container::{
     self, GivenFile, Launch, Machine, OutputCopy, OwnKills, StartError, Started, describe_exit,
 };
@@ -24,6 +26,7 @@ use crate::linux::seccomp::Interceptor;
 pub(crate) struct Launcher {
     pub start: NodeStart,
     pub machine: Machine,
+    pub clock: NodeClock,
     pub(super) own_kills: OwnKills,
     files: Vec<GivenFile>,
     network: OwnedFd,
@@ -75,6 +78,7 @@ impl Launcher {
             log: log.map_err(|cause| unusable(&start.log, cause))?,
             start,
             machine,
+            clock: NodeClock::default(),
             own_kills: OwnKills::default(),
             files,
             network,
@@ -208,11 +212,13 @@ impl Launcher {
         if self.machine.has_disk_layer {
             rules.extend(sync_calls::RULES);
         }
+        if matches!(streams, Streams::OfNode) {
+            rules.extend(NodeClock::rule());
+        }
         let interceptor = Interceptor::install(&mut command, &rules)?;
 
-        let mut started = container::start(command, launch.inside)?;
+        let mut started = container::start_with(command, launch.inside, |init| self.handle_calls(interceptor, init))?;
         started.output = copy;
-        self.handle_calls(interceptor);
         if let Some((router, pipes)) = router.zip(pipes) {
             pipes.serve(router, &self.start.node, self.log.try_clone()?)?;
         }
@@ -220,10 +226,16 @@ impl Launcher {
     }
 
     /// Handles the system calls of a container that the harness must know of.
-    fn handle_calls(&self, interceptor: Interceptor) {
+    fn handle_calls(&self, interceptor: Interceptor, init: Pid) {
+        let clock = self.clock.clone();
         let own_kills = self.own_kills.clone();
         let synced = self.machine.has_disk_layer.then(|| self.machine.disk());
         let served = interceptor.serve(Arc::new(move |call| {
+            // Init belongs to the harness, and keeps true time.
+            if call.thread.cast_signed() != init.as_raw() {
+                clock.pass_on(call);
+            }
+
             own_kills.note(call);
             synced.as_deref().map_or(Ok(()), |folder| sync_calls::handle(call, folder))
         }));

@@ -80,7 +80,7 @@ impl IncarnationHandle {
     }
 
     /// Returns the first process of its container.
-    pub(super) fn init(&self) -> Pid {
+    pub(crate) fn init(&self) -> Pid {
         self.container.init
     }
 

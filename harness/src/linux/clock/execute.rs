@@ -1,9 +1,13 @@
 //! Executes requests on several processes at one moment.
 
+use std::collections::BTreeSet;
+use std::fs;
+
 use nix::unistd::Pid;
 
 use super::MAX_COARSE_LAG;
 use super::hook::Hook;
+use super::node_clock::WholeNode;
 use super::offset::{ClockSettings, OffsetFn};
 use super::param_block::{ClockTimes, MONOTONIC_CLOCKS, ParamBlock};
 use super::protocol::{Clock, ClockCommand, ClockRequest, ClockResponse, OffsetStarts, ProcessClocks, ThreadAtChange};
@@ -14,10 +18,10 @@ use super::time_out::time_out;
 use super::timed_waits::activity;
 use super::vdso_mirror::VdsoMirror;
 
-/// Executes a request.
-pub(super) fn execute(request: &ClockRequest) -> Result<ClockResponse, String> {
+/// Executes a request. A change applies to these nodes, too.
+pub(super) fn execute(request: &ClockRequest, nodes: &mut [WholeNode]) -> Result<ClockResponse, String> {
     let hook = Hook::for_this_kernel()?;
-    let mut set = TargetSet::of(&request.pids, &hook);
+    let mut set = TargetSet::of(&request.pids, nodes, &hook);
     let since = match &request.order {
         ClockCommand::Turn { dial, since } => on_tracing_thread(|| set.change_clocks(dial, *since)),
         ClockCommand::Read { since } => *since,
@@ -30,41 +34,74 @@ pub(super) fn execute(request: &ClockRequest) -> Result<ClockResponse, String> {
     };
 
     raw_clock::sleep_until(since.monotonic + request.look.after);
-    let seen = set.targets.iter().map(|target| read_clocks(target.as_ref()?, &hook, since, request.look.during));
+    let requested = &set.targets[..request.pids.len()];
+    let seen = requested.iter().map(|target| read_clocks(target.as_ref()?, &hook, since, request.look.during));
     Ok(ClockResponse { since, seen: seen.collect(), threads: set.threads })
 }
 
 /// The processes of a request, each with its error if there was one.
 struct TargetSet<'a> {
+    /// Those of the request, and then the other processes of the nodes.
     targets: Vec<Result<TargetProcess<'a>, String>>,
+    pids: BTreeSet<i32>,
+    nodes: &'a mut [WholeNode],
+    hook: &'a Hook,
     /// The threads whose wall clock was changed.
     threads: Vec<ThreadAtChange>,
 }
 
 impl<'a> TargetSet<'a> {
-    fn of(pids: &[i32], hook: &'a Hook) -> TargetSet<'a> {
+    fn of(pids: &[i32], nodes: &'a mut [WholeNode], hook: &'a Hook) -> TargetSet<'a> {
         let targets = pids.iter().map(|pid| TargetProcess::new(Pid::from_raw(*pid), hook)).collect();
-        TargetSet { targets, threads: Vec::new() }
+        TargetSet { targets, pids: pids.iter().copied().collect(), nodes, hook, threads: Vec::new() }
     }
 
     /// Applies a step to each process that has had no error so far, and records its error.
-    fn each(&mut self, mut step: impl FnMut(&TargetProcess<'a>) -> Result<(), String>) {
-        for target in &mut self.targets {
+    fn each(&mut self, step: impl FnMut(&TargetProcess<'a>) -> Result<(), String>) {
+        self.each_from(0, step);
+    }
+
+    /// Does the same for the processes from this index on.
+    fn each_from(&mut self, first: usize, mut step: impl FnMut(&TargetProcess<'a>) -> Result<(), String>) {
+        for target in &mut self.targets[first..] {
             if let Err(error) = target.as_ref().map_or(Ok(()), &mut step) {
                 *target = Err(error);
             }
         }
     }
 
-    /// Stops all processes that can be stopped. Notes what the threads of those do whose wall clock does not have this
-    /// offset yet.
+    /// Stops all processes that can be stopped, with those that the nodes have started since the request was made.
     fn stop(&mut self, wall: OffsetFn) -> Vec<StoppedProcess> {
-        let processes: Vec<ProcessToStop<'_>> = self.targets.iter().flatten().map(TargetProcess::to_stop).collect();
+        let mut stopped = self.stop_from(0, wall);
+        if self.nodes.is_empty() {
+            return stopped;
+        }
+
+        loop {
+            let inits = self.nodes.iter().filter_map(|node| node.init);
+            let parents = inits.chain(stopped.iter().flat_map(StoppedProcess::ids));
+            let new: Vec<i32> = parents.flat_map(children).filter(|pid| self.pids.insert(*pid)).collect();
+            if new.is_empty() {
+                return stopped;
+            }
+
+            let first = self.targets.len();
+            let hook = self.hook;
+            self.targets.extend(new.into_iter().map(|pid| TargetProcess::new(Pid::from_raw(pid), hook)));
+            stopped.extend(self.stop_from(first, wall));
+        }
+    }
+
+    /// Stops the processes from this index on. Notes what the threads of those do whose wall clock does not have this
+    /// offset yet.
+    fn stop_from(&mut self, first: usize, wall: OffsetFn) -> Vec<StoppedProcess> {
+        let targets = self.targets[first..].iter().flatten();
+        let processes: Vec<ProcessToStop<'_>> = targets.map(TargetProcess::to_stop).collect();
         let mut outcomes = stop_threads::stop(&processes).into_iter();
 
         let mut all = Vec::new();
         let mut threads = Vec::new();
-        self.each(|target| {
+        self.each_from(first, |target| {
             let stopped = outcomes.next().expect("one for each process")?;
             if target.param_block()?.wall.offset != wall {
                 let pid = target.pid.as_raw();
@@ -101,15 +138,19 @@ impl<'a> TargetSet<'a> {
 
         let param_block = ParamBlock::from_settings(settings, starts);
         let may_keep_monotonic = wall.is_some() || settings.monotonic == OffsetFn::RIGHT;
-        self.each(|target| {
+        let changed = |present: &ParamBlock| {
             // A monotonic clock that has inherited this offset, or is catching up, would go back if it began anew.
-            let present = target.param_block()?;
             if may_keep_monotonic && present.monotonic.offset == settings.monotonic {
-                target.change_clocks(&param_block.with_monotonic_of(&present), &now)
+                param_block.with_monotonic_of(present)
             } else {
-                target.change_clocks(&param_block, &now)
+                param_block.clone()
             }
-        });
+        };
+
+        self.each(|target| target.change_clocks(&changed(&target.param_block()?), &now));
+        for node in self.nodes.iter_mut() {
+            node.parameters = changed(&node.parameters);
+        }
 
         drop(stopped);
         since
@@ -142,10 +183,19 @@ impl<'a> TargetSet<'a> {
             }
             None => target.remove_hook(),
         });
+        for node in self.nodes.iter_mut() {
+            node.parameters = node.parameters.caught_up(&now).map(|(slowed, _)| slowed).unwrap_or_default();
+        }
 
         drop(stopped);
         (OffsetStarts { wall: moment, monotonic: moment }, longest)
     }
+}
+
+/// Returns the processes that a thread has started or adopted (proc_tid_children(5)).
+fn children(thread: i32) -> Vec<i32> {
+    let list = fs::read_to_string(format!("/proc/{thread}/task/{thread}/children")).unwrap_or_default();
+    list.split_whitespace().filter_map(|pid| pid.parse().ok()).collect()
 }
 
 /// Reads all clocks of a process by its own code.

@@ -8,26 +8,46 @@
 use std::io::{self, Read, Write};
 use std::process::Stdio;
 
+use serde::{Deserialize, Serialize};
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
+use super::node_clock::WholeNode;
 use super::protocol::{ClockRequest, ClockResponse};
 
 /// The name of the command.
 pub const COMMAND: &str = "clock";
+
+/// A request or a response, with the nodes whose clocks are changed as a whole.
+#[derive(Serialize, Deserialize)]
+struct WithNodes<T> {
+    #[serde(flatten)]
+    message: T,
+    #[serde(default)]
+    nodes: Vec<WholeNode>,
+}
 
 /// Runs this program with [`COMMAND`] as a separate process that executes the request.
 ///
 /// # Errors
 /// One sentence: the process could not be started or did not answer.
 pub async fn ask(request: &ClockRequest) -> Result<ClockResponse, String> {
+    ask_with_nodes(request, &mut Vec::new()).await
+}
+
+/// Does the same, and changes these nodes as well: all their processes, and their parameters for later programs.
+pub(crate) async fn ask_with_nodes(
+    request: &ClockRequest,
+    nodes: &mut Vec<WholeNode>,
+) -> Result<ClockResponse, String> {
     let no_helper = |error: io::Error| format!("cannot start the process that changes clocks: {error}");
     let program = std::env::current_exe().map_err(no_helper)?;
     let mut command = Command::new(program);
     command.arg(COMMAND).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
 
     let mut child = command.spawn().map_err(no_helper)?;
-    let text = serde_json::to_vec(request).map_err(|error| error.to_string())?;
+    let request = WithNodes { message: request, nodes: nodes.clone() };
+    let text = serde_json::to_vec(&request).map_err(|error| error.to_string())?;
     let mut input = child.stdin.take().expect("it was asked for");
     input.write_all(&text).await.map_err(no_helper)?;
     drop(input);
@@ -38,8 +58,10 @@ pub async fn ask(request: &ClockRequest) -> Result<ClockResponse, String> {
         return Err(format!("the process that changes clocks failed ({}): {}", output.status, stderr.trim()));
     }
 
-    serde_json::from_slice(&output.stdout)
-        .map_err(|error| format!("the process that changes clocks gave an invalid answer: {error}"))
+    let answer: WithNodes<ClockResponse> = serde_json::from_slice(&output.stdout)
+        .map_err(|error| format!("the process that changes clocks gave an invalid answer: {error}"))?;
+    *nodes = answer.nodes;
+    Ok(answer.message)
 }
 
 /// Reads a request, executes it, and writes the response.
@@ -49,9 +71,10 @@ pub async fn ask(request: &ClockRequest) -> Result<ClockResponse, String> {
 pub fn serve(mut input: impl Read, mut output: impl Write) -> Result<(), String> {
     let mut text = Vec::new();
     input.read_to_end(&mut text).map_err(|error| error.to_string())?;
-    let request: ClockRequest =
+    let WithNodes::<ClockRequest> { message: request, mut nodes } =
         serde_json::from_slice(&text).map_err(|error| format!("not a valid request: {error}"))?;
-    let answer = super::execute(&request)?;
-    let text = serde_json::to_vec(&answer).map_err(|error| error.to_string())?;
+
+    let message = super::execute(&request, &mut nodes)?;
+    let text = serde_json::to_vec(&WithNodes { message, nodes }).map_err(|error| error.to_string())?;
     output.write_all(&text).and_then(|()| output.flush()).map_err(|error| error.to_string())
 }

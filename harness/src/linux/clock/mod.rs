@@ -16,15 +16,16 @@
 //! the start of the new offset and the moment at which that takes effect. When the fault ends, a clock that is behind
 //! leaps, as if the process had been stopped; one that is ahead runs at half speed until true time has caught up. It
 //! does not keep its lead, because the kernel, which does not know the offset, would lengthen every wait until an
-//! absolute time by as much, long after the fault. The monotonic clock of a process that is started during the fault is
-//! right until it is changed: until then the process has seen true time.
+//! absolute time by as much, long after the fault.
+//!
+//! **The programs of a node agree.** One that begins during the fault, or while the clock catches up, gets the
+//! parameters of its node before it can read the time ([`node_clock`]).
 //!
 //! **Waits.** The kernel uses true time for waits until an absolute time. Those until a time of day can be found
 //! ([`mod@timed_waits`]) and ended from outside ([`mod@time_out`]).
 //!
 //! **Limits.** A system call made without the vDSO returns true time. Timers, and waits until a time on the monotonic
-//! clock, end late by as much as the clock is ahead. The JVM waits like that. A process that executes another program
-//! gets a new vDSO.
+//! clock, end late by as much as the clock is ahead. The JVM waits like that.
 //!
 //! **Crashes.** The tracer may be killed at any moment, see [`stop_threads`]. The hook follows its parameters without
 //! any help, a strobe included. All changes end with the processes of the sandbox.
@@ -32,12 +33,15 @@
 //! On a host with a clock of its own, another way of changing clocks would take [`ClockSettings`] as well.
 
 mod helper;
+mod node_clock;
 pub mod offset;
 mod protocol;
 
 // Only a part of each is used where clocks cannot be changed.
 #[cfg_attr(not(target_arch = "x86_64"), allow(dead_code))]
 mod memory;
+#[cfg_attr(not(target_arch = "x86_64"), allow(dead_code))]
+mod param_block;
 #[cfg_attr(not(target_arch = "x86_64"), allow(dead_code))]
 mod raw_clock;
 #[cfg_attr(not(target_arch = "x86_64"), allow(dead_code))]
@@ -49,8 +53,6 @@ mod code;
 mod execute;
 #[cfg(target_arch = "x86_64")]
 mod hook;
-#[cfg(target_arch = "x86_64")]
-mod param_block;
 #[cfg(target_arch = "x86_64")]
 pub(crate) mod prologue;
 #[cfg(target_arch = "x86_64")]
@@ -64,7 +66,9 @@ pub(crate) mod vdso;
 #[cfg(target_arch = "x86_64")]
 mod vdso_mirror;
 
+pub(crate) use helper::ask_with_nodes;
 pub use helper::{COMMAND, ask, serve};
+pub(crate) use node_clock::{NodeClock, WholeNode};
 pub use offset::{ClockSettings, OffsetFn};
 pub(crate) use protocol::SEE_DOCTOR;
 pub use protocol::{
@@ -102,6 +106,6 @@ pub fn method() -> Result<&'static str, String> {
 }
 
 #[cfg(not(target_arch = "x86_64"))]
-fn execute(_: &ClockRequest) -> Result<ClockResponse, String> {
+fn execute(_: &ClockRequest, _: &mut [WholeNode]) -> Result<ClockResponse, String> {
     Err(UNSUPPORTED.to_owned())
 }

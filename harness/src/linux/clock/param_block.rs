@@ -9,6 +9,7 @@
 //! true time this way, and stays right without any help.
 
 use nix::libc::{self, c_int};
+use serde::{Deserialize, Serialize};
 
 use super::offset::{ClockSettings, OffsetFn};
 use super::protocol::HookParameters;
@@ -43,7 +44,7 @@ pub(super) const MONOTONIC_CLOCKS: [c_int; 5] = [
 const CATCHING_UP: i64 = -(1 << 31);
 
 /// A time on each clock, by its number, in nanoseconds; 0 on clocks of neither group.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ClockTimes([i64; CLOCKS]);
 
 impl ClockTimes {
@@ -65,7 +66,7 @@ fn index(clock: c_int) -> usize {
 }
 
 /// Offset of a clock before its start and from then on.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct OffsetPath {
     /// The slope before the start.
     pub approach: i64,
@@ -91,7 +92,7 @@ impl OffsetPath {
 }
 
 /// One block. By default all clocks are right.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ParamBlock {
     pub starts: ClockTimes,
     pub wall: OffsetPath,
@@ -109,6 +110,11 @@ impl ParamBlock {
     pub(super) fn with_monotonic_of(&self, other: &ParamBlock) -> ParamBlock {
         let start = |clock| if MONOTONIC_CLOCKS.contains(&clock) { other } else { self }.starts.on(clock);
         ParamBlock { starts: ClockTimes::of_each(start), wall: self.wall, monotonic: other.monotonic }
+    }
+
+    /// Returns true if all clocks are right now, and stay so.
+    pub(super) fn is_right_from(&self, now: &ClockTimes) -> bool {
+        self.wall.offset == OffsetFn::RIGHT && self.monotonic.offset == OffsetFn::RIGHT && self.caught_up(now).is_none()
     }
 
     /// Describes it for a response.

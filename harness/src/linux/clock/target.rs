@@ -88,7 +88,7 @@ impl<'a> TargetProcess<'a> {
 
     /// Changes the clocks; installs the hook if it is absent or incomplete. The code is written, with right clocks,
     /// before the first jump to it.
-    fn set_params(&self, param_block: &ParamBlock) -> Result<(), String> {
+    pub(super) fn set_params(&self, param_block: &ParamBlock) -> Result<(), String> {
         let bytes = self.bytes()?;
         let selected = if self.hook.is_complete(&bytes) {
             self.selected(&bytes)

@@ -161,7 +161,16 @@ pub(crate) fn command(launch: &Launch) -> io::Result<Command> {
 }
 
 /// Starts a container, given a command of [`command`] and the [`Launch::inside`] of that.
-pub(crate) fn start(mut command: Command, inside: Option<i32>) -> Result<Started, StartError> {
+pub(crate) fn start(command: Command, inside: Option<i32>) -> Result<Started, StartError> {
+    start_with(command, inside, |_| {})
+}
+
+/// Does the same, and passes init to `spawned` before it waits for anything that init does.
+pub(crate) fn start_with(
+    mut command: Command,
+    inside: Option<i32>,
+    spawned: impl FnOnce(Pid),
+) -> Result<Started, StartError> {
     let (reader, writer) = io::pipe()?;
     let descriptor = writer.as_raw_fd();
     command.arg(descriptor.to_string());
@@ -181,6 +190,8 @@ pub(crate) fn start(mut command: Command, inside: Option<i32>) -> Result<Started
     let number =
         init.id().and_then(|pid| i32::try_from(pid).ok()).expect("a child that was not waited for has a number");
     let container = Container { init: Pid::from_raw(number), main: Pid::from_raw(number) };
+    spawned(container.init);
+
     let mut started = Started { container, init, reports: BufReader::new(reader), output: None };
 
     match started.report() {

@@ -135,6 +135,7 @@ habits! {
     data_in_the_working_folder_changes_no_verdict: "working-folder",
     data_elsewhere_on_the_machine_changes_no_verdict: "elsewhere",
     waits_until_a_time_of_day_change_no_verdict: "absolute-waits",
+    comparing_monotonic_times_changes_no_verdict: "monotonic-times",
     ipv6_changes_no_verdict: "ipv6",
     another_user_changes_no_verdict: "user",
 }
@@ -154,6 +155,18 @@ fn a_forked_process_keeps_the_fast_clock_of_its_parent() {
     // The clients connect again, and get new processes.
     let reconnect = next_step("client = { targets = 'all', trouble = 'cut' }", "100ms");
     assert_valid("fork", &[step(FAST_CLOCK, "1m"), reconnect]);
+}
+
+#[test]
+fn the_programs_of_a_node_share_its_slow_clock() {
+    assert_valid("monotonic-times", &[step("clock = { targets = 'all', change = { drift = -200000 } }", "1s")]);
+}
+
+#[test]
+fn a_restart_continues_a_monotonic_clock_that_is_catching_up() {
+    let leap = "clock = { targets = 'all', change = { jump = '1500ms' }, of = 'monotonic' }";
+    let kill_as_it_ends = format!("when = {{ previous = '300ms' }}, fault = {{ {KILL} }}, hold = '400ms'");
+    assert_valid("monotonic-times", &[step(leap, "500ms"), kill_as_it_ends]);
 }
 
 #[test]

@@ -64,6 +64,18 @@ def load(name):
         return (folder / name).read_bytes()
 
 
+def compare_monotonic_times():
+    """Ends the server if the monotonic clock shows less than any program of this node has seen."""
+    with locked_folder():
+        file = Path("/tmp/zoo-time")
+        last = int(file.read_text() or 0) if file.exists() else 0
+        now = int(subprocess.check_output([sys.executable, "-Sc", "import time; print(time.monotonic_ns())"]))
+        times = [last, now, time.monotonic_ns()]
+        if times != sorted(times):
+            shut_down(f"the monotonic clock went backwards: {times}", 0)
+        file.write_text(str(times[-1]))
+
+
 def refuse_second_instance():
     file = folder / "pid"
     if file.exists() and Path("/proc", file.read_text()).exists():
@@ -126,6 +138,8 @@ class Handler(BaseHTTPRequestHandler):
                 shut_down(error)
             raise
 
+        if "monotonic-times" in habits:
+            compare_monotonic_times()
         if "vfork" in habits:
             subprocess.run(["true"], check=False)
         self.answer(200)
@@ -182,6 +196,8 @@ if "forgetful" in habits and is_restart:
 if "suicidal" in habits and any(folder.glob("key-*")):
     print("cannot recover", flush=True)
     os.kill(os.getpid(), signal.SIGKILL)
+if "monotonic-times" in habits:
+    compare_monotonic_times()
 if "pid-file" in habits:
     refuse_second_instance()
 if "endless-vfork" in habits:

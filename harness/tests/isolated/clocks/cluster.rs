@@ -217,8 +217,8 @@ async fn restarted_while_drifting() {
     };
 
     let delays: Vec<(i64, i64)> = seen.into_iter().map(delay).collect();
-    assert!(delays[0].1 > 1_000_000, "n1's monotonic clock became slow after its wall clock: {delays:?}");
-    assert!(delays[1].0 < 1_000_000 && delays[1].1 > -1_000_000, "n2's clocks have become slow together: {delays:?}");
+    let are_together = |delay: &(i64, i64)| delay.0 < 1_000_000 && delay.1 > -1_000_000;
+    assert!(delays.iter().all(are_together), "both clocks of both nodes have become slow together: {delays:?}");
 
     // Stopping gives a receipt only if the clocks of every node kept their drift until the end.
     assert_eq!(ahead(&fixture.stop(slow).await), [(0, 0); 3]);

@@ -10,6 +10,7 @@ use futures::FutureExt;
 use tokio::time::sleep;
 
 use super::healing::Healing;
+use super::nodes::HeldNodes;
 use super::programs::{AgreeingClocks, ClockCheck, Outcome, Programs, RunningProgram, programs, until_loaded};
 use super::reading::{check_visible, time_to_show};
 use super::waits::{WrongWallClock, time_out_while_active};
@@ -18,7 +19,7 @@ use crate::fault::active::{ActiveFault, Check};
 use crate::fault::definition::{Injection, Site};
 use crate::fault::recovery::Recovery;
 use crate::fault::{Evidence, FaultError, Receipt};
-use crate::linux::clock::{ClockCommand, ClockReadOptions, ClockSettings, OffsetStarts};
+use crate::linux::clock::{ClockCommand, ClockReadOptions, ClockSettings, OffsetStarts, WholeNode};
 use crate::tasks;
 
 /// Interval between two looks for programs that were started while clocks are wrong.
@@ -31,8 +32,7 @@ const MAX_FAILED_CHANGES: usize = 3;
 pub(super) struct ChangedClocks {
     pub nodes: Vec<usize>,
     settings: ClockSettings,
-    /// The beginning of the fault. Programs that are found later share it, so that all wall clocks agree; their
-    /// monotonic clocks are wrong only since they were found.
+    /// The beginning of the fault. Programs that are found later share it.
     since: Option<OffsetStarts>,
     /// The programs whose clocks are wrong.
     pub programs: Programs,
@@ -56,7 +56,8 @@ pub(super) async fn change_clocks(nodes: &[usize], settings: ClockSettings, site
     };
 
     let check = clocks.check(site.state, "");
-    let changed = clocks.change(&programs(site.state, nodes), &check).await;
+    let mut held = HeldNodes::hold(site.state, nodes).await;
+    let changed = clocks.change(&programs(site.state, nodes), &check, &mut held.whole).await;
     let first = match changed.and_then(|first| first.check().map(|()| first)) {
         Ok(first) if first.agreeing.is_empty() => {
             return Injection::refused(format!("no process of {} is running", site.state.joined_names(nodes)));
@@ -64,6 +65,7 @@ pub(super) async fn change_clocks(nodes: &[usize], settings: ClockSettings, site
         Ok(first) => first,
         Err(error) => return Injection::partial(clocks, Err(error)),
     };
+    held.release_changed();
 
     tasks::spawn(follow_new_programs(site.cluster.shared(), site.id));
     if clocks.wall_clock.can_be_ahead() {
@@ -112,10 +114,15 @@ impl ChangedClocks {
         ClockCheck { fault, names: state.names(), settings: self.settings }
     }
 
-    /// Makes the clocks of these programs wrong, unless they have inherited that by fork(2).
-    async fn change(&mut self, programs: &Programs, check: &ClockCheck) -> Result<Outcome, FaultError> {
+    /// Makes the clocks of these programs wrong, unless they have got that from their parent or their node.
+    async fn change(
+        &mut self,
+        programs: &Programs,
+        check: &ClockCheck,
+        nodes: &mut Vec<WholeNode>,
+    ) -> Result<Outcome, FaultError> {
         let turn = ClockCommand::Turn { dial: self.settings, since: self.since.map(|since| since.wall) };
-        let outcome = check.send(programs, turn, ClockReadOptions::default()).await?;
+        let outcome = check.send_with_nodes(programs, turn, ClockReadOptions::default(), nodes).await?;
 
         self.since.get_or_insert(outcome.since);
         self.wall_clock.note_change(&outcome);
@@ -123,10 +130,16 @@ impl ChangedClocks {
         Ok(outcome)
     }
 
-    /// Changes the clocks of programs that were started later. One that fails is tried again at the next look.
+    /// Measures the clocks of programs that were started later, and changes those that their node has not.
+    async fn join(&mut self, new: &Programs, check: &ClockCheck, state: &ClusterState) -> Result<Outcome, FaultError> {
+        let _held = HeldNodes::hold(state, &self.nodes).await;
+        self.change(new, check, &mut Vec::new()).await
+    }
+
+    /// Includes programs that were started later. One that fails is tried again at the next look.
     async fn include(&mut self, new: &Programs, state: &ClusterState) {
         let check = self.check(state, " (of a new process)");
-        let failed = match self.change(new, &check).await {
+        let failed = match self.join(new, &check, state).await {
             Ok(outcome) => outcome.failed,
             Err(error) => new.iter().map(|program| (*program, error.clone())).collect(),
         };
@@ -174,11 +187,11 @@ impl ActiveFault for ChangedClocks {
         }
 
         let check = self.check(state, " after a restart");
-        self.change(&programs(state, &again), &check).await?.check()
+        self.join(&programs(state, &again), &check, state).await?.check()
     }
 }
 
-/// Changes the clocks of programs that nodes start during a clock fault, until that fault ends.
+/// Includes the programs that nodes start during a clock fault, until that fault ends.
 async fn follow_new_programs(cluster: SharedState, id: u64) {
     let mut seen = Programs::new();
     loop {

@@ -9,31 +9,24 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::changed::ChangedClocks;
+use super::nodes::HeldNodes;
 use super::programs::{ClockCheck, Programs, RunningProgram, programs};
 use super::waits::WrongWallClock;
-use crate::cluster::attachment::Attachment;
 use crate::cluster::{ClusterState, SharedState};
 use crate::fault::recovery::Recovery;
 use crate::fault::{ClockReading, Evidence, FaultError, Receipt};
-use crate::linux::clock::{ClockCommand, ClockReadOptions, ClockSettings, MAX_COARSE_LAG};
+use crate::linux::clock::{ClockCommand, ClockReadOptions, ClockSettings, MAX_COARSE_LAG, WholeNode};
 
 /// Number of rounds, apart from those that wait for a clock: a server may start new processes all the time.
 const MAX_ROUNDS: usize = 10;
 
-/// The programs whose monotonic clocks were slowed down, and when each is right.
-#[derive(Default)]
-struct CatchingUp(BTreeMap<RunningProgram, Instant>);
-
-impl Attachment for CatchingUp {}
-
 /// Returns a wait until the monotonic clocks of these nodes are right; none if they are.
 pub(super) fn until_caught_up(state: &ClusterState, nodes: &[usize]) -> Option<BoxFuture<'static, ()>> {
-    let CatchingUp(slowed) = state.attachments.get()?;
-    let last = programs(state, nodes).iter().filter_map(|program| slowed.get(program)).max().copied()?;
-    (last > Instant::now()).then(|| sleep_until(last).boxed())
+    let longest = nodes.iter().filter_map(|node| state.processes[*node].launcher.clock.catching_up()).max()?;
+    Some(sleep(longest).boxed())
 }
 
 /// Clocks that are being corrected.
@@ -51,12 +44,12 @@ pub(super) struct Healing {
 }
 
 impl Healing {
-    /// Makes the first round, and leaves the others pending. A node that is down has no clock.
+    /// Makes the first round, and leaves the others pending. The clock of a node that is down is corrected, too.
     pub(super) async fn begin(
         nodes: Vec<usize>,
         wall_clock: WrongWallClock,
         cluster: SharedState,
-        state: &mut ClusterState,
+        state: &ClusterState,
     ) -> Result<Recovery, FaultError> {
         let awake: Vec<usize> = nodes.iter().copied().filter(|node| state.processes[*node].ended().is_none()).collect();
         let fault = format!("end of clock of {}", state.joined_names(&nodes));
@@ -66,8 +59,12 @@ impl Healing {
         let readings = BTreeMap::new();
         let mut healing = Healing { nodes, check, wall_clock, cluster, healed, readings, caught_up: None };
 
+        let mut held = HeldNodes::hold(state, &healing.nodes).await;
         let left = healing.left(state);
-        healing.correct(&left, state).await?;
+        let corrected = healing.correct(&left, &mut held.whole).await;
+        held.release_changed();
+
+        corrected?;
         Ok(Recovery::pending(healing.finish(state.names_of(&awake))))
     }
 
@@ -79,12 +76,14 @@ impl Healing {
                 None => rounds += 1,
             }
 
-            let mut state = self.cluster.lock().await?;
+            let state = self.cluster.lock().await?;
             let left = self.left(&state);
             if left.is_empty() {
                 break;
             }
-            self.correct(&left, &mut state).await?;
+
+            let _held = HeldNodes::hold(&state, &self.nodes).await;
+            self.correct(&left, &mut Vec::new()).await?;
         }
 
         Ok(Receipt::new(names, Evidence::Clocks(self.readings.into_values().collect())))
@@ -98,13 +97,12 @@ impl Healing {
     }
 
     /// Makes one round.
-    async fn correct(&mut self, programs: &Programs, state: &mut ClusterState) -> Result<(), FaultError> {
-        let outcome = self.check.send(programs, ClockCommand::TowardsRight, ClockReadOptions::default()).await?;
+    async fn correct(&mut self, programs: &Programs, nodes: &mut Vec<WholeNode>) -> Result<(), FaultError> {
+        let look = ClockReadOptions::default();
+        let outcome = self.check.send_with_nodes(programs, ClockCommand::TowardsRight, look, nodes).await?;
         self.wall_clock.time_out_old_waits(&outcome, &self.cluster);
 
         let now = Instant::now();
-        let CatchingUp(slowed) = state.attachments.get_or_default();
-        slowed.retain(|_, right| *right > now);
         self.caught_up = None;
 
         for (program, clocks) in &outcome.agreeing {
@@ -115,7 +113,6 @@ impl Healing {
             };
 
             let right = now + Duration::from_nanos((left + MAX_COARSE_LAG).unsigned_abs());
-            slowed.insert(*program, right);
             self.caught_up = self.caught_up.max(Some(right));
         }
 

@@ -6,6 +6,7 @@
 
 mod changed;
 mod healing;
+mod nodes;
 mod old_waits;
 mod programs;
 mod reading;

@@ -10,7 +10,8 @@ use super::reading::assess;
 use crate::cluster::ClusterState;
 use crate::fault::{ClockReading, FaultError};
 use crate::linux::clock::{
-    ClockCommand, ClockReadOptions, ClockRequest, ClockSettings, OffsetStarts, ProcessClocks, ThreadAtChange, ask,
+    ClockCommand, ClockReadOptions, ClockRequest, ClockSettings, OffsetStarts, ProcessClocks, ThreadAtChange,
+    WholeNode, ask_with_nodes,
 };
 
 /// Interval between two looks at a program that the kernel is loading.
@@ -102,12 +103,23 @@ impl ClockCheck {
         order: ClockCommand,
         look: ClockReadOptions,
     ) -> Result<Outcome, FaultError> {
-        if programs.is_empty() {
+        self.send_with_nodes(programs, order, look, &mut Vec::new()).await
+    }
+
+    /// Does the same, and changes these nodes as a whole.
+    pub(super) async fn send_with_nodes(
+        &self,
+        programs: &Programs,
+        order: ClockCommand,
+        look: ClockReadOptions,
+        nodes: &mut Vec<WholeNode>,
+    ) -> Result<Outcome, FaultError> {
+        if programs.is_empty() && nodes.is_empty() {
             return Ok(Outcome::default());
         }
 
         let request = ClockRequest { pids: programs.iter().map(|program| program.pid).collect(), order, look };
-        let answer = ask(&request).await.map_err(|cause| FaultError::failed(&self.fault, cause))?;
+        let answer = ask_with_nodes(&request, nodes).await.map_err(|cause| FaultError::failed(&self.fault, cause))?;
         let mut outcome = Outcome { since: answer.since, threads: answer.threads, ..Outcome::default() };
 
         for (program, seen) in programs.iter().zip(answer.seen) {
