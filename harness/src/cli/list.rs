@@ -13,6 +13,7 @@ use grudge_workloads::workload::WorkloadInfo;
 use owo_colors::OwoColorize;
 use serde::Serialize;
 
+use super::spec_args::refuse_wrong_names;
 use crate::console::exit::{Exit, Failure};
 use crate::fault::FaultKind;
 use crate::report::terminal;
@@ -109,7 +110,11 @@ pub(super) fn run(args: &ListArgs) -> Result<Exit, Failure> {
 
 fn items(what: ListKind, files: &[PathBuf]) -> Result<Vec<ListItem>, Failure> {
     Ok(match what {
-        ListKind::Systems => systems(files)?.into_iter().map(system).collect(),
+        ListKind::Systems => {
+            let systems = systems(files)?;
+            systems.iter().try_for_each(refuse_wrong_names)?;
+            systems.into_iter().map(system).collect()
+        }
         ListKind::Releases => systems(files)?.iter().filter_map(releases).collect(),
         ListKind::Parameters => systems(files)?.iter().flat_map(parameters).collect(),
         ListKind::Museum => bundled("row", BundledKind::Row),

@@ -12,7 +12,7 @@ use toml::Table;
 use super::heading;
 use crate::campaign::explore::SearchRequest;
 use crate::console::exit::Failure;
-use crate::fault::BackendKind;
+use crate::fault::{BackendKind, FaultKind};
 use crate::nemesis::FaultSet;
 use crate::run::Unsupported;
 use crate::spec::{Overrides, TestSpec, fresh_seed};
@@ -85,6 +85,12 @@ impl SpecArgs {
 
         spec.seed = self.seed.unwrap_or(spec.seed);
         self.options.apply_to(&mut spec);
+
+        if let SystemRef::Described(system) = &spec.system {
+            for wrong in wrong_names(system) {
+                tracing::warn!("{wrong}");
+            }
+        }
 
         spec.check()?;
         Ok(spec)
@@ -168,6 +174,16 @@ impl SpecArgs {
             }
         })
     }
+}
+
+/// Refuses a description with a wrong name under `tolerates` or `extensions`.
+pub(super) fn refuse_wrong_names(system: &System) -> Result<(), Failure> {
+    let wrong = wrong_names(system);
+    if wrong.is_empty() { Ok(()) } else { Err(Failure::BadArguments(wrong.join("\n"))) }
+}
+
+fn wrong_names(system: &System) -> Vec<String> {
+    [system.wrong_tolerated(&FaultKind::names()), system.wrong_extensions()].concat()
 }
 
 impl RequestedTest {

@@ -148,6 +148,11 @@ impl FaultKind {
         FaultKind::ALL.iter().copied().find(|kind| kind.name() == name)
     }
 
+    /// Returns the names of all kinds.
+    pub(crate) fn names() -> Vec<&'static str> {
+        FaultKind::ALL.iter().map(|kind| kind.name()).collect()
+    }
+
     /// Returns true if a backend can inject it.
     #[must_use]
     pub fn supports(self, backend: BackendKind) -> bool {

@@ -96,7 +96,7 @@ pub enum SystemError {
 /// Returns the end of a sentence that names a system's planted bugs.
 fn bugs(known: &str) -> String {
     if known.is_empty() {
-        "; only the built-in replicas have planted bugs".to_owned()
+        "; only replicas have planted bugs: the built-in ones, and those that you add in Rust".to_owned()
     } else {
         format!("; its bugs are {known}")
     }

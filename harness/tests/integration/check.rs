@@ -549,7 +549,7 @@ fn a_further_column_result_changes_no_verdict() {
     assert_code(&[("read", "", "[not found"), ("write", "1", "stored"), ("read", "1", "found")], 0);
     assert_code(&[("write", "1", "1"), ("write", "2", "2"), ("read", "1", "2")], 1);
     assert_code(&[("read", "", "success"), ("write", "1", "success")], 0);
-    assert_code(&[("acquire", "", "200"), ("release", "", "204"), ("acquire", "", "200")], 0);
+    assert_code(&[("acquire", "null", "200"), ("release", "null", "204"), ("acquire", "null", "200")], 0);
     assert_code(&[("txn", r#"[["append",1,5]]"#, "fine"), ("txn", r#"[["r",1,[5]]]"#, "fine")], 0);
 }
 

@@ -121,7 +121,7 @@ fn a_described_system_is_stored_with_its_run() {
 }
 
 /// Asserts that a third-party system is valid when its leader is killed. Skips the test if it is not installed.
-fn assert_valid_under_leader_kills(system: &str, workload: &str, nodes: &str, time: &str) {
+fn assert_valid_under_leader_kills(system: &str, options: &[&str], nodes: &str, time: &str) {
     let Some(_turn) = turn(system) else { return };
     if !is_installed(system) {
         return;
@@ -131,31 +131,31 @@ fn assert_valid_under_leader_kills(system: &str, workload: &str, nodes: &str, ti
 
     // On a busy machine the leader may answer too late for one kill, so there is time for another.
     let faults = ["--nodes", nodes, "--faults", "kill:leader", "--time", time, "--rate", "50", "--seed", "21"];
-    let (output, folder) = test(&store, &[&[system, "--workload", workload], &faults[..]].concat());
+    let (output, folder) = test(&store, &[&[system], options, &faults[..]].concat());
     let results = results(&folder);
     let faults = results["faults"].as_array().expect("faults are a list");
     let kills = faults.iter().filter(|fault| fault["receipt"].is_object()).count();
     assert!(kills > 0, "its leader was found and killed: {}", printed(&output));
-
-    // No release has repaired ZOOKEEPER-2846, which loses writes at some nodes if the victim of one kill leads after the next.
-    let may_lose_writes = system == "zookeeper" && kills > 1 && printed(&output).contains("are lost at some nodes");
-    assert!(output.status.code() == Some(0) || may_lose_writes, "{}", printed(&output));
+    assert_eq!(output.status.code(), Some(0), "{}", printed(&output));
 }
 
 #[test]
 fn etcd_is_valid_under_leader_kills() {
-    assert_valid_under_leader_kills("etcd", "lock", "3", "8s");
+    assert_valid_under_leader_kills("etcd", &["--workload", "lock"], "3", "8s");
 }
 
 #[test]
 fn zookeeper_is_valid_under_leader_kills() {
+    // No release has repaired ZOOKEEPER-2846, in which a leader sends a log with a gap. With this setting it sends none.
+    let options = ["--workload", "register", "--set", "snapshot-size-factor=-1"];
+
     // On a busy machine, a JVM may serve no client before the first kill, and take 15 s to start again.
-    assert_valid_under_leader_kills("zookeeper", "register", "3", "25s");
+    assert_valid_under_leader_kills("zookeeper", &options, "3", "25s");
 }
 
 #[test]
 fn redis_is_valid_under_leader_kills() {
-    assert_valid_under_leader_kills("redis", "lock", "1", "8s");
+    assert_valid_under_leader_kills("redis", &["--workload", "lock"], "1", "8s");
 }
 
 #[test]

@@ -129,7 +129,8 @@ pub(super) fn node(spec: &TestSpec, system: &System) -> Result<NodeArgs, Failure
 
     let foreign = || {
         Failure::BadArguments(format!(
-            "system `{}` cannot be simulated: only the built-in replicas can; use `grudge test`",
+            "system `{}` cannot be simulated, since it is a separate program; use `grudge test`. Simulation runs the \
+             built-in replicas, and a protocol that you add in Rust (docs/own-protocol.md)",
             spec.system
         ))
     };
