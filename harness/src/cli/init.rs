@@ -69,6 +69,7 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
     }
 
     let system = System::read(&file)?;
+    super::spec_args::refuse_wrong_names(&system)?;
     let (exit, findings) = match try_out(&system, &args.store.join("init")) {
         Ok(results) => judge(&results),
         Err(Failure::Harness(error)) => (Exit::Unknown, advice_on_start(&system, &format!("{error:#}"))),

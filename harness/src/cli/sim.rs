@@ -38,7 +38,8 @@ Examples:
   grudge sim raft --seeds 0..1000 --faults partition,kill
   grudge sim raft --bug raft-stale-read --seeds 0..100 --shrink
 
-Simulation exists for the built-in replicas. It does not exercise real sockets, files or threads.";
+Simulation exists for the built-in replicas, and for those that you add in Rust. It does not exercise real sockets, \
+files or threads.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]

@@ -146,7 +146,9 @@ pub(super) fn check_failpoint(
     }
 
     match (protocol, point) {
-        (None, _) => Err(format!("`{entry}`: only the built-in replicas have failpoints")),
+        (None, _) => {
+            Err(format!("`{entry}`: only replicas have failpoints: the built-in ones, and those that you add in Rust"))
+        }
         (Some(protocol), _) if points(protocol).is_empty() => {
             Err(format!("`{entry}`: {} has no failpoints", protocol.name()))
         }

@@ -29,6 +29,7 @@ mod error;
 mod fatal_lines;
 mod image;
 mod like;
+mod listed_names;
 mod load;
 mod maelstrom;
 mod need;

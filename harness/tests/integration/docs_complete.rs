@@ -2,12 +2,16 @@
 //!
 //! The names come from the parsers themselves: each answers an unknown name with the list of the valid ones.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use clap::ValueEnum;
 use grudge::campaign::suite::Suite;
-use grudge::fault::Evidence;
+use grudge::fault::{BackendKind, Evidence, FaultKind};
 use grudge::nemesis::FaultSet;
 use grudge::spec::TestSpec;
+use grudge_nodes::replica::bugs::Bug;
+use grudge_nodes::replica::failpoint::Failpoint;
 
 const UNKNOWN_NAME: &str = "no-such-name";
 
@@ -151,4 +155,74 @@ fn the_readme_and_the_tutorial_share_their_first_example() {
 
     let command = readme.split('`').find(|code| code.starts_with("grudge test kv.toml")).expect("its command");
     assert!(tutorial.contains(&format!("\n{command}  # exit 1\n")), "the tutorial does not run `{command}`");
+}
+
+fn spans(text: &str) -> BTreeSet<String> {
+    text.split('`').skip(1).step_by(2).map(str::to_owned).collect()
+}
+
+/// Returns the spans of code in the one sentence of a page that has these words.
+fn listed(name: &str, words: &str) -> BTreeSet<String> {
+    let text = page(name).replace('\n', " ");
+    let sentence = text.split(". ").find(|sentence| sentence.contains(words));
+    spans(sentence.unwrap_or_else(|| panic!("docs/{name} does not say `{words}`")))
+}
+
+fn faults(is_wanted: impl Fn(FaultKind) -> bool) -> BTreeSet<String> {
+    FaultKind::ALL.iter().filter(|kind| is_wanted(**kind)).map(|kind| kind.name().to_owned()).collect()
+}
+
+fn names<T: ValueEnum>() -> BTreeSet<String> {
+    let values = T::value_variants().iter().filter_map(ValueEnum::to_possible_value);
+    values.map(|value| value.get_name().to_owned()).collect()
+}
+
+/// Returns the names in the first column of the tables of a text.
+fn first_cells(text: &str) -> BTreeSet<String> {
+    let rows = text.lines().filter(|line| line.starts_with("| `") && !line.ends_with("| when the node stops |"));
+    rows.filter_map(|row| row.split('|').nth(1)).flat_map(spans).collect()
+}
+
+#[test]
+fn the_table_of_faults_says_where_each_exists() {
+    let text = page("faults.md");
+    let table = text.split("\n\n").find(|part| part.contains("all nodes on this machine |")).expect("there is a table");
+    let rows: Vec<Vec<&str>> = table.lines().skip(2).map(|row| row.split('|').map(str::trim).collect()).collect();
+
+    for (column, backend) in (2..).zip([BackendKind::Processes, BackendKind::Hosts, BackendKind::Simulation]) {
+        let shown: BTreeSet<String> =
+            rows.iter().filter(|row| row[column] != "no").flat_map(|row| spans(row[1])).collect();
+        assert_eq!(shown, faults(|kind| kind.supports(backend)), "{backend:?}");
+    }
+}
+
+#[test]
+fn the_pages_of_simulation_and_hosts_list_their_faults() {
+    let simulated = faults(|kind| kind.supports(BackendKind::Simulation));
+    assert_eq!(listed("simulation.md", "These faults can be simulated"), simulated);
+
+    let only_here = faults(|kind| !kind.supports(BackendKind::Hosts));
+    assert_eq!(listed("hosts.md", "These need all nodes on this machine"), only_here);
+}
+
+#[test]
+fn the_page_of_hosts_lists_the_commands_that_take_them() {
+    let grudge = grudge::cli::command();
+    let takes_hosts = |command: &&clap::Command| command.get_arguments().any(|it| it.get_long() == Some("hosts"));
+    let commands = grudge.get_subcommands().filter(takes_hosts).map(|command| command.get_name().to_owned());
+
+    let text = page("hosts.md");
+    let sentence = text.lines().find_map(|line| line.split_once(" take `--hosts`.")).expect("the page says which");
+    assert_eq!(spans(sentence.0), commands.collect::<BTreeSet<_>>());
+}
+
+#[test]
+fn all_failpoints_and_planted_bugs_are_listed() {
+    let text = page("faults.md");
+    let section = text.split("\n## ").find(|section| section.starts_with("Failpoints")).expect("there is a section");
+    assert_eq!(first_cells(section), names::<Failpoint>());
+
+    let bugs = names::<Bug>();
+    assert_eq!(first_cells(&page("../nodes/BUGS.md")), bugs);
+    assert!(page("simulation.md").contains(&format!("one of {} known defects", bugs.len())));
 }

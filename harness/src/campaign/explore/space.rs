@@ -109,10 +109,8 @@ impl SearchSpace {
         let mut unfit = Vec::new();
         let mut undeclared = Vec::new();
 
-        let is_extension = |name: &String| registry::list().iter().any(|it| it.name == name && it.is_extension());
-        if let Some(unknown) = system.extensions.iter().find(|name| !is_extension(name)) {
-            let cause = format!("`extensions` has `{unknown}`, which is no workload of an optional feature");
-            return Err(system.unusable(cause).into());
+        if let Some(wrong) = system.wrong_extensions().into_iter().next() {
+            return Err(Failure::BadArguments(wrong));
         }
 
         for info in registry::list().iter().filter(|info| supported.contains(&info.name)) {
@@ -164,9 +162,8 @@ impl SearchSpace {
         }
 
         if let Some(tolerated) = self.system.tolerates.as_ref().filter(|_| !is_named) {
-            if let Some(unknown) = tolerated.iter().find(|name| FaultKind::named(name).is_none()) {
-                let cause = format!("`tolerates` has `{unknown}`, which is no fault; `grudge list faults` names them");
-                return Err(self.system.unusable(cause).into());
+            if let Some(wrong) = self.system.wrong_tolerated(&FaultKind::names()).into_iter().next() {
+                return Err(Failure::BadArguments(wrong));
             }
 
             let kinds = self.kinds().into_iter().filter(|kind| !tolerated.iter().any(|name| name == kind.name()));

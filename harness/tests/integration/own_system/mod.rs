@@ -166,3 +166,17 @@ fn the_action_reports_another_crash_as_new() {
     let (code, summary) = checkout.run_night(2);
     assert!(code == Some(1) && summary.contains("- new: mine-register-new1"), "{summary}");
 }
+
+#[test]
+fn wrong_names_of_faults_and_extensions_are_shown_with_their_lines() {
+    let checkout = Checkout::new("calm");
+    checkout.write("base.toml", "like = 'raft'\nname = 'base'\ntolerates = [\n  'pause',\n  'kil',\n]\n");
+    checkout.write("misspelt.toml", "like = 'base.toml'\nname = 'misspelt'\nextensions = ['tll']\n");
+
+    let test = "sim misspelt.toml --time 1s --faults none";
+    for (line, code) in [("list systems misspelt.toml", 254), ("init misspelt.toml", 254), (test, 0)] {
+        let said = checkout.run(line, code);
+        assert!(said.contains("base.toml, line 5: `tolerates` has `kil` (did you mean `kill`?)"), "{said}");
+        assert!(said.contains("misspelt.toml, line 3: `extensions` has `tll`"), "{said}");
+    }
+}

@@ -15,7 +15,9 @@ pub fn check(page: &Page) -> Result<(), String> {
 }
 
 fn problem(page: &Page, link: &str) -> Option<String> {
-    if link.contains("://") || link.starts_with("mailto:") {
+    // Rustdoc checks the links to items of Rust, such as `fn@test`.
+    let is_item = link.contains('@') || link.contains("::");
+    if is_item || link.contains("://") || link.starts_with("mailto:") {
         return None;
     }
 

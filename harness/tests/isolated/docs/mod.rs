@@ -8,65 +8,56 @@
 //! | `sh not-run=long` | shown only, for the reason given; the options of its `grudge` commands must exist |
 //! | `toml file=kv.toml` | written to that file, for the commands after it; any language |
 //! | `text output` | printed by the command before it: these lines in this order; a number stands for any number, `…` for any text |
+//! | `text output` after `grudge sim` | the same with exact numbers. With `GRUDGE_REWRITE_DOCS=1`, the test writes them into the page instead |
+//! | `rust` | stands in a file that is compiled, which `rust.rs` names |
 //!
-//! Other blocks are only shown. Relative links, here and in `ARCHITECTURE.md` and `CONTRIBUTING.md`, must lead to a file and,
-//! after `#`, to one of its headings.
+//! Other blocks are only shown. In every Markdown file of the repository, relative links must lead to a file and, after
+//! `#`, to one of its headings, and the paths of the repository in spans of code must exist.
 
 mod links;
+mod output;
 mod page;
+mod paths;
 mod rules;
+mod rust;
 mod shell;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use libtest_mimic::Failed;
 use page::Page;
 
 use crate::runner::Test;
 
-/// Pages whose links are checked but whose commands are not run, because they need a checkout.
-const FOR_CONTRIBUTORS: [&str; 2] = ["ARCHITECTURE.md", "CONTRIBUTING.md"];
-
 pub fn tests() -> Vec<Test> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the harness lives in the workspace");
-    let mut pages = vec![root.join("README.md")];
-    markdown_below(&root.join("docs"), &mut pages);
-
     let mut tests = rules::tests();
-    for path in &pages {
-        tests.push(page_test(root, path, "commands", |page| shell::run_page(&page)));
-    }
 
-    pages.extend(FOR_CONTRIBUTORS.map(|name| root.join(name)).into_iter().filter(|path| path.exists()));
-    for path in &pages {
-        tests.push(page_test(root, path, "links", |page| links::check(&page)));
+    for path in paths::all_below(root()).iter().filter(|path| path.extension().is_some_and(|it| it == "md")) {
+        tests.push(page_test(path, "links", |page| {
+            links::check(page)?;
+            paths::check(page, &paths::all_below(root()))
+        }));
+
+        // The commands of other pages need a checkout, and their Rust is tested by rustdoc.
+        if *path == root().join("README.md") || path.starts_with(root().join("docs")) {
+            tests.push(page_test(path, "commands", shell::run_page));
+            if fs::read_to_string(path).is_ok_and(|text| text.contains("```rust")) {
+                tests.push(page_test(path, "rust", |page| rust::check(page, root())));
+            }
+        }
     }
     tests
 }
 
-/// Builds a test of one page, named like `tutorial::commands`.
-fn page_test(root: &Path, path: &Path, what: &str, test: fn(Page) -> Result<(), String>) -> Test {
-    let name = path.strip_prefix(root).expect("pages are below the root").with_extension("");
-    let name = name.strip_prefix("docs").unwrap_or(&name).display().to_string();
-    let root = root.to_owned();
-    let path = path.to_owned();
-    Test::new(format!("{name}::{what}"), move || {
-        let page = Page::read(&root, &path)?;
-        test(page).map_err(Failed::from)
-    })
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the harness lives in the workspace")
 }
 
-fn markdown_below(folder: &Path, pages: &mut Vec<PathBuf>) {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut entries: Vec<PathBuf> = entries.collect();
-    entries.sort();
-
-    for path in entries {
-        if path.is_dir() {
-            markdown_below(&path, pages);
-        } else if path.extension().is_some_and(|extension| extension == "md") {
-            pages.push(path);
-        }
-    }
+/// Builds a test of one page, named like `tutorial::commands`.
+fn page_test(path: &Path, what: &str, test: fn(&Page) -> Result<(), String>) -> Test {
+    let name = path.strip_prefix(root()).expect("pages are below the root").with_extension("");
+    let name = name.strip_prefix("docs").unwrap_or(&name).display().to_string();
+    let path = path.to_owned();
+    Test::new(format!("{name}::{what}"), move || test(&Page::read(root(), &path)?).map_err(Failed::from))
 }

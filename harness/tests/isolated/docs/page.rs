@@ -16,6 +16,10 @@ pub struct Page {
     pub steps: Result<Vec<Step>, String>,
     /// Each link with its line.
     pub links: Vec<(usize, String)>,
+    /// Each span of code in its sentences and tables, with its line.
+    pub spans: Vec<(usize, String)>,
+    /// Each block of Rust with its line.
+    pub rust: Vec<(usize, String)>,
     /// The anchors that a link may name after `#`.
     pub anchors: BTreeSet<String>,
 }
@@ -62,6 +66,8 @@ impl Page {
 
     pub fn parse(path: &Path, name: String, text: &str) -> Page {
         let mut links = Vec::new();
+        let mut spans = Vec::new();
+        let mut rust = Vec::new();
         let mut anchors = BTreeSet::new();
         let mut headings: HashMap<String, usize> = HashMap::new();
         let mut steps = Ok(Vec::new());
@@ -71,6 +77,10 @@ impl Page {
 
         for (event, range) in Parser::new_ext(text, Options::ENABLE_TABLES).into_offset_iter() {
             let line = line_of(range.start);
+            if let Event::Code(code) = &event {
+                spans.push((line, code.to_string()));
+            }
+
             match event {
                 Event::Start(Tag::Heading { .. }) => heading = Some(String::new()),
                 Event::End(TagEnd::Heading(_)) => {
@@ -84,6 +94,9 @@ impl Page {
                     block = Some(Block { line, info: info.to_string(), text: String::new() });
                 }
                 Event::End(TagEnd::CodeBlock) => {
+                    let of_rust = block.as_ref().filter(|block| block.info.starts_with("rust"));
+                    rust.extend(of_rust.map(|block| (block.line, block.text.clone())));
+
                     if let (Some(Block { line, info, text }), Ok(all)) = (block.take(), &mut steps) {
                         let last_command = all.iter().rfind(|step| matches!(step, Step::Run(_) | Step::Show(_)));
                         let runs = matches!(last_command, Some(Step::Run(_)));
@@ -114,7 +127,7 @@ impl Page {
             }
         }
 
-        Page { path: path.to_owned(), name, steps, links, anchors }
+        Page { path: path.to_owned(), name, steps, links, spans, rust, anchors }
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use libtest_mimic::Failed;
 
 use super::page::Page;
-use super::{links, shell};
+use super::{links, output, paths, root, rust, shell};
 use crate::runner::Test;
 
 pub fn tests() -> Vec<Test> {
@@ -27,6 +27,41 @@ pub fn tests() -> Vec<Test> {
                 "```sh\necho b; echo a\n```\n```text output\na\nb\n```\n",
                 "page.md:4: the output lacks the line\nb\n",
             )
+        }),
+        Test::new("rules::the_numbers_of_a_simulation_are_compared_and_rewritten", || {
+            let page = |workers: u32| {
+                let command = "grudge sim raft --nodes 3 --time 1s --faults none --seed 1";
+                format!(
+                    "```sh\n{command}\n```\n```text output\nraft-register  3 nodes, {workers} workers, …\n```\nEnd.\n"
+                )
+            };
+            fails(&page(7), "GRUDGE_REWRITE_DOCS")?;
+
+            let folder = tempfile::tempdir()?;
+            let path = folder.path().join("page.md");
+            fs::write(&path, page(7))?;
+            shell::rewrite(&Page::read(folder.path(), &path)?)?;
+            assert_eq!(fs::read_to_string(&path)?, page(6));
+            passes(&page(6))
+        }),
+        Test::new("rules::a_counterexample_is_rewritten_and_a_verdict_is_not", || {
+            let shown = "set: invalid\n  lost: 5 was added …\n   index  f\n   8      add\n";
+            let printed = "set: invalid\n  stale: 17 was added and read\n   index  f\n   9      add\n   12     read\n";
+            assert_eq!(output::rewritten(shown, printed), Ok(printed.replace("and read", "…")));
+            assert_eq!(output::rewritten(shown, "set: valid\n"), Err("set: invalid"));
+            Ok(())
+        }),
+        Test::new("rules::a_path_that_does_not_exist_is_detected", || {
+            let text = "`src/lib.rs`, `docs/NAME.md`, `nodes/n1/log`\n\n`src/bugs.rs`, `harness/gone/NAME.toml`\n";
+            let page = Page::parse(Path::new("page.md"), "page.md".to_owned(), text);
+            let expected = "page.md:3: there is no `src/bugs.rs`\npage.md:3: there is no `harness/gone/NAME.toml`";
+            assert_eq!(paths::check(&page, &paths::all_below(root())), Err(expected.to_owned()));
+            Ok(())
+        }),
+        Test::new("rules::rust_that_is_not_compiled_is_detected", || {
+            let page = Page::parse(Path::new("rust.md"), "docs/rust.md".to_owned(), "```rust\nstruct Other;\n```\n");
+            assert!(rust::check(&page, root()).is_err_and(|error| error.contains("does not have\nstruct Other;")));
+            Ok(())
         }),
         Test::new("rules::an_unknown_option_is_detected_without_running_the_command", || {
             passes("```sh not-run=long\nsudo grudge test zab --time 9h >log 2>&1 && make coffee --strong\n```\n")?;

@@ -14,6 +14,7 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
+use super::output::{Numbers, first_missing, rewritten};
 use super::page::{self, Page, Step};
 use crate::support::binary;
 
@@ -23,8 +24,15 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 /// A command that takes longer is printed with its time.
 const SLOW: Duration = Duration::from_secs(5);
 
+/// The environment variable with which the outputs of simulations are written into the pages.
+const REWRITE: &str = "GRUDGE_REWRITE_DOCS";
+
 /// Runs the page's steps in order. Returns the first failure, with its line and the command's output.
 pub fn run_page(page: &Page) -> Result<(), String> {
+    if std::env::var_os(REWRITE).is_some() {
+        return rewrite(page);
+    }
+
     let runs = page.steps.iter().flatten().any(|step| matches!(step, Step::Run(_)));
     let turn = if runs { binary::turn(&page.name) } else { None };
     run_steps(page, turn.is_some())
@@ -64,22 +72,52 @@ pub fn run_steps(page: &Page, clusters: bool) -> Result<(), String> {
                 if !result.code.is_some_and(|code| command.exits.contains(&code)) {
                     return Err(format!("{}:{}: {}", page.name, command.line, result.failure(command)));
                 }
-                last = Some(result);
+                last = Some((result, Numbers::of(&command.text)));
             }
             Step::Output { line, text } => {
-                let Some(result) = &last else { continue };
-                if let Some(line_missing) = first_missing(text, &result.stdout) {
-                    let location = format!("{}:{line}", page.name);
-                    return Err(format!(
-                        "{location}: the output lacks the line\n{line_missing}\nIt is\n{}",
-                        result.stdout
-                    ));
+                let Some((result, numbers)) = &last else { continue };
+                if let Some(missing) = first_missing(text, &result.stdout, *numbers) {
+                    let advice = format!("With {REWRITE}=1, this test writes the new numbers into the page.");
+                    let advice = if *numbers == Numbers::Exact { advice.as_str() } else { "" };
+                    return Err(result.lacks(missing, page, *line) + advice);
                 }
             }
         }
     }
 
     Ok(())
+}
+
+/// Runs the simulations whose output the page shows, and writes that output into its file.
+pub fn rewrite(page: &Page) -> Result<(), String> {
+    let steps = page.steps.as_ref().map_err(Clone::clone)?;
+    let old = fs::read_to_string(&page.path).map_err(|error| format!("{}: {error}", page.name))?;
+    let mut lines: Vec<String> = old.split_inclusive('\n').map(str::to_owned).collect();
+    let mut shell = Shell::start();
+    let mut simulation = None;
+
+    for step in steps {
+        match step {
+            Step::Write { file, text } => shell.write(file, text),
+            Step::Run(command) => simulation = Some(command).filter(|it| Numbers::of(&it.text) == Numbers::Exact),
+            Step::Output { line, text } => {
+                let Some(command) = simulation else { continue };
+                let result = shell.run(&command.text);
+                if !result.code.is_some_and(|code| command.exits.contains(&code)) {
+                    return Err(format!("{}:{}: {}", page.name, command.line, result.failure(command)));
+                }
+
+                // The lines of the block are emptied and not removed, so that later blocks keep their numbers.
+                let new = rewritten(text, &result.stdout).map_err(|missing| result.lacks(missing, page, *line))?;
+                lines[*line..*line + text.lines().count()].fill(String::new());
+                lines[*line - 1] += &new;
+            }
+            Step::Needs(_) | Step::Show(_) => {}
+        }
+    }
+
+    let new = lines.concat();
+    if new == old { Ok(()) } else { fs::write(&page.path, new).map_err(|error| format!("{}: {error}", page.name)) }
 }
 
 /// Returns the reason why a system, a program or a Python module is unavailable, if it is.
@@ -117,43 +155,6 @@ fn check_options(command: &page::Command) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the first expected line that does not occur in the output after those before it.
-pub fn first_missing<'a>(expected: &'a str, output: &str) -> Option<&'a str> {
-    let mut rest = output.lines();
-    let expected = expected.lines().filter(|line| !line.trim().is_empty());
-    expected.into_iter().find(|line| !rest.any(|printed| matches(line, printed)))
-}
-
-/// Returns true if a printed line matches the page's: a number matches any number, and `…` any text.
-fn matches(expected: &str, printed: &str) -> bool {
-    let expected = without_digits(expected);
-    let printed = without_digits(printed);
-    let mut parts = expected.split('…');
-    let first = parts.next().unwrap_or_default();
-    let Some(mut rest) = printed.strip_prefix(first) else { return false };
-    let Some(last) = parts.next_back() else { return rest.is_empty() };
-
-    for part in parts {
-        let Some(at) = rest.find(part) else { return false };
-        rest = &rest[at + part.len()..];
-    }
-    rest.ends_with(last)
-}
-
-/// Replaces each run of digits by `0`, and trims trailing space.
-fn without_digits(line: &str) -> String {
-    let mut text = String::new();
-    for char in line.trim_end().chars() {
-        if !char.is_ascii_digit() {
-            text.push(char);
-        } else if !text.ends_with('0') {
-            text.push('0');
-        }
-    }
-
-    text
-}
-
 /// A shell in a folder of its own, with `grudge` on its `PATH`.
 struct Shell {
     folder: TempDir,
@@ -170,6 +171,10 @@ struct CommandResult {
 }
 
 impl CommandResult {
+    fn lacks(&self, missing: &str, page: &Page, line: usize) -> String {
+        format!("{}:{line}: the output lacks the line\n{missing}\nIt is\n{}", page.name, self.stdout)
+    }
+
     fn failure(&self, command: &page::Command) -> String {
         let ended = match self.code {
             Some(code) => format!("ended with exit code {code}, not {:?}", command.exits),

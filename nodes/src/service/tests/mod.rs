@@ -15,6 +15,7 @@
 mod consul;
 mod large_states;
 mod lockstep;
+mod push;
 
 use std::path::Path;
 
