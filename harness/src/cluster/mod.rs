@@ -16,6 +16,7 @@ mod formation;
 pub(crate) mod last_words;
 mod launch;
 pub(crate) mod leader_changes;
+pub(crate) mod log_text;
 pub(crate) mod maelstrom;
 mod node;
 pub(crate) mod observe;

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fmt;
 
+use grudge_workloads::client::http::percent_encode;
 use serde::{Deserialize, Serialize};
 
 /// Shorter values are left alone: they protect nothing, and would match all over a text.
@@ -28,11 +29,11 @@ impl fmt::Debug for SecretMask {
 impl SecretMask {
     /// Lets `placeholder` stand for `secret`.
     pub(super) fn add(&mut self, secret: &str, placeholder: &str) {
-        // A log may have it as a string of JSON, and an answer is shown with single spaces.
+        // A log may have it as a string of JSON, an answer is shown with single spaces, and a form is percent-encoded.
         let json = serde_json::Value::from(secret).to_string();
         let spaced = secret.split_whitespace().collect::<Vec<_>>().join(" ");
 
-        for form in BTreeSet::from([secret, &json[1..json.len() - 1], &spaced]) {
+        for form in BTreeSet::from([secret, &json[1..json.len() - 1], &spaced, &percent_encode(secret)]) {
             if form.len() >= MIN_LENGTH {
                 self.0.push(MaskedText { secret: form.to_owned(), placeholder: placeholder.to_owned() });
             }
@@ -40,6 +41,11 @@ impl SecretMask {
 
         // One secret may contain another, so the longest is replaced first.
         self.0.sort_by_key(|masked| Reverse(masked.secret.len()));
+    }
+
+    /// Returns true if there is no secret to mask.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// Masks what a node has printed. Wherever that has `…`, it may have been cut within a secret.

@@ -129,7 +129,7 @@ impl System {
             }
         };
         self.environments_mut().for_each(&mut hide);
-        self.http.iter_mut().flat_map(calls).for_each(|call| hide(&mut call.headers));
+        self.change_requests(|call| hide(&mut call.headers));
         self.secrets = secrets;
 
         let password = self.login.as_mut().and_then(|login| login.password.as_mut());
@@ -153,9 +153,7 @@ impl System {
             mask.add(value, &format!("{{env:{name}}}"));
         }
 
-        for call in self.http.iter_mut().flat_map(calls) {
-            change_texts(call, |text| mask.apply_to_template(text));
-        }
+        self.change_requests(|call| change_texts(call, |text| mask.apply_to_template(text)));
 
         let secrets = self.secrets.clone();
         let NodeTexts { commands, others: mut texts } = self.texts_mut();
@@ -175,6 +173,18 @@ impl System {
         for text in texts {
             *text = mask.apply_to_template(text);
         }
+    }
+
+    /// Returns the requests of `[http]` and `[leader]`.
+    pub(super) fn requests(&self) -> Vec<Call> {
+        let of_http = self.http.iter().flat_map(|api| [Some(&api.read), Some(&api.write), api.cas.as_ref()]);
+        of_http.flatten().cloned().chain(self.leader.as_ref().and_then(Leader::call)).collect()
+    }
+
+    /// Changes each of those requests.
+    fn change_requests(&mut self, mut change: impl FnMut(&mut Call)) {
+        self.http.iter_mut().flat_map(calls).for_each(&mut change);
+        self.leader.iter_mut().for_each(|leader| leader.change_call(&mut change));
     }
 
     /// Returns the mask for what its nodes print.
@@ -199,7 +209,10 @@ impl System {
 
     /// Returns the query for the leader, with its secrets.
     pub(super) fn leader_query(&self) -> Option<Leader> {
-        self.leader.clone().map(|leader| Leader { command: self.outside_command(&leader.command), ..leader })
+        let mut leader = self.leader.clone()?;
+        leader.command = self.outside_command(&leader.command);
+        leader.change_call(|call| change_texts(call, |text| self.fill_values(text, substitute_plain)));
+        Some(leader)
     }
 
     /// Returns the credentials and certificates of clients, with their secrets.
@@ -229,8 +242,7 @@ impl System {
     pub fn check_credentials(&self) -> Result<(), SystemError> {
         self.tls.iter().try_for_each(|tls| tls.check()).map_err(|cause| self.unusable(cause))?;
 
-        let requests = self.http.iter().flat_map(|api| [Some(&api.read), Some(&api.write), api.cas.as_ref()]);
-        for line in requests.flatten().map(|call| call.request.to_string()) {
+        for line in self.requests().iter().map(|call| call.request.to_string()) {
             if self.fill_values(&line, substitute_plain).parse::<RequestLine>().is_err() {
                 return Err(self.unusable(format!("a value does not fit into the request `{line}`: percent-encode it")));
             }

@@ -50,11 +50,11 @@ impl System {
         let of_nodes =
             self.arguments().chain(self.texts()).chain(self.call_texts()).chain(of_peers).chain([&self.later]);
         let login = self.login.iter().flat_map(|login| [&login.user, &login.password]).flatten();
-        let requests = self.http.iter().flat_map(|api| [Some(&api.read), Some(&api.write), api.cas.as_ref()]);
+        let requests = self.requests();
         let values = self.parameter_values().into_values().map(|value| value.0);
 
         let texts = of_nodes.chain(self.outside_arguments()).chain(login).cloned();
-        texts.chain(requests.flatten().flat_map(secrets::texts_of)).chain(values).collect()
+        texts.chain(requests.iter().flat_map(secrets::texts_of)).chain(values).collect()
     }
 
     /// Returns the tables of environment variables.

@@ -1,6 +1,7 @@
 //! Finds a node's role without a protocol for it. A node serves if its client port accepts connections. The description
 //! of the system may give a request or a command that tells whether it leads.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::process::Stdio;
 use std::sync::Arc;
@@ -14,16 +15,26 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::http::{self, RequestLine, check_pointer, found, same};
-use super::{Client, Connect, ROLE_TIMEOUT, Role, Target};
+use super::http::{self, Call, RequestLine, check_pointer, found, same};
+use super::{Client, Connect, ROLE_TIMEOUT, Role, Target, transcript};
 
 /// A request that finds out if a node leads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Leader {
-    /// The HTTP request that asks the node, unless a command does.
+    /// The HTTP request that asks the node, unless a command does. In it, `{ip}` is the node's address and `{id}` its
+    /// number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<RequestLine>,
+    /// The headers of the request, besides `host` and what a form needs.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub headers: BTreeMap<String, String>,
+    /// Its body as the fields of a form.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub form: BTreeMap<String, String>,
+    /// Its body as a text.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub body: String,
     /// The port that answers the request; the client port if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
@@ -64,6 +75,9 @@ impl Leader {
         if self.port.is_some() && self.request.is_none() {
             return Err("`port` of `leader` can only be used with `request`".to_owned());
         }
+        if self.request.is_none() && !(self.headers.is_empty() && self.form.is_empty() && self.body.is_empty()) {
+            return Err("`headers`, `form` and `body` of `leader` can only be used with `request`".to_owned());
+        }
         if self.by_status && (self.request.is_none() || !self.pointer.is_empty()) {
             return Err("`by-status` of `leader` can only be used with `request`, and without `pointer`".to_owned());
         }
@@ -71,7 +85,26 @@ impl Leader {
             return Err(format!("`timeout` of `leader` must be above 0 and at most {MAX_TIMEOUT:?}"));
         }
 
+        self.call().iter().try_for_each(Call::check_request).map_err(|error| format!("leader: {error}"))?;
         check_pointer(&self.pointer)
+    }
+
+    /// Returns its request in the form of those of `[http]`; none if a command asks the node.
+    #[must_use]
+    pub fn call(&self) -> Option<Call> {
+        let line = Call::new(self.request.clone()?);
+        Some(Call { headers: self.headers.clone(), form: self.form.clone(), body: self.body.clone(), ..line })
+    }
+
+    /// Changes its request, if it has one.
+    pub fn change_call(&mut self, change: impl FnOnce(&mut Call)) {
+        let Some(mut call) = self.call() else { return };
+        change(&mut call);
+
+        self.request = Some(call.request);
+        self.headers = call.headers;
+        self.form = call.form;
+        self.body = call.body;
     }
 
     async fn ask(&self, target: &Target) -> Result<Role, String> {
@@ -79,21 +112,22 @@ impl Leader {
         let id = target.node.trim_start_matches(|c: char| !c.is_ascii_digit());
         let fill = |text: &str| text.replace("{ip}", &ip).replace("{id}", id);
 
-        let answer = match &self.request {
-            Some(line) => self.ask_over_http(target, line).await?,
-            None => run_command(self.command.iter().map(|word| fill(word)), target.timeout).await?,
+        let answer = match self.call() {
+            Some(call) => self.ask_over_http(target, &call, &[("{ip}", ip.clone()), ("{id}", id.to_owned())]).await?,
+            None => run_command(self.command.iter().map(|word| fill(word)).collect(), target.timeout).await?,
         };
         Ok(self.role(&answer, &fill))
     }
 
     /// Makes the request, and returns the part of the response that has the answer.
-    async fn ask_over_http(&self, target: &Target, line: &RequestLine) -> Result<Vec<u8>, String> {
+    async fn ask_over_http(&self, target: &Target, call: &Call, values: &[(&str, String)]) -> Result<Vec<u8>, String> {
         let port = self.port.unwrap_or(target.address.port());
         let address = SocketAddr::new(target.address.ip(), port);
 
         // The credentials and certificates apply only to the client port.
         let access = if port == target.address.port() { &target.access } else { &Arc::default() };
-        let response = http::ask(address, access, target.timeout, line).await?;
+        let request = call.filled(&address.to_string(), values).ok_or("bad-request")?;
+        let response = http::ask(address, access, target.timeout, request).await?;
 
         match response.status {
             status if self.by_status => Ok(status.to_string().into_bytes()),
@@ -119,16 +153,22 @@ impl Leader {
 }
 
 /// Runs a command and returns its output, without the white space around it.
-async fn run_command(mut command: impl Iterator<Item = String>, time_limit: Duration) -> Result<Vec<u8>, String> {
-    let program = command.next().ok_or("no-command")?;
-    let output = Command::new(program).args(command).stdin(Stdio::null()).kill_on_drop(true).output();
+async fn run_command(command: Vec<String>, time_limit: Duration) -> Result<Vec<u8>, String> {
+    let (program, arguments) = command.split_first().ok_or("no-command")?;
+    transcript::request(command.join(" "));
 
-    match timeout(time_limit, output).await {
-        Ok(Ok(output)) if output.status.success() => Ok(output.stdout.trim_ascii().to_vec()),
-        Ok(Ok(_)) => Err("command-failed".to_owned()),
-        Ok(Err(error)) => Err(error.kind().to_string().replace(' ', "-")),
-        Err(_) => Err("timeout".to_owned()),
+    let running = Command::new(program).args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
+    let ended = timeout(time_limit, running).await.map_err(|_| "timeout")?;
+    let output = ended.map_err(|error| error.kind().to_string().replace(' ', "-"))?;
+
+    let printed = String::from_utf8_lossy(&output.stdout);
+    if output.status.success() {
+        transcript::answer(printed);
+        return Ok(output.stdout.trim_ascii().to_vec());
     }
+
+    transcript::answer(format_args!("({})\n{printed}{}", output.status, String::from_utf8_lossy(&output.stderr)));
+    Err("command-failed".to_owned())
 }
 
 /// Asks nodes for their roles, and makes no clients: those are programs of their own.

@@ -30,6 +30,7 @@ mod session;
 mod sql;
 mod tasks;
 pub mod transaction;
+pub mod transcript;
 pub(crate) mod watch;
 pub mod zookeeper;
 
@@ -53,6 +54,7 @@ pub use operations::{ClientSession, Operations, wait_limit};
 pub use options::{ClientOption, ClientOptions, SqlIsolation};
 pub use program::Program;
 pub use protocol::Protocol;
+pub use transcript::Exchange;
 
 /// Address that a client connects to, with its timeouts.
 #[derive(Clone, Debug)]

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use super::{Client, ClientOption, ClientOptions, Connect, Role, Target};
+use super::{Client, ClientOption, ClientOptions, Connect, Role, Target, transcript};
 use crate::operation::{Invocation, Outcome};
 
 /// Duration of a critical section: long enough for a fault to hit a client in it.
@@ -110,6 +110,10 @@ impl<S: RealSession> Clients<S> {
 impl<S: RealSession> Connect for Clients<S> {
     async fn connect(&self, target: &Target) -> Result<Box<dyn Client>, String> {
         let session = S::open(target).await?;
+
+        // The requests that open a session are of interest only if they fail.
+        transcript::clear();
+
         let mut operations = (self.0)();
         operations.configure(target.options);
         Ok(Box::new(SessionClient { session, operations }))

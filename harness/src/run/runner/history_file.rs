@@ -7,15 +7,19 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use grudge_checkers::history::csv::{self, Writer};
 use grudge_checkers::history::{Event, History, Kind, Process};
+use grudge_workloads::client::Exchange;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::core::{HistoryWriter, NewEvent};
+use super::exchange_journal::ExchangeJournal;
 use crate::store;
+use crate::system::SecretMask;
 
 /// The file of a growing history. Only the last event is kept in memory.
 pub(crate) struct HistoryFile {
     writer: Writer<File>,
+    exchanges: ExchangeJournal,
     last: Event,
     written: usize,
     start: Instant,
@@ -24,16 +28,25 @@ pub(crate) struct HistoryFile {
 }
 
 impl HistoryFile {
-    /// Creates the file.
+    /// Creates the file. The exchanges of its operations are kept beside it, without the secrets of `mask`.
     ///
     /// # Errors
     /// The file cannot be written.
-    pub(crate) fn create(path: &Path) -> Result<HistoryFile> {
+    pub(crate) fn create(path: &Path, mask: SecretMask) -> Result<HistoryFile> {
         let path_text = path.display().to_string();
         let file = File::create(path).with_context(|| advice(&path_text))?;
         let writer = Writer::new(file).with_context(|| advice(&path_text))?;
         let acknowledged = watch::Sender::new(0);
-        Ok(HistoryFile { writer, last: Event::empty(), written: 0, start: Instant::now(), path_text, acknowledged })
+        let exchanges = ExchangeJournal::new(path.parent().unwrap_or(Path::new(".")), mask);
+        Ok(HistoryFile {
+            writer,
+            exchanges,
+            last: Event::empty(),
+            written: 0,
+            start: Instant::now(),
+            path_text,
+            acknowledged,
+        })
     }
 
     /// Returns the number of operations that have succeeded for a client.
@@ -44,6 +57,22 @@ impl HistoryFile {
     /// Returns the instant of this time of the run.
     pub(crate) fn moment(&self, time: Duration) -> Instant {
         self.start + time
+    }
+
+    /// Keeps the requests and answers of the operation that the last event has completed.
+    ///
+    /// # Errors
+    /// They cannot be written, which is a failure of the harness.
+    pub(crate) fn keep_exchanges(&mut self, exchanges: Vec<Exchange>) -> Result<()> {
+        self.exchanges.append(&self.last, exchanges)
+    }
+
+    /// Completes the files of the exchanges.
+    ///
+    /// # Errors
+    /// They cannot be written, which is a failure of the harness.
+    pub(crate) fn finish(&mut self) -> Result<()> {
+        self.exchanges.finish()
     }
 
     /// Hands all events to the operating system, which makes them safe from a crash of the harness.

@@ -159,6 +159,7 @@ impl<P: SimReplica> Workers<P> {
         if let Some(ended) = ended {
             state.calling = false;
             self.completions.push(Completion {
+                exchanges: Vec::new(),
                 worker: Worker(worker),
                 outcome: ended.outcome,
                 reached: ended.reached,

@@ -27,6 +27,7 @@ mod register;
 mod role;
 mod session;
 mod set;
+mod text;
 mod watch;
 
 use std::sync::Arc;

@@ -1,5 +1,6 @@
 //! Sessions over sockets: one HTTP/2 connection, and the generated clients on it.
 
+use std::error::Error as _;
 use std::future::Future;
 use std::time::Duration;
 
@@ -28,10 +29,11 @@ use super::proto::etcdserverpb::{
 };
 use super::proto::mvccpb;
 use super::role;
+use super::text::Text;
 use crate::client::error::RequestError;
 use crate::client::session::{self, Connection};
 use crate::client::tasks::Tasks;
-use crate::client::{Effect, Reads, Role, Target};
+use crate::client::{Effect, Reads, Role, Target, transcript};
 
 /// A session with one server.
 pub(crate) type Session = session::Session<EtcdChannel>;
@@ -97,7 +99,10 @@ impl Session {
         effect: Effect,
         request: impl Future<Output = Result<Response<T>, Status>> + Send,
     ) -> Result<T, RequestError> {
-        let answer = async { request.await.map(Response::into_inner).map_err(|status| request_error(effect, status)) };
+        let answer = async {
+            let response = request.await.inspect_err(note_error);
+            response.map(Response::into_inner).map_err(|status| request_error(effect, status))
+        };
         self.answer(effect, answer).await
     }
 }
@@ -112,28 +117,35 @@ impl EtcdApi for Session {
         let request = RangeRequest { key, range_end, keys_only, serializable, ..RangeRequest::default() };
 
         let mut kv = self.kv()?;
+        transcript::request(Text(&request));
         let response = self.request(Effect::None, kv.range(request)).await?;
+        transcript::answer(Text(&response));
+
         Ok((response.kvs.into_iter().map(key_value).collect(), revision(response.header)))
     }
 
     async fn compact(&mut self, revision: i64) -> Result<(), RequestError> {
         let mut kv = self.kv()?;
-        self.request(Effect::Write, kv.compact(CompactionRequest { revision, physical: true })).await.map(drop)
+        transcript::request(format_args!("Compact revision={revision} physical=true"));
+        let response = self.request(Effect::Write, kv.compact(CompactionRequest { revision, physical: true })).await?;
+        transcript::answer(Text(&response.header));
+        Ok(())
     }
 
     async fn watch(&mut self, span: Span<'_>, start_revision: i64) -> Result<(), RequestError> {
         let (key, range_end) = span.bounds();
-        let create =
-            RequestUnion::CreateRequest(WatchCreateRequest { key, range_end, start_revision, ..Default::default() });
+        let create = WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
+        let mut client =
+            self.channel().map(|channel| WatchClient::with_origin(channel.link.clone(), channel.origin.clone()))?;
+        transcript::request(Text(&create));
 
         // The stream of requests stays open after the first, for progress requests.
         let (requests, later_requests) = mpsc::channel(1);
-        let stream = tokio_stream::once(create).chain(ReceiverStream::new(later_requests));
+        let stream = tokio_stream::once(RequestUnion::CreateRequest(create)).chain(ReceiverStream::new(later_requests));
         let stream = stream.map(|request| WatchRequest { request_union: Some(request) });
 
-        let mut client =
-            self.channel().map(|channel| WatchClient::with_origin(channel.link.clone(), channel.origin.clone()))?;
         let responses = self.request(Effect::None, client.watch(stream)).await?;
+        transcript::answer("(the stream is open)");
 
         // This drops the previous stream, which cancels its watch.
         self.channel()?.watch = Some(WatchStream { requests, responses });
@@ -156,7 +168,11 @@ impl EtcdApi for Session {
 
     async fn put(&mut self, put: Put) -> Result<Option<i64>, RequestError> {
         let mut kv = self.kv()?;
-        let response = self.request(Effect::Write, kv.put(put_request(put))).await?;
+        let request = put_request(put);
+
+        transcript::request(Text(&request));
+        let response = self.request(Effect::Write, kv.put(request)).await?;
+        transcript::answer(Text(&response.header));
         Ok(revision(response.header))
     }
 
@@ -182,25 +198,36 @@ impl EtcdApi for Session {
         };
 
         let mut kv = self.kv()?;
+        transcript::request(Text(&request));
         let response = self.request(Effect::Write, kv.txn(request)).await?;
+        transcript::answer(format_args!("succeeded={} {}", response.succeeded, Text(&response.header)));
+
         Ok(Transaction { succeeded: response.succeeded, revision: revision(response.header) })
     }
 
     async fn grant_lease(&mut self, seconds: i64) -> Result<LeaseGranted, RequestError> {
         let mut client = self.lease()?;
         let request = LeaseGrantRequest { ttl: seconds, id: 0 };
+
+        transcript::request(format_args!("LeaseGrant TTL={seconds}"));
         let granted = self.request(Effect::None, client.lease_grant(request)).await?;
+        transcript::answer(format_args!("ID={} TTL={}", granted.id, granted.ttl));
         Ok(LeaseGranted { id: granted.id, ttl: granted.ttl })
     }
 
     async fn renew_lease(&mut self, id: i64) -> Result<i64, RequestError> {
         let mut client = self.lease()?;
-        self.request(Effect::Write, async move { renew(&mut client, id).await.map(Response::new) }).await
+        transcript::request(format_args!("LeaseKeepAlive ID={id}"));
+        let ttl = self.request(Effect::Write, async move { renew(&mut client, id).await.map(Response::new) }).await?;
+        transcript::answer(format_args!("TTL={ttl}"));
+        Ok(ttl)
     }
 
     async fn revoke_lease(&mut self, id: i64) -> Result<Option<i64>, RequestError> {
         let mut client = self.lease()?;
+        transcript::request(format_args!("LeaseRevoke ID={id}"));
         let response = self.request(Effect::Write, client.lease_revoke(LeaseRevokeRequest { id })).await?;
+        transcript::answer(Text(&response.header));
         Ok(revision(response.header))
     }
 
@@ -224,13 +251,20 @@ impl EtcdApi for Session {
 
     async fn members_version(&mut self) -> Result<u64, RequestError> {
         let mut cluster = self.cluster()?;
-        Ok(self.request(Effect::None, cluster.member_list(MemberListRequest::default())).await?.version)
+        transcript::request("MemberList");
+        let version = self.request(Effect::None, cluster.member_list(MemberListRequest::default())).await?.version;
+        transcript::answer(format_args!("version={version}"));
+        Ok(version)
     }
 
     async fn set_voters(&mut self, nodes: Vec<u64>, version: u64) -> Result<(), RequestError> {
         let mut cluster = self.cluster()?;
+        transcript::request(format_args!("MemberSetVoters nodes={nodes:?} version={version}"));
+
         let request = MemberSetVotersRequest { nodes, version: Some(version) };
-        self.request(Effect::Write, cluster.member_set_voters(request)).await.map(drop)
+        self.request(Effect::Write, cluster.member_set_voters(request)).await?;
+        transcript::answer("OK");
+        Ok(())
     }
 
     fn ttl(&self) -> Duration {
@@ -239,6 +273,13 @@ impl EtcdApi for Session {
 
     fn abandon(&mut self) {
         self.end();
+    }
+}
+
+/// Notes a status as an answer, unless an error of the connection has caused it.
+fn note_error(status: &Status) {
+    if status.source().is_none() {
+        transcript::answer(format_args!("error {:?}: {}", status.code(), status.message()));
     }
 }
 
@@ -252,6 +293,8 @@ async fn renew(client: &mut LeaseClient<EtcdConnection>, id: i64) -> Result<i64,
 /// Waits for the next response of a watch that has something to report.
 async fn next_update(responses: &mut Streaming<WatchResponse>) -> Result<WatchUpdate, RequestError> {
     while let Ok(Some(response)) = responses.message().await {
+        transcript::event(Text(&response));
+
         return Ok(match response {
             // A compacted watch is canceled as well, so this case has to come first.
             WatchResponse { compact_revision: 1.., .. } => WatchUpdate::Compacted,

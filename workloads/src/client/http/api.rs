@@ -93,6 +93,21 @@ impl HttpBinding {
 }
 
 impl Call {
+    /// Creates a call without headers, a body or rules for its answer.
+    pub(in crate::client) fn new(request: RequestLine) -> Call {
+        Call {
+            request,
+            headers: BTreeMap::new(),
+            form: BTreeMap::new(),
+            body: String::new(),
+            ok: Vec::new(),
+            failed: Vec::new(),
+            unknown: Vec::new(),
+            absent: Vec::new(),
+            value: String::new(),
+        }
+    }
+
     /// Checks the call of the operation `name`.
     fn check(&self, name: &str) -> Result<(), String> {
         let required: &[&str] = match name {
@@ -113,18 +128,25 @@ impl Call {
             return Err(format!("`{unknown}` is not a placeholder here; those are {}", required.join(", ")));
         }
 
-        if !self.form.is_empty() && !self.body.is_empty() {
-            return Err("`form` and `body` cannot be combined".to_owned());
-        }
+        self.check_request()?;
         if name != "read" && !(self.absent.is_empty() && self.value.is_empty()) {
             return Err("`absent` and `value` can only be used with `read`".to_owned());
-        }
-        if let Some(name) = self.headers.keys().find(|name| HeaderName::from_bytes(name.as_bytes()).is_err()) {
-            return Err(format!("`{name}` is not a valid header name"));
         }
 
         check_pointer(&self.value)?;
         [&self.ok, &self.failed, &self.unknown, &self.absent].into_iter().flatten().try_for_each(ResponseMatcher::check)
+    }
+
+    /// Checks that its headers and its body can be sent.
+    pub(in crate::client) fn check_request(&self) -> Result<(), String> {
+        if !self.form.is_empty() && !self.body.is_empty() {
+            return Err("`form` and `body` cannot be combined".to_owned());
+        }
+
+        match self.headers.keys().find(|name| HeaderName::from_bytes(name.as_bytes()).is_err()) {
+            Some(name) => Err(format!("`{name}` is not a valid header name")),
+            None => Ok(()),
+        }
     }
 
     /// Builds the request with its placeholders substituted. Returns none if the result is not a valid request.

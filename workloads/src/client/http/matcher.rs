@@ -1,5 +1,7 @@
 //! Conditions that classify the answers of a server.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -40,6 +42,18 @@ impl ResponseMatcher {
     }
 }
 
+/// Writes it as a system's file does.
+impl fmt::Display for ResponseMatcher {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let status = self.status.map(|status| format!("status = {status}"));
+        let pointer = (!self.pointer.is_empty()).then(|| format!("pointer = {:?}", self.pointer));
+        let is = self.is.as_ref().map(|is| format!("is = {is}"));
+
+        let parts: Vec<String> = [status, pointer, is].into_iter().flatten().collect();
+        write!(f, "{{ {} }}", parts.join(", "))
+    }
+}
+
 /// Checks that a text is a JSON pointer.
 pub(in crate::client) fn check_pointer(pointer: &str) -> Result<(), String> {
     if pointer.is_empty() || pointer.starts_with('/') {
@@ -58,10 +72,11 @@ pub(crate) fn found(body: &[u8], pointer: &str) -> Option<Value> {
     }
 }
 
-/// Returns true if two values are equal, or have the same text, as `7` and `"7"` do.
+/// Returns true if two values are equal, or have the same text, as `7` and `"7"` do. A newline at the end does not
+/// count, since many servers end each answer with one.
 pub(in crate::client) fn same(one: &Value, other: &Value) -> bool {
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    one == other || text(one) == text(other)
+    one == other || text(one).trim_end_matches(['\r', '\n']) == text(other).trim_end_matches(['\r', '\n'])
 }
 
 #[cfg(test)]
@@ -84,6 +99,9 @@ mod tests {
             (matcher(None, "/a/0", Some(json!("7"))), 200, r#"{"a":[7]}"#, true),
             (matcher(None, "/a/1", Some(json!(7))), 200, r#"{"a":[7]}"#, false),
             (matcher(None, "/a", Some(json!(7))), 200, "no JSON", false),
+            (matcher(None, "", Some(json!("done"))), 200, "done\r\n", true),
+            (matcher(None, "", Some(json!("done\n"))), 200, "done\n", true),
+            (matcher(None, "", Some(json!("done"))), 200, "done\nnot", false),
         ];
 
         for (matcher, status, body, expected) in table {

@@ -22,12 +22,13 @@ pub(crate) mod outcome;
 mod redirect;
 mod register;
 pub(crate) mod session;
+mod text;
 pub(crate) mod value;
 
 pub use api::{Call, HttpBinding, ReadGuarantee};
 pub(crate) use clients::DescribedClients;
 pub use line::RequestLine;
-pub(super) use line::percent_encode;
+pub use line::percent_encode;
 pub use matcher::ResponseMatcher;
 pub(super) use matcher::{check_pointer, found, same};
 pub(super) use session::ask;

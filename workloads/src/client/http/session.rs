@@ -15,10 +15,11 @@ use tokio::time::{timeout, timeout_at};
 
 use super::line::RequestLine;
 use super::redirect;
+use super::text::{RequestText, ResponseText};
 use crate::client::error::RequestError;
 use crate::client::session::{self, Connection};
 use crate::client::tasks::Tasks;
-use crate::client::{Access, Asks, Connect as _, Effect, Login, Role, Target};
+use crate::client::{Access, Asks, Connect as _, Effect, Login, Role, Target, transcript};
 
 /// The limit of a response's body, far above any answer about a register. A longer one is not read to its end.
 const MAX_BODY_BYTES: usize = 1 << 20;
@@ -114,7 +115,7 @@ impl Session {
         &mut self,
         effect: Effect,
         mut request: Request<String>,
-        mut answered: Exchange,
+        mut answered: Answered,
     ) -> Result<HttpResponse, RequestError> {
         let deadline = self.deadline();
         let mut address = self.target().address;
@@ -139,14 +140,19 @@ impl Session {
     }
 }
 
-/// Makes a request that changes nothing on a connection of its own.
+/// Makes a request on a connection of its own.
 pub(in crate::client) async fn ask(
     address: SocketAddr,
     access: &Access,
     time_limit: Duration,
-    line: &RequestLine,
+    request: Request<String>,
 ) -> Result<HttpResponse, String> {
-    send_once(address, access, time_limit, line, String::new()).await
+    let asked = async {
+        let mut connection = HttpConnection::to(address, access).await?;
+        exchange(&mut connection, Effect::None, request).await.map_err(RequestError::token)
+    };
+    let answered = timeout(time_limit, asked).await.map_err(|_| "timeout")??;
+    Ok(answered.answer)
 }
 
 /// Makes a request on a connection of its own, and returns the body of a successful response.
@@ -160,7 +166,7 @@ pub async fn request(
     line: &RequestLine,
     body: String,
 ) -> Result<String, String> {
-    let response = send_once(address, access, time_limit, line, body).await?;
+    let response = ask(address, access, time_limit, plain_request(address, line, body)?).await?;
     let text = String::from_utf8_lossy(&response.body).into_owned();
     match response.status {
         200..300 => Ok(text),
@@ -168,13 +174,8 @@ pub async fn request(
     }
 }
 
-async fn send_once(
-    address: SocketAddr,
-    access: &Access,
-    time_limit: Duration,
-    line: &RequestLine,
-    body: String,
-) -> Result<HttpResponse, String> {
+/// Builds a request whose only header of its own says that its body is JSON, if it is.
+fn plain_request(address: SocketAddr, line: &RequestLine, body: String) -> Result<Request<String>, String> {
     let is_json = body.trim_start().starts_with(['{', '[']);
     let mut request = Request::new(body);
     if is_json {
@@ -183,17 +184,11 @@ async fn send_once(
     *request.method_mut() = line.method.clone();
     *request.uri_mut() = line.path.parse().map_err(|_| "bad-request")?;
     request.headers_mut().insert(HOST, address.to_string().parse().map_err(|_| "bad-request")?);
-
-    let asked = async {
-        let mut connection = HttpConnection::to(address, access).await?;
-        exchange(&mut connection, Effect::None, request).await.map_err(RequestError::token)
-    };
-    let answered = timeout(time_limit, asked).await.map_err(|_| "timeout")??;
-    Ok(answered.answer)
+    Ok(request)
 }
 
 /// A response, with the headers that concern the client itself.
-struct Exchange {
+struct Answered {
     answer: HttpResponse,
     /// True if the connection can be used again.
     keep_alive: bool,
@@ -206,30 +201,37 @@ async fn exchange(
     HttpConnection { sender, authorization, .. }: &mut HttpConnection,
     effect: Effect,
     mut request: Request<String>,
-) -> Result<Exchange, RequestError> {
+) -> Result<Answered, RequestError> {
+    // Hyper hands back a request that it has not begun to write. Only then is it certain that nothing was sent.
+    sender.ready().await.map_err(|_| RequestError::NotSent)?;
+
+    // The login is added afterwards, so that it is in no transcript.
+    transcript::request(RequestText(&request));
     if let Some(authorization) = authorization {
         request.headers_mut().entry(AUTHORIZATION).or_insert_with(|| authorization.clone());
     }
 
-    // Hyper hands back a request that it has not begun to write. Only then is it certain that nothing was sent.
-    sender.ready().await.map_err(|_| RequestError::NotSent)?;
     let response = sender.try_send_request(request).await.map_err(|mut error| match error.take_message() {
         Some(_) => RequestError::NotSent,
         None => RequestError::ConnectionLost(effect),
     })?;
 
     let keep_alive = !is_last(&response);
-    let status = response.status().as_u16();
+    let status = response.status();
 
     // Only 307 and 308 ask for the same method and body again. A 302 or 303 may follow an executed request.
-    let location = response.headers().get(LOCATION).filter(|_| matches!(status, 307 | 308));
+    let location = response.headers().get(LOCATION).filter(|_| matches!(status.as_u16(), 307 | 308));
     let redirect_to = location.and_then(|location| location.to_str().ok()).map(str::to_owned);
 
-    let body = Limited::new(response.into_body(), MAX_BODY_BYTES)
-        .collect()
-        .await
-        .map_err(|_| RequestError::ConnectionLost(effect))?;
-    Ok(Exchange { answer: HttpResponse { status, body: body.to_bytes().to_vec() }, keep_alive, redirect_to })
+    let Ok(body) = Limited::new(response.into_body(), MAX_BODY_BYTES).collect().await else {
+        transcript::answer(format_args!("{status} (its body broke off, or has more than {MAX_BODY_BYTES} bytes)"));
+        return Err(RequestError::ConnectionLost(effect));
+    };
+    let body = body.to_bytes().to_vec();
+
+    let authorization = authorization.as_ref().and_then(|header| header.to_str().ok());
+    transcript::answer(ResponseText { status, location: redirect_to.as_deref(), body: &body, authorization });
+    Ok(Answered { answer: HttpResponse { status: status.as_u16(), body }, keep_alive, redirect_to })
 }
 
 /// True if the server closes the connection after this answer.

@@ -13,7 +13,7 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufR
 use super::jetstream;
 use crate::client::access::{Stream, io_token, tcp};
 use crate::client::session::Connection;
-use crate::client::{Effect, RequestError, Role, Target};
+use crate::client::{Effect, RequestError, Role, Target, transcript};
 
 /// The limit of a line, far above a server's `INFO`.
 const MAX_LINE_BYTES: u64 = 64 << 10;
@@ -82,16 +82,22 @@ impl NatsConnection {
         self.requests += 1;
         let reply = format!("{}.{}", self.inbox, self.requests);
         let lost = |_| RequestError::ConnectionLost(effect);
+        transcript::request(format_args!("PUB {subject}\n{body}"));
         self.send(format!("PUB {subject} {reply} {}\r\n{body}\r\n", body.len()).as_bytes()).await.map_err(lost)?;
 
         loop {
             match self.receive().await.map_err(lost)? {
                 Frame::Message { subject, headers, body } if subject == reply => {
+                    transcript::answer(String::from_utf8_lossy(&[&headers[..], &body[..]].concat()));
+
                     let is_refused = headers.starts_with(NO_RESPONDERS);
                     return if is_refused { Err(RequestError::Rejected("no-responders".to_owned())) } else { Ok(body) };
                 }
                 // A server closes the connection after nearly every error.
-                Frame::Error(_) => return Err(RequestError::ConnectionLost(effect)),
+                Frame::Error(message) => {
+                    transcript::answer(format_args!("-ERR {message}"));
+                    return Err(RequestError::ConnectionLost(effect));
+                }
                 _ => {}
             }
         }

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use redis::aio::MultiplexedConnection;
-use redis::{AsyncConnectionConfig, Cmd, FromRedisValue, RedisConnectionInfo, RedisResult};
+use redis::{AsyncConnectionConfig, Cmd, FromRedisValue, RedisConnectionInfo, RedisError, RedisResult, Value};
 
+use super::text::Text;
 use crate::client::bounded::{Bounded, Received};
 use crate::client::contain::contain;
 use crate::client::tasks::Spawner;
-use crate::client::{Login, Target};
+use crate::client::{Login, Target, transcript};
 
 /// An answer longer than this ends the connection: a set of some hundred thousand elements fits.
 const MAX_ANSWER_BYTES: u64 = 4 << 20;
@@ -73,6 +74,17 @@ impl RedisConnection {
     /// Makes one request and waits for its answer.
     pub(super) async fn ask<T: FromRedisValue>(&self, request: &Cmd) -> RedisResult<T> {
         self.received.reset();
-        request.query_async(&mut self.connection.clone()).await
+        transcript::request(Text(request));
+
+        let reply: Value = request.query_async(&mut self.connection.clone()).await.inspect_err(note_error)?;
+        transcript::answer(Text(&reply));
+        Ok(redis::from_redis_value(reply)?)
+    }
+}
+
+/// Notes an error as an answer if the server has sent it.
+fn note_error(error: &RedisError) {
+    if let Some(code) = error.code() {
+        transcript::answer(format_args!("(error) {code} {}", error.detail().unwrap_or_default()));
     }
 }

@@ -23,6 +23,7 @@ mod role;
 mod sentinel;
 mod session;
 mod set;
+mod text;
 
 use super::Reads;
 use super::operations::{Clients, Operations};

@@ -7,6 +7,7 @@
 pub(super) mod mysql;
 mod outcome;
 pub(super) mod postgres;
+mod statement;
 
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
@@ -31,6 +32,10 @@ use outcome::SqlError;
 const PAUSE: Duration = Duration::from_millis(15);
 /// The least time between two such pauses of one client.
 const PAUSE_INTERVAL: Duration = Duration::from_millis(45);
+
+/// The answers in a transcript to a statement that returns no rows, and to one that has found none.
+const DONE: &str = "OK";
+const NO_ROWS: &str = "(0 rows)";
 
 const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS grudge (k bigint PRIMARY KEY, v text NOT NULL)";
 

@@ -4,13 +4,15 @@ use std::error::Error;
 
 use async_trait::async_trait;
 use mysql_async::prelude::Queryable;
-use mysql_async::{ClientIdentity, Conn, OptsBuilder, Params, Row, SslOpts};
+use mysql_async::{ClientIdentity, Conn, OptsBuilder, Params, Row, ServerError, SslOpts, Value};
 
 use super::outcome::SqlError;
-use super::{CREATE_TABLE, SqlConnection, SqlRequest};
+use super::statement::Parameter::{Key, Text};
+use super::statement::{BoundStatement, Parameter};
+use super::{CREATE_TABLE, DONE, NO_ROWS, SqlConnection, SqlRequest};
 use crate::client::protocol_info::ProtocolInfo;
 use crate::client::session::Connection;
-use crate::client::{RequestError, Role, Target, Tls};
+use crate::client::{RequestError, Role, Target, Tls, transcript};
 
 /// The protocol, for the list of protocols.
 pub(in crate::client) const PROTOCOL: ProtocolInfo = ProtocolInfo {
@@ -52,10 +54,49 @@ impl From<mysql_async::Error> for SqlError {
 struct MySqlConnection(Conn);
 
 impl MySqlConnection {
-    /// Executes a conditional write, and returns an empty text if it has changed a row.
-    async fn change(&mut self, statement: &str, parameters: Params) -> Result<Option<String>, SqlError> {
-        self.0.exec_drop(statement, parameters).await?;
-        Ok((self.0.affected_rows() > 0).then(String::new))
+    /// Executes a statement without parameters and rows.
+    async fn command(&mut self, text: &str) -> Result<(), SqlError> {
+        transcript::request(text);
+        self.0.query_drop(text).await.inspect_err(note_error)?;
+        transcript::answer(DONE);
+        Ok(())
+    }
+
+    /// Executes a prepared statement, and returns its first row.
+    async fn first_row(&mut self, text: &'static str, parameters: &[Parameter]) -> Result<Option<Row>, SqlError> {
+        transcript::request(BoundStatement { text, parameters });
+        let values = Params::Positional(parameters.iter().map(value).collect());
+        Ok(self.0.exec_first(text, values).await.inspect_err(note_error)?)
+    }
+
+    /// Executes a query, and returns the text of its row if it has one.
+    async fn select(&mut self, statement: &'static str, parameters: &[Parameter]) -> Result<Option<String>, SqlError> {
+        let found = text(self.first_row(statement, parameters).await?, 0)?;
+        transcript::answer(found.as_deref().unwrap_or(NO_ROWS));
+        Ok(found)
+    }
+
+    /// Executes a write, and returns an empty text if it has changed a row.
+    async fn change(&mut self, statement: &'static str, parameters: &[Parameter]) -> Result<Option<String>, SqlError> {
+        self.first_row(statement, parameters).await?;
+
+        let rows = self.0.affected_rows();
+        transcript::answer(format_args!("{DONE}, rows affected: {rows}"));
+        Ok((rows > 0).then(String::new))
+    }
+}
+
+fn value(parameter: &Parameter) -> Value {
+    match parameter {
+        Key(key) => Value::from(*key),
+        Text(text) => Value::from(text.as_str()),
+    }
+}
+
+/// Notes an error as an answer if the server has sent it.
+fn note_error(error: &mysql_async::Error) {
+    if let mysql_async::Error::Server(ServerError { code, state, message, .. }) = error {
+        transcript::answer(format_args!("ERROR {code} ({state}): {message}"));
     }
 }
 
@@ -71,7 +112,11 @@ async fn connect(target: &Target) -> Result<Conn, SqlError> {
         .db_name(login.database.as_deref().or(Some("grudge")))
         .pass(login.password)
         .ssl_opts(target.access.tls.clone().map(ssl_options));
-    Ok(Conn::new(options).await?)
+
+    transcript::request("(logs in)");
+    let connection = Conn::new(options).await.inspect_err(note_error)?;
+    transcript::answer(DONE);
+    Ok(connection)
 }
 
 fn ssl_options(Tls { ca, name, cert, key }: Tls) -> SslOpts {
@@ -83,20 +128,20 @@ fn ssl_options(Tls { ca, name, cert, key }: Tls) -> SslOpts {
 }
 
 /// Connects, creates the table if it is missing, and sets the isolation level.
-async fn open_session(target: &Target) -> Result<Conn, SqlError> {
-    let mut connection = connect(target).await?;
-    match connection.prep(READ).await {
+async fn open_session(target: &Target) -> Result<MySqlConnection, SqlError> {
+    let mut connection = MySqlConnection(connect(target).await?);
+    match connection.0.prep(READ).await {
         // The table is created only if it is missing, since Galera aborts running transactions for any change of the
         // schema.
         Err(mysql_async::Error::Server(error)) if error.code == NO_SUCH_TABLE => {
             // MySQL's `text` holds only 64 KiB.
-            connection.query_drop(CREATE_TABLE.replace(" text ", " longtext ")).await?
+            connection.command(&CREATE_TABLE.replace(" text ", " longtext ")).await?
         }
         read => drop(read?),
     }
 
     let level = target.options.isolation.unwrap_or_default().keywords();
-    connection.query_drop(format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}")).await?;
+    connection.command(&format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}")).await?;
     Ok(connection)
 }
 
@@ -120,7 +165,7 @@ impl Connection for MySqlConnection {
     type Error = RequestError;
 
     async fn open(target: &Target) -> Result<Self, String> {
-        open_session(target).await.map(MySqlConnection).map_err(SqlError::token)
+        open_session(target).await.map_err(SqlError::token)
     }
 
     /// The library reads only during a request. A `BEGIN` finds out that the connection has ended.
@@ -136,15 +181,14 @@ impl Connection for MySqlConnection {
 #[async_trait]
 impl SqlConnection for MySqlConnection {
     async fn execute(&mut self, request: SqlRequest) -> Result<Option<String>, SqlError> {
-        let row = match request {
-            SqlRequest::Control(statement) => self.0.query_first(statement).await,
-            SqlRequest::Read(key) => self.0.exec_first(READ, (key,)).await,
-            SqlRequest::Write(key, text) => self.0.exec_first(WRITE, (key, text)).await,
-            SqlRequest::Append(key, text) => self.0.exec_first(APPEND, (key, text)).await,
-            SqlRequest::Any(keys) => self.0.exec_first(ANY, keys.into_inner()).await,
-            SqlRequest::Insert(key, text) => return self.change(INSERT, (key, text).into()).await,
-            SqlRequest::Swap(key, old, new) => return self.change(SWAP, (new, key, old).into()).await,
-        };
-        text(row?, 0)
+        match request {
+            SqlRequest::Control(statement) => self.command(statement).await.map(|()| None),
+            SqlRequest::Read(key) => self.select(READ, &[Key(key)]).await,
+            SqlRequest::Any(keys) => self.select(ANY, &[Key(*keys.start()), Key(*keys.end())]).await,
+            SqlRequest::Write(key, text) => self.change(WRITE, &[Key(key), Text(text)]).await,
+            SqlRequest::Append(key, text) => self.change(APPEND, &[Key(key), Text(text)]).await,
+            SqlRequest::Insert(key, text) => self.change(INSERT, &[Key(key), Text(text)]).await,
+            SqlRequest::Swap(key, old, new) => self.change(SWAP, &[Text(new), Key(key), Text(old)]).await,
+        }
     }
 }

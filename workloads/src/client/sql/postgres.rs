@@ -14,13 +14,15 @@ use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Config, NoTls, Statement};
 
 use super::outcome::SqlError;
-use super::{CREATE_TABLE, Route, SqlConnection, SqlRequest};
+use super::statement::Parameter::{Key, Text};
+use super::statement::{BoundStatement, Parameter};
+use super::{CREATE_TABLE, DONE, NO_ROWS, Route, SqlConnection, SqlRequest};
 use crate::client::access::{Stream, io_token, tcp};
 use crate::client::bounded::{Bounded, Received};
 use crate::client::protocol_info::ProtocolInfo;
 use crate::client::session::Connection;
 use crate::client::tasks::Tasks;
-use crate::client::{Access, RequestError, Role, SqlIsolation, Target};
+use crate::client::{Access, RequestError, Role, SqlIsolation, Target, transcript};
 
 /// The protocol, for the list of protocols.
 pub(in crate::client) const PROTOCOL: ProtocolInfo = ProtocolInfo {
@@ -52,6 +54,13 @@ impl From<tokio_postgres::Error> for SqlError {
             }
             None => SqlError::Connection(error.source().unwrap_or(&error).to_string()),
         }
+    }
+}
+
+/// Notes an error as an answer if the server has sent it.
+fn note_error(error: &tokio_postgres::Error) {
+    if let Some(error) = error.as_db_error() {
+        transcript::answer(format_args!("{error}\nSQLSTATE: {}", error.code().code()));
     }
 }
 
@@ -90,7 +99,9 @@ impl PostgresLink {
 
         // The stream already has TLS if that is configured, so the library must not negotiate it again.
         config.password(login.password.unwrap_or_default()).ssl_mode(SslMode::Disable);
-        let (client, connection) = config.connect_raw(stream, NoTls).await?;
+        transcript::request("(logs in)");
+        let (client, connection) = config.connect_raw(stream, NoTls).await.inspect_err(note_error)?;
+        transcript::answer(DONE);
 
         // The task's result can be dropped, since each request on the connection gets the error as well.
         let tasks = Tasks::default();
@@ -125,11 +136,11 @@ impl PostgresLink {
             level => level,
         };
         let statement = format!("SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL {}", level.keywords());
-        self.client.batch_execute(&statement).await?;
+        self.command(&statement).await?;
 
         if !self.standby && !self.has_table().await? {
             // Of several clients that create it at once, all but one get an error.
-            let created = self.client.batch_execute(CREATE_TABLE).await;
+            let created = self.command(CREATE_TABLE).await;
             if !self.has_table().await? {
                 created?;
             }
@@ -155,20 +166,41 @@ impl PostgresLink {
         Ok(statement)
     }
 
+    /// Executes a statement without parameters and rows.
+    async fn command(&self, text: &str) -> Result<(), SqlError> {
+        transcript::request(text);
+        self.client.batch_execute(text).await.inspect_err(note_error)?;
+        transcript::answer(DONE);
+        Ok(())
+    }
+
     /// Executes a statement, and returns the text of its row if it has one.
-    async fn query(
-        &mut self,
-        text: &'static str,
-        parameters: &[&(dyn ToSql + Sync)],
-    ) -> Result<Option<String>, SqlError> {
+    async fn query(&mut self, text: &'static str, parameters: &[Parameter]) -> Result<Option<String>, SqlError> {
         // A standby that has not replayed the creation of the table has no rows.
         if self.standby && !self.statements.contains_key(READ) {
             return Ok(None);
         }
 
-        let statement = self.prepare(text).await?;
-        let row = self.client.query_opt(&statement, parameters).await?;
-        Ok(row.map(|row| row.try_get(0)).transpose()?)
+        transcript::request(BoundStatement { text, parameters });
+        let statement = self.prepare(text).await.inspect_err(note_error)?;
+        let values: Vec<_> = parameters.iter().map(value).collect();
+        let row = self.client.query_opt(&statement, &values).await.inspect_err(note_error)?;
+
+        let found: Option<String> = row.map(|row| row.try_get(0)).transpose()?;
+        transcript::answer(match found.as_deref() {
+            None if statement.columns().is_empty() => DONE,
+            None => NO_ROWS,
+            Some("") => "(1 row)",
+            Some(text) => text,
+        });
+        Ok(found)
+    }
+}
+
+fn value(parameter: &Parameter) -> &(dyn ToSql + Sync) {
+    match parameter {
+        Key(key) => key,
+        Text(text) => text,
     }
 }
 
@@ -235,13 +267,13 @@ impl SqlConnection for PostgresConnection {
         link.received.reset();
 
         match request {
-            SqlRequest::Control(statement) => Ok(link.client.batch_execute(statement).await.map(|()| None)?),
-            SqlRequest::Read(key) => link.query(READ, &[&key]).await,
-            SqlRequest::Write(key, text) => link.query(WRITE, &[&key, &text]).await,
-            SqlRequest::Append(key, text) => link.query(APPEND, &[&key, &text]).await,
-            SqlRequest::Insert(key, text) => link.query(INSERT, &[&key, &text]).await,
-            SqlRequest::Swap(key, old, new) => link.query(SWAP, &[&key, &old, &new]).await,
-            SqlRequest::Any(keys) => link.query(ANY, &[keys.start(), keys.end()]).await,
+            SqlRequest::Control(statement) => link.command(statement).await.map(|()| None),
+            SqlRequest::Read(key) => link.query(READ, &[Key(key)]).await,
+            SqlRequest::Write(key, text) => link.query(WRITE, &[Key(key), Text(text)]).await,
+            SqlRequest::Append(key, text) => link.query(APPEND, &[Key(key), Text(text)]).await,
+            SqlRequest::Insert(key, text) => link.query(INSERT, &[Key(key), Text(text)]).await,
+            SqlRequest::Swap(key, old, new) => link.query(SWAP, &[Key(key), Text(old), Text(new)]).await,
+            SqlRequest::Any(keys) => link.query(ANY, &[Key(*keys.start()), Key(*keys.end())]).await,
         }
     }
 }

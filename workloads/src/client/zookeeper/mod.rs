@@ -29,6 +29,7 @@ pub(crate) mod role;
 mod session;
 mod set;
 mod sweep;
+mod text;
 mod watch;
 pub(crate) mod wire;
 

@@ -30,11 +30,12 @@ use super::api::{CreateMode, Directories, RoamingApi, Stat, ZnodeApi};
 use super::outcome::{BAD_REPLY, ErrorCode, ZooKeeperError};
 use super::register::read;
 use super::role;
+use super::text::{ReplyText, RequestText};
 use super::wire::{self, ANY_VERSION, Malformed, SessionTicket, op};
 use crate::client::access::{Access, Stream};
 use crate::client::coordinator::Watching;
 use crate::client::operations::{ClientSession, Operations, RealSession};
-use crate::client::{Effect, Peer, Role, Target};
+use crate::client::{Effect, Peer, Role, Target, transcript};
 use crate::operation::{Invocation, Outcome};
 
 const ROOT: &str = "/grudge/session";
@@ -193,6 +194,7 @@ impl RoamingSession {
         let mut stream = self.stream.take().ok_or(ZooKeeperError::NotSent)?;
         self.xid = self.xid.checked_add(1).unwrap_or(1);
 
+        transcript::request(RequestText { op, body });
         let request = wire::request(self.xid, op, body);
         let (head, answer) = match timeout_at(self.deadline, exchange(&mut stream, self.xid, &request)).await {
             Ok(Ok(Ok(answer))) => answer,
@@ -200,6 +202,8 @@ impl RoamingSession {
             Ok(Err(_)) => return Err(ZooKeeperError::ConnectionLost(effect)),
             Err(_) => return Err(ZooKeeperError::Timeout(effect)),
         };
+
+        transcript::answer(ReplyText { op, error: head.error, zxid: head.zxid, body: &answer });
 
         // Every answer, an error included, shows the state of the server as of its zxid.
         self.last_zxid_seen = self.last_zxid_seen.max(head.zxid);

@@ -14,11 +14,12 @@ use super::api::{
 use super::link::{NoReply, SESSION_EXPIRED, ZooKeeperConnection};
 use super::outcome::{ErrorCode, ZooKeeperError};
 use super::role;
+use super::text::{ReplyText, RequestText};
 use super::wire::{self, ANY_VERSION, Malformed, SessionTicket, op};
 use crate::client::coordinator::Watching;
 use crate::client::session::{self, Connection};
 use crate::client::tasks::Tasks;
-use crate::client::{Effect, Role, Target};
+use crate::client::{Effect, Role, Target, transcript};
 
 /// A session with one server.
 pub(crate) type Session = session::Session<ZooKeeperChannel>;
@@ -177,7 +178,10 @@ impl ZooKeeperApi for Session {
         let channel = self.connection().ok_or(ZooKeeperError::NotSent)?;
 
         match timeout_at(end, channel.link.event()).await {
-            Ok(Some(path)) => Ok(Some(path)),
+            Ok(Some(path)) => {
+                transcript::event(format_args!("WatchedEvent path={path:?}"));
+                Ok(Some(path))
+            }
             Ok(None) => Err(ZooKeeperError::ConnectionLost(Effect::None)),
             Err(_) => Ok(None),
         }
@@ -256,8 +260,13 @@ impl Session {
         read: impl FnOnce(Bytes) -> Result<T, Malformed>,
     ) -> Result<T, ZooKeeperError> {
         let deadline = self.deadline();
-        let asked = self.connection().ok_or(ZooKeeperError::NotSent)?.link.ask(op, body);
-        let reply = timeout_at(deadline, asked).await;
+        let channel = self.connection().ok_or(ZooKeeperError::NotSent)?;
+
+        transcript::request(RequestText { op, body: &body });
+        let reply = timeout_at(deadline, channel.link.ask(op, body)).await;
+        if let Ok(Ok(reply)) = &reply {
+            transcript::answer(ReplyText { op, error: reply.error, zxid: reply.zxid, body: &reply.body });
+        }
 
         // Events and answers reach the client by different channels. This count restores their order.
         if let (Ok(Ok(reply)), Some(channel)) = (&reply, self.unchecked()) {

@@ -367,7 +367,7 @@ fn take_string(from: &mut Bytes) -> Result<String, Malformed> {
 }
 
 /// Takes a buffer with its length. A null buffer, whose length is -1, counts as empty.
-fn take_buffer(from: &mut Bytes) -> Result<Bytes, Malformed> {
+pub(super) fn take_buffer(from: &mut Bytes) -> Result<Bytes, Malformed> {
     let length = from.try_get_i32().map_err(|_| Malformed)?;
     let length = usize::try_from(length.max(0)).map_err(|_| Malformed)?;
     if length > from.len() {
