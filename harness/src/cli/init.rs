@@ -1,5 +1,7 @@
 //! `grudge init`: writes the file of a system, tries it, and says what is missing.
 
+mod advice;
+
 use std::fs::File;
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
@@ -17,6 +19,7 @@ use crate::fault::BackendKind;
 use crate::report::{Results, terminal};
 use crate::run::subprocess;
 use crate::spec::{TestSpec, fresh_seed};
+use crate::store::exchanges::{self, ErrorSample};
 use crate::system::{System, SystemRef, SystemTemplate};
 
 /// The length of the load of the trial, and of its recovery.
@@ -70,9 +73,11 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
 
     let system = System::read(&file)?;
     super::spec_args::refuse_wrong_names(&system)?;
-    let (exit, findings) = match try_out(&system, &args.store.join("init")) {
-        Ok(results) => judge(&results),
-        Err(Failure::Harness(error)) => (Exit::Unknown, advice_on_start(&system, &format!("{error:#}"))),
+
+    let store = args.store.join("init");
+    let (exit, findings) = match try_out(&system, &store) {
+        Ok(results) => judge(&system, &results, &store.join(results.spec.name()).join("latest")),
+        Err(Failure::Harness(error)) => (Exit::Unknown, advice::on_start(&system, &format!("{error:#}"))),
         Err(refusal) => return Err(refusal),
     };
 
@@ -124,35 +129,17 @@ fn try_out(system: &System, store: &Path) -> Result<Results, Failure> {
     subprocess::run(&TestSpec { faults: Vec::new(), time: TRIAL_TIME, recovery: TRIAL_TIME, ..usual }, store)
 }
 
-/// Explains why a system has not started.
-fn advice_on_start(system: &System, error: &str) -> String {
-    let error = error.trim_start_matches("`grudge test` failed: ");
-    let mut advice = format!("The system does not start: {error}");
-
-    if ["No such file", "not found", "No module named", "Cannot find"].iter().any(|words| error.contains(words)) {
-        advice += "\nA node starts in a folder of its own. Begin the paths of your files with {here}, which is the \
-                   folder of the system's file, or let a script change to it first.";
-    }
-
-    if error.contains("was not ready") {
-        let port = system.client_port;
-        advice += &format!(
-            "\nEach node must accept connections on port {port} (`client-port`) of its address {{ip}}, or of 0.0.0.0. \
-             Clients cannot reach one that listens on localhost. If it only starts slowly, set `patience = \"2m\"`."
-        );
-    }
-    advice
-}
-
 /// Says whether the system works, and otherwise what is most likely wrong.
-fn judge(results: &Results) -> (Exit, String) {
+fn judge(system: &System, results: &Results, run: &Path) -> (Exit, String) {
+    let errors = advice::on_errors(system, errors_to_show(results, run));
     let never_succeeded = results.operations.iter().filter(|(_, calls)| calls.ok == 0);
     let mut refused: Vec<String> =
         never_succeeded.map(|(f, calls)| format!("No `{f}` has succeeded: {}.", calls.frequent_errors(3))).collect();
 
     if !refused.is_empty() {
         refused.push(results.headline());
-        refused.push(match results.spec.system.system().is_ok_and(|system| system.http.is_some()) {
+        refused.extend(errors);
+        refused.push(match system.http.is_some() {
             true => "The table [http] must have the requests of your server, and its answer for a missing key.".into(),
             false => "The `protocol` or `client` of the file must be one that the server understands.".into(),
         });
@@ -164,13 +151,23 @@ fn judge(results: &Results) -> (Exit, String) {
         results.total().ok,
         results.spec.nodes_and_workers()
     );
+    let errors: String = errors.iter().map(|line| format!("\n{line}")).collect();
     let hint = match results.verdict {
-        Verdict::Valid => return (Exit::Valid, served),
+        Verdict::Valid => return (Exit::Valid, served + &errors),
         Verdict::Invalid { .. } if results.spec.nodes > 1 => " Do the nodes know each other, by {peers}?",
         _ => "",
     };
     (
         Exit::from(&results.verdict),
-        format!("{served}\nBut the trial is {}. {}{hint}", results.verdict.name(), results.headline()),
+        format!("{served}\nBut the trial is {}. {}{hint}{errors}", results.verdict.name(), results.headline()),
     )
+}
+
+/// Returns the errors that may show a mistake in the file. In a valid trial, a definite failure such as that of a
+/// compare-and-set is ordinary, unless the operation has never succeeded.
+fn errors_to_show(results: &Results, run: &Path) -> Vec<ErrorSample> {
+    let is_suspect =
+        |sample: &ErrorSample| results.operations.get(&sample.f).is_some_and(|calls| calls.ok == 0 || calls.info > 0);
+    let (suspect, others): (Vec<_>, Vec<_>) = exchanges::errors(run).into_iter().partition(is_suspect);
+    if suspect.is_empty() && results.verdict != Verdict::Valid { others } else { suspect }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
+use super::log_text::readable;
 use crate::linux::disk::DiskError;
 use crate::linux::net::{MAX_NODES, NetError};
 use crate::system::SystemError;
@@ -100,7 +101,8 @@ pub enum ClusterError {
     },
     /// All nodes run, but the cluster is not ready.
     #[error(
-        "the cluster was not ready within {patience:?} ({roles}); the log of {node} ends with:\n{log}",
+        "the cluster was not ready within {patience:?} ({roles}); {asked}the log of {node} ends with:\n{log}",
+        asked = asked(node, exchanges),
         log = indented(log)
     )]
     NotServing {
@@ -110,10 +112,15 @@ pub enum ClusterError {
         roles: String,
         /// A node that is not ready.
         node: String,
+        /// The request for its role and the answer, as the lines of a transcript; none if it was not reached.
+        exchanges: Vec<String>,
         /// The last lines of its log.
         log: Vec<String>,
     },
 }
+
+/// The words by which an error says that a node was reached when it was asked for its role.
+pub(crate) const ASKED_FOR_ROLE: &str = "was asked for its role";
 
 /// Failure of a remote host.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -146,5 +153,10 @@ fn indented(lines: &[String]) -> String {
     if lines.is_empty() {
         return "  (the log is empty)".to_owned();
     }
-    lines.iter().map(|line| format!("  {line}")).collect::<Vec<_>>().join("\n")
+    lines.iter().map(|line| format!("  {}", readable(line))).collect::<Vec<_>>().join("\n")
+}
+
+/// Returns the clause that shows how a node was asked for its role.
+fn asked(node: &str, exchanges: &[String]) -> String {
+    if exchanges.is_empty() { String::new() } else { format!("{node} {ASKED_FOR_ROLE}:\n{}\n", indented(exchanges)) }
 }

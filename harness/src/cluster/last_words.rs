@@ -1,7 +1,11 @@
 //! Finds the line of a log in which a program has said why it ends, and the function in which that happened.
 //!
-//! A log is read as entries: a line together with the stack trace below it, however long that is.
+//! A log is read as entries: a line together with the stack trace below it, however long that is. A line of JSON
+//! is read by its level, message and error.
 
+mod erlang;
+
+use std::borrow::Cow;
 use std::fmt;
 use std::ops::Range;
 use std::sync::LazyLock;
@@ -9,6 +13,8 @@ use std::sync::LazyLock;
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 
+use super::log_text::{self, JsonLine, Level};
+use crate::console::names::shortened;
 use crate::console::text::plain;
 use crate::system::is_runtime_report;
 
@@ -20,6 +26,10 @@ const FATAL_ENTRIES: usize = 12;
 const ERROR_ENTRIES: usize = 3;
 /// The most lines of an exception's message that are passed over to find its first.
 const MESSAGE_LINES: usize = 6;
+/// The number of characters to which last words are shortened.
+pub(super) const MAX_LINE_CHARS: usize = 500;
+/// The number of last lines of a log that are read as JSON. No search goes further back, even through a backtrace.
+const JSON_LINES: usize = 1_000;
 
 /// A line that says that a program gives up.
 static FATAL: LazyLock<Regex> =
@@ -52,6 +62,14 @@ static FAREWELL: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
+/// An error after which a program shuts down in an orderly way, with many lines.
+static GIVING_UP: LazyLock<Regex> = LazyLock::new(|| pattern(r"\b(exiting|aborting|terminating|shutting down)\b"));
+/// The parts of a line that are no message: a level, and a name in brackets, such as that of a thread.
+static LABEL: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r"\[\S*\]|\b(debug|info|notice|warn|warning|err|error|critical|fatal)\b"));
+/// The messages with which MongoDB prints a backtrace, a line for each frame.
+static BACKTRACE: LazyLock<Regex> = LazyLock::new(|| pattern(r"^INFO (BACKTRACE|Frame)(:|$)"));
+
 /// The words of a date that have no digit.
 const DATE_WORDS: &str = "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec AM PM UTC";
 
@@ -61,7 +79,7 @@ const FOREIGN_FRAMES: [&str; 6] = ["java.", "jdk.", "sun.", "runtime.", "panic("
 /// What a program has said about its crash.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastWords {
-    /// The line of its log.
+    /// The line of its log, as it stands there even if it is JSON.
     pub line: String,
     /// The innermost function of the stack trace, if the line has one.
     pub function: Option<String>,
@@ -70,6 +88,7 @@ pub struct LastWords {
 /// A line of a log with its stack trace.
 struct Entry<'l> {
     line: &'l str,
+    json: Option<JsonLine>,
     /// The innermost frame comes first.
     trace: Vec<&'l str>,
 }
@@ -81,13 +100,18 @@ impl LastWords {
     /// Finds them at the end of the log of one process. One that a signal has ended had no chance to complain, so only
     /// a fatal line counts then.
     pub(crate) fn find(log: &str, has_signal: bool) -> Option<LastWords> {
-        let entries = Entries(entries(log));
+        if let Some(words) = erlang::last_words(log).filter(|_| !has_signal) {
+            return Some(words);
+        }
+
+        let entries = Entries(with_messages(entries(log)));
         let exception = || entries.final_exception().filter(|_| !has_signal);
-        let error = || entries.final_error().filter(|_| !has_signal);
+        let error = || entries.final_error().or_else(|| entries.error_before_shutdown()).filter(|_| !has_signal);
         let at = entries.runtime_report().or_else(exception).or_else(|| entries.fatal_line()).or_else(error)?;
 
         let line = message(entries.0[entries.beginning_of_message(at)..].iter().map(|entry| entry.line));
-        Some(LastWords { line, function: entries.0[at].function() })
+        let entry = &entries.0[at];
+        Some(LastWords { line, function: entry.function().or_else(|| entry.function_in_json()) })
     }
 }
 
@@ -121,6 +145,14 @@ impl Entries<'_> {
         candidates(1).find(is_last_word).or_else(|| candidates(ERROR_ENTRIES).rfind(|at| self.says(&ERROR, *at)))
     }
 
+    /// Finds an error that announces a shutdown. Only a line of JSON tells its level reliably enough for that.
+    fn error_before_shutdown(&self) -> Option<usize> {
+        let is_error = |at: &usize| self.0[*at].json.as_ref().is_some_and(|json| json.level == Some(Level::Error));
+        self.last(RUNTIME_REPORT_ENTRIES)
+            .filter(is_error)
+            .rfind(|at| self.says(&GIVING_UP, *at) && self.may_explain(*at))
+    }
+
     /// Returns the first line of an exception whose message has several, given the last, which has the trace.
     fn beginning_of_message(&self, last: usize) -> usize {
         if self.0[last].function().is_none() || self.says(&ERROR, last) || self.says(&FATAL, last) {
@@ -147,7 +179,7 @@ impl Entries<'_> {
     }
 
     fn says(&self, words: &Regex, at: usize) -> bool {
-        words.is_match(&plain(self.0[at].line))
+        words.is_match(&plain(&self.0[at].text()))
     }
 
     fn last(&self, count: usize) -> Range<usize> {
@@ -157,14 +189,38 @@ impl Entries<'_> {
 
 impl fmt::Display for LastWords {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let line = shortened(&log_text::readable(&self.line), MAX_LINE_CHARS);
         match &self.function {
-            Some(function) => write!(f, "{} (in {function})", self.line),
-            None => f.write_str(&self.line),
+            Some(function) => write!(f, "{line} (in {function})"),
+            None => f.write_str(&line),
         }
     }
 }
 
 impl Entry<'_> {
+    /// Returns what it says. The other fields of a line of JSON do not count, whatever their words.
+    fn text(&self) -> Cow<'_, str> {
+        let with_level = self.json.as_ref().filter(|json| json.level.is_some());
+        with_level.map_or(self.line.into(), |json| json.statement().into())
+    }
+
+    fn has_message(&self) -> bool {
+        let text = plain(&self.text());
+        let text = LABEL.replace_all(&text, " ");
+        let is_word = |word: &str| word.chars().count() > 1 && word.chars().all(char::is_alphabetic) && !is_date(word);
+        text.split(|c: char| !c.is_alphanumeric()).any(is_word)
+    }
+
+    /// Returns the innermost function of the stack trace in a field of JSON.
+    fn function_in_json(&self) -> Option<String> {
+        let stack = self.json.as_ref()?.stack.as_deref()?;
+        let of_root_cause = entries(stack).iter().rev().find_map(Entry::function);
+
+        // zap prints each function without arguments, above its file.
+        let mut calls = stack.lines().zip(stack.lines().skip(1)).filter(|(_, file)| file.contains(".go:"));
+        of_root_cause.or_else(|| calls.find_map(|(call, _)| function_of(&format!("{call}()")).map(str::to_owned)))
+    }
+
     fn function(&self) -> Option<String> {
         self.trace.iter().find_map(|frame| function_of(frame)).map(str::to_owned)
     }
@@ -172,6 +228,9 @@ impl Entry<'_> {
 
 /// Returns true if a line of a log reports an error or a warning.
 pub(crate) fn is_alarming(line: &str) -> bool {
+    if let Some(level) = JsonLine::parse(line).and_then(|json| json.level) {
+        return matches!(level, Level::Warning | Level::Error | Level::Fatal);
+    }
     [&FATAL, &ERROR, &WARNING].iter().any(|words| words.is_match(line)) && !HARMLESS.is_match(line)
 }
 
@@ -180,9 +239,9 @@ pub(crate) fn is_date(word: &str) -> bool {
     DATE_WORDS.split(' ').any(|date| date == word)
 }
 
-/// Matches a line of one of these levels: as one of its first words, or as a field of JSON or logfmt.
+/// Matches a line of one of these levels: as one of its first words, in its first brackets, or as a field of JSON or logfmt.
 fn of_level(levels: &str) -> Regex {
-    pattern(&format!(r"^[^ ]*( [^ ]+){{0,3}}? ?\b(?-i:{levels})\b|level\W+({levels})\b"))
+    pattern(&format!(r"^[^ ]*( [^ ]+){{0,3}}? ?\b(?-i:{levels})\b|^[^\[]{{0,40}}\[({levels})\]|level\W+({levels})\b"))
 }
 
 fn pattern(text: &str) -> Regex {
@@ -207,9 +266,29 @@ fn entries(log: &str) -> Vec<Entry<'_>> {
                 entry.line = line;
                 entry.trace.reverse();
             }
-            _ => entries.push(Entry { line, trace: Vec::new() }),
+            _ => entries.push(Entry { line, json: None, trace: Vec::new() }),
         }
     }
+    entries
+}
+
+/// Reads the last entries as JSON, and removes those that say nothing: they would hide an earlier one that does.
+fn with_messages(mut entries: Vec<Entry<'_>>) -> Vec<Entry<'_>> {
+    entries.drain(..entries.len().saturating_sub(JSON_LINES));
+    for entry in &mut entries {
+        entry.json = JsonLine::parse(entry.line);
+    }
+
+    // A line that ends with a colon and the next belong together, whatever they hold.
+    let mut is_announced = false;
+    entries.retain(|entry| {
+        let announces = entry.line.trim_end().ends_with(':');
+        let is_kept = is_announced || announces || entry.function().is_some() || entry.has_message();
+        is_announced = announces;
+        is_kept && !BACKTRACE.is_match(&entry.text())
+    });
+
+    entries.pop_if(|last| !last.has_message() && last.line.trim_end().ends_with(':'));
     entries
 }
 
@@ -248,7 +327,7 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn assert_words(log: &str, line: &str, function: Option<&str>) {
+    pub(super) fn assert_words(log: &str, line: &str, function: Option<&str>) {
         let expected = LastWords { line: line.to_owned(), function: function.map(str::to_owned) };
         assert_eq!(LastWords::find(log, false), Some(expected));
     }
@@ -347,6 +426,53 @@ mod tests {
     fn a_complaint_counts_in_the_last_line_only() {
         assert_words("error: no peer\nentry missing, giving up", "entry missing, giving up", None);
         assert_eq!(LastWords::find("failed to reach n2\nn1 follows n2", false), None);
+    }
+
+    #[test]
+    fn a_line_without_a_message_is_never_last_words() {
+        let empty = "2026-01-01 10:00:00 [error] <0.238.0> \n10:00 ERROR [main] ======\n{\"level\":\"error\"}\nFATAL:";
+        assert_eq!(LastWords::find(empty, false), None);
+        assert_words(&format!("ERROR gap in the log\n{empty}"), "ERROR gap in the log", None);
+    }
+
+    #[test]
+    fn a_line_of_json_is_judged_by_its_level_however_that_is_written() {
+        for [fatal, info] in [[r#""level":60"#, r#""level":30"#], [r#""s":"F""#, r#""s":"I""#]] {
+            let reason = format!(r#"{{{fatal},"msg":"the log has a gap"}}"#);
+            let log =
+                format!("{{{info},\"msg\":\"no fatal error\"}}\n{reason}\n{{{info},\"msg\":\"failed to say bye\"}}");
+            assert_words(&log, &reason, None);
+        }
+    }
+
+    #[test]
+    fn a_fatal_line_of_mongodb_is_found_above_its_backtrace() {
+        let reason = r#"{"s":"F","msg":"Invariant failure","attr":{"expr":"a < b"}}"#;
+        let log = format!("{reason}\n{}", "{\"s\":\"I\",\"msg\":\"Frame\",\"attr\":{\"frame\":{}}}\n".repeat(80));
+        assert_eq!(
+            LastWords::find(&log, true).expect("a fatal line").to_string(),
+            "FATAL Invariant failure expr=\"a < b\""
+        );
+    }
+
+    #[test]
+    fn an_error_in_json_counts_before_a_long_shutdown_only_if_it_announces_that() {
+        let log = |message| {
+            format!("{{\"s\":\"E\",\"msg\":\"{message}\"}}\n{}", "{\"s\":\"I\",\"msg\":\"closing\"}\n".repeat(30))
+        };
+        assert!(LastWords::find(&log("no lock file, terminating"), false).is_some());
+        assert_eq!(LastWords::find(&log("cannot reach n2"), false), None);
+    }
+
+    #[test]
+    fn a_trace_in_json_gives_the_function() {
+        for (stack, function) in [
+            (r"go.uber.org/zap.(*Logger).Fatal\n\t/z.go:1\nkv.org/wal.(*Log).Open\n\t/kv/log.go:7", "wal.(*Log).Open"),
+            (r"Error: gap\n    at load (/kv/s.js:4:9)", "load"),
+        ] {
+            let line = format!(r#"{{"level":"fatal","msg":"cannot start","stacktrace":"{stack}"}}"#);
+            assert_words(&line, &line, Some(function));
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@
 mod fields;
 
 use std::borrow::Cow;
-use std::fmt;
+use std::{fmt, mem};
 
 use jiff::Timestamp;
 
@@ -53,10 +53,11 @@ pub(crate) enum Level {
 pub(crate) struct JsonLine {
     time: Option<String>,
     pub level: Option<Level>,
-    pub message: String,
+    message: String,
     error: Option<String>,
     pub stack: Option<String>,
-    others: Vec<Field>,
+    /// Its other fields, each as `name=value`.
+    others: Vec<String>,
 }
 
 /// Returns a line of JSON as text: its time, level, message and error, and then its other fields. It may have been cut
@@ -90,7 +91,14 @@ impl JsonLine {
 
         let error = error.or_else(|| exception_in(stack.as_deref()?).map(str::to_owned));
         fields.retain(|field| !NOISE.contains(&field.name.as_str()));
-        Some(JsonLine { time, level, message: one_line(&message.unwrap_or_default()), error, stack, others: fields })
+        let mut others: Vec<String> = fields.iter().map(assignment).collect();
+
+        // A line that has neither a message nor an error says everything in its other fields.
+        let message = match message {
+            None if error.is_none() => mem::take(&mut others).join(" "),
+            message => one_line(&message.unwrap_or_default()),
+        };
+        Some(JsonLine { time, level, message, error, stack, others })
     }
 
     /// Returns its level, message and error.
@@ -115,15 +123,7 @@ impl fmt::Display for JsonLine {
             write!(f, "{time} ")?;
         }
         f.write_str(&self.statement())?;
-
-        for Field { name, value } in &self.others {
-            let name = one_line(name.strip_prefix("attr.").or(name.strip_prefix("fields.")).unwrap_or(name));
-            match one_line(value) {
-                value if value.is_empty() || value.contains(' ') => write!(f, " {name}=\"{value}\"")?,
-                value => write!(f, " {name}={value}")?,
-            }
-        }
-        Ok(())
+        self.others.iter().try_for_each(|field| write!(f, " {field}"))
     }
 }
 
@@ -160,6 +160,13 @@ fn take<T>(fields: &mut Vec<Field>, names: &[&str], read: impl Fn(&Field) -> Opt
         let position = fields.iter().position(|field| field.name == *name)?;
         read(&fields[position]).inspect(|_| drop(fields.remove(position)))
     })
+}
+
+/// Writes a field as `name=value`, without the name of an object that only holds all fields.
+fn assignment(Field { name, value }: &Field) -> String {
+    let name = one_line(name.strip_prefix("attr.").or(name.strip_prefix("fields.")).unwrap_or(name));
+    let value = one_line(value);
+    if value.is_empty() || value.contains(' ') { format!("{name}=\"{value}\"") } else { format!("{name}={value}") }
 }
 
 /// Writes seconds or milliseconds since 1970 as a date. Any other time stays as it is.

@@ -53,6 +53,7 @@ use crate::tasks::join_all;
 use attachment::Attachments;
 use client::ClientPool;
 pub use condition::{FailpointStop, FileStop, NodeCondition, Observation, ObservedRole};
+pub(crate) use error::ASKED_FOR_ROLE;
 pub use error::{ClusterError, HostError};
 use formation::PlannedNode;
 pub use last_words::LastWords;

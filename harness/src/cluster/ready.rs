@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
-use grudge_workloads::client::{Asks, Connect, Role};
+use grudge_workloads::client::{Asks, Connect, Role, transcript};
 use tokio::time::{Instant, sleep};
 
 use super::node::{Crash, Node};
 use super::roles::roles;
 use super::tail::last_lines;
 use super::{ClusterError, NodeObserver};
+use crate::store::exchanges;
 
 /// Interval between two requests for roles.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -67,12 +68,20 @@ pub(super) async fn first_serving(
                 patience: start_timeout,
                 roles: answers.collect::<Vec<_>>().join(", "),
                 node: nodes[first].name.clone(),
+                exchanges: ask_once_more(observer, nodes[first], connect).await,
                 log: last_lines(&observer.logs[first], &observer.mask),
             });
         }
 
         sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Asks one node for its role, and returns the lines of the last request and its answer, without secrets.
+async fn ask_once_more(observer: &NodeObserver, node: &Node, connect: &dyn Connect) -> Vec<String> {
+    let (_, mut asked) = transcript::record(roles(&[node], connect)).await;
+    let last = exchanges::transcript(asked.pop().as_slice());
+    last.lines().map(|line| observer.mask.apply(line)).collect()
 }
 
 /// Returns true if exactly one of the first nodes leads, which have these roles; with groups, one of each group.

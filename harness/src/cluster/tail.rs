@@ -5,8 +5,8 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use super::LastWords;
-use crate::console::names::shortened;
+use super::last_words::{LastWords, MAX_LINE_CHARS};
+use super::log_text::shortened;
 use crate::system::SecretMask;
 
 /// The most bytes that are read at once.
@@ -99,8 +99,6 @@ pub(super) fn complete_last_line(log: &Path) -> io::Result<()> {
 const LOG_TAIL_BYTES: u64 = 16 * 1024;
 /// Number of lines that are shown.
 const LOG_LINES: usize = 12;
-/// The number of characters to which the last words of a process are shortened.
-const MAX_LINE_CHARS: usize = 500;
 
 /// Returns at most so many bytes from the end of a file, as text.
 pub(super) fn end_of(mut file: File, limit: u64) -> io::Result<String> {

@@ -71,7 +71,9 @@ fn leader_query_texts(leader: &Leader) -> impl Iterator<Item = (&String, &'stati
     let answers = [Some(&leader.is), leader.follows.as_ref()].into_iter().flatten();
     let answers =
         answers.filter_map(|answer| if let Value::String(text) = answer { Some((text, ANSWER)) } else { None });
-    leader.command.iter().map(|text| (text, QUESTION)).chain(answers)
+    // A body is not searched, since its language may have braces of its own.
+    let fields = leader.headers.values().chain(leader.form.values()).map(|text| (text, ANSWER));
+    leader.command.iter().map(|text| (text, QUESTION)).chain(fields).chain(answers)
 }
 
 /// Returns the first text in braces that looks like a placeholder but is none. `${word}` is a shell variable. A text

@@ -12,7 +12,7 @@ use super::log_signature;
 use super::outcome::RunOutcome;
 use crate::cluster::exit::SHUTDOWN_TIME;
 use crate::cluster::tail::Tail;
-use crate::cluster::{Crash, LastWords, NodeObserver, last_words};
+use crate::cluster::{Crash, LastWords, NodeObserver, last_words, log_text};
 use crate::console::names::shortened;
 use crate::fault::Harm;
 use crate::nemesis::FaultPeriod;
@@ -110,7 +110,7 @@ impl LogSearch {
 
             if let Some(first) = lines.lines().position(|line| self.system.is_fatal(line)) {
                 let message = last_words::message(lines.lines().skip(first));
-                let text = shortened(&self.mask.apply(&message), MAX_LINE_CHARS);
+                let text = log_text::shortened(&self.mask.apply(&message), MAX_LINE_CHARS);
                 self.found.push(FatalLine { node: node.clone(), time, text });
             }
         }
@@ -140,7 +140,7 @@ impl LogSearch {
 
         let FatalLine { node, time, text } = line;
         let when = time.map_or("before the run".to_owned(), |time| format!("at {:.1} s", time.as_secs_f64()));
-        let logged = format!("{node} logged {when}: {text}");
+        let logged = format!("{node} logged {when}: {}", shortened(&log_text::readable(text), MAX_LINE_CHARS));
 
         if let Some(FaultPeriod { fault, .. }) = cause(line) {
             let outcome = CheckOutcome::Inconclusive(format!("`{fault}` may be the reason that {logged}"));

@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use regex_lite::Regex;
 
 use crate::cluster::last_words::{LastWords, is_date};
+use crate::cluster::log_text::JsonLine;
 use crate::console::text::plain;
 
 /// The message in a line of JSON or logfmt.
@@ -18,10 +19,12 @@ const MIN_NAME_LENGTH: usize = 3;
 /// The most words of a signature.
 const MAX_WORDS: usize = 16;
 
-/// Returns the signature of the last words of a process. One message may come from several functions.
+/// Returns the signature of the last words of a process. One message may come from several functions. A line of
+/// JSON is told from others by its error instead, so that it has one signature with and without its stack trace.
 pub(super) fn of_last_words(words: &LastWords) -> Option<String> {
     let signature = of(&words.line)?;
-    Some(words.function.as_ref().map_or(signature.clone(), |function| format!("{signature}, in {}", plain(function))))
+    let function = words.function.as_ref().filter(|_| JsonLine::parse(&words.line).is_none());
+    Some(function.map_or(signature.clone(), |function| format!("{signature}, in {}", plain(function))))
 }
 
 /// Returns the signature of a line, unless nothing is left of it.
@@ -29,7 +32,10 @@ pub(crate) fn of(line: &str) -> Option<String> {
     let line = plain(line);
     let fields = [&MESSAGE, &ERROR].map(|field| Some(field.captures(&line)?.get(1)?.as_str().replace("\\\"", "\"")));
     let fields: Vec<_> = fields.into_iter().flatten().collect();
-    let text = if fields.is_empty() { line.clone() } else { fields.join(": ") };
+    let text = match fields.as_slice() {
+        [] => JsonLine::parse(&line).map_or_else(|| line.clone(), |json| json.statement()),
+        fields => fields.join(": "),
+    };
 
     // Any thread of a pool may be the one that panics.
     let text = text.find("panicked at ").map_or(text.as_str(), |at| &text[at..]);
@@ -106,6 +112,12 @@ mod tests {
     fn a_structured_line_is_known_by_its_message() {
         let log = r#"{"level":"fatal","ts":"2026","msg":"tocommit is out of range","member":"abc"}"#;
         assert_eq!(signature(log).as_deref(), Some("tocommit is out of range"));
+    }
+
+    #[test]
+    fn a_stack_trace_does_not_change_the_signature_of_a_line_of_json() {
+        let log = r#"{"level":"fatal","msg":"no WAL","error":"bad crc","stacktrace":"wal.Open\n\t/wal.go:7"}"#;
+        assert_eq!(signature(log).as_deref(), Some("no WAL: bad crc"));
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! A user's own server, from its first file over a red night to the replay in another checkout.
 
+mod exchanges;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,0 +1,96 @@
+//! A server's own words, in the files of a run and in the advice of `init`.
+
+use std::fs;
+
+use serde_json::Value;
+
+use super::{Checkout, TEST};
+use crate::binary::turn;
+
+const SYSTEM: &str = r#"
+name = "mine"
+command = ["python3", "{here}/wordy.py", "{ip}"]
+client-port = 8000
+nodes = { usual = 1 }
+http.read = { request = "GET /{key}", absent = [{ is = "no such key" }] }
+http.write.request = "PUT /{key}"
+http.write.headers = { Authorization = "Bearer hunter2" }
+http.write.body = "{value}"
+http.write.ok = [{ is = "stored" }]
+"#;
+
+const RUN: &str = "store/mine-register/latest";
+
+/// Creates a checkout whose system's file has these further lines.
+fn checkout(mood: &str, lines: &str) -> Checkout {
+    let checkout = Checkout::new(mood);
+    checkout.write("wordy.py", include_str!("wordy.py"));
+    checkout.write("mine.toml", &format!("{SYSTEM}{lines}"));
+    checkout
+}
+
+fn read(checkout: &Checkout, file: &str) -> String {
+    fs::read_to_string(checkout.path(RUN).join(file)).unwrap_or_else(|error| panic!("{file}: {error}"))
+}
+
+#[test]
+fn the_request_for_the_leader_has_a_body_and_secret_headers() {
+    let Some(_turn) = turn("exchanges") else { return };
+    let leader = "[leader]\nrequest = 'POST /role'\nheaders = { Authorization = 'Bearer s3same' }\n\
+                  body = 'role of {id}'\nis = 'leader'";
+    let checkout = checkout("", leader);
+
+    checkout.run(TEST, 0);
+    assert!(!read(&checkout, "test.toml").contains("s3same"));
+    assert!(!checkout.path(RUN).join("exchanges.jsonl").exists(), "a valid run does not keep all requests");
+}
+
+#[test]
+fn init_shows_an_answer_beside_the_expected_one() {
+    let Some(_turn) = turn("exchanges") else { return };
+    let output = checkout("capital", "").run("init mine.toml", 2);
+    assert!(output.contains("  < Stored\n  The file expects ok = [{ is = \"stored\" }]."), "{output}");
+}
+
+#[test]
+fn init_shows_a_refused_request_for_the_leader_and_does_not_blame_the_address() {
+    let Some(_turn) = turn("exchanges") else { return };
+    let checkout = checkout("", "patience = '5s'\nleader = { request = 'POST /role', is = 'leader' }");
+
+    let output = checkout.run("init mine.toml", 2);
+    assert!(output.contains("> POST /role\n  < 400 Bad Request\n  <\n  < page not found without a token"), "{output}");
+    assert!(!output.contains("localhost") && !output.contains("{here}"), "{output}");
+}
+
+#[test]
+fn an_error_is_kept_with_its_exchange_and_without_secrets() {
+    let Some(_turn) = turn("exchanges") else { return };
+    let checkout = checkout("suspicious", "");
+    checkout.run("init mine.toml --store .", 2);
+
+    let run = checkout.path("init/mine-register/latest");
+    let errors = fs::read_to_string(run.join("errors.json")).expect("writes have failed");
+    assert!(errors.contains("403 Forbidden\\n\\nwho is {env:AUTHORIZATION}?"), "{errors}");
+
+    let all = fs::read_to_string(run.join("exchanges.jsonl")).expect("the run is not valid");
+    assert!(!errors.contains("hunter2") && !all.contains("hunter2"));
+}
+
+#[test]
+fn the_wrong_read_of_a_witness_has_its_recorded_answer() {
+    let Some(_turn) = turn("exchanges") else { return };
+    let checkout = checkout("inventive", "");
+    checkout.run(TEST, 1);
+
+    let results: Value = serde_json::from_str(&read(&checkout, "results.json")).expect("JSON");
+    let events = results["witness"]["events"].as_array().expect("a witness");
+    let wrong = events.iter().find(|event| event["value"] == -1).expect("the invented value");
+
+    let lines = read(&checkout, "exchanges.jsonl");
+    let mut operations = lines.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
+    let operation = operations.find(|operation| operation["index"] == wrong["index"]).expect("it was recorded");
+
+    let exchange = &operation["exchanges"][0];
+    assert_eq!(exchange["request"], format!("GET /{}", wrong["key"].as_str().expect("a key")));
+    assert_eq!(exchange["answer"], "200 OK\n\n-1\n");
+}
