@@ -2,6 +2,7 @@
 
 mod advice;
 
+use std::cmp::Reverse;
 use std::fs::File;
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
@@ -131,7 +132,7 @@ fn try_out(system: &System, store: &Path) -> Result<Results, Failure> {
 
 /// Says whether the system works, and otherwise what is most likely wrong.
 fn judge(system: &System, results: &Results, run: &Path) -> (Exit, String) {
-    let errors = advice::on_errors(system, errors_to_show(results, run));
+    let errors = advice::on_errors(system, &errors_to_show(results, run));
     let never_succeeded = results.operations.iter().filter(|(_, calls)| calls.ok == 0);
     let mut refused: Vec<String> =
         never_succeeded.map(|(f, calls)| format!("No `{f}` has succeeded: {}.", calls.frequent_errors(3))).collect();
@@ -163,11 +164,14 @@ fn judge(system: &System, results: &Results, run: &Path) -> (Exit, String) {
     )
 }
 
-/// Returns the errors that may show a mistake in the file. In a valid trial, a definite failure such as that of a
+/// Returns the errors that may show a mistake in the file, the likeliest first. In a valid trial, a definite failure such as that of a
 /// compare-and-set is ordinary, unless the operation has never succeeded.
 fn errors_to_show(results: &Results, run: &Path) -> Vec<ErrorSample> {
     let is_suspect =
         |sample: &ErrorSample| results.operations.get(&sample.f).is_some_and(|calls| calls.ok == 0 || calls.info > 0);
-    let (suspect, others): (Vec<_>, Vec<_>) = exchanges::errors(run).into_iter().partition(is_suspect);
-    if suspect.is_empty() && results.verdict != Verdict::Valid { others } else { suspect }
+
+    let mut samples = exchanges::errors(run);
+    samples.retain(|sample| is_suspect(sample) || results.verdict != Verdict::Valid);
+    samples.sort_by_key(|sample| Reverse((is_suspect(sample), sample.count)));
+    samples
 }

@@ -31,8 +31,15 @@ pub(super) async fn first_accepting(
 
 /// Fails if a node has crashed.
 pub(super) fn no_crash(observer: &NodeObserver) -> Result<(), ClusterError> {
-    let first = observer.crashes().into_iter().next();
-    first.map_or(Ok(()), |Crash { node, status, log, .. }| Err(ClusterError::Died { node, status, log }))
+    let Some(Crash { node, status, mut log, last_words, .. }) = observer.crashes().into_iter().next() else {
+        return Ok(());
+    };
+
+    // A long trace or shutdown may have pushed the reason out of the last lines.
+    if let Some(words) = last_words.filter(|words| !log.iter().any(|line| line.contains(&words.line))) {
+        log.splice(..0, [words.to_string(), "…".to_owned()]);
+    }
+    Err(ClusterError::Died { node, status, log })
 }
 
 /// Waits until the first `count` nodes are ready.

@@ -150,6 +150,10 @@ impl PreparedRun {
         let message_counts = network.as_ref().map(|network| network.counts);
         judgements.extend(network.map(messages::judge));
 
+        if judgements.iter().all(|judgement| judgement.verdict == Verdict::Valid) {
+            store::exchanges::discard_operations(folder.path());
+        }
+
         let mask = system.log_mask();
         judgements.iter_mut().for_each(|judgement| hide_secrets(judgement, &mask));
 

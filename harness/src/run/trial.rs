@@ -153,7 +153,7 @@ impl ClientTrial {
         let (_nemesis, rows) = mpsc::unbounded_channel();
         let progress = ProgressLine::new(TIME, watch::channel(LiveState::default()).1);
         let fail_fast = FailFast { monitor: ViolationMonitor::new(&mut [], false), stopper: stop::pair().0 };
-        let file = HistoryFile::create(&folder.history())?;
+        let file = HistoryFile::create(&folder.history(), self.system().map(System::log_mask).unwrap_or_default())?;
 
         let mut interpreter = Interpreter::new(file, fail_fast, &[target], WORKERS, &clients, rows, progress);
         interpreter.phase(&mut *workload.main, TIME + RECOVERY, &mut stop).await?;

@@ -1,6 +1,7 @@
 //! The run folder: `store/<test>/<UTC time>/`, with `latest` beside it.
 
 pub mod bundled;
+pub(crate) mod exchanges;
 pub mod file_calls;
 pub mod lanes;
 pub mod messages;

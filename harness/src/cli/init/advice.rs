@@ -1,7 +1,5 @@
 //! What `grudge init` tells the author of a file whose system does not start, or refuses requests.
 
-use std::cmp::Reverse;
-
 use grudge_workloads::client::Leader;
 use grudge_workloads::client::http::{HttpBinding, ResponseMatcher};
 
@@ -59,10 +57,8 @@ fn on_leader(leader: &Leader) -> String {
     format!("The table [leader] expects one node to answer {}{place}{others}.{keys}", leader.is)
 }
 
-/// Shows the most frequent of these errors with their requests and answers, and what the file expects instead.
-pub(super) fn on_errors(system: &System, mut samples: Vec<ErrorSample>) -> Vec<String> {
-    samples.sort_by_key(|sample| Reverse(sample.count));
-
+/// Shows the first of these errors with their requests and answers, and what the file expects instead.
+pub(super) fn on_errors(system: &System, samples: &[ErrorSample]) -> Vec<String> {
     let mut lines = Vec::new();
     for ErrorSample { f, error, count, exchanges, .. } in samples.iter().take(MAX_SAMPLES) {
         lines.push(format!("{} of `{f}` ended with {error}, first this one:", counted(*count, "call")));

@@ -20,6 +20,7 @@ use super::refusal::{self, Refusal};
 use super::{held_locks, log_signature, silenced};
 use crate::cluster::Crash;
 use crate::cluster::client::defect;
+use crate::cluster::log_text::readable;
 use crate::nemesis::NemesisReport;
 use crate::report::CrashReason;
 use crate::report::plot::seconds;
@@ -174,7 +175,7 @@ fn log(crash: &Crash) -> String {
         return "; its log is empty".to_owned();
     }
 
-    let lines = crash.log.iter().map(|line| format!("\n    {line}")).collect::<String>();
+    let lines = crash.log.iter().map(|line| format!("\n    {}", readable(line))).collect::<String>();
     format!("; its last log lines:{lines}")
 }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use grudge_checkers::history::{Event, Kind, Process};
+use grudge_workloads::client::Exchange;
 use grudge_workloads::generator::{Generator, Next, Worker};
 use grudge_workloads::operation::{Invocation, Outcome};
 use serde_json::Value;
@@ -83,6 +84,8 @@ pub(crate) struct Completion {
     pub(crate) node: Option<String>,
     /// The words with which the node has refused the call, if the error does not have them.
     pub(crate) said: Option<String>,
+    /// Its requests and answers, if they were recorded.
+    pub(crate) exchanges: Vec<Exchange>,
 }
 
 /// New operations for workers, and the latest time to ask again.
@@ -293,7 +296,7 @@ impl<H: HistoryWriter> RunnerCore<H> {
         completion: Completion,
         generator: &mut dyn Generator<Invocation>,
     ) -> Result<Kind> {
-        let Completion { worker, outcome, reached, node, said } = completion;
+        let Completion { worker, outcome, reached, node, said, .. } = completion;
         let concurrency = self.slots.len() as u64;
         self.idle_until = None;
 

@@ -181,6 +181,8 @@ impl Interpreter {
     /// # Errors
     /// A worker panicked.
     pub(crate) async fn finish(mut self) -> Result<()> {
+        self.core.history_mut().finish()?;
+
         let abandon = self.core.busy();
         let tasks: Vec<JoinHandle<()>> = self
             .workers
@@ -229,8 +231,10 @@ impl Interpreter {
             return Err(anyhow!("all workers have ended; this is a bug in grudge"));
         }
 
-        for completion in ended.drain(..) {
+        for mut completion in ended.drain(..) {
+            let exchanges = std::mem::take(&mut completion.exchanges);
             let kind = self.core.complete(completion, generator)?;
+            self.core.history_mut().keep_exchanges(exchanges)?;
             self.progress.count(kind);
         }
         self.core.history_mut().flush()

@@ -12,6 +12,10 @@ use crate::console::text::plain;
 static MESSAGE: LazyLock<Regex> = LazyLock::new(|| field("msg|message"));
 /// The error that such a line may have beside its message, or in its place.
 static ERROR: LazyLock<Regex> = LazyLock::new(|| field("error|err"));
+/// What tells the fatal lines of MongoDB apart, which have few messages.
+static DETAIL: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r#""s":"F".*"attr":\{.*?"(?:expr|file|message)":"((?:[^"\\]|\\.)*)"#).expect("the pattern is a constant")
+});
 /// Names of source files that say nothing without their folder.
 const COMMON_FILES: [&str; 3] = ["mod.rs", "lib.rs", "main.rs"];
 /// Fewer letters beside digits are those of an id, such as `n1`.
@@ -30,7 +34,8 @@ pub(super) fn of_last_words(words: &LastWords) -> Option<String> {
 /// Returns the signature of a line, unless nothing is left of it.
 pub(crate) fn of(line: &str) -> Option<String> {
     let line = plain(line);
-    let fields = [&MESSAGE, &ERROR].map(|field| Some(field.captures(&line)?.get(1)?.as_str().replace("\\\"", "\"")));
+    let fields =
+        [&MESSAGE, &ERROR, &DETAIL].map(|field| Some(field.captures(&line)?.get(1)?.as_str().replace("\\\"", "\"")));
     let fields: Vec<_> = fields.into_iter().flatten().collect();
     let text = match fields.as_slice() {
         [] => JsonLine::parse(&line).map_or_else(|| line.clone(), |json| json.statement()),
@@ -126,6 +131,7 @@ mod tests {
             r#"{"level":"fatal","msg":"cannot go on","error":"WHAT"}"#,
             "thread 'main' panicked at src/WHAT/mod.rs:10:5:\ncalled `Option::unwrap()` on a `None` value",
             r#"{"level": "fatal", "msg": "cannot open \"WHAT\""}"#,
+            r#"{"s":"F",  "msg":"Fatal assertion","attr":{"msgid":7,"file":"src/WHAT.cpp","line":3}}"#,
             r#"{"code":5,"error":"WHAT"}"#,
             "Assertion failed: WHAT>0",
             "FATAL: WHAT32 mismatch",

@@ -28,6 +28,7 @@ pub(crate) mod assertions;
 pub(crate) mod check_outcome;
 pub(crate) mod checks;
 pub(crate) mod core;
+mod exchange_journal;
 #[cfg(test)]
 mod fake_register;
 mod fatal_lines;
@@ -188,7 +189,8 @@ impl Run {
         logs: Option<&LogWatch>,
     ) -> Result<RunOutcome> {
         let (rows, inbox) = mpsc::unbounded_channel();
-        let history_file = HistoryFile::create(&self.history)?;
+        let mask = cluster.nodes_observer().map(|observer| observer.mask.clone()).unwrap_or_default();
+        let history_file = HistoryFile::create(&self.history, mask)?;
 
         // The run is cut short by a request from outside, or by the first violation.
         let (cutter, mut cut) = stop::pair();

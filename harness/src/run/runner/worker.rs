@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use grudge_workloads::client::{Client, Connect, Target};
+use grudge_workloads::client::{Client, Connect, Target, transcript};
 use grudge_workloads::generator::Worker;
 use grudge_workloads::operation::{Invocation, Outcome};
 use tokio::sync::{mpsc, watch};
@@ -29,7 +29,8 @@ pub(crate) async fn run_worker(
 
     while let Some(invocation) = calls.recv().await {
         let timer = ClientTimer { limit, state: &mut state };
-        let CallResult { outcome, reached } = call(&mut client, &target, &*connect, &invocation, timer).await;
+        let called = transcript::record(call(&mut client, &target, &*connect, &invocation, timer));
+        let (CallResult { outcome, reached }, exchanges) = called.await;
 
         let node = client.as_ref().and_then(|client| client.answered_by());
         let said = client.as_ref().and_then(|client| client.refused_with());
@@ -40,7 +41,7 @@ pub(crate) async fn run_worker(
             client = None;
         }
 
-        if completions.send(Completion { worker, outcome, reached, node, said }).is_err() {
+        if completions.send(Completion { worker, outcome, reached, node, said, exchanges }).is_err() {
             break;
         }
     }

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::Value;
 
 use super::{Checkout, TEST};
-use crate::binary::turn;
+use crate::binary::{is_installed, turn};
 
 const SYSTEM: &str = r#"
 name = "mine"
@@ -93,4 +93,60 @@ fn the_wrong_read_of_a_witness_has_its_recorded_answer() {
     let exchange = &operation["exchanges"][0];
     assert_eq!(exchange["request"], format!("GET /{}", wrong["key"].as_str().expect("a key")));
     assert_eq!(exchange["answer"], "200 OK\n\n-1\n");
+}
+
+#[test]
+fn a_failed_start_shows_last_words_that_are_far_from_the_end_of_the_log() {
+    let Some(_turn) = turn("exchanges") else { return };
+    let checkout = Checkout::new("");
+    let shutdown = "{\"level\":30,\"msg\":\"closing\"}\n".repeat(20);
+    checkout.write("log", &format!("{{\"level\":50,\"msg\":\"no lock, exiting now or later\"}}\n{shutdown}"));
+    checkout.write("start.sh", "cat \"$(dirname \"$0\")/log\"; exit 1");
+
+    let output = checkout.run("init new.toml -- sh start.sh", 2);
+    assert!(output.contains("  ERROR no lock, exiting now or later\n  …\n  INFO closing"), "{output}");
+}
+
+/// Asserts that a short run of a system has recorded an exchange whose request and answer begin with these texts.
+fn assert_recorded(system: &str, expected: &[[&str; 2]]) {
+    let Some(_turn) = is_installed(system).then(|| turn(system)).flatten() else { return };
+    let checkout = Checkout::new("");
+
+    // Only a run that is not valid keeps all exchanges.
+    let options = "--workload register --nodes 1 --faults none --time 1s --require ok=1000000";
+    checkout.run(&format!("test {system} {options}"), 2);
+
+    let path = checkout.path(&format!("store/{system}-register/latest/exchanges.jsonl"));
+    let lines = fs::read_to_string(path).expect("the run is not valid");
+    let operations: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
+    let exchanges = || operations.iter().flat_map(|operation| operation["exchanges"].as_array().expect("a list"));
+
+    let begins = |text: &Value, beginning| text.as_str().is_some_and(|text| text.starts_with(beginning));
+    for [request, answer] in expected {
+        let is_found = exchanges().any(|it| begins(&it["request"], *request) && begins(&it["answer"], *answer));
+        assert!(is_found, "no `{request}` was answered by `{answer}`:\n{lines}");
+    }
+}
+
+#[test]
+fn the_calls_of_etcd_are_recorded() {
+    assert_recorded("raft", &[["Put key=\"/grudge/register/", "revision="], ["Range key=", "count=1 revision="]]);
+}
+
+#[test]
+fn the_calls_of_zookeeper_are_recorded() {
+    assert_recorded("zab", &[["setData \"/grudge/", "czxid=0x"], ["getData \"/grudge/", "\""]]);
+}
+
+#[test]
+fn the_commands_of_redis_are_recorded() {
+    assert_recorded("redis", &[["SET grudge:", "OK"], ["GET grudge:", "\""]]);
+}
+
+#[test]
+#[ignore = "runs in `make test-long`"]
+fn the_statements_of_both_dialects_of_sql_are_recorded() {
+    for system in ["postgres", "mariadb"] {
+        assert_recorded(system, &[["BEGIN", "OK"], ["INSERT INTO grudge VALUES (", "OK"], ["COMMIT", "OK"]]);
+    }
 }
