@@ -2,7 +2,7 @@
 
 /// A phrase in a sentence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mention {
+pub enum Mention {
     /// `process 3`
     Process(u64),
     /// `event 7`
@@ -12,7 +12,7 @@ pub(crate) enum Mention {
 }
 
 /// Replaces each phrase for which `name` has another. Keys and values in quotes stay as they are.
-pub(crate) fn replace(sentence: &str, name: impl Fn(Mention) -> Option<String>) -> String {
+pub fn replace(sentence: &str, name: impl Fn(Mention) -> Option<String>) -> String {
     let mut replaced = String::new();
     let mut rest = sentence;
 

@@ -11,7 +11,9 @@ use jiff::Timestamp;
 use rayon::prelude::*;
 
 use crate::campaign::suite::report::SuiteReport;
-use crate::report::{Results, Triage};
+use crate::console::names::value_name;
+use crate::report::{FailureClass, Results, Triage};
+use crate::spec::TestSpec;
 use crate::store::{self, RunFolder};
 
 /// The verdict of a run without results: it still runs, was killed, or Grudge has failed.
@@ -24,8 +26,10 @@ pub(crate) struct RunEntry {
     pub path: PathBuf,
     /// Its name in its suite, or else that of the folder of its test.
     pub test: String,
-    /// Its system and workload, which all runs of a defect share.
+    /// Its system with its release, and its workload, which all runs of a defect share.
     pub family: String,
+    /// The parameters and other choices that tell its test from others of that family, such as from a control.
+    pub variant: String,
     /// Its result in a sentence.
     pub headline: Option<String>,
     pub started: Timestamp,
@@ -37,20 +41,30 @@ pub(crate) struct RunEntry {
 }
 
 impl RunEntry {
+    /// Returns the name of its test with its variant.
+    pub(crate) fn title(&self) -> String {
+        if self.variant.is_empty() { self.test.clone() } else { format!("{} ({})", self.test, self.variant) }
+    }
+
     /// Returns the day of its start in UTC.
     pub(crate) fn day(&self) -> jiff::civil::Date {
         jiff::tz::Offset::UTC.to_datetime(self.started).date()
     }
 }
 
-/// The runs that have failed with one fingerprint.
-pub(crate) struct Defect<'a> {
+/// The runs that did not pass, with one fingerprint.
+pub(crate) struct FailureGroup<'a> {
     pub triage: &'a Triage,
     /// Never empty, and the newest first.
     pub runs: Vec<&'a RunEntry>,
 }
 
-impl<'a> Defect<'a> {
+impl<'a> FailureGroup<'a> {
+    /// Returns true if its runs show something wrong with the system. The others have no verdict that can be trusted.
+    pub(crate) fn is_defect(&self) -> bool {
+        matches!(self.triage.class, FailureClass::Violation | FailureClass::Liveness)
+    }
+
     pub(crate) fn first_seen(&self) -> &'a RunEntry {
         self.runs[self.runs.len() - 1]
     }
@@ -101,19 +115,34 @@ impl Catalog {
         Catalog { runs, suites }
     }
 
-    /// Groups the failed runs by their fingerprints. The defect that was seen last comes first.
-    pub(crate) fn defects(&self) -> Vec<Defect<'_>> {
-        let mut defects = BTreeMap::new();
+    /// Groups the runs that did not pass by their fingerprints. Violations come first, then failures to recover, then
+    /// the other classes; within a class, what was seen last.
+    pub(crate) fn failures(&self) -> Vec<FailureGroup<'_>> {
+        let mut groups = BTreeMap::new();
         for run in &self.runs {
             let Some(triage) = &run.triage else { continue };
-            let defect = defects.entry(&triage.fingerprint).or_insert(Defect { triage, runs: Vec::new() });
-            defect.runs.push(run);
+            let group = groups.entry(&triage.fingerprint).or_insert(FailureGroup { triage, runs: Vec::new() });
+            group.runs.push(run);
         }
 
-        let mut defects: Vec<_> = defects.into_values().collect();
-        defects.sort_by_key(|defect| std::cmp::Reverse(defect.last_seen().started));
-        defects
+        let mut groups: Vec<_> = groups.into_values().collect();
+        groups.sort_by_key(|group| (group.triage.class, std::cmp::Reverse(group.last_seen().started)));
+        groups
     }
+}
+
+/// Names the choices of a test that change what its system does, or what it has to keep.
+fn variant(spec: &TestSpec) -> String {
+    let parameters = spec.parameters.iter().map(|(name, value)| format!("{name}={}", value.0));
+    let bugs = spec.bugs.iter().map(|bug| format!("bug {}", value_name(bug)));
+    let choices = [
+        spec.upgrade_to.as_ref().map(|release| format!("upgrade to {release}")),
+        spec.isolation.map(|level| format!("isolation {level}")),
+        spec.consistency.map(|level| format!("consistency {level}")),
+        spec.local_reads.then(|| "local reads".to_owned()),
+        spec.misuse.then(|| "misuse".to_owned()),
+    ];
+    parameters.chain(bugs).chain(choices.into_iter().flatten()).collect::<Vec<_>>().join(", ")
 }
 
 /// Reads the run at a path relative to the store. One without readable results counts as unfinished.
@@ -128,6 +157,7 @@ fn read_run(store: &Path, path: &Path) -> RunEntry {
         test: folder.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy().into_owned(),
         started: results.as_ref().map(|results| results.started).or_else(modified).unwrap_or_else(Timestamp::now),
         family: results.as_ref().map(|results| results.test.clone()).unwrap_or_default(),
+        variant: results.as_ref().map(|results| variant(&results.spec)).unwrap_or_default(),
         headline: results.as_ref().map(Results::headline),
         verdict: results.as_ref().map_or(UNFINISHED, |results| results.verdict.name()),
         seconds: results.as_ref().map_or(0.0, |results| results.seconds),

@@ -19,12 +19,12 @@ pub(crate) struct Retention {
 
 impl Retention {
     /// Returns the folders to remove. Unfinished runs stay, since they may still be running, and so do the first and
-    /// the last run of each defect.
+    /// the last run with each fingerprint.
     pub(crate) fn expired(self, store: &Path, now: Timestamp) -> Vec<PathBuf> {
         let catalog = Catalog::default().refreshed(store);
-        let defects = catalog.defects();
+        let failures = catalog.failures();
         let examples: HashSet<_> =
-            defects.iter().flat_map(|defect| [&defect.first_seen().path, &defect.last_seen().path]).collect();
+            failures.iter().flat_map(|group| [&group.first_seen().path, &group.last_seen().path]).collect();
 
         let mut expired = Vec::new();
         for run in catalog.runs.iter().filter(|run| run.verdict != UNFINISHED) {

@@ -1,10 +1,13 @@
 //! Faults in the words of a sentence.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{FaultSpan, RecordedReceipt};
-use crate::console::names::listed;
+use crate::console::names::{listed, shortened};
+use crate::console::text::plain;
 use crate::fault::FaultKind;
+
+const MAX_LABEL_CHARS: usize = 200;
 
 impl FaultSpan {
     /// Returns the nodes that it has hit.
@@ -32,8 +35,22 @@ impl FaultSpan {
         self.was_in_force() && self.start <= to && self.end.is_none_or(|end| end >= from)
     }
 
+    /// Returns true if it was in force, or may have had an effect without a receipt.
+    pub(super) fn may_have_acted(&self) -> bool {
+        self.was_in_force() || self.unproven
+    }
+
+    /// Describes it for a drawing, which cannot set code apart.
+    pub(super) fn label(&self) -> String {
+        plain(&shortened(&self.in_words().replace('`', ""), MAX_LABEL_CHARS))
+    }
+
     /// Describes it in a clause, such as `n4 was cut off from 26.6 s to 30.0 s`.
     pub(crate) fn in_words(&self) -> String {
+        if self.unproven {
+            return format!("`{}` was tried at {:.1} s, and not proven", self.drawn, self.start);
+        }
+
         let time = match self.end {
             Some(_) if self.is_momentary() => format!("at {:.1} s", self.start),
             Some(end) => format!("from {:.1} s to {end:.1} s", self.start),
@@ -85,6 +102,46 @@ impl FaultSpan {
             "client" => self.drawn.rsplit(' ').next()?,
             _ => return None,
         })
+    }
+}
+
+/// A row of a table of faults.
+pub(super) struct FaultRow<'r> {
+    pub span: &'r FaultSpan,
+    /// The number of faults that it stands for, and the last of them.
+    count: usize,
+    last: &'r FaultSpan,
+}
+
+impl<'r> FaultRow<'r> {
+    /// Gives each fault a row, but one to all of a kind that were not injected for the same reason.
+    pub(super) fn of(spans: &'r [FaultSpan]) -> Vec<FaultRow<'r>> {
+        let mut rows: Vec<FaultRow<'r>> = Vec::new();
+        let mut refused = BTreeMap::new();
+
+        for span in spans {
+            let error = span.error.as_ref().filter(|_| !span.may_have_acted());
+            let reason = error.map(|error| (&span.kind, error.replace(|c: char| c.is_ascii_digit(), "")));
+            let at = reason.map_or(rows.len(), |reason| *refused.entry(reason).or_insert(rows.len()));
+
+            match rows.get_mut(at) {
+                Some(row) => *row = FaultRow { span: row.span, count: row.count + 1, last: span },
+                None => rows.push(FaultRow { span, count: 1, last: span }),
+            }
+        }
+        rows
+    }
+
+    pub(super) fn end(&self) -> Option<f64> {
+        self.last.end
+    }
+
+    /// Returns the reason if its faults were never active, ended early, or could not be undone.
+    pub(super) fn failure(&self) -> Option<String> {
+        match self.count {
+            1 => self.span.failure(),
+            count => self.span.error.as_ref().map(|error| format!("not injected {count} times: {error}")),
+        }
     }
 }
 

@@ -160,25 +160,31 @@ fn anomaly_at(record: &CheckRecord, event: &Event) -> String {
     format!("{}{key}{node}, at {:.1} s", capitalized(&anomaly_name(record)), seconds(event.time))
 }
 
-/// Returns the name of an anomaly in the field's terms.
+/// Returns the name of an anomaly in the field's terms, or else that of its check.
 fn anomaly_name(record: &CheckRecord) -> String {
-    let anomaly = record.detail.clone().or_else(|| triage::anomaly(record)).unwrap_or_default();
+    named_anomaly(record).unwrap_or_else(|| match triage::anomaly(record).filter(|name| !triage::is_unnamed(name)) {
+        Some(anomaly) => format!("violation of `{}` ({anomaly})", record.checker),
+        None => format!("violation of `{}`", record.checker),
+    })
+}
+
+/// Returns the name of an anomaly, if it is understood without that of its check.
+pub(super) fn named_anomaly(record: &CheckRecord) -> Option<String> {
+    let anomaly = record.detail.clone().or_else(|| triage::anomaly(record))?;
     if let Some(class) = Class::of_anomaly(&anomaly) {
-        return format!("{} ({anomaly})", class.title());
+        return Some(format!("{} ({anomaly})", class.title()));
     }
 
     match anomaly.as_str() {
-        "lost" => "lost write".to_owned(),
-        "stale" => "stale read".to_owned(),
-        "phantom" => "phantom value".to_owned(),
-        _ if record.detail.is_some() => anomaly,
-        _ if triage::is_unnamed(&anomaly) => format!("violation of `{}`", record.checker),
-        _ => format!("violation of `{}` ({anomaly})", record.checker),
+        "lost" => Some("lost write".to_owned()),
+        "stale" => Some("stale read".to_owned()),
+        "phantom" => Some("phantom value".to_owned()),
+        _ => record.detail.clone(),
     }
 }
 
 /// Removes the date and the process number with which a log line begins.
-fn from_first_word(line: &str) -> &str {
+pub(super) fn from_first_word(line: &str) -> &str {
     let is_prefix = |word: &str| {
         let word = word.trim_start_matches('[');
         word.starts_with(|c: char| c.is_ascii_digit()) || is_date(word) || word == "#"

@@ -13,12 +13,13 @@ use grudge_checkers::verdict::{Verdict, Witness};
 use owo_colors::OwoColorize;
 use serde_json::Value;
 
-use super::{CheckRecord, FaultSpan, Operations, Results};
-use crate::console::logging;
-use crate::console::names::{shortened, value_name};
+use super::fault_words::FaultRow;
+use super::{CheckRecord, FaultSpan, Operations, Results, calls};
+use crate::console::names::{quoted, shortened, value_name};
 pub(crate) use crate::console::text::escaped;
+use crate::console::{logging, program};
 use crate::report::plot::seconds;
-use crate::store;
+use crate::store::{self, exchanges};
 
 /// Maximum length of a receipt in characters; the history has all of it.
 const RECEIPT_WIDTH: usize = 100;
@@ -90,11 +91,30 @@ pub fn summary(results: &Results, folder: Option<&Path>) -> String {
     text += &tables(&results.operations, &results.faults);
     text.extend(results.disturbance().iter().map(|line| format!("\n{line}\n")));
     text.extend(results.shortfall().map(|shortfall| format!("\n{shortfall}\n")));
+    text.extend(folder.and_then(|folder| commonest_error(results, folder)));
     let _ = writeln!(text, "\n{}", judgements(&results.judgements));
     text.extend(results.triage.as_ref().map(|triage| escaped(&format!("triage: {triage}\n"))));
     text.extend(folder.map(|folder| format!("report: {}\n", store::relative(&folder.join("report.html")))));
+    text.extend(folder.filter(|_| results.witness().is_some()).map(|folder| {
+        escaped(&format!("to file a bug: {} report {} --markdown\n", program::name(), quoted(&store::relative(folder))))
+    }));
     let _ = writeln!(text, "verdict: {}", colored(&results.verdict).bold());
     text
+}
+
+/// Quotes the system for the most frequent error of a run without a verdict, if most of its operations had an error.
+fn commonest_error(results: &Results, folder: &Path) -> Option<String> {
+    let total = results.total();
+    if !matches!(results.verdict, Verdict::Unknown { .. }) || total.fail + total.info < total.ok {
+        return None;
+    }
+
+    let samples = exchanges::errors(folder).into_iter().filter(|sample| !sample.exchanges.is_empty());
+    let sample = samples.max_by_key(|sample| sample.count)?;
+
+    let transcript = calls::bounded(&exchanges::transcript(&sample.exchanges)).replace('\n', "\n  ");
+    let title = format!("the first `{}` that ended with `{}`:", sample.f, sample.error);
+    Some(format!("\n{}\n  {transcript}\n", escaped(&title)))
 }
 
 /// Renders the results of the checks, one per line, with the counterexamples of failed ones.
@@ -193,8 +213,9 @@ fn faults(spans: &[FaultSpan]) -> Table {
     let mut table = table();
     table.set_header(["fault", "from s", "to s", "ok", "fail", "info", "proof"]);
 
-    for span in spans {
-        let proof = span.failure().unwrap_or_else(|| match &span.receipt {
+    for row in FaultRow::of(spans) {
+        let span = row.span;
+        let proof = row.failure().unwrap_or_else(|| match &span.receipt {
             None => "none".to_owned(),
             Some(receipt) => shortened(&receipt.summary(), RECEIPT_WIDTH),
         });
@@ -202,7 +223,7 @@ fn faults(spans: &[FaultSpan]) -> Table {
         table.add_row([
             escaped(&span.drawn),
             format!("{:.1}", span.start),
-            span.end.map_or_else(|| "–".to_owned(), |end| format!("{end:.1}")),
+            row.end().map_or_else(|| "–".to_owned(), |end| format!("{end:.1}")),
             span.total(|counts| counts.ok),
             span.total(|counts| counts.fail),
             span.total(|counts| counts.info),

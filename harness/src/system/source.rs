@@ -91,7 +91,7 @@ impl System {
     }
 
     /// Returns it with every text changed.
-    fn with_texts(&self, change: &dyn Fn(&str) -> String) -> Option<System> {
+    pub(super) fn with_texts(&self, change: &dyn Fn(&str) -> String) -> Option<System> {
         let mut description = serde_json::to_value(self).ok()?;
         change_texts(&mut description, change);
         Some(System { secrets: self.secrets.clone(), ..serde_json::from_value(description).ok()? })
@@ -129,7 +129,7 @@ fn change_texts(value: &mut serde_json::Value, change: &dyn Fn(&str) -> String) 
 }
 
 /// Replaces a folder wherever a path begins with it: `/app` in `/app/bin`, but not in `/apple` or `/usr/app`.
-fn replace_folder(text: &str, folder: &str, replacement: &str) -> String {
+pub(super) fn replace_folder(text: &str, folder: &str, replacement: &str) -> String {
     let is_in_name = |c: char| c.is_alphanumeric() || "-_.".contains(c);
     let mut replaced = String::new();
     let mut copied = 0;

@@ -85,7 +85,7 @@ fn section(title: &str, runs: &[Results; 2], facts: fn(&Results) -> Facts) -> Ma
 fn outcome(run: &Results) -> Facts {
     let checks = run.judgements.iter().map(|it| (format!("check: {}", it.checker), it.verdict.name().to_owned()));
     let versions = run.environment.versions().map(|(title, version)| (format!("version: {title}"), version.to_owned()));
-    let verdict = ("Verdict".to_owned(), format!("{}. {}", run.verdict.name(), run.headline()));
+    let verdict = ("Verdict".to_owned(), format!("{}. {}", run.verdict.name(), run.headline().replace('`', "")));
 
     checks.chain(versions).chain([verdict]).collect()
 }

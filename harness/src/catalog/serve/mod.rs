@@ -1,4 +1,4 @@
-//! `grudge serve`: a store as web pages. It only reads, and its pages have no scripts.
+//! `grudge serve`: a store as web pages. It only reads, and no script runs but that of reports.
 
 mod compare;
 mod defects;
@@ -23,7 +23,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use tokio::net::TcpListener;
 
-use crate::report::html::layout::POLICY;
+use crate::report::html::layout::policy;
 pub(crate) use site::Site;
 
 /// Serves until the program ends.
@@ -56,7 +56,7 @@ async fn guard(State(loopback): State<bool>, request: Request, next: Next) -> Re
     let mut response = next.run(request).await;
 
     // Without `nosniff`, a browser may take a text file of a node for something that it executes.
-    let headers = [(CONTENT_SECURITY_POLICY, POLICY), (X_CONTENT_TYPE_OPTIONS, "nosniff")];
+    let headers = [(CONTENT_SECURITY_POLICY, policy()), (X_CONTENT_TYPE_OPTIONS, "nosniff")];
     response.headers_mut().extend(headers.map(|(name, value)| (name, HeaderValue::from_static(value))));
     response
 }

@@ -1,18 +1,21 @@
 //! What the last night has changed: which defects are new, which go on, and which were not seen.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use jiff::{SignedDuration, Timestamp};
 use maud::{Markup, html};
 
 use super::page::{Filters, run_link};
-use crate::catalog::{Catalog, Defect, RunEntry};
-use crate::console::names::counted;
+use crate::catalog::{Catalog, FailureGroup, RunEntry};
+use crate::console::names::{counted, shortened};
+use crate::report::html::text::sentence;
 
 /// The runs of this time before the newest are the last night, which may begin before midnight.
 const NIGHT: SignedDuration = SignedDuration::from_hours(16);
 /// The most defects of each kind that the first page names.
 const MAX_SHOWN: usize = 8;
+/// The most characters of the tests in which a defect has shown.
+const MAX_TESTS_CHARS: usize = 200;
 
 /// The relation of a defect to the last night.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -36,19 +39,32 @@ impl DefectState {
 pub(super) struct News<'c> {
     night_start: Timestamp,
     /// The newest first.
-    by_test: HashMap<&'c str, Vec<&'c RunEntry>>,
+    by_test: HashMap<Test<'c>, Vec<&'c RunEntry>>,
+}
+
+/// What the runs of one test share.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Test<'c> {
+    family: &'c str,
+    variant: &'c str,
+}
+
+impl<'c> Test<'c> {
+    fn of(run: &'c RunEntry) -> Test<'c> {
+        Test { family: &run.family, variant: &run.variant }
+    }
 }
 
 impl<'c> News<'c> {
     pub(super) fn of(catalog: &'c Catalog) -> News<'c> {
         let mut by_test = HashMap::<_, Vec<_>>::new();
-        catalog.runs.iter().for_each(|run| by_test.entry(run.family.as_str()).or_default().push(run));
+        catalog.runs.iter().for_each(|run| by_test.entry(Test::of(run)).or_default().push(run));
 
         let night_start = catalog.runs.first().and_then(|newest| newest.started.checked_sub(NIGHT).ok());
         News { night_start: night_start.unwrap_or(Timestamp::MIN), by_test }
     }
 
-    pub(super) fn state(&self, defect: &Defect<'_>) -> DefectState {
+    pub(super) fn state(&self, defect: &FailureGroup<'_>) -> DefectState {
         match [defect.first_seen(), defect.last_seen()].map(|run| run.started >= self.night_start) {
             [true, _] => DefectState::New,
             [_, true] => DefectState::Ongoing,
@@ -56,19 +72,21 @@ impl<'c> News<'c> {
         }
     }
 
-    /// Says in how many runs of its test a defect has shown, since its first.
-    pub(super) fn rate(&self, defect: &Defect<'_>) -> String {
-        let first = defect.first_seen();
-        let runs = self.by_test[first.family.as_str()].partition_point(|run| run.started >= first.started);
+    /// Says in how many runs a defect has shown since its first, of the tests that have ever shown it.
+    pub(super) fn rate(&self, defect: &FailureGroup<'c>) -> String {
+        let since = defect.first_seen().started;
+        let tests: BTreeSet<_> = defect.runs.iter().copied().map(Test::of).collect();
+        let runs: usize = tests.iter().map(|test| self.by_test[test].partition_point(|run| run.started >= since)).sum();
         format!("{} of {}", defect.runs.len(), counted(runs, "run"))
     }
 
     /// Renders the section of the first page.
-    pub(super) fn section(&self, catalog: &Catalog) -> Markup {
+    pub(super) fn section(&self, catalog: &'c Catalog) -> Markup {
         let night: Vec<_> = catalog.runs.iter().take_while(|run| run.started >= self.night_start).collect();
         let failed = night.iter().filter(|run| run.triage.is_some()).count();
 
-        let defects = catalog.defects();
+        let (defects, others): (Vec<_>, Vec<_>) = catalog.failures().into_iter().partition(FailureGroup::is_defect);
+        let undecided = Vec::from_iter(others.iter().filter(|group| self.state(group) != DefectState::NotSeen));
         let with_state = |state| Vec::from_iter(defects.iter().filter(|defect| self.state(defect) == state));
         let new = with_state(DefectState::New);
 
@@ -86,11 +104,12 @@ impl<'c> News<'c> {
                 (self.list("New", &new))
                 (self.list("Seen before, and again", &with_state(DefectState::Ongoing)))
                 (self.list("Not seen, which does not show that they are mended", &with_state(DefectState::NotSeen)))
+                (self.list("Without a verdict on the system", &undecided))
             }
         }
     }
 
-    fn list(&self, title: &str, defects: &[&Defect<'_>]) -> Markup {
+    fn list(&self, title: &str, defects: &[&FailureGroup<'c>]) -> Markup {
         html! {
             @if !defects.is_empty() {
                 h3.spaced { (title) }
@@ -98,7 +117,7 @@ impl<'c> News<'c> {
                     @for defect in defects.iter().take(MAX_SHOWN) {
                         @let query = Filters::default().with(&[("defect", &defect.triage.fingerprint)]);
                         li {
-                            b { (defect.last_seen().test) } ": " (sentence(defect)) " It has shown in "
+                            b { (tests(defect)) } ": " (description(defect)) " It has shown in "
                             a href={ "/" (query) } { (self.rate(defect)) } ", last on " (run_link(defect.last_seen())) "."
                         }
                     }
@@ -109,7 +128,15 @@ impl<'c> News<'c> {
     }
 }
 
-/// Describes a defect by its last run. One in which the harness has failed has only the shape of its error.
-pub(super) fn sentence(defect: &Defect<'_>) -> String {
-    defect.last_seen().headline.clone().unwrap_or_else(|| format!("Grudge has failed: {}.", defect.triage.shape))
+/// Names the tests in which a failure has shown, the latest first.
+pub(super) fn tests(group: &FailureGroup<'_>) -> String {
+    let mut seen = BTreeSet::new();
+    let titles = group.runs.iter().map(|run| run.title()).filter(|title| seen.insert(title.clone()));
+    shortened(&titles.collect::<Vec<_>>().join("; "), MAX_TESTS_CHARS)
+}
+
+/// Describes a failure by its last run. One of the harness has only the shape of its error.
+pub(super) fn description(group: &FailureGroup<'_>) -> Markup {
+    let of_harness = || format!("Grudge has failed: {}.", group.triage.shape);
+    sentence(&group.last_seen().headline.clone().unwrap_or_else(of_harness))
 }

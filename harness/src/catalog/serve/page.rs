@@ -116,7 +116,7 @@ impl Filters {
         let day = self.get("day").map(|day| day.parse().ok());
 
         let passes = |run: &&RunEntry| {
-            test.is_none_or(|test| run.test.contains(test))
+            test.is_none_or(|test| run.title().contains(test))
                 && verdict.is_none_or(|verdict| run.verdict == verdict)
                 && defect.is_none_or(|defect| run.triage.as_ref().is_some_and(|it| it.fingerprint == defect))
                 && day.is_none_or(|day| day == Some(run.day()))

@@ -11,6 +11,7 @@ use super::page::{Filters, VERDICTS, link, page, run_link};
 use super::site::Site;
 use crate::catalog::{RunEntry, UNFINISHED};
 use crate::report::html::layout::{badge, table};
+use crate::report::html::text::sentence;
 
 /// Number of runs on a page.
 const PAGE_SIZE: usize = 250;
@@ -44,7 +45,7 @@ fn day_section(runs: &[&RunEntry], all: &[&RunEntry], filters: &Filters) -> Mark
     let start = all.partition_point(|run| run.day() > day);
     let end = all.partition_point(|run| run.day() >= day);
 
-    let titles = ["select", "started", "test", "verdict", "defect", "seconds", "more"];
+    let titles = ["select", "started", "test", "verdict", "failure", "seconds", "more"];
     html! {
         section {
             h2 { (day) (counts(&all[start..end], filters)) }
@@ -66,16 +67,17 @@ pub(super) fn counts(runs: &[&RunEntry], filters: &Filters) -> Markup {
 
 fn row(run: &RunEntry) -> Markup {
     let path = run.path.display();
+    let title = run.title();
     let only = |name, value| Filters::default().with(&[(name, value)]);
     html! {
         tr {
             td { input type="checkbox" name="run" value=(path) aria-label=(path) disabled[run.verdict == UNFINISHED]; }
             td { (run_link(run)) }
-            td { a href=(only("test", &run.test)) { (run.test) } }
+            td { a href=(only("test", &title)) { (title) } }
             td { (badge(run.verdict)) }
             td {
                 @if let Some(triage) = &run.triage {
-                    a href=(only("defect", &triage.fingerprint)) title=(triage.class) { (triage.shape) }
+                    a href=(only("defect", &triage.fingerprint)) title=(triage.class) { (sentence(&triage.shape)) }
                 }
             }
             td.number { (run.seconds.round()) }

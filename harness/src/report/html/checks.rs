@@ -9,17 +9,23 @@ use maud::{Markup, PreEscaped, html};
 use serde_json::Value;
 
 use super::layout::{badge, left_out, table};
+use super::requests;
+use super::text::{reason, sentence};
 use super::view::RunView;
 use crate::console::names::shortened;
 use crate::console::text::plain;
 use crate::report::plot::{fault_colour, seconds};
-use crate::report::{CheckRecord, FaultSpan, triage};
+use crate::report::suspects::ShownFaults;
+use crate::report::{CheckRecord, Results, triage};
 
 /// Only this many events of a counterexample are shown, counted from its end.
 const MAX_EVENTS: usize = 80;
 
-/// The most faults that are drawn behind a counterexample, counted from its end.
-const MAX_BANDS: usize = 6;
+/// The most faults that get a band of their own behind a counterexample. The others share one.
+const MAX_BANDS: usize = 24;
+
+/// A drawing of more pixels is shrunk so much that a reader may want its own size.
+const MAX_FITTING_WIDTH: usize = 1_300;
 
 const RELATIONS: &str = "An arrow leads from a transaction to one that must come after it. wr: the second has read what \
                          the first wrote. ww: the second has overwritten the first, or appended after it. rw: the first \
@@ -49,36 +55,43 @@ fn has_failed(record: &CheckRecord) -> bool {
 fn section(title: &str, run: &RunView<'_>, checks: Vec<&CheckRecord>) -> Markup {
     html! {
         @if !checks.is_empty() {
-            section { h2 { (title) } @for record in checks { (judgement(record, &run.results.faults)) } }
+            section { h2 { (title) } @for record in checks { (judgement(record, run)) } }
         }
     }
 }
 
-fn judgement(record: &CheckRecord, faults: &[FaultSpan]) -> Markup {
-    // Informational checks do not affect the verdict and have no colour.
-    let colour = if record.finding { "informational" } else { record.verdict.name() };
-    let reason = record.verdict.reason().map(|reason| html! { p.reason { (plain(&shortened(reason, 10_000))) } });
-
+fn judgement(record: &CheckRecord, run: &RunView<'_>) -> Markup {
+    let cycle = cycle(record);
     html! {
-        article class=(colour) {
+        article class=(colour(record)) {
             h3 {
                 (badge(record.verdict.name())) " " (record.checker)
                 @if record.finding { span.quiet { " (informational)" } }
             }
-            @match cycle(record) {
+            @match &cycle {
                 Some((cycle, text)) => {
-                    (dependencies(&cycle))
-                    details { summary { "The same as text" } p.reason { (plain(&shortened(&text, 10_000))) } }
+                    (dependencies(cycle))
+                    details { summary { "The same as text" } (reason(text)) }
                 }
-                None => (reason.unwrap_or_default()),
+                None => (reason(record.verdict.reason().unwrap_or_default())),
             }
-            @if let Verdict::Invalid { witness } = &record.verdict { (counterexample(record, witness, faults)) }
-            @for note in &record.notes { p.quiet { (plain(note)) } }
+            @if let Verdict::Invalid { witness } = &record.verdict {
+                (counterexample(record, witness, run.results))
+                @if !record.finding {
+                    (requests::of_counterexample(run, &witness.events, cycle.as_ref().map(|(cycle, _)| cycle)))
+                }
+            }
+            @for note in &record.notes { p.quiet { (sentence(note)) } }
         }
     }
 }
 
-fn counterexample(record: &CheckRecord, whole: &Witness, faults: &[FaultSpan]) -> Markup {
+/// Returns the class of a check's colour. Informational checks do not affect the verdict and have none.
+fn colour(record: &CheckRecord) -> &'static str {
+    if record.finding { "informational" } else { record.verdict.name() }
+}
+
+fn counterexample(record: &CheckRecord, whole: &Witness, results: &Results) -> Markup {
     let events = whole.events[whole.events.len().saturating_sub(MAX_EVENTS)..].to_vec();
     let witness = Witness { key: None, reason: whole.reason.clone(), events };
 
@@ -88,7 +101,7 @@ fn counterexample(record: &CheckRecord, whole: &Witness, faults: &[FaultSpan]) -
 
     html! {
         @if !witness.events.is_empty() {
-            div.wide { (PreEscaped(timeline::with_bands(&witness, checker, &bands(&witness.events, faults)))) }
+            (fitted(&timeline::with_bands(&witness, checker, &bands(&whole.events, results))))
             p.quiet {
                 "Events are in their order, not to scale. An arrow means: returned before the other began. "
                 @if checker.is_some() { "Numbers mark a legal order of these operations without the red one. " }
@@ -101,19 +114,38 @@ fn counterexample(record: &CheckRecord, whole: &Witness, faults: &[FaultSpan]) -
     }
 }
 
-/// Returns the faults that were in force between the first and the last of these events.
-fn bands(events: &[Event], faults: &[FaultSpan]) -> Vec<Band> {
-    let [first, last] = [events.first(), events.last()].map(|event| event.map_or(0.0, |event| seconds(event.time)));
-    let during: Vec<_> = faults.iter().filter(|span| span.overlaps(first, last)).collect();
+/// Renders a drawing so that all of it is in view.
+fn fitted(svg: &str) -> Markup {
+    let width = svg.split_once(" width=\"").and_then(|(_, rest)| rest.split('"').next()?.parse::<usize>().ok());
+    html! {
+        @if width.is_some_and(|width| width > MAX_FITTING_WIDTH) {
+            label.enlarge { input type="checkbox"; " Show the drawing in its own size" }
+        }
+        div.wide.fitted { (PreEscaped(svg)) }
+    }
+}
 
+/// Returns the faults that may have caused these events.
+fn bands(events: &[Event], results: &Results) -> Vec<Band> {
+    let faults = ShownFaults::of(results.suspects(events), MAX_BANDS);
     let nanoseconds = |second: f64| (second * 1e9) as u64;
-    let band = |span: &&FaultSpan| Band {
+
+    let own = faults.shown.iter().map(|span| Band {
         start: nanoseconds(span.start),
         end: span.end.map(nanoseconds),
-        label: span.in_words(),
+        label: span.label(),
         colour: fault_colour(&span.kind),
-    };
-    during[during.len().saturating_sub(MAX_BANDS)..].iter().map(band).collect()
+    });
+    let shared = faults.others_period().zip(faults.others_in_words()).map(|(period, label)| Band {
+        start: nanoseconds(*period.start()),
+        end: Some(nanoseconds(*period.end())),
+        label,
+        colour: fault_colour(&faults.others[0].kind),
+    });
+
+    let mut bands: Vec<_> = own.chain(shared).collect();
+    bands.sort_by_key(|band| band.start);
+    bands
 }
 
 /// Returns the dependencies between the transactions of a counterexample, if they alone show its anomaly.
@@ -133,8 +165,8 @@ fn cycle(record: &CheckRecord) -> Option<(Cycle, String)> {
 
 fn dependencies(cycle: &Cycle) -> Markup {
     html! {
-        div.wide.cycle tabindex="0" { (PreEscaped(cycle.svg())) }
-        ol { @for step in &cycle.steps { li { b { (step.relation) } ": " (plain(&step.words)) "." } } }
+        div.wide.fitted.cycle tabindex="0" { (PreEscaped(cycle.svg())) }
+        ol { @for step in &cycle.steps { li { b { (step.relation) } ": " (sentence(&step.words)) "." } } }
         p.quiet { (RELATIONS) }
     }
 }
@@ -199,7 +231,6 @@ mod tests {
     fn an_informational_check_has_no_colour_of_a_verdict() {
         let verdict = Verdict::Unknown { reason: "too few".to_owned() };
         let record = |finding| CheckRecord { finding, ..CheckRecord::required("holders", verdict.clone()) };
-        assert!(judgement(&record(false), &[]).into_string().contains("<article class=\"unknown\">"));
-        assert!(judgement(&record(true), &[]).into_string().contains("<article class=\"informational\">"));
+        assert_eq!([false, true].map(|finding| colour(&record(finding))), ["unknown", "informational"]);
     }
 }

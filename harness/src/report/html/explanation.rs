@@ -4,6 +4,7 @@ use maud::{Markup, html};
 
 use super::layout::table;
 use super::plots::figure;
+use super::text::sentence;
 use super::view::RunView;
 use crate::console::names::capitalized;
 use crate::report::explanation::{Curve, Explanation, Need, Tries};
@@ -28,7 +29,7 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
 fn odds(run: &RunView<'_>, curve: &Curve) -> Markup {
     let axis = TimeAxis { moment: curve.jump.as_ref().map(|jump| jump.seconds), ..run.axis() };
     html! {
-        @for line in curve.lines() { p { (capitalized(&line)) "." } }
+        @for line in curve.lines() { p { (sentence(&capitalized(&line))) "." } }
         (figure(&plot::odds::plot(&axis, curve)))
     }
 }

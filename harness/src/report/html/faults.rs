@@ -5,18 +5,21 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 
 use super::layout::{left_out, swatch, table};
+use super::text::sentence;
 use super::view::RunView;
 use crate::console::names::shortened;
+use crate::report::fault_words::FaultRow;
 use crate::report::plot::band_colour;
 use crate::report::summary::Counts;
-use crate::report::{FaultSpan, RecordedReceipt, Results};
+use crate::report::{RecordedReceipt, Results};
 
 const MAX_FAULTS: usize = 300;
 
 pub(super) fn section(RunView { results, .. }: &RunView<'_>) -> Markup {
     // If there are too many faults, those that lead up to the violation are shown.
-    let before = results.moment().map_or(0, |moment| results.faults.partition_point(|span| span.start <= moment));
-    let shown = results.faults.iter().skip(before.saturating_sub(MAX_FAULTS)).take(MAX_FAULTS);
+    let rows = FaultRow::of(&results.faults);
+    let before = results.moment().map_or(0, |moment| rows.partition_point(|row| row.span.start <= moment));
+    let shown = rows.iter().skip(before.saturating_sub(MAX_FAULTS)).take(MAX_FAULTS);
     let titles = ["fault", "from", "to", "ok", "fail", "info", "proof"];
 
     html! {
@@ -25,8 +28,8 @@ pub(super) fn section(RunView { results, .. }: &RunView<'_>) -> Markup {
                 h2 { "Faults" }
                 (by_kind(results))
                 p.quiet { "Where faults overlap, an operation is counted for each of them." }
-                (table(&titles, html! { @for span in shown { (row(span)) } }))
-                (left_out(MAX_FAULTS, results.faults.len(), "results.json"))
+                (table(&titles, html! { @for faults in shown { (row(faults)) } }))
+                (left_out(MAX_FAULTS, rows.len(), "results.json"))
             }
         }
     }
@@ -53,21 +56,22 @@ fn by_kind(results: &Results) -> Markup {
     table(&titles, rows)
 }
 
-fn row(span: &FaultSpan) -> Markup {
+fn row(faults: &FaultRow<'_>) -> Markup {
+    let span = faults.span;
     let summary = span.receipt.as_ref().map_or_else(|| "null".to_owned(), RecordedReceipt::summary);
     html! {
         tr {
             td { (swatch(&band_colour(&span.kind))) " " (shortened(&span.drawn, 200)) }
             td.number { (format!("{:.2} s", span.start)) }
-            td.number { @if let Some(end) = span.end { (format!("{end:.2} s")) } }
+            td.number { @if let Some(end) = faults.end() { (format!("{end:.2} s")) } }
             td.number { (span.total(|counts| counts.ok)) }
             td.number { (span.total(|counts| counts.fail)) }
             td.number { (span.total(|counts| counts.info)) }
             td {
-                @if let Some(failure) = span.failure() { strong { (shortened(&failure, 1000)) } }
+                @if let Some(failure) = faults.failure() { strong { (sentence(&shortened(&failure, 1000))) } }
                 @else {
                     details {
-                        summary { (shortened(&summary, 200)) }
+                        summary { (sentence(&shortened(&summary, 200))) }
                         code { (shortened(&span.receipt_json().to_string(), 1000)) }
                     }
                 }

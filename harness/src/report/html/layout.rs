@@ -1,9 +1,29 @@
 //! The parts that reports and the pages of `grudge serve` share.
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use std::sync::LazyLock;
 
-/// A page loads nothing and runs nothing, whatever text gets into it.
-pub(crate) const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; form-action 'self'; base-uri 'none'";
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+use sha2::{Digest, Sha256};
+
+/// The script of a report.
+const SCRIPT: &str = include_str!("page.js");
+
+/// Returns the policy by which a page loads nothing and runs nothing but that script, whatever text gets into it.
+pub(crate) fn policy() -> &'static str {
+    static POLICY: LazyLock<String> = LazyLock::new(|| {
+        let hash = BASE64_STANDARD.encode(Sha256::digest(SCRIPT));
+        format!(
+            "default-src 'none'; script-src 'sha256-{hash}'; style-src 'unsafe-inline'; form-action 'self'; base-uri 'none'"
+        )
+    });
+    &POLICY
+}
+
+pub(super) fn script() -> Markup {
+    html! { script { (PreEscaped(SCRIPT)) } }
+}
 
 pub(crate) fn document(title: &str, header: Markup, main: Markup) -> String {
     let page = html! {
@@ -11,7 +31,7 @@ pub(crate) fn document(title: &str, header: Markup, main: Markup) -> String {
         html lang="en" {
             head {
                 meta charset="utf-8";
-                meta http-equiv="Content-Security-Policy" content=(POLICY);
+                meta http-equiv="Content-Security-Policy" content=(policy());
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { (title) }
                 style { (PreEscaped(include_str!("style.css"))) }

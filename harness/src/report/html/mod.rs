@@ -1,22 +1,27 @@
-//! `report.html`: one file that needs no network and no scripts. Every part of it has a bound on its size, and says so
+//! `report.html`: one file that needs no network. Every part of it has a bound on its size, and says so
 //! where it leaves something out.
 
 mod blocking;
+mod bug_report;
 mod checks;
 mod explanation;
 mod faults;
+mod history;
 pub(crate) mod layout;
 mod messages;
 mod operations;
 mod plots;
 mod prelude;
 mod repeat;
+mod requests;
+pub(crate) mod text;
 mod view;
 
 use maud::{Markup, html};
 
 use crate::console::names::{counted, value_name};
 
+use text::sentence;
 pub(super) use view::RunView;
 
 /// The sections in their order, a file each. One that does not apply to a run renders nothing.
@@ -26,7 +31,9 @@ const SECTIONS: &[fn(&RunView<'_>) -> Markup] = &[
     prelude::section,
     explanation::section,
     checks::failed,
+    bug_report::section,
     plots::section,
+    history::section,
     checks::others,
     operations::section,
     blocking::section,
@@ -37,14 +44,14 @@ const SECTIONS: &[fn(&RunView<'_>) -> Markup] = &[
 /// Renders the page.
 pub(super) fn page(run: &RunView<'_>) -> String {
     let title = format!("{}: {}", run.results.test, run.results.verdict.name());
-    layout::document(&title, header(run), html! { @for section in SECTIONS { (section(run)) } })
+    layout::document(&title, header(run), html! { @for section in SECTIONS { (section(run)) } (layout::script()) })
 }
 
 fn header(RunView { results, .. }: &RunView<'_>) -> Markup {
     let spec = &results.spec;
     html! {
         h1 { (results.test) " " (layout::badge(results.verdict.name())) }
-        p.headline { (results.headline()) }
+        p.headline { (sentence(&results.headline())) }
         p.quiet {
             (results.started.strftime("%Y-%m-%d %H:%M:%S UTC")) " · " (format!("{:.1} s", results.seconds))
             @if results.environment.simulated { " in simulation" }

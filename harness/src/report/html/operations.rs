@@ -3,13 +3,16 @@
 use maud::{Markup, html};
 
 use super::layout::table;
+use super::requests;
+use super::text::sentence;
 use super::view::RunView;
 use crate::console::names::shortened;
 use crate::console::text::plain;
 
 const MAX_ERRORS: usize = 10;
 
-pub(super) fn section(RunView { results, .. }: &RunView<'_>) -> Markup {
+pub(super) fn section(run: &RunView<'_>) -> Markup {
+    let results = run.results;
     let rows = html! {
         @for (f, operations) in &results.operations {
             tr {
@@ -29,7 +32,8 @@ pub(super) fn section(RunView { results, .. }: &RunView<'_>) -> Markup {
             h2 { "Operations" }
             (table(&["operation", "ok", "fail", "info", "p50", "p95", "p99", "max", "errors"], rows))
             p.quiet { "fail: certainly without effect. info: the effect is unknown." }
-            @for disturbance in results.disturbance() { p { (disturbance) } }
+            (requests::of_errors(run))
+            @for disturbance in results.disturbance() { p { (sentence(&disturbance)) } }
             @if let Some(shortfall) = results.shortfall() { p { (shortfall) } }
         }
     }

@@ -6,8 +6,9 @@ use maud::{Markup, html};
 
 use super::layout::{left_out, swatch, table};
 use super::view::RunView;
+use crate::report::lead_up::{LeadUp, shown_line};
 use crate::report::plot::{self, Plot, TimeAxis, band_colour, seconds};
-use crate::store::lanes::LaneKind;
+use crate::store::lanes::{LaneEvent, LaneKind};
 
 /// The least and the most seconds before a violation that are shown closely, and those after it.
 const SECONDS_BEFORE: RangeInclusive<f64> = 3.0..=15.0;
@@ -39,7 +40,7 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
 /// Returns the time from a little before the counterexample until just after it.
 fn close_up<'r>(run: &'r RunView<'_>) -> Option<TimeAxis<'r>> {
     let moment = run.results.moment()?;
-    let first = run.results.witness()?.events.first().map_or(moment, |event| seconds(event.time));
+    let first = *run.results.period(&run.results.witness()?.events).start();
 
     let before = (moment - first + SECONDS_AFTER).clamp(*SECONDS_BEFORE.start(), *SECONDS_BEFORE.end());
     Some(TimeAxis { span: (moment - before).max(0.0)..moment + SECONDS_AFTER, ..run.axis() })
@@ -79,12 +80,13 @@ pub(super) fn figure(plot: &Plot) -> Markup {
 
 /// Renders the lanes as text, up to the violation.
 fn events(run: &RunView<'_>) -> Markup {
-    let moment = run.results.moment();
-    let until = run.lanes.iter().take_while(|event| moment.is_none_or(|moment| seconds(event.time) <= moment + 0.2));
-    let events: Vec<_> = until.filter(|event| event.kind != LaneKind::Failpoint).collect();
+    let LeadUp { moment, mut events, .. } = LeadUp::of(run.results, run.lanes);
+    events.retain(|event| event.kind != LaneKind::Failpoint);
+
+    let words = |event: &LaneEvent| if event.kind == LaneKind::Log { shown_line(&event.text) } else { event.words() };
     let rows = html! {
         @for event in &events[events.len().saturating_sub(MAX_EVENTS)..] {
-            tr { td.number { (format!("{:.1} s", seconds(event.time))) } td { (event.node) } td { code { (event.words()) } } }
+            tr { td.number { (format!("{:.1} s", seconds(event.time))) } td { (event.node) } td { code { (words(event)) } } }
         }
     };
 

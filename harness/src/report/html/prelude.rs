@@ -1,29 +1,24 @@
 //! The section with what happened just before a violation: faults, elections and log lines, with links to the files.
 
-use std::collections::BTreeSet;
-
 use grudge_checkers::history::Event;
+use grudge_checkers::verdict::Witness;
 use maud::{Markup, html};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::checks::event_table;
 use super::layout::table;
+use super::text::sentence;
 use super::view::RunView;
-use crate::cluster::last_words;
 use crate::console::names::capitalized;
 use crate::console::text::plain;
+use crate::report::lead_up::{LeadUp, shown_line};
 use crate::report::plot::seconds;
+use crate::report::suspects::ShownFaults;
 use crate::store::lanes::{LaneEvent, LaneKind};
 
-/// Log lines and roles are noticed up to so many seconds after they came about.
-const RECORDING_DELAY: f64 = 0.15;
-
 // The most rows of each kind.
-const MAX_FAULTS: usize = 6;
+const MAX_FAULTS: usize = 60;
 const MAX_ROLES: usize = 8;
-const MAX_OWN_LINES: usize = 6;
-const MAX_OTHER_LINES: usize = 4;
-const MAX_EARLIER_ERRORS: usize = 3;
 /// The number of operations that are shown on each side of the violation.
 const NEARBY_CALLS: usize = 10;
 
@@ -35,17 +30,20 @@ struct Happening {
 }
 
 pub(super) fn section(run: &RunView<'_>) -> Markup {
-    if run.results.witness().is_none() {
-        return Markup::default();
-    }
+    let Some(witness) = run.results.witness() else { return Markup::default() };
+    let lead_up = LeadUp::of(run.results, run.lanes);
+    let moment = lead_up.moment;
 
-    let moment = run.results.moment();
-    let until = moment.unwrap_or(run.results.seconds);
-    let node = run.results.failing_node();
+    let mut roles: Vec<_> = lead_up.roles().take(MAX_ROLES).collect();
+    roles.reverse();
 
-    let mut happenings = faults(run, until);
-    happenings.extend(lane_events(run, until + RECORDING_DELAY, node).into_iter().map(|event| of_lane(run, event)));
-    happenings.extend(moment.map(|second| violation(run, second)));
+    let mut happenings = faults(run, witness, moment.unwrap_or(run.results.seconds));
+    happenings.extend(roles.into_iter().chain(lead_up.lines()).map(|event| of_lane(run, event)));
+
+    // What a node has logged before its crash may have been noticed after it.
+    let last = happenings.iter().map(|happening| happening.second).filter(|_| run.results.crash().is_some());
+    let ending = moment.map(|moment| violation(run, last.fold(moment, f64::max)));
+    happenings.extend(ending);
     happenings.sort_by(|one, other| one.second.total_cmp(&other.second));
 
     let rows = html! {
@@ -59,10 +57,10 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
             h2 { @if moment.is_some() { "What led up to it" } @else { "How the run ended" } }
             (table(&["time", "node", "event"], rows))
             p.quiet {
-                "These are the last faults, roles, distinct log lines and errors. Each has the time at which it was "
-                "noticed: up to 0.1 s late, or 0.5 s for a role that is asked for."
+                "These are the faults of that time, and the last roles, distinct log lines and errors. Each has the "
+                "time at which it was noticed: up to 0.1 s late, or 0.5 s for a role that is asked for."
             }
-            (links(run, until + RECORDING_DELAY))
+            (links(run, &lead_up))
             @if let Some(event) = run.results.last_event() {
                 details { summary { "The history around the violation" } (event_table(nearby(run, event).into_iter())) }
             }
@@ -81,14 +79,25 @@ fn violation(run: &RunView<'_>, second: f64) -> Happening {
     Happening { second, node: run.results.failing_node().unwrap_or_default().to_owned(), what }
 }
 
-/// Returns the beginnings and ends of the last faults.
-fn faults(run: &RunView<'_>, until: f64) -> Vec<Happening> {
-    let mut happenings = Vec::new();
-    for span in run.results.faults.iter().filter(|span| span.overlaps(0.0, until)).rev().take(MAX_FAULTS) {
+/// Returns the beginnings and ends of the faults that may have caused a counterexample.
+fn faults(run: &RunView<'_>, witness: &Witness, until: f64) -> Vec<Happening> {
+    let mut suspects = run.results.suspects(&witness.events);
+    suspects.retain(|span| span.start <= until);
+    let faults = ShownFaults::of(suspects, MAX_FAULTS);
+
+    let others = faults.others_period().zip(faults.others_in_words());
+    let others = others.map(|(period, words)| Happening {
+        second: *period.start(),
+        node: String::new(),
+        what: html! { b { (words) "." } },
+    });
+
+    let mut happenings = Vec::from_iter(others);
+    for span in faults.shown {
         let node = span.targets().join(" ");
         let words = span.in_words();
         let begins = html! {
-            b { "Fault: " } (words) @if !words.contains(&span.drawn) { " (" (span.drawn) ")" } "."
+            b { "Fault: " } (sentence(&words)) @if !words.contains(&span.drawn) { " (" (span.drawn) ")" } "."
             @if let Some(file) = span.interrupted_file() { " It hit during a call on " code { (plain(file)) } "." }
         };
         happenings.push(Happening { second: span.start, node: node.clone(), what: begins });
@@ -96,44 +105,27 @@ fn faults(run: &RunView<'_>, until: f64) -> Vec<Happening> {
         let ending = if span.ends_with_restart() { "Restarted" } else { "Healed" };
         let ends = html! { b { (ending) } " (" (span.drawn) ")." };
         let last_restart = run.results.has_crashed_at_restart(span).then_some(until);
-        let end = span.end.filter(|end| *end <= until).or(last_restart).filter(|_| !span.is_momentary());
+        let end =
+            span.end.filter(|end| *end <= until).or(last_restart).filter(|_| !span.is_momentary() && !span.unproven);
         happenings.extend(end.map(|second| Happening { second, node, what: ends }));
     }
     happenings
 }
 
-/// Returns the last roles and log lines, with more lines of the `node` that has shown the violation.
-fn lane_events<'r>(run: &RunView<'r>, until: f64, node: Option<&str>) -> Vec<&'r LaneEvent> {
-    let before = run.lanes.iter().rev().filter(|event| seconds(event.time) <= until);
-    let mut events: Vec<_> = before.clone().filter(|event| event.kind.is_role()).take(MAX_ROLES).collect();
-
-    // Frames of stack traces, and lines repeated with other numbers, would push out those that explain something.
-    let mut seen = BTreeSet::new();
-    let lines = before.filter(|event| event.kind == LaneKind::Log && !event.is_omission());
-    let lines = lines.filter(|line| !line.text.starts_with(char::is_whitespace));
-    let lines = lines.filter(|line| seen.insert((&line.node, line.text.replace(|c: char| c.is_ascii_digit(), ""))));
-    let (own, others): (Vec<_>, Vec<_>) = lines.partition(|line| node.is_none_or(|node| line.node == node));
-
-    for (lines, count) in [(own, MAX_OWN_LINES), (others, MAX_OTHER_LINES)] {
-        let complaints = lines.iter().skip(count).filter(|line| last_words::is_alarming(&line.text));
-        events.extend(lines.iter().take(count).chain(complaints.take(MAX_EARLIER_ERRORS)));
-    }
-    events.reverse();
-    events
-}
-
 fn of_lane(run: &RunView<'_>, event: &LaneEvent) -> Happening {
     let what = match event.kind {
-        LaneKind::Log => html! { a href=[log_link(run, &event.node, Some(event))] { code { (plain(&event.text)) } } },
+        LaneKind::Log => {
+            html! { a href=[log_link(run, &event.node, Some(event))] { code { (shown_line(&event.text)) } } }
+        }
         _ => html! { (capitalized(&event.words())) "." },
     };
     Happening { second: seconds(event.time), node: event.node.clone(), what }
 }
 
 /// Renders links to the log of each node and to the history. A browser opens them at the violation.
-fn links(run: &RunView<'_>, until: f64) -> Markup {
-    let lines = run.lanes.iter().filter(|event| event.kind == LaneKind::Log && !event.is_omission());
-    let last_line = |node: &str| lines.clone().rfind(|line| line.node == node && seconds(line.time) <= until);
+fn links(run: &RunView<'_>, lead_up: &LeadUp<'_>) -> Markup {
+    let lines = lead_up.events.iter().copied().filter(|event| event.kind == LaneKind::Log && !event.is_omission());
+    let last_line = |node: &str| lines.clone().rfind(|line| line.node == node);
     let row = run.results.last_event().map(|event| text_fragment(&format!("{},{}", event.index, event.time)));
 
     html! {

@@ -1,0 +1,73 @@
+//! The log lines of a bug report.
+
+use std::fs::File;
+use std::io::{Read, Seek, SeekFrom};
+
+use super::FailedRun;
+use super::markdown::{fenced, prose};
+use crate::console::names::shortened;
+use crate::report::CrashReason;
+use crate::report::lead_up::shown_line;
+use crate::report::plot::seconds;
+
+/// The number of bytes at the end of a log in which the last words of its node are looked for.
+const TAIL_BYTES: u64 = 1 << 20;
+/// The number of lines that are shown before these words, and from them on.
+const LINES_BEFORE: usize = 5;
+const LINES_AFTER: usize = 20;
+const MAX_LINE_CHARS: usize = 300;
+
+/// Returns the log around a crash, or else the last lines before the violation. Nodes may have logged nothing.
+pub(super) fn blocks(run: &FailedRun<'_>) -> Vec<String> {
+    let crashed = run.results.crash_reason().and_then(CrashReason::parse);
+    let of_crash = crashed.or_else(|| fatal_line(run)).and_then(|crash| {
+        let lines = around_last_words(run, crash).unwrap_or_else(|| quoted_lines(run));
+        (!lines.is_empty()).then(|| [format!("The log of {} at its failure:", prose(crash.node)), block(&lines)])
+    });
+
+    let lines = run.lead_up.lines().into_iter().filter(|line| seconds(line.time) >= run.beginning());
+    let lines: Vec<_> =
+        lines.map(|line| format!("{:.1} s {}: {}", seconds(line.time), line.node, shown_line(&line.text))).collect();
+    let of_all = (!lines.is_empty() && (of_crash.is_none() || !run.witness.events.is_empty()))
+        .then(|| ["The last distinct lines and errors that the nodes logged in that time:".to_owned(), block(&lines)]);
+
+    of_all.into_iter().chain(of_crash).flatten().collect()
+}
+
+/// Returns a fatal line that a node has survived, like the last words of a crash.
+fn fatal_line<'r>(run: &FailedRun<'r>) -> Option<CrashReason<'r>> {
+    let sentence = run.witness.reason.lines().next().filter(|_| run.record.checker == "logs")?;
+    let (node, rest) = sentence.split_once(" logged ")?;
+    Some(CrashReason { node, status: "", logged: Some(rest.split_once(": ")?.1) })
+}
+
+fn block(lines: &[String]) -> String {
+    let lines = lines.iter().flat_map(|text| text.lines()).map(|line| shortened(line, MAX_LINE_CHARS));
+    fenced("text", &lines.take(2 * LINES_AFTER).collect::<Vec<_>>().join("\n"))
+}
+
+/// Reads the last words of a node with their stack trace from its log.
+fn around_last_words(run: &FailedRun<'_>, crash: CrashReason<'_>) -> Option<Vec<String>> {
+    // That file is not masked, so it is only read if the secrets are known that it may have.
+    run.system.as_ref()?.check_credentials().ok()?;
+    let node = Some(crash.node).filter(|node| crash.logged.is_some() && node.chars().all(char::is_alphanumeric))?;
+
+    let mut file = File::open(run.folder.join("nodes").join(node).join("log")).ok()?;
+    let start = file.metadata().ok()?.len().saturating_sub(TAIL_BYTES);
+    let mut tail = Vec::new();
+    file.seek(SeekFrom::Start(start)).and_then(|_| file.take(TAIL_BYTES).read_to_end(&mut tail)).ok()?;
+
+    // The first line of a tail may begin in the middle of a secret.
+    let text = run.mask.apply(&String::from_utf8_lossy(&tail));
+    let lines: Vec<&str> = text.lines().skip(usize::from(start > 0)).filter(|line| !line.trim().is_empty()).collect();
+    let at = lines.iter().rposition(|line| crash.is_said_in(line))?;
+    let shown = &lines[at.saturating_sub(LINES_BEFORE)..lines.len().min(at + LINES_AFTER)];
+    Some(shown.iter().map(|line| shown_line(line)).collect())
+}
+
+/// Returns the lines that the reason of the first crash quotes.
+fn quoted_lines(run: &FailedRun<'_>) -> Vec<String> {
+    let record = run.results.judgements.iter().find(|record| record.checker == "processes");
+    let reason = record.and_then(|record| record.verdict.reason()).unwrap_or_default();
+    reason.lines().skip(1).map_while(|line| line.strip_prefix("    ")).map(shown_line).collect()
+}
