@@ -5,6 +5,7 @@ use std::io::{Read, Seek, SeekFrom};
 
 use super::FailedRun;
 use super::markdown::{fenced, prose};
+use crate::cluster::log_text::JsonLine;
 use crate::console::names::shortened;
 use crate::report::CrashReason;
 use crate::report::lead_up::shown_line;
@@ -12,7 +13,7 @@ use crate::report::plot::seconds;
 
 /// The number of bytes at the end of a log in which the last words of its node are looked for.
 const TAIL_BYTES: u64 = 1 << 20;
-/// The number of lines that are shown before these words, and from them on.
+/// The number of lines that are shown before these words, and after them.
 const LINES_BEFORE: usize = 5;
 const LINES_AFTER: usize = 20;
 const MAX_LINE_CHARS: usize = 300;
@@ -61,8 +62,12 @@ fn around_last_words(run: &FailedRun<'_>, crash: CrashReason<'_>) -> Option<Vec<
     let text = run.mask.apply(&String::from_utf8_lossy(&tail));
     let lines: Vec<&str> = text.lines().skip(usize::from(start > 0)).filter(|line| !line.trim().is_empty()).collect();
     let at = lines.iter().rposition(|line| crash.is_said_in(line))?;
-    let shown = &lines[at.saturating_sub(LINES_BEFORE)..lines.len().min(at + LINES_AFTER)];
-    Some(shown.iter().map(|line| shown_line(line)).collect())
+    let before = lines[at.saturating_sub(LINES_BEFORE)..=at].iter().copied();
+
+    // A line of JSON has its stack trace inside.
+    let stack = JsonLine::parse(lines[at]).and_then(|line| line.stack).unwrap_or_default();
+    let after = stack.lines().chain(lines[at + 1..].iter().copied()).take(LINES_AFTER);
+    Some(before.map(shown_line).chain(after.map(shown_line)).collect())
 }
 
 /// Returns the lines that the reason of the first crash quotes.

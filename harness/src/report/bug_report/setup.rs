@@ -1,5 +1,7 @@
 //! The release and configuration of the system, and how its nodes were started.
 
+use grudge_workloads::registry::Protocol;
+
 use super::FailedRun;
 use super::markdown::{code, fenced, folded};
 use crate::console::names::{counted, quoted, shortened, value_name};
@@ -55,8 +57,19 @@ fn facts(run: &FailedRun<'_>) -> Vec<String> {
     facts.extend(
         spec.local_reads.then(|| "Reads went to each client's own node, even if that was a replica".to_owned()),
     );
+    facts.extend(system.and_then(sql_table));
     facts.push(format!("Clients waited up to {:#} for an answer", spec.timeout));
     facts
+}
+
+/// Describes the table of the built-in clients of SQL, which the requests of a counterexample do not show.
+fn sql_table(system: &System) -> Option<String> {
+    let is_sql = matches!(system.protocol, Some(Protocol::Postgres | Protocol::MySql)) && system.client.is_empty();
+    is_sql.then(|| {
+        "The table was `grudge (k bigint PRIMARY KEY, v text NOT NULL)`; each session set its isolation level when it \
+         connected"
+            .to_owned()
+    })
 }
 
 /// Shows the start of the first node, and of those that differ from all before them.

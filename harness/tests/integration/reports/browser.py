@@ -1,5 +1,6 @@
-"""Uses a report, `grudge serve` or the export of a run in Chromium: browser.py report|site|trace ADDRESS"""
+"""Uses a report, `grudge serve` or the export of a run in Chromium: browser.py report|long|site|trace ADDRESS"""
 
+import re
 import shutil
 import sys
 import tarfile
@@ -37,6 +38,36 @@ def report(page, address):
             break
     expect(details).to_be_visible()
 
+    page.context.grant_permissions(["clipboard-read", "clipboard-write"])
+    page.get_by_role("button", name="Copy").click()
+    expect(page.locator("#copied")).to_have_text("Copied.")
+    assert page.evaluate("navigator.clipboard.readText()").startswith("# raft: stale read")
+
+    # The view of every operation begins at the stale read, and leads to the write that it has missed.
+    pointed = page.locator("#history .pointed")
+    expect(pointed).to_contain_text("read → ")
+    page.get_by_role("button", name="Next of the counterexample").click()
+    expect(pointed).to_contain_text(re.compile("^(write|cas) "))
+
+
+def long(page, address):
+    """The history has 101,000 reads of one worker, each with an error of its own."""
+    page.goto(address)
+    expect(page.locator("#history")).to_contain_text("100000 of 101000 operations are shown")
+    shown = page.locator("#history .shown")
+    expect(shown).to_contain_text("100000 of 100000 operations are in view")
+
+    rows = page.locator("#history .rows")
+    for _ in range(15):
+        rows.press("+")
+    expect(shown).to_contain_text(re.compile("^[2-5] of 100000"))
+
+    page.get_by_label("Position in the history").press("End")
+    expect(shown).to_contain_text("to 0.9999")
+    box = rows.bounding_box()
+    rows.hover(position={"x": box["width"] * 0.75, "y": box["height"] / 2})
+    expect(page.locator("#history .pointed")).to_contain_text("read: error-100999, fail, process 0, key 1, at n1")
+
 
 def site(page, home):
     page.goto(home)
@@ -60,6 +91,10 @@ def site(page, home):
     expect(page.locator("tbody tr")).to_have_count(1)
     page.locator("tbody a").last.click()
     expect(page.locator(".headline")).to_contain_text("cut off")
+    # The policy of the server lets the report's script run, and no other.
+    expect(page.locator("#history .shown")).to_contain_text("operations are in view")
+    page.evaluate("document.body.append(Object.assign(document.createElement('script'), {text: 'window.ran = 1'}))")
+    assert page.evaluate("window.ran") is None
 
     page.goto(home)
     with page.expect_download() as download:
@@ -92,4 +127,4 @@ with sync_playwright() as playwright:
     browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=[offline, "--no-proxy-server"])
     page = browser.new_page(service_workers="block")
     page.set_default_timeout(60_000)
-    {"report": report, "site": site, "trace": trace}[sys.argv[1]](page, sys.argv[2])
+    {"report": report, "long": long, "site": site, "trace": trace}[sys.argv[1]](page, sys.argv[2])

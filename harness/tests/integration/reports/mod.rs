@@ -1,5 +1,6 @@
 //! Tests of the commands for finished runs: reports, exports, the pages of `grudge serve`, and pruning.
 
+mod bug_report;
 mod data;
 mod page;
 mod prune;
@@ -54,6 +55,14 @@ impl Store {
 
     fn read(&self, path: &str) -> String {
         text(&std::fs::read(self.path(path)).unwrap_or_else(|error| panic!("{path}: {error}")))
+    }
+
+    /// Changes the results of a run.
+    fn edit_results(&self, run: &str, change: impl FnOnce(&mut serde_json::Value)) {
+        let file = format!("{run}/results.json");
+        let mut results = serde_json::from_str(&self.read(&file)).expect("the results are JSON");
+        change(&mut results);
+        self.write(&file, &results.to_string());
     }
 
     /// Runs a script of this folder, which must succeed. Without the module that it needs, the test is skipped.

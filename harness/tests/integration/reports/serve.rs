@@ -48,6 +48,34 @@ fn runs_are_filtered_compared_and_downloaded_in_a_browser() {
 }
 
 #[test]
+fn a_run_without_a_verdict_is_no_defect_and_comes_last() {
+    let store = Store::new();
+    store.add_invalid(30);
+    store.add("--faults none --time 1s --require ok=100000", 2);
+
+    let server = Server::of(&store);
+    assert!(server.get("localhost", "/").contains("2 did not pass. One defect is new."));
+    for path in ["/", "/defects"] {
+        let page = server.get("localhost", path);
+        let (defects, others) = page.split_once("Without a verdict").expect("the other run is listed");
+        assert!(defects.contains("Stale read") && !defects.contains("completeness"), "{page}");
+        assert!(others.contains("completeness"), "{page}");
+    }
+}
+
+#[test]
+fn a_control_is_not_counted_among_the_runs_of_a_defect() {
+    let store = Store::new();
+    let run = store.add_invalid(30);
+    let control = store.add_invalid(31);
+    store.edit_results(&run, |results| results["spec"]["parameters"] = serde_json::json!({ "sync": "off" }));
+    store.edit_results(&control, |results| results["judgements"] = serde_json::json!([]));
+
+    let page = Server::of(&store).get("localhost", "/");
+    assert!(page.contains("(sync=off, bug raft-stale-read)") && page.contains("1 of 1 run<"), "{page}");
+}
+
+#[test]
 fn only_files_of_runs_are_served() {
     let store = Store::new();
     let run = store.add_valid();
