@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use grudge_nodes::replica::bugs::Bug;
 
 use super::source::replace_folder;
-use super::{NodeContext, System};
+use super::texts::NodeTexts;
+use super::{NodeContext, SecretMask, System};
 
 /// Placeholders that stay in a command that is shown, each with a spelling that nothing replaces.
 const KEPT: [(&str, &str); 4] = [
@@ -16,6 +17,9 @@ const KEPT: [(&str, &str); 4] = [
     ("{grudge:systems}", "{GRUDGE:systems}"),
     ("{seed}", "{SEED}"),
 ];
+
+/// The endings of the options whose values are secrets.
+const SECRET_OPTIONS: [&str; 7] = ["password", "passwd", "requirepass", "secret", "token", "api-key", "apikey"];
 
 /// Variables to which the folders of a release are added.
 const SEARCH_PATHS: [&str; 2] = ["PATH", "PYTHONPATH"];
@@ -46,7 +50,7 @@ impl System {
         file.parent().filter(|folder| folder.is_absolute() && folder.parent().is_some()).map(Path::to_owned)
     }
 
-    /// Returns it with `{here}` in place of its own folder.
+    /// Returns it with `{here}` in place of its own folder, and variables in place of the secrets in its options.
     pub(crate) fn portable(&self) -> System {
         let moved_to = |place: &str| {
             let folder = self.own_folder()?.display().to_string();
@@ -55,7 +59,38 @@ impl System {
 
         // The path of an image takes no placeholder, and begins at that folder anyway.
         let image = moved_to(".").map_or_else(|| self.image.clone(), |moved| moved.image);
-        System { source: None, image, ..moved_to("{here}").unwrap_or_else(|| self.clone()) }
+        let mut portable = System { source: None, image, ..moved_to("{here}").unwrap_or_else(|| self.clone()) };
+
+        // A program keeps its name, although a password may be the same word.
+        let mask = self.with_option_secrets(SecretMask::default());
+        let NodeTexts { commands, others } = portable.texts_mut();
+        for text in commands.into_iter().flat_map(|command| command.iter_mut().skip(1)).chain(others) {
+            *text = mask.apply_to_template(text);
+        }
+        portable
+    }
+
+    /// Returns the mask for what its nodes have said, in a text that is meant to be published.
+    pub(crate) fn public_mask(&self) -> SecretMask {
+        self.with_option_secrets(self.log_mask())
+    }
+
+    /// Adds the values of options such as `--password`, which the files of a run have in the clear.
+    fn with_option_secrets(&self, mut mask: SecretMask) -> SecretMask {
+        let arguments: Vec<&str> = self.arguments().chain(self.outside_arguments()).map(String::as_str).collect();
+        for (at, argument) in arguments.iter().enumerate() {
+            let Some(option) = argument.strip_prefix("--") else { continue };
+            let (name, value) = option.split_once('=').unwrap_or((option, arguments.get(at + 1).unwrap_or(&"")));
+
+            // The built-in systems have public ones, which are all `grudge`.
+            let is_named = SECRET_OPTIONS.iter().any(|ending| name.replace('_', "-").ends_with(ending));
+            let is_written_out = value != "grudge" && !value.contains('{') && !value.starts_with('-');
+            if is_named && is_written_out {
+                let variable = name.to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+                mask.add(value, &format!("{{env:{variable}}}"));
+            }
+        }
+        mask
     }
 
     /// Returns the paths below `{here}` that its texts name.

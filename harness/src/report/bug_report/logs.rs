@@ -23,14 +23,15 @@ pub(super) fn blocks(run: &FailedRun<'_>) -> Vec<String> {
     let crashed = run.results.crash_reason().and_then(CrashReason::parse);
     let of_crash = crashed.or_else(|| fatal_line(run)).and_then(|crash| {
         let lines = around_last_words(run, crash).unwrap_or_else(|| quoted_lines(run));
-        (!lines.is_empty()).then(|| [format!("The log of {} at its failure:", prose(crash.node)), block(&lines)])
+        (!lines.is_empty()).then(|| [format!("The log of {} at its failure:", prose(crash.node)), block(run, &lines)])
     });
 
     let lines = run.lead_up.lines().into_iter().filter(|line| seconds(line.time) >= run.beginning());
     let lines: Vec<_> =
         lines.map(|line| format!("{:.1} s {}: {}", seconds(line.time), line.node, shown_line(&line.text))).collect();
-    let of_all = (!lines.is_empty() && (of_crash.is_none() || !run.witness.events.is_empty()))
-        .then(|| ["The last distinct lines and errors that the nodes logged in that time:".to_owned(), block(&lines)]);
+    let of_all = (!lines.is_empty() && (of_crash.is_none() || !run.witness.events.is_empty())).then(|| {
+        ["The last distinct lines and errors that the nodes logged in that time:".to_owned(), block(run, &lines)]
+    });
 
     of_all.into_iter().chain(of_crash).flatten().collect()
 }
@@ -42,8 +43,9 @@ fn fatal_line<'r>(run: &FailedRun<'r>) -> Option<CrashReason<'r>> {
     Some(CrashReason { node, status: "", logged: Some(rest.split_once(": ")?.1) })
 }
 
-fn block(lines: &[String]) -> String {
-    let lines = lines.iter().flat_map(|text| text.lines()).map(|line| shortened(line, MAX_LINE_CHARS));
+fn block(run: &FailedRun<'_>, lines: &[String]) -> String {
+    let text = run.mask.apply(&lines.join("\n"));
+    let lines = text.lines().map(|line| shortened(line, MAX_LINE_CHARS));
     fenced("text", &lines.take(2 * LINES_AFTER).collect::<Vec<_>>().join("\n"))
 }
 

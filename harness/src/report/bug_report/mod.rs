@@ -64,7 +64,7 @@ pub(crate) fn text(results: &Results, lanes: &[LaneEvent], folder: &Path) -> Res
         witness,
         promise: Promise::of(record, &results.spec),
         lead_up: LeadUp::of(results, lanes),
-        mask: system.as_ref().map(System::log_mask).unwrap_or_default(),
+        mask: system.as_ref().map(System::public_mask).unwrap_or_default(),
         system,
     };
 
@@ -114,8 +114,8 @@ impl FailedRun<'_> {
         let anomaly = named_anomaly(self.record).filter(|_| !is_of_harness);
         let anomaly = anomaly.map_or_else(|| self.promise.breach.to_owned(), |name| prose(&name));
 
-        let words = self.results.crash().and_then(|crash| crash.logged);
-        let words = words.map(|line| format!(": {}", code(&shortened(from_first_word(line), MAX_TITLE_CHARS))));
+        let words = self.results.crash().and_then(|crash| crash.logged).map(|line| self.mask.apply(line));
+        let words = words.map(|line| format!(": {}", code(&shortened(from_first_word(&line), MAX_TITLE_CHARS))));
         format!("{anomaly} {}{}", self.circumstances(), words.unwrap_or_default())
     }
 
@@ -147,10 +147,10 @@ impl FailedRun<'_> {
     /// Says what contradicts the promise.
     fn observation(&self, story: &Story) -> String {
         if let Some(crash) = self.results.crash() {
-            return crash_sentence(crash);
+            return self.crash_sentence(crash);
         }
 
-        let reason = story.cited_in(&self.witness.reason);
+        let reason = story.cited_in(&self.mask.apply(&self.witness.reason));
         let reason = match self.record.checker.as_str() {
             "liveness" => reason.replace("worker", "client").replace("\n  ", ". "),
             "logs" => reason.lines().next().unwrap_or_default().to_owned(),
@@ -168,7 +168,7 @@ impl FailedRun<'_> {
     fn remarks(&self) -> Vec<String> {
         let results = self.results;
         let crash = results.crash_reason().and_then(CrashReason::parse).filter(|_| results.crash().is_none());
-        let mut remarks = Vec::from_iter(crash.map(|crash| format!("**Besides:** {}", crash_sentence(crash))));
+        let mut remarks = Vec::from_iter(crash.map(|crash| format!("**Besides:** {}", self.crash_sentence(crash))));
 
         if results.triage.as_ref().is_some_and(|triage| triage.class == FailureClass::Overload) {
             let stall = results.environment.longest_stall;
@@ -202,9 +202,10 @@ impl FailedRun<'_> {
             if counts_from_zero { last.as_str() } else { "" },
         )
     }
-}
 
-fn crash_sentence(crash: CrashReason<'_>) -> String {
-    let words = crash.logged.map(|line| format!(" It logged: {}", code(&shortened(line, MAX_REASON_CHARS))));
-    format!("{} ended by itself ({}).{}", prose(crash.node), prose(crash.status), words.unwrap_or_default())
+    fn crash_sentence(&self, crash: CrashReason<'_>) -> String {
+        let words = crash.logged.map(|line| code(&shortened(&self.mask.apply(line), MAX_REASON_CHARS)));
+        let words = words.map(|words| format!(" It logged: {words}")).unwrap_or_default();
+        format!("{} ended by itself ({}).{words}", prose(crash.node), prose(crash.status))
+    }
 }

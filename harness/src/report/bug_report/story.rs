@@ -13,6 +13,7 @@ use crate::report::calls::{self, Transcripts, WitnessCall};
 use crate::report::plot::seconds;
 use crate::report::suspects::ShownFaults;
 use crate::store::lanes::LaneKind;
+use crate::system::System;
 
 /// The most faults that are told one by one.
 const MAX_FAULTS: usize = 12;
@@ -55,6 +56,7 @@ impl Story {
 
     fn add_faults(&mut self, run: &FailedRun<'_>) {
         let schedule = Schedule::read(&run.folder.join("schedule.toml")).unwrap_or_default();
+        let system = run.system.as_ref().map(System::portable);
         let suspects = ShownFaults::of(run.results.suspects(&run.witness.events), MAX_FAULTS);
 
         for &span in &suspects.shown {
@@ -62,7 +64,7 @@ impl Story {
             let sentences = fault.sentences(run.results.has_crashed_at_restart(span));
             self.steps.push(Step::at(span.start, format!("**Fault:** {sentences}")));
 
-            let meaning = fault.meaning(run.system.as_ref()).filter(|meaning| !self.notes.contains(meaning));
+            let meaning = fault.meaning(system.as_ref()).filter(|meaning| !self.notes.contains(meaning));
             self.notes.extend(meaning);
         }
 
@@ -108,7 +110,7 @@ impl Story {
         let transcripts = Transcripts::read(run.folder, &told);
         let words = OperationWords { calls: &all, mask: &run.mask };
         for call in &told {
-            let transcript = transcripts.of(call).map(|text| format!("\n{}", fenced("text", text)));
+            let transcript = transcripts.of(call).map(|text| format!("\n{}", fenced("text", &run.mask.apply(text))));
             self.steps.push(Step {
                 second: seconds(call.first.time),
                 events: [call.first].into_iter().chain(call.completion).map(|event| event.index).collect(),

@@ -12,6 +12,7 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
             h2 { "Report it" }
             p {
                 "This is the run as a bug report in Markdown, for a reader who does not know Grudge. "
+                "Read it for secrets before you post it. "
                 button #copy type="button" hidden { "Copy" } " " span #copied role="status" {}
             }
             textarea #markdown readonly rows="8" spellcheck="false" aria-label="The bug report" { (text) }

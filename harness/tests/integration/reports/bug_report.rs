@@ -22,7 +22,7 @@ require = { ok = 1 }
 
 [system]
 name = "forgetful"
-command = ["python3", "{here}/forgetful.py", "{ip}", "{data}"]
+command = ["python3", "{here}/forgetful.py", "{ip}", "{data}", "--password", "hunter2-in-an-option"]
 client-port = 8000
 environment = { API_TOKEN = "hunter2-of-the-test" }
 
@@ -49,7 +49,10 @@ fn report_of(store: &Store, test: &str, options: &str) -> String {
     store.run("test kill.toml", 1);
 
     let line = format!("report store/forgetful-register/latest --markdown --output bug.md{options}");
-    let output = command(&store.path(""), &line).env("API_TOKEN", SECRET).output().expect("the binary was built");
+    let output = command(&store.path(""), &line)
+        .envs([("API_TOKEN", SECRET), ("PASSWORD", SECRET)])
+        .output()
+        .expect("the binary was built");
     assert_eq!(output.status.code(), Some(1), "{}", printed(&output));
     store.read("bug.md")
 }
@@ -62,7 +65,11 @@ fn reproduce(report: &str, folder: &Store) -> Output {
     let programs = Path::new(env!("CARGO_BIN_EXE_grudge")).with_file_name("");
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap_or_default());
     let mut shell = Command::new("sh");
-    shell.args(["-c", script]).env("PATH", path).env("API_TOKEN", "another").current_dir(folder.path(""));
+    shell
+        .args(["-c", script])
+        .env("PATH", path)
+        .envs([("API_TOKEN", "another"), ("PASSWORD", "a third")])
+        .current_dir(folder.path(""));
     shell.output().expect("there is a shell")
 }
 
@@ -135,7 +142,7 @@ fn a_lost_write_has_its_real_requests_and_shows_again_in_another_checkout() {
         &["> PUT /", "< 200", "n1 was killed", "> GET /", "python3 ./forgetful.py 10.42.0.1 n1/data"],
     );
     assert_in_order(&report, &["`forgetful.py`", "`API_TOKEN`", "has not been repeated"]);
-    assert!(!report.contains(SECRET) && !report.contains(&store.path("").display().to_string()), "{report}");
+    assert!(!report.contains("hunter2") && !report.contains(&store.path("").display().to_string()), "{report}");
 
     // The answer of the server has tried to end its block.
     let is_markup =
@@ -156,6 +163,6 @@ fn a_crash_has_its_masked_stack_trace_and_is_counted_when_tried() {
         &report,
         &["a node crashes after a kill", "n1 was killed", "n1 crashed", "in claim_folder", "1 of 1 run"],
     );
-    assert!(!report.contains(SECRET), "{report}");
+    assert!(!report.contains("hunter2"), "{report}");
     assert!(store.read("store/forgetful-register/latest/report.html").contains("<pre class=\"quoted\">"));
 }

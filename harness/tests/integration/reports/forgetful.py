@@ -1,4 +1,4 @@
-"""A key-value server with two defects: forgetful.py ADDRESS FOLDER
+"""A key-value server with two defects: forgetful.py ADDRESS FOLDER [WORD…]
 
 It keeps its data in memory only. With STRICT set, it cannot start on the folder of an earlier life.
 """
@@ -8,7 +8,7 @@ import sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-address, folder = sys.argv[1:]
+address, folder = sys.argv[1:3]
 values = {}
 
 
@@ -37,6 +37,6 @@ def claim_folder():
     Path(folder, "lock").touch(exist_ok="STRICT" not in os.environ)
 
 
-print("starting with", os.environ["API_TOKEN"], flush=True)
+print("starting with", os.environ["API_TOKEN"], *sys.argv[3:], flush=True)
 claim_folder()
 ThreadingHTTPServer((address, 8000), Handler).serve_forever()
