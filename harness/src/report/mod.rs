@@ -20,6 +20,8 @@ use crate::store::messages::MessageCounts;
 use crate::store::{self, RunFolder};
 use crate::system::LeaderDiscovery;
 
+pub(crate) mod bug_report;
+mod calls;
 mod crash_reason;
 mod environment;
 pub(crate) mod explanation;
@@ -28,10 +30,13 @@ mod fault_words;
 mod headline;
 pub(crate) mod html;
 pub(crate) mod junit;
+mod lead_up;
 pub(crate) mod plot;
 mod receipt;
 pub mod summary;
+mod suspects;
 pub mod terminal;
+mod test_text;
 mod triage;
 
 pub(crate) use crash_reason::CrashReason;
@@ -40,6 +45,7 @@ pub(crate) use environment::version;
 pub(crate) use headline::first_line;
 pub use receipt::RecordedReceipt;
 pub use summary::{Counts, FaultSpan, Latency, Operations};
+pub(crate) use test_text::test_text;
 pub use triage::Triage;
 
 pub(crate) use crate::finding::first_words;
