@@ -22,6 +22,7 @@
 # make bench-replicas  the built-in replicas beside ZooKeeper and etcd: most of an hour, as root; ONLY=rates for one scenario,
 #                      and GRUDGE_BEFORE=PATH for another binary beside this one
 # make bench-runner    how many operations a second the runner records, by itself, and that its memory does not grow
+# make bench-shrink    whether small tests fail again, and reports draw their faults; MODE=museum on real processes
 # make bench-triage    whether each planted bug keeps its fingerprint; MODE=museum or MODE=replay on real processes: hours
 
 SHELL := /bin/bash
@@ -38,7 +39,7 @@ GRUDGE := target/release/grudge
 DEMO_GRUDGE := target/demo/grudge
 DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
 
-.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-maelstrom bench-network bench-replicas bench-runner bench-triage fuzz alone build proto fmt clippy doc ruff mypy python deps cargo iptables
+.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-maelstrom bench-network bench-replicas bench-runner bench-shrink bench-triage fuzz alone build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
 	cargo build --profile demo --locked -p grudge --bin grudge --no-default-features
@@ -71,6 +72,9 @@ bench-logs: build
 
 bench-maelstrom: build
 	python3 harness/benches/maelstrom.py $(GRUDGE) $(NODE)
+
+bench-shrink: build
+	python3 -B harness/benches/shrink.py $(GRUDGE) $(or $(filter-out sim,$(MODE)),planted)
 
 bench-triage: build
 	python3 harness/benches/triage.py $(GRUDGE) $(or $(filter-out sim,$(MODE)),planted)
@@ -206,7 +210,7 @@ etcd3-source: python
 lint: fmt clippy alone doc ruff mypy
 
 ruff: python
-	target/python/bin/ruff check --no-cache harness/benches/explore.py harness/tests/integration/zoo nodes/systems/programs \
+	target/python/bin/ruff check --no-cache harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code \
 	  harness/tests/integration/processes.py .ci/stock-clients/features_test.py

@@ -117,6 +117,7 @@ def is_expected(row: str, sign: dict[str, Any]) -> bool:
     names = set()
     for check in (check for check in checks if "witness" in check and not check["finding"]):
         anomalies = [check.get("anomaly"), *(further["anomaly"] for further in check.get("further", []))]
+        anomalies += [check.get("detail"), f"{check.get('anomaly')}: {check.get('detail')}"]
         names |= {check["checker"], *(f"{check['checker']}: {anomaly}" for anomaly in anomalies)}
 
     logs = (log.read_text(errors="replace") for log in run.glob("nodes/*/log"))

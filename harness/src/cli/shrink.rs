@@ -9,7 +9,7 @@ use jiff::SignedDuration;
 
 use super::recorded_system::RecordedSystemArgs;
 use crate::campaign::shrink::{
-    self, CandidateRunner, FailedRun, ProcessRunner, Reproducer, ShrinkSearch, SimulationRunner,
+    self, CandidateRunner, FailedRun, ProcessRunner, ShrinkSearch, ShrunkTest, SimulationRunner,
 };
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
@@ -110,7 +110,7 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
 }
 
 /// Returns a small test: from the simulation if the failure shows there, and otherwise from real processes.
-fn search(args: &ShrinkArgs, run: &FailedRun) -> Result<Option<Reproducer>, Failure> {
+fn search(args: &ShrinkArgs, run: &FailedRun) -> Result<Option<ShrunkTest>, Failure> {
     let FailedRun { spec, schedule, kind, simulated } = run;
     let budget = |default| args.budget.map_or(default, SignedDuration::unsigned_abs);
 
@@ -138,7 +138,7 @@ pub(super) fn in_simulation(
     kind: Findings,
     seeds: u64,
     budget: Duration,
-) -> Result<Option<Reproducer>, Failure> {
+) -> Result<Option<ShrunkTest>, Failure> {
     let mut runner = SimulationRunner::new(kind, seeds, budget);
     let Some(small) = smallest(&shrink::scripted(spec, schedule), &mut runner)? else { return Ok(None) };
     runner.confirm(small)

@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 
-use anyhow::Context;
 use grudge_checkers::verdict::Verdict;
 
 use super::Reliability;
@@ -10,7 +9,7 @@ use crate::console::exit::Failure;
 use crate::console::names::{counted, value_name};
 use crate::console::program;
 use crate::finding::Findings;
-use crate::report::{CheckRecord, first_line, terminal};
+use crate::report::{CheckRecord, first_line, terminal, test_text};
 use crate::spec::TestSpec;
 
 /// Maximum length of a comment line.
@@ -35,24 +34,7 @@ pub(super) fn text_with(
     command: &str,
     reliability: Option<Reliability>,
 ) -> Result<String, Failure> {
-    let mut text = header(spec, judgements, command, reliability);
-
-    // The script is written step by step below, because `toml` would spread each step over many tables.
-    let head = TestSpec { script: Vec::new(), ..spec.clone() };
-    text.push_str(&toml::to_string_pretty(&head).context("cannot write the test as TOML")?);
-
-    for step in &spec.script {
-        text.push_str("\n[[script]]\n");
-        let mut table = toml::Table::try_from(step).context("cannot write a step as TOML")?;
-
-        // Each key on one line, the trigger first.
-        let trigger = ["when", "within"].map(|key| table.remove(key).map(|value| (key.to_owned(), value)));
-        for (key, value) in trigger.into_iter().flatten().chain(table) {
-            let _ = writeln!(text, "{key} = {value}");
-        }
-    }
-
-    Ok(text)
+    Ok(header(spec, judgements, command, reliability) + &test_text(spec)?)
 }
 
 /// Returns the comments at the top of the file: the bugs, the failed checks, the size of the test and its steps.

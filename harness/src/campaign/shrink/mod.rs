@@ -3,7 +3,7 @@
 //! # Guarantee
 //!
 //! The result fails as the original did: the checks that failed before fail again, with the same anomaly or crash.
-//! Only a test that has itself been run and has failed becomes a [`Reproducer`], which says how often it did.
+//! Only a test that has itself been run and has failed becomes a [`ShrunkTest`], which says how often it did.
 //! It is not the smallest possible test, but no single simplification known here makes it smaller,
 //! unless the time limit was reached first.
 //!
@@ -25,7 +25,7 @@ mod file;
 mod missed_steps;
 pub(crate) mod passes;
 mod processes;
-mod reproducer;
+mod shrunk_test;
 mod simulation;
 #[cfg(test)]
 mod tests;
@@ -43,7 +43,7 @@ pub(crate) use failed_run::scripted_for_processes;
 pub use failed_run::{FailedRun, scripted};
 pub use file::{recorded_failure, text};
 pub use processes::ProcessRunner;
-pub(crate) use reproducer::{Reliability, Reproducer};
+pub(crate) use shrunk_test::{Reliability, ShrunkTest};
 pub(crate) use simulation::with_other_seeds;
 pub use simulation::{SimulationRunner, simulate};
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use jiff::SignedDuration;
 
-use super::{CandidateRunner, Reliability, Reproducer, missed_steps};
+use super::{CandidateRunner, Reliability, ShrunkTest, missed_steps};
 use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
 use crate::console::interrupt;
@@ -65,7 +65,7 @@ impl ProcessRunner {
 
     /// Returns the smallest candidate that fails reliably, or else the one that fails most often; `None` if none has
     /// failed. One lucky failure is enough to be chosen, so the smallest may fail far more rarely than the original.
-    pub(crate) fn most_reliable(mut self, on_measuring: &dyn Fn(&TestSpec)) -> Option<Reproducer> {
+    pub(crate) fn most_reliable(mut self, on_measuring: &dyn Fn(&TestSpec)) -> Option<ShrunkTest> {
         let mut best: Option<(usize, Tries)> = None;
         let smallest = self.failed.len().checked_sub(1)?;
 
@@ -84,7 +84,7 @@ impl ProcessRunner {
         let chosen = self.failed.swap_remove(best.map_or(smallest, |(index, _)| index));
         let reliability =
             best.map_or(Reliability::WhileChosen(chosen.tries), |(_, tries)| Reliability::Measured(tries));
-        Some(Reproducer { spec: chosen.spec, judgements: chosen.judgements, reliability })
+        Some(ShrunkTest { spec: chosen.spec, judgements: chosen.judgements, reliability })
     }
 
     /// Runs a candidate again, as far as the time allows. A run that the harness cannot finish is no try.

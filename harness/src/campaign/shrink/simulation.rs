@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::SignedDuration;
 use tracing::subscriber::NoSubscriber;
 
-use super::{CandidateRunner, Reliability, Reproducer};
+use super::{CandidateRunner, Reliability, ShrunkTest};
 use crate::campaign::trials::{self, Budget};
 use crate::console::exit::Failure;
 use crate::finding::Findings;
@@ -49,14 +49,14 @@ impl SimulationRunner {
     }
 
     /// Runs a test once more, and with other seeds. Returns `None` unless it fails as the original did.
-    pub(crate) fn confirm(&self, spec: TestSpec) -> Result<Option<Reproducer>, Failure> {
+    pub(crate) fn confirm(&self, spec: TestSpec) -> Result<Option<ShrunkTest>, Failure> {
         let judgements = simulate(&spec)?;
         if !self.kind.within(&Findings::of(&judgements)) {
             return Ok(None);
         }
 
         let other_seeds = with_other_seeds(&spec, &self.kind, self.jobs)?;
-        Ok(Some(Reproducer { spec, judgements, reliability: Reliability::Simulated { other_seeds } }))
+        Ok(Some(ShrunkTest { spec, judgements, reliability: Reliability::Simulated { other_seeds } }))
     }
 
     /// Returns the seeds with which a candidate fails, its own first. Stops as soon as they are enough, or cannot be

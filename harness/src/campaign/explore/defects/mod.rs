@@ -15,7 +15,7 @@ use serde::Serialize;
 use super::finding::Finding;
 use super::lab::Lab;
 use super::{Exploration, Progress};
-use crate::campaign::shrink::{Reliability, Reproducer};
+use crate::campaign::shrink::{Reliability, ShrunkTest};
 use crate::campaign::symptom::Symptom;
 use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
@@ -160,7 +160,7 @@ impl SmallTest {
         // This also lays the programs of a bundled test beside the file.
         spec.write(file)?;
         let judgements = Results::read(&folder)?.judgements;
-        store::write(file, Reproducer { spec: spec.clone(), judgements, reliability }.text_for(file)?.as_bytes())?;
+        store::write(file, ShrunkTest { spec: spec.clone(), judgements, reliability }.text_for(file)?.as_bytes())?;
 
         if let Some(explanation) = &explanation {
             explanation.attach_to(&folder)?;

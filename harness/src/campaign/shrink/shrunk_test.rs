@@ -10,7 +10,7 @@ use crate::report::explanation::Tries;
 use crate::spec::TestSpec;
 
 /// A test that has been run, and has failed as the original did.
-pub(crate) struct Reproducer {
+pub(crate) struct ShrunkTest {
     pub(crate) spec: TestSpec,
     /// The check results of one of its own runs.
     pub(crate) judgements: Vec<CheckRecord>,
@@ -28,7 +28,7 @@ pub(crate) enum Reliability {
     WhileChosen(Tries),
 }
 
-impl Reproducer {
+impl ShrunkTest {
     /// Returns the text of its file, which names the file of its system in a way that works in every checkout.
     pub(crate) fn text_for(&self, file: &Path) -> Result<String, Failure> {
         let system = self.spec.system.as_file_from(file.parent().unwrap_or(Path::new("")));
