@@ -34,7 +34,7 @@ def end(holder):
 for line in sys.stdin:
     told, said = json.loads(line), {"type": "ok"}
     if told["type"] == "start":
-        start = told
+        start, said["honours"] = told, ["ttl"]
     elif told["type"] == "invoke":
         said = call(told["f"], told["key"], told["value"])
     elif told["type"] == "close":

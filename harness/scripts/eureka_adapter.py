@@ -1,8 +1,12 @@
 """Registers as instances in Eureka, through the package py-eureka-client. See docs/clients.md."""
-import asyncio, json, sys, time
+import asyncio, json, re, sys, time
 from urllib.error import HTTPError
 
 from py_eureka_client import eureka_basic as eureka
+
+def decode(text):
+    """No client writes anything but a number. Other data goes into the history as text."""
+    return int(text) if re.fullmatch(r"0|[1-9][0-9]{0,17}", str(text)) else ascii(text)
 
 async def call(server, f, key, value):
     if f == "write":
@@ -16,7 +20,7 @@ async def call(server, f, key, value):
     try:
         await eureka.send_heartbeat(server, "GRUDGE", key, 0)  # Renewals are how peers repair each other.
         instance = await eureka.get_app_instance(server, "GRUDGE", key)
-        return {"type": "ok", "value": json.loads(instance.metadata["value"])}
+        return {"type": "ok", "value": decode(instance.metadata.get("value"))}
     except HTTPError as error:
         if error.code != 404:
             raise
@@ -25,6 +29,7 @@ async def call(server, f, key, value):
 for line in sys.stdin:
     request, answer = json.loads(line), {"type": "ok"}
     if request["type"] == "start":
+        answer["honours"] = []
         server, seconds = f"http://{request['address']}/eureka", request["timeout-ms"] / 1000
     elif request["type"] == "invoke":
         try:

@@ -101,7 +101,7 @@ fn counted_values(operations: &[Operation<'_>]) -> Diagnosis {
             let calls = increments.get(&Key::of_text(key)).map_or(&[][..], Vec::as_slice);
             let most = calls.partition_point(|call| Some(*call) < operation.ret);
 
-            if value.as_u64().is_some_and(|value| value > most as u64) {
+            if value.is_string() || value.as_u64().is_some_and(|value| value > most as u64) {
                 let reason = format!(
                     "invented: the {} of {} found {value} in counter {key}, which had at most {most} increments",
                     operation.f(),

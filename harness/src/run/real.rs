@@ -22,7 +22,7 @@ use crate::fault::FaultKind;
 use crate::report::{Environment, Results};
 use crate::run::deployment::{Deployment, RunningCluster};
 use crate::run::runner::{Run, RunResult, messages};
-use crate::run::{FinishedRun, first_leader, known, session};
+use crate::run::{FinishedRun, client_programs, first_leader, known, session};
 use crate::spec::{self, TestSpec};
 use crate::store::{self, RunFolder};
 use crate::system::{SecretMask, System};
@@ -117,6 +117,12 @@ impl PreparedRun {
             start_clients(pool, &targets, &cluster, &folder, &mut stop).await?;
         }
 
+        // The built-in clients are processes, too, if faults hit clients.
+        let programs = clients.pool().filter(|_| !system.client.is_empty()).cloned();
+        if let Some(pool) = &programs {
+            client_programs::warn_of_ignored_options(&spec, pool);
+        }
+
         known::unwatch(&mut workload.checks, &spec.known);
         let run = Run {
             workload,
@@ -155,6 +161,7 @@ impl PreparedRun {
         }
 
         let mask = system.log_mask();
+        judgements.extend(programs.and_then(|pool| client_programs::judge(history.history(), &pool, &mask)));
         judgements.iter_mut().for_each(|judgement| hide_secrets(judgement, &mask));
 
         let environment = Environment {

@@ -22,7 +22,7 @@ use super::runner::history_file::{self, HistoryFile};
 use super::runner::interpreter::{FailFast, Interpreter};
 use super::runner::monitor::ViolationMonitor;
 use super::runner::progress::ProgressLine;
-use super::session;
+use super::{client_programs, session};
 use crate::cluster::Cluster;
 use crate::cluster::client::{ClientConfig, ClientPool, Clients};
 use crate::cluster::recorder::LiveState;
@@ -162,6 +162,10 @@ impl ClientTrial {
 
         let history = history_file::read(&folder.history())?;
         let mut judgements = check_all(workload.checks, &history);
+
+        let mask = self.system().map(System::log_mask).unwrap_or_default();
+        judgements.extend(clients.pool().and_then(|pool| client_programs::judge(&history, pool, &mask)));
+
         if !unfinished.is_empty() {
             let reason =
                 format!("these workers did not complete their final operations: {}", describe_workers(&unfinished));

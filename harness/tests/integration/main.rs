@@ -7,6 +7,7 @@ mod binary;
 mod architecture;
 mod check;
 mod cli;
+mod client_programs;
 mod docs_complete;
 mod etcd;
 mod explore;

@@ -13,9 +13,19 @@ from typing import Any
 
 import pymongo
 from bson import Timestamp
-from grudge_client import Client, Done, Failed, Indeterminate, Node, Start, serve
+from grudge_client import (
+    Client,
+    Done,
+    Failed,
+    Indeterminate,
+    Node,
+    PrimarySearch,
+    Start,
+    serve,
+)
+from mongodb_documents import Document, Recorder, value_of, version_of
 from mongodb_state import state
-from mongodb_transactions import Document, Transaction, error_name
+from mongodb_transactions import Transaction, error_name
 from pymongo import MongoClient, ReturnDocument, WriteConcern
 from pymongo.client_session import ClientSession
 from pymongo.collection import Collection
@@ -24,12 +34,20 @@ from pymongo.read_concern import ReadConcern
 from pymongo.server_api import ServerApi
 
 
+def accepts_writes(node: Node, seconds: float) -> bool:
+    try:
+        return state(node.host, seconds) in ("primary", "router")
+    except OSError:
+        return False
+
+
 class Connected(Client):
     """What all workloads share: connections, the time limit, and the outcomes of calls outside of transactions."""
 
     def __init__(self, start: Start, options: argparse.Namespace) -> None:
         self.start = start
         self.options = options
+        self.search = PrimarySearch(start)
         self.primary = start.node
         self.padding = " " * start.value_size
         self.drivers: dict[Node, MongoClient[Document]] = {}
@@ -38,17 +56,8 @@ class Connected(Client):
         self.write_concern = WriteConcern(w=members, j=options.journal == "true")
 
     def open(self) -> None:
-        """Looks for the primary, first at its own node. The driver has dropped a connection that failed."""
-        nodes = [self.start.node, *(node for node in self.start.cluster if node != self.start.node)]
-        for node in nodes:
-            try:
-                if state(node.host, self.start.timeout / len(nodes)) in ("primary", "router"):
-                    self.primary = node
-                    return
-            except OSError:
-                continue
-
-        raise Failed("no-primary")
+        """Looks for the primary. The driver has dropped a connection that failed."""
+        self.primary = self.search.find(accepts_writes)
 
     def close(self) -> None:
         with pymongo.timeout(self.start.timeout):
@@ -73,7 +82,14 @@ class Connected(Client):
         if node not in self.drivers:
             api = None if self.options.api_version == "none" else ServerApi(self.options.api_version)
             self.drivers[node] = MongoClient(
-                node.host, node.port, directConnection=True, retryWrites=False, retryReads=False, server_api=api
+                node.host,
+                node.port,
+                directConnection=True,
+                retryWrites=False,
+                retryReads=False,
+                server_api=api,
+                unicode_decode_error_handler="replace",
+                event_listeners=[Recorder()],
             )
 
         collection = self.drivers[node].grudge[f"c{number}"]
@@ -87,14 +103,16 @@ class Connected(Client):
 class Documents(Connected):
     """Registers and sets."""
 
+    def honours(self) -> list[str]:
+        return ["value-size", "local-reads"]
+
     def perform(self, f: str, key: str, value: Any) -> Done:
         if f.startswith("read"):
-            return self._read(key, is_local=f == "read-local" or self._are_reads_local())
+            return self._read(key, is_local=self.start.is_local(f))
 
         collection = self.collection(self.primary, "local")
         if f == "cas":
-            old, new = value
-            if collection.update_one({"_id": key, "value": old}, {"$set": {"value": new}}).matched_count == 0:
+            if not self._replace(collection, key, *value):
                 raise Failed("mismatch")
         else:
             change = {"$push" if f == "add" else "$set": {"value": value}, "$setOnInsert": {"padding": self.padding}}
@@ -102,9 +120,13 @@ class Documents(Connected):
 
         return Done(value, node=self.primary.name)
 
-    def _are_reads_local(self) -> bool:
-        local_workloads = ("register-local", "register-unsynced", "register-eventual")
-        return self.start.local_reads or self.start.workload in local_workloads
+    def _replace(self, collection: Collection[Document], key: str, old: int | None, new: int) -> bool:
+        """Compares and sets. A register that was never written has no document."""
+        if old is None:
+            first = {"$setOnInsert": {"value": new, "padding": self.padding}}
+            return collection.update_one({"_id": key}, first, upsert=True).upserted_id is not None
+
+        return collection.update_one({"_id": key, "value": old}, {"$set": {"value": new}}).matched_count > 0
 
     def _read(self, key: str, *, is_local: bool) -> Done:
         node = self.start.node if is_local else self.primary
@@ -118,10 +140,10 @@ class Documents(Connected):
             "readConcern": {"level": level},
             "$readPreference": {"mode": "primaryPreferred" if is_local else "primary"},
         }
-        found = collection.database.command(find)["cursor"]["firstBatch"]
+        found = collection.database.command(find, codec_options=collection.codec_options)["cursor"]["firstBatch"]
 
         absent: list[int] | None = [] if self.start.workload.startswith("set") else None
-        return Done(found[0]["value"] if found else absent, node=node.name)
+        return Done(value_of(found[0] if found else None, absent), node=node.name)
 
 
 class Sessions(Connected):
@@ -138,6 +160,9 @@ class Sessions(Connected):
             self.place = (self.place + value) % len(self.start.cluster)
             return Done(self.start.cluster[self.place].name)
 
+        if self.operation_time is None:
+            self._catch_up()
+
         node = self.start.cluster[self.place] if f == "read" else self.primary
         collection = self.collection(node, self.read_concern("majority"))
         with self._continued(collection) as session:
@@ -151,10 +176,13 @@ class Sessions(Connected):
 
         if found is None:
             return Done(None, version=0, node=node.name)
+        return Done(value_of(found, None), version=version_of(found), node=node.name)
 
-        # The cluster time of the write: seconds, and a counter within the second.
-        version = found["written"].time * 1_000_000 + found["written"].inc
-        return Done(found["value"], version=version, node=node.name)
+    def _catch_up(self) -> None:
+        """Begins the session with a write. A program that replaces a killed one must see all that this has seen."""
+        collection = self.collection(self.primary, self.read_concern("majority"))
+        with self._continued(collection) as session:
+            collection.update_one({"_id": "sessions"}, {"$inc": {"value": 1}}, upsert=True, session=session)
 
     @contextmanager
     def _continued(self, collection: Collection[Document]) -> Iterator[ClientSession]:
@@ -175,6 +203,12 @@ class Sessions(Connected):
 
 class Transactions(Connected):
     """Lists, registers and accounts in transactions."""
+
+    def honours(self) -> list[str]:
+        """The read concern decides the isolation, and none gives more than snapshots."""
+        has_level = self.start.isolation in ("snapshot", "repeatable-read")
+        asks_for_snapshots = self.read_concern("snapshot") == "snapshot" and self.options.concerns_on == "transaction"
+        return ["value-size", "isolation"] if has_level and asks_for_snapshots else ["value-size"]
 
     def perform(self, f: str, key: str, value: Any) -> Done:
         level = self.read_concern("snapshot")

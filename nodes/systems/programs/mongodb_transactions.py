@@ -10,11 +10,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from grudge_client import Failed, Indeterminate
+from mongodb_documents import Document, value_of
 from pymongo.client_session import ClientSession
 from pymongo.collection import Collection
 from pymongo.errors import ConnectionFailure, OperationFailure, PyMongoError
-
-Document = dict[str, Any]
 
 FIRST_BALANCE = 100
 
@@ -59,23 +58,30 @@ class Transaction:
         return results
 
     def transfer(self, transfer: Document) -> Document:
-        left = self._read(transfer["from"], FIRST_BALANCE) - transfer["amount"]
+        left = self._balance(transfer["from"]) - transfer["amount"]
         if left < 0:
             raise Failed("overdrawn")
 
         self._update(transfer["from"], "$set", left)
-        self._update(transfer["to"], "$set", self._read(transfer["to"], FIRST_BALANCE) + transfer["amount"])
+        self._update(transfer["to"], "$set", self._balance(transfer["to"]) + transfer["amount"])
         return transfer
 
-    def balances(self, accounts: int) -> list[int]:
+    def balances(self, accounts: int) -> list[int | str]:
         return [self._read(account, FIRST_BALANCE) for account in range(accounts)]
+
+    def _balance(self, account: int) -> int:
+        """A transfer has no result that could show a wrong balance. It leaves that for the next read to find."""
+        balance = self._read(account, FIRST_BALANCE)
+        if not isinstance(balance, int):
+            raise Failed("bad-reply")
+        return balance
 
     def _collection(self, key: int) -> Collection[Document]:
         return self.collections[key % len(self.collections)]
 
     def _read(self, key: int, absent: Any) -> Any:
         found = self._collection(key).find_one({"_id": key}, session=self.session)
-        return absent if found is None else found["value"]
+        return value_of(found, absent)
 
     def _update(self, key: int, operator: str, value: Any) -> None:
         change = {operator: {"value": value}, "$setOnInsert": {"padding": self.padding}}

@@ -1,6 +1,8 @@
 """Registers and sets in a bucket of the key-value store of NATS, with the library nats-py.
 
 A register is one key. An element of a set is a key of its own, `set.<set>.<element>`.
+
+No request reaches a chosen replica, so `read-local` is unsupported unless the worker's own node leads.
 """
 
 from __future__ import annotations
@@ -10,9 +12,21 @@ from collections.abc import Coroutine
 from contextlib import suppress
 from typing import Any, TypeVar
 
-from grudge_client import Client, Done, Failed, Indeterminate, Start, serve
+from grudge_client import (
+    Client,
+    Done,
+    Failed,
+    Indeterminate,
+    Start,
+    in_order,
+    serve,
+    stored_value,
+    transcript,
+    wrong_value,
+)
 from nats import errors
 from nats.aio.client import Client as Connection
+from nats.aio.msg import Msg
 from nats.js import errors as jetstream_errors
 from nats.js.kv import KeyValue
 
@@ -27,25 +41,44 @@ TROUBLES = (errors.Error, OSError, asyncio.TimeoutError)
 Result = TypeVar("Result")
 
 
+class RecordedConnection(Connection):
+    """A connection that notes its requests and their answers."""
+
+    async def request(self, subject: str, payload: bytes = b"", *others: Any, **named: Any) -> Msg:
+        transcript.sent(describe(subject, named.get("headers"), payload))
+        answer = await super().request(subject, payload, *others, **named)
+        transcript.received(describe(answer.headers, answer.data))
+        return answer
+
+
+def describe(*parts: object) -> str:
+    texts = (part.decode(errors="backslashreplace") if isinstance(part, bytes) else str(part) for part in parts if part)
+    return " ".join(texts)
+
+
 class Bucket:
     """The operations on one connection."""
 
     def __init__(self, connection: Connection, store: KeyValue, start: Start) -> None:
         self._jetstream = connection.jetstream(timeout=start.timeout)
         self._store = store
-        self._value_size = start.value_size
+        self._start = start
 
     async def read(self, key: str) -> Done:
         try:
             entry = await self._store.get(key)
         except jetstream_errors.KeyNotFoundError as error:
-            # The library says the same of a server that does not know the bucket.
+            # The library says the same of a message of another key, and of a deletion, which no client asks for.
             cause = error.__context__
-            if isinstance(cause, jetstream_errors.APIError) and cause.err_code not in (None, NO_MESSAGE):
+            if not isinstance(cause, jetstream_errors.APIError):
+                return Done(wrong_value(error))
+
+            # And it says so of a server that does not know the bucket.
+            if cause.err_code not in (None, NO_MESSAGE):
                 raise cause from None
             return Done(None)
 
-        return Done(int(entry.value or b""), entry.revision)
+        return Done(stored_value(entry.value or b""), entry.revision)
 
     async def write(self, key: str, value: int) -> Done:
         return Done(value, await self._store.put(key, self._encode(value)))
@@ -71,10 +104,17 @@ class Bucket:
         if stream.state.last_seq < revision:
             raise Failed("stale")
 
-        return Done(sorted(int(subject.removeprefix(prefix)) for subject in stream.state.subjects or {}))
+        # While there is no leader, any replica answers.
+        leader = stream.cluster.leader if stream.cluster else None
+        if is_local and len(self._start.cluster) > 1 and leader != self._start.node.name:
+            raise Failed("unsupported")
+
+        names = (subject.removeprefix(prefix).encode(errors="replace") for subject in stream.state.subjects or {})
+        is_known = any(node.name == leader for node in self._start.cluster)
+        return Done(in_order([stored_value(name) for name in names]), node=leader if is_known else None)
 
     def _encode(self, value: int) -> bytes:
-        return str(value).ljust(self._value_size).encode()
+        return self._start.padded(value).encode()
 
 
 class NatsClient(Client):
@@ -83,9 +123,12 @@ class NatsClient(Client):
     def __init__(self, start: Start) -> None:
         self._start = start
         self._loop = asyncio.new_event_loop()
-        self._connection = Connection()
+        self._connection = RecordedConnection()
         self._bucket: Bucket | None = None
         self._call: asyncio.Task[Any] | None = None
+
+    def honours(self) -> list[str]:
+        return ["value-size"]
 
     def open(self) -> None:
         self.close()
@@ -123,7 +166,7 @@ class NatsClient(Client):
     async def _connect(self) -> Bucket:
         # After a reconnection the library would send again what it has buffered.
         node = self._start.node
-        self._connection = Connection()
+        self._connection = RecordedConnection()
         await self._connection.connect(
             f"nats://{node.host}:{node.port}", allow_reconnect=False, error_cb=ignore, closed_cb=self._end_call
         )

@@ -13,6 +13,11 @@ import sys
 from pika import BlockingConnection, ConnectionParameters  # type: ignore[import-untyped]
 from rabbitmq_client import PERSISTENT, QUEUE, lock_queue
 
+# Since RabbitMQ 4.0 a quorum queue drops a message that was handed back 20 times, unless it has another limit. Each
+# release of a lock hands one back, and so does each fetch that times out.
+# See https://www.rabbitmq.com/docs/quorum-queues#poison-message-handling.
+DELIVERY_LIMIT = 10**9
+
 MIRROR_ALL = """
 Definition = [{<<"ha-mode">>, <<"all">>}, {<<"ha-sync-mode">>, <<"automatic">>}],
 rabbit_policy:set(<<"/">>, <<"mirrored">>, <<".*">>, Definition, 0, <<"queues">>, <<"guest">>)
@@ -44,17 +49,17 @@ def declare(host: str, queue_type: str, locks: str, peers: str) -> None:
     if queue_type == "mirrored" and (answer := evaluate(host, MIRROR_ALL)) != "ok":
         sys.exit(answer)
 
-    arguments = {"x-queue-type": "quorum", "x-quorum-initial-group-size": nodes} if queue_type == "quorum" else {}
+    quorum = {"x-queue-type": "quorum", "x-quorum-initial-group-size": nodes, "x-delivery-limit": DELIVERY_LIMIT}
+    arguments = quorum if queue_type == "quorum" else {}
+
     with BlockingConnection(ConnectionParameters(host)) as connection:
         channel = connection.channel()
         channel.confirm_delivery()
         channel.queue_declare(QUEUE, durable=True, arguments=arguments)
 
-        # Since RabbitMQ 4.0 a quorum queue drops a message that was handed back 20 times, unless it has another limit.
-        limit = {"x-delivery-limit": 10**9} if queue_type == "quorum" else {}
         for number in range(int(locks)):
             lock = lock_queue(str(number))
-            declared = channel.queue_declare(lock, durable=True, arguments={**arguments, **limit})
+            declared = channel.queue_declare(lock, durable=True, arguments=arguments)
             if declared.method.message_count == 0:
                 channel.basic_publish("", lock, b"token", PERSISTENT, mandatory=True)
 

@@ -3,6 +3,8 @@
 It uses the single connections of redis-py, since its cluster client repeats commands. Redirections and refusals are
 those of https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/: a node sends them instead of
 executing the command.
+
+A local read of a key that belongs to another shard is redirected to the master of that, and the answer names it.
 """
 
 from __future__ import annotations
@@ -11,18 +13,26 @@ import argparse
 import time
 from typing import Any
 
-from grudge_client import Client, Done, Failed, Indeterminate, Start, serve
+from grudge_client import (
+    Client,
+    Done,
+    Failed,
+    Indeterminate,
+    Start,
+    in_order,
+    serve,
+    stored_value,
+    transcript,
+)
 from redis import Connection, RedisError, exceptions
 from redis.cluster import ClusterParser
 
 # A node with an old view of the cluster may name a node that redirects again.
 MOST_REDIRECTIONS = 3
 
-LOCAL_WORKLOADS = ("register-local", "register-unsynced", "register-eventual")
-
-# A script runs without any other command in between. Values may be padded, so it compares numbers.
+# A script runs without any other command in between. A key that does not exist holds `null`.
 COMPARE_AND_SET = """
-if tonumber(redis.call('GET', KEYS[1]) or '') ~= tonumber(ARGV[1]) then return 0 end
+if (redis.call('GET', KEYS[1]) or 'null') ~= ARGV[1] then return 0 end
 redis.call('SET', KEYS[1], ARGV[2])
 return 1
 """
@@ -33,7 +43,6 @@ REFUSALS = (exceptions.ClusterDownError, exceptions.AskError, exceptions.TryAgai
 class ClusterClient(Client):
     def __init__(self, start: Start, wait_replicas: int) -> None:
         self.start = start
-        self.reads_locally = start.local_reads or start.workload in LOCAL_WORKLOADS
         self.names = {node.host: node.name for node in start.cluster}
         self.deadline = 0.0
 
@@ -44,6 +53,9 @@ class ClusterClient(Client):
         self.connections: dict[tuple[str, bool], Connection] = {}
         # The host that last served each key. For other keys the worker's own node is asked first.
         self.masters: dict[str, str] = {}
+
+    def honours(self) -> list[str]:
+        return ["value-size", "local-reads"]
 
     def open(self) -> None:
         self.close()
@@ -66,7 +78,7 @@ class ClusterClient(Client):
 
         try:
             if is_read:
-                return self.read(name, is_local=f == "read-local" or self.reads_locally)
+                return self.read(name, is_local=self.start.is_local(f))
             return self.update(f, name, value)
         except RedisError as error:
             reason = type(error).__name__
@@ -85,18 +97,20 @@ class ClusterClient(Client):
             self.wait(host)
 
         if is_set:
-            return Done(sorted(map(int, found)), node=self.names[host])
-        return Done(None if found is None else int(found), node=self.names[host])
+            elements = found if isinstance(found, list) else [found]
+            return Done(in_order([stored_value(element) for element in elements]), node=self.names[host])
+        return Done(None if found is None else stored_value(found), node=self.names[host])
 
     def update(self, f: str, name: str, value: Any) -> Done:
         if f == "write":
-            host, _ = self.route(name, ["SET", name, self.padded(value)])
+            host, _ = self.route(name, ["SET", name, self.start.padded(value)])
         elif f == "add":
-            host, _ = self.route(name, ["SADD", name, self.padded(value)])
+            host, _ = self.route(name, ["SADD", name, self.start.padded(value)])
         elif f == "cas":
             old, new = value
-            host, has_matched = self.route(name, ["EVAL", COMPARE_AND_SET, "1", name, str(old), self.padded(new)])
-            if not has_matched:
+            expected = "null" if old is None else self.start.padded(old)
+            host, matches = self.route(name, ["EVAL", COMPARE_AND_SET, "1", name, expected, self.start.padded(new)])
+            if matches == 0:
                 raise Failed("mismatch")
         else:
             raise Failed("unsupported")
@@ -104,9 +118,6 @@ class ClusterClient(Client):
         if self.wait_replicas:
             self.wait(host)
         return Done(value, node=self.names[host])
-
-    def padded(self, value: int) -> str:
-        return str(value).ljust(self.start.value_size)
 
     def wait(self, host: str) -> None:
         """Waits for the replicas. The write stays if they are too few: https://redis.io/commands/wait/."""
@@ -125,9 +136,14 @@ class ClusterClient(Client):
             try:
                 answer = self.call(self.connection(host, is_local=is_local), words)
             except exceptions.MovedError as moved:
-                host = moved.host
+                # An empty host means the node that has answered.
+                host = moved.host or host
+                if host not in self.names:
+                    raise Failed("moved-to-unknown-node") from moved
                 continue
             except REFUSALS as refusal:
+                # After `LOADING` the library would connect again by itself, and not repeat `READONLY`.
+                self.connections.pop((host, is_local)).disconnect()
                 raise Failed(type(refusal).__name__) from refusal
 
             if not is_local:
@@ -152,10 +168,12 @@ class ClusterClient(Client):
         )
 
         try:
+            transcript.sent(f"connect to {host}")
             connection.connect()
             if is_local:
                 self.call(connection, ["READONLY"])
         except RedisError as error:
+            transcript.received(error)
             connection.disconnect()
             raise Failed("unreachable") from error
 
@@ -163,11 +181,19 @@ class ClusterClient(Client):
         return connection
 
     def call(self, connection: Connection, words: list[str]) -> Any:
+        transcript.sent(" ".join(words))
         connection.send_command(*words)
         if not connection.can_read(timeout=self.time_left()):
             raise exceptions.TimeoutError
 
-        return connection.read_response()
+        try:
+            answer = connection.read_response()
+        except RedisError as error:
+            transcript.received(f"{type(error).__name__}: {error}")
+            raise
+
+        transcript.received(answer)
+        return answer
 
     def time_left(self) -> float:
         return max(0.001, self.deadline - time.monotonic())

@@ -65,3 +65,13 @@ pub trait Procedure: Sync {
 pub(crate) fn integer(value: &Value) -> Attempt<i64> {
     value.as_i64().ok_or_else(|| Outcome::fail("bad-arguments"))
 }
+
+/// Returns a stored number, or `initial` if none was stored. Anything else was written by no client, and becomes a text
+/// so that the checks find it.
+pub(crate) fn number_or_text(stored: &Value, initial: i64) -> Value {
+    match stored {
+        Value::Null => initial.into(),
+        _ if stored.is_i64() || stored.is_string() => stored.clone(),
+        _ => stored.to_string().into(),
+    }
+}

@@ -9,9 +9,9 @@ use serde_json::{Map, Value};
 use super::phases::{self, TxnSource};
 
 use crate::client::Program;
-use crate::client::transaction::{Procedure, Transaction, integer};
+use crate::client::transaction::{Procedure, Transaction, integer, number_or_text};
 use crate::integrity::Freshness;
-use crate::operation::{Attempt, Invocation};
+use crate::operation::{Attempt, Invocation, Outcome};
 use crate::workload::WorkloadInfo;
 
 pub(crate) const MONOTONIC: WorkloadInfo = WorkloadInfo {
@@ -61,15 +61,15 @@ impl Procedure for Increments {
         for counter in counters {
             let key = integer(counter)?;
             let stored = txn.read(key).await?;
-            let mut value = stored.as_i64().unwrap_or(0);
+            let mut value = number_or_text(&stored, 0);
 
             // The client adds, not the store, so that two increments could overwrite each other.
             if invocation.f == "increment" {
-                value = value.saturating_add(1);
-                txn.update(key, &stored, value.into()).await?;
+                value = value.as_i64().ok_or_else(|| Outcome::fail("bad-reply"))?.saturating_add(1).into();
+                txn.update(key, &stored, value.clone()).await?;
             }
 
-            values.insert(counter.to_string(), value.into());
+            values.insert(counter.to_string(), value);
         }
 
         Ok(values.into())

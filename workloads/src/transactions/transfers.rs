@@ -2,14 +2,17 @@
 //! of accounts.
 
 use async_trait::async_trait;
+use grudge_checkers::diagnosis::Diagnosis;
 use grudge_checkers::integrity::Shape;
+use grudge_checkers::verdict::Witness;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::phases::{self, TxnSource};
 
-use crate::client::transaction::{Procedure, Transaction, integer};
+use crate::check::Check;
+use crate::client::transaction::{Procedure, Transaction, integer, number_or_text};
 use crate::integrity::Freshness;
 use crate::operation::{Attempt, Invocation, Outcome};
 use crate::workload::{Behaviour, Setup};
@@ -20,9 +23,20 @@ const OPENING_BALANCE: i64 = 100;
 pub(crate) fn build(setup: &Setup<'_>) -> Behaviour {
     let count = setup.options.keys.unwrap_or(8).clamp(2, phases::MAX_ROWS);
     let accounts = Accounts { count: count as u64 };
-    let behaviour =
-        phases::behaviour(setup.options, accounts, vec![phases::check_of_snapshots("bank+fresh-reads", setup.options)]);
+    let checks = vec![phases::check_of_snapshots("bank+fresh-reads", setup.options), check_of_texts()];
+    let behaviour = phases::behaviour(setup.options, accounts, checks);
     behaviour.with_integrity(setup, Shape::Balances(OPENING_BALANCE), Freshness::Recent)
+}
+
+/// Creates the check that reports a balance that is no number. The check of totals cannot read such a history.
+fn check_of_texts() -> Check {
+    Check::optional("balances", |history| {
+        history.operations().iter().find_map(|read| {
+            let text = read.completion?.value.as_array()?.iter().find(|balance| balance.is_string())?;
+            let reason = format!("invented: the read of {} found the balance {text}", read.events());
+            Some(Diagnosis::invalid(Some("invented"), Witness::of(None, reason, [*read])))
+        })
+    })
 }
 
 struct Accounts {
@@ -56,7 +70,7 @@ impl Procedure for Transfers {
         if *f == "read" {
             let mut balances = Vec::new();
             for account in 0..integer(value)? {
-                balances.push(balance(&txn.read(account).await?));
+                balances.push(number_or_text(&txn.read(account).await?, OPENING_BALANCE));
             }
             return Ok(balances.into());
         }
@@ -67,17 +81,15 @@ impl Procedure for Transfers {
 
         for (account, change) in [(from, -amount), (to, amount)] {
             let stored = txn.read(account).await?;
+            let balance =
+                number_or_text(&stored, OPENING_BALANCE).as_i64().ok_or_else(|| Outcome::fail("bad-reply"))?;
 
             // No account may be overdrawn. The error aborts the whole transaction.
-            let after = balance(&stored).checked_add(change).filter(|after| *after >= 0);
+            let after = balance.checked_add(change).filter(|after| *after >= 0);
             let after = after.ok_or_else(|| Outcome::fail("insufficient-funds"))?;
             txn.update(account, &stored, after.into()).await?;
         }
 
         Ok(value.clone())
     }
-}
-
-fn balance(stored: &Value) -> i64 {
-    stored.as_i64().unwrap_or(OPENING_BALANCE)
 }

@@ -1,14 +1,30 @@
 //! Errors that are the client program's own and say nothing about the system under test.
 
 /// Error tokens of client programs that ended, violated the protocol, or do not support an operation.
-const CLIENT_ERRORS: [&str; 6] =
-    ["client-died", "client-gone", "client-garbage", "client-stuck", "client-missing", "unsupported"];
+const CLIENT_ERRORS: [&str; 7] = [DIED, GONE, GARBAGE, EXCEPTION, "client-stuck", "client-missing", "unsupported"];
+
+/// The process ended without an answer.
+pub(super) const DIED: &str = "client-died";
+/// The process had ended before the request.
+pub(super) const GONE: &str = "client-gone";
+/// The answer of the process is not a message of the protocol.
+pub(super) const GARBAGE: &str = "client-garbage";
+/// The program itself says that it has met an error that it does not know.
+pub(super) const EXCEPTION: &str = "client-exception";
+
+/// The workload `set` tries local reads when other reads keep failing, so this error is not why a worker is stuck.
+const NO_LOCAL_READS: &str = "read-local unsupported";
 
 /// Returns true if the client program itself caused the last of a worker's errors. Each error begins with its
 /// operation: `read client-died`.
 pub(crate) fn is_client_error(errors: &[String]) -> bool {
     let is_own = |error: &String| error.split_once(' ').is_some_and(|(_, word)| CLIENT_ERRORS.contains(&word));
-    errors.last().is_some_and(is_own)
+    errors.iter().rfind(|error| *error != NO_LOCAL_READS).or(errors.last()).is_some_and(is_own)
+}
+
+/// Returns true if this error of an operation says that the program may have had an answer, and did not pass it on.
+pub(crate) fn may_hide_answer(error: &str) -> bool {
+    [DIED, GARBAGE, EXCEPTION].contains(&error)
 }
 
 /// Returns true if the last of a worker's errors says that the server does not know a request.
@@ -22,11 +38,13 @@ mod tests {
 
     #[test]
     fn a_client_is_blamed_only_if_it_caused_the_last_error() {
-        let table: [(&[&str], bool); 6] = [
+        let table: [(&[&str], bool); 8] = [
             (&["read client-died", "write client-gone"], true),
             (&["read unsupported"], true),
             (&["cas mismatch", "read client-stuck"], true),
             (&["read client-died", "write timeout"], false),
+            (&["read timeout", "read-local unsupported"], false),
+            (&["read-local unsupported"], true),
             (&["acquire taken"], false),
             (&[], false),
         ];

@@ -1,20 +1,21 @@
 //! The client processes of a run, one slot per worker.
 
 use std::io;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use grudge_workloads::client::{Connect, Target};
-use grudge_workloads::holders::Holders;
 use tokio::sync::watch;
 
-use super::slot::{ClientConfig, ClientSlot, ClientState, lock};
+use super::slot::{ClientConfig, ClientSlot, ClientState, Shared, lock};
 use crate::tasks::try_join_all;
 
 /// The client processes of a run. Clones share them.
 #[derive(Clone)]
 pub struct ClientPool {
     slots: Arc<[ClientSlot]>,
-    holders: Arc<Mutex<Holders>>,
+    shared: Arc<Shared>,
 }
 
 impl ClientPool {
@@ -25,10 +26,9 @@ impl ClientPool {
     pub fn new(config: ClientConfig, workers: usize) -> io::Result<ClientPool> {
         std::fs::create_dir_all(&config.logs)?;
 
-        let config = Arc::new(config);
-        let holders = Arc::<Mutex<Holders>>::default();
-        let slot = |worker| ClientSlot::new(worker, Arc::clone(&config), Arc::clone(&holders));
-        Ok(ClientPool { slots: (0..workers).map(slot).collect(), holders })
+        let shared = Arc::new(Shared { config, holders: Mutex::default(), failures: AtomicUsize::new(0) });
+        let slot = |worker| ClientSlot::new(worker, Arc::clone(&shared));
+        Ok(ClientPool { slots: (0..workers).map(slot).collect(), shared })
     }
 
     /// Starts a client in each slot, with target i modulo their number for worker i, so that faults find clients from
@@ -50,6 +50,26 @@ impl ClientPool {
         Arc::new(self.slots[worker].clone())
     }
 
+    /// Returns the number of workers.
+    pub(crate) fn workers(&self) -> usize {
+        self.slots.len()
+    }
+
+    /// Returns the options on which the program says that it acts; none if it does not say.
+    pub(crate) fn honours(&self) -> Option<Vec<String>> {
+        self.slots.first()?.honours()
+    }
+
+    /// Returns how often a program has ended or broken the protocol, apart from the kills of faults.
+    pub(crate) fn failures(&self) -> usize {
+        self.shared.failures.load(Ordering::Relaxed)
+    }
+
+    /// Returns the file that has the standard error of a worker's processes.
+    pub(crate) fn log(&self, worker: usize) -> PathBuf {
+        self.shared.config.log(worker)
+    }
+
     /// Returns the slot of a worker.
     pub(crate) fn slot(&self, worker: usize) -> &ClientSlot {
         &self.slots[worker]
@@ -63,13 +83,13 @@ impl ClientPool {
     /// Returns the worker that most recently acquired a lock and has not used it; if there is none, the most recent
     /// that has not begun to release it.
     pub(crate) fn lock_holder(&self) -> Option<usize> {
-        let holders = lock(&self.holders);
+        let holders = lock(&self.shared.holders);
         holders.fresh().or(holders.last()).map(|worker| worker.0)
     }
 
     /// Returns true if a client holds a lock and has not used it yet.
     pub(crate) fn has_fresh_holder(&self) -> bool {
-        lock(&self.holders).fresh().is_some()
+        lock(&self.shared.holders).fresh().is_some()
     }
 }
 
@@ -83,6 +103,14 @@ pub enum Clients {
 }
 
 impl Clients {
+    /// Returns their processes, if they are any.
+    pub(crate) fn pool(&self) -> Option<&ClientPool> {
+        match self {
+            Clients::Tasks(_) => None,
+            Clients::Processes(pool) => Some(pool),
+        }
+    }
+
     /// Returns the connector of a worker, and the fault state of its client.
     pub(crate) fn of(&self, worker: usize) -> (Arc<dyn Connect>, watch::Receiver<ClientState>) {
         match self {

@@ -7,6 +7,7 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::ExitStatus;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -19,6 +20,7 @@ use tokio::io::{AsyncWriteExt, BufReader};
 use tokio::process::{ChildStdin, ChildStdout, Command};
 use tokio::sync::watch;
 
+use super::defect;
 use super::wire::{ClientAnswer, ClientRequest, encode, read_message};
 use crate::linux::container::describe_exit;
 use crate::linux::container::{self, Container, Launch, StartError};
@@ -29,6 +31,8 @@ pub(crate) struct ClientProcess {
     pub(crate) pid: Pid,
     scope: ProcessScope,
     ended: watch::Receiver<Option<ExitStatus>>,
+    /// Set once a fault has killed it, or its end was reported.
+    is_end_explained: AtomicBool,
 }
 
 /// The set of processes that a signal to a client reaches.
@@ -52,7 +56,7 @@ pub(super) struct ClientPipe {
 #[derive(Debug, Error)]
 pub(super) enum PipeError {
     /// The process had ended before the request.
-    #[error("it had already ended")]
+    #[error("it has ended between two requests")]
     AlreadyEnded,
     /// The process ended after the request was sent.
     #[error("it ended without answering")]
@@ -65,9 +69,9 @@ pub(super) enum PipeError {
 impl PipeError {
     pub(super) fn token(&self) -> &'static str {
         match self {
-            PipeError::AlreadyEnded => "client-gone",
-            PipeError::Died => "client-died",
-            PipeError::Invalid(_) => "client-garbage",
+            PipeError::AlreadyEnded => defect::GONE,
+            PipeError::Died => defect::DIED,
+            PipeError::Invalid(_) => defect::GARBAGE,
         }
     }
 
@@ -90,6 +94,11 @@ impl ClientProcess {
     pub(crate) async fn reaped(&self) -> Option<ExitStatus> {
         let mut ended = self.ended.clone();
         ended.wait_for(Option::is_some).await.ok().and_then(|status| *status)
+    }
+
+    /// Notes that its end needs no further report. Returns true the first time.
+    pub(super) fn explain_end(&self) -> bool {
+        !self.is_end_explained.swap(true, Ordering::Relaxed)
     }
 
     /// Sends a signal to all its processes.
@@ -202,7 +211,8 @@ impl ClientPipe {
 
         let input = ChildStdin::from_std(OwnedFd::from(input).into())?;
         let output = BufReader::new(ChildStdout::from_std(OwnedFd::from(output).into())?);
-        Ok(ClientPipe { process: Arc::new(ClientProcess { pid, scope, ended }), input, output })
+        let process = ClientProcess { pid, scope, ended, is_end_explained: AtomicBool::new(false) };
+        Ok(ClientPipe { process: Arc::new(process), input, output })
     }
 
     /// Sends a request and waits for the response.

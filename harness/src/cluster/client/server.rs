@@ -24,7 +24,7 @@ pub async fn serve(
     let mut server = ClientServer { binding, connector: None, client: None, answered_by: None, names: BTreeSet::new() };
     while let Some(request) = read_message(&mut input).await? {
         let response = server.handle(request).await;
-        let answer = ClientAnswer { response, node: server.answered_by.take() };
+        let answer = ClientAnswer { node: server.answered_by.take(), ..response.into() };
         output.write_all(&encode(&answer)?).await?;
         output.flush().await?;
     }

@@ -1,9 +1,11 @@
 //! The slot of a worker: its current client process, which is replaced after it has died.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -15,6 +17,7 @@ use grudge_workloads::operation::{Invocation, Outcome};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use super::defect;
 use super::process::{ClientPipe, ClientProcess, PipeError};
 use super::wire::{ClientAnswer, ClientRequest, ClientResponse, StartRequest};
 
@@ -37,6 +40,21 @@ pub struct ClientConfig {
     pub asks: Arc<dyn Connect>,
 }
 
+impl ClientConfig {
+    /// Returns the file that has the standard error of a worker's processes.
+    pub(crate) fn log(&self, worker: usize) -> PathBuf {
+        self.logs.join(format!("{worker}.log"))
+    }
+}
+
+/// What the slots of a run share.
+pub(super) struct Shared {
+    pub(super) config: ClientConfig,
+    pub(super) holders: Mutex<Holders>,
+    /// The number of times that a program has failed by itself.
+    pub(super) failures: AtomicUsize,
+}
+
 /// The state in which faults keep the client of a slot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ClientState {
@@ -55,8 +73,7 @@ pub(crate) struct ClientSlot(Arc<SlotInner>);
 
 struct SlotInner {
     worker: usize,
-    config: Arc<ClientConfig>,
-    holders: Arc<Mutex<Holders>>,
+    shared: Arc<Shared>,
     state: watch::Sender<ClientState>,
     /// The current process, or the last one.
     process: Mutex<Option<Arc<ClientProcess>>>,
@@ -64,6 +81,8 @@ struct SlotInner {
     pipe: Mutex<Option<ClientPipe>>,
     /// The target of its clients, once it is known.
     target: Mutex<Option<Target>>,
+    /// The options that its program has named in the answer to `start`, if it has named any.
+    honours: Mutex<Option<Vec<String>>>,
 }
 
 /// A session of the slot's current process.
@@ -77,16 +96,21 @@ struct SlotSession {
 }
 
 impl ClientSlot {
-    pub(super) fn new(worker: usize, config: Arc<ClientConfig>, holders: Arc<Mutex<Holders>>) -> ClientSlot {
+    pub(super) fn new(worker: usize, shared: Arc<Shared>) -> ClientSlot {
         ClientSlot(Arc::new(SlotInner {
             worker,
-            config,
-            holders,
+            shared,
             state: watch::Sender::default(),
             process: Mutex::default(),
             pipe: Mutex::default(),
             target: Mutex::default(),
+            honours: Mutex::default(),
         }))
+    }
+
+    /// Returns the options on which its program says that it acts; none if it does not say.
+    pub(super) fn honours(&self) -> Option<Vec<String>> {
+        lock(&self.0.honours).clone()
     }
 
     /// Returns the state of its client, as faults change it.
@@ -109,6 +133,10 @@ impl ClientSlot {
     pub(crate) fn set_state(&self, state: ClientState) -> Option<Arc<ClientProcess>> {
         let process = lock(&self.0.process);
         self.0.state.send_replace(state);
+
+        if let (ClientState::Dead, Some(killed)) = (state, &*process) {
+            killed.explain_end();
+        }
         process.clone().filter(|process| process.ended().is_none())
     }
 
@@ -133,8 +161,11 @@ impl ClientSlot {
     async fn acquire_pipe(&self, target: &Target) -> Result<ClientPipe, String> {
         *lock(&self.0.target) = Some(target.clone());
         let idle = lock(&self.0.pipe).take();
-        if let Some(pipe) = idle.filter(|pipe| pipe.process.ended().is_none()) {
-            return Ok(pipe);
+        if let Some(pipe) = idle {
+            if pipe.process.ended().is_none() {
+                return Ok(pipe);
+            }
+            self.report(&pipe.process, &PipeError::AlreadyEnded);
         }
 
         // The state is read under the lock that `set_state` holds, so a client that was just killed stays dead until
@@ -151,19 +182,21 @@ impl ClientSlot {
 
     /// Sends a new process its parameters.
     async fn start(&self, mut pipe: ClientPipe, target: &Target) -> Result<ClientPipe, String> {
-        let start = ClientRequest::Start(Box::new(StartRequest::new(self.0.worker, &self.0.config.workload, target)));
-        let answer = timeout(START_TIMEOUT, pipe.ask(&start)).await;
-        match answer.map(|answer| answer.map(|answer| answer.response)) {
-            Ok(Ok(ClientResponse::Ok { .. })) => Ok(pipe),
-            Ok(Ok(ClientResponse::Fail { error, .. } | ClientResponse::Info { error })) => Err(error),
-            Ok(Err(error)) => Err(self.warn(&error)),
-            Err(_) => Err(format!("no answer to `start` within {} s", START_TIMEOUT.as_secs())),
+        let start = StartRequest::new(self.0.worker, &self.0.shared.config.workload, target);
+        let answer = timeout(START_TIMEOUT, pipe.ask(&ClientRequest::Start(Box::new(start)))).await;
+        let answer = answer.map_err(|_| format!("no answer to `start` within {} s", START_TIMEOUT.as_secs()))?;
+        let answer = answer.map_err(|error| self.report(&pipe.process, &error))?;
+
+        *lock(&self.0.honours) = answer.honours;
+        match answer.response {
+            ClientResponse::Ok { .. } => Ok(pipe),
+            ClientResponse::Fail { error, .. } | ClientResponse::Info { error } => Err(error),
         }
     }
 
     fn spawn(&self, process: &mut Option<Arc<ClientProcess>>) -> Result<ClientPipe, String> {
-        let ClientConfig { command, in_containers, logs, environment, .. } = &*self.0.config;
-        let log = logs.join(format!("{}.log", self.0.worker));
+        let ClientConfig { command, in_containers, environment, .. } = &self.0.shared.config;
+        let log = self.0.shared.config.log(self.0.worker);
         let pipe = ClientPipe::spawn(command, environment, &log, *in_containers).map_err(|error: io::Error| {
             tracing::warn!("cannot start client {} (`{}`): {error}", self.0.worker, command.join(" "));
             "client-missing".to_owned()
@@ -177,12 +210,25 @@ impl ClientSlot {
         *lock(&self.0.pipe) = Some(pipe);
     }
 
-    /// Logs the details of an error, of which the history gets only a short token.
-    fn warn(&self, error: &PipeError) -> String {
-        if *self.0.state.borrow() != ClientState::Dead {
-            tracing::warn!("client {}: {error}", self.0.worker);
+    /// Reports the error that is the end of a process, unless a fault has killed that. Returns the short token that the
+    /// history gets.
+    fn report(&self, process: &ClientProcess, error: &PipeError) -> String {
+        if process.explain_end() {
+            self.count_failure(error);
         }
         error.token().to_owned()
+    }
+
+    /// Counts a failure of the program. The first of a run is a warning; a program that fails once may fail at every
+    /// request, so the others are only logged.
+    fn count_failure(&self, cause: impl Display) {
+        let worker = self.0.worker;
+        if self.0.shared.failures.fetch_add(1, Ordering::Relaxed) > 0 {
+            return tracing::info!("client {worker}: {cause}");
+        }
+
+        let log = self.0.shared.config.log(worker);
+        tracing::warn!("the program of client {worker} has failed: {cause}; its log is {}", log.display());
     }
 }
 
@@ -190,7 +236,7 @@ impl ClientSlot {
 impl Connect for ClientSlot {
     async fn connect(&self, target: &Target) -> Result<Box<dyn Client>, String> {
         let mut pipe = self.acquire_pipe(target).await?;
-        let opened = pipe.ask(&ClientRequest::Open).await.map_err(|error| self.warn(&error))?;
+        let opened = pipe.ask(&ClientRequest::Open).await.map_err(|error| self.report(&pipe.process, &error))?;
         let process = Arc::clone(&pipe.process);
         self.release_pipe(pipe);
 
@@ -207,18 +253,18 @@ impl Connect for ClientSlot {
     }
 
     async fn role(&self, target: &Target) -> Result<Role, String> {
-        self.0.config.asks.role(target).await
+        self.0.shared.config.asks.role(target).await
     }
 
     fn patience(&self) -> Duration {
-        self.0.config.asks.patience()
+        self.0.shared.config.asks.patience()
     }
 }
 
 impl SlotSession {
     /// Updates the record of lock holders with this worker's calls.
     fn update_holders(&self, update: impl FnOnce(&mut Holders, Worker)) {
-        update(&mut lock(&self.slot.0.holders), Worker(self.slot.0.worker));
+        update(&mut lock(&self.slot.0.shared.holders), Worker(self.slot.0.worker));
     }
 
     /// Returns the name of the node with that address, with or without a port. Any other text stays as it is.
@@ -253,10 +299,14 @@ impl Client for SlotSession {
                 answer.response.into_outcome(invocation)
             }
             Err(error) => {
-                self.slot.warn(&error);
+                self.slot.report(&self.process, &error);
                 (error.outcome(), true)
             }
         };
+
+        if matches!(&outcome, Outcome::Info { error } if error == defect::EXCEPTION) {
+            self.slot.count_failure(format_args!("it has met an error that it does not know in `{f}`"));
+        }
 
         self.update_holders(|holders, worker| holders.ended(worker, invocation, &outcome));
         self.over = over;
@@ -274,7 +324,7 @@ impl Client for SlotSession {
     async fn close(&mut self) {
         self.over = true;
         if let Err(error) = self.ask(&ClientRequest::Close).await {
-            self.slot.warn(&error);
+            self.slot.report(&self.process, &error);
         }
     }
 }

@@ -101,11 +101,14 @@ pub(crate) struct ClientAnswer {
     /// The node's name or address, if it may be another than the client's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
+    /// In the answer to `start`: the options of that request on which the program acts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub honours: Option<Vec<String>>,
 }
 
 impl From<ClientResponse> for ClientAnswer {
     fn from(response: ClientResponse) -> ClientAnswer {
-        ClientAnswer { response, node: None }
+        ClientAnswer { response, node: None, honours: None }
     }
 }
 

@@ -6,8 +6,9 @@ use serde_json::Value;
 
 use super::outcome::RequestError;
 use super::session::Session;
+use super::stored::Stored;
 use crate::client::log::{LogClient, LogStore, Record};
-use crate::client::{ClientOption, ClientOptions, Effect, Operations, decode};
+use crate::client::{ClientOption, ClientOptions, Effect, Operations};
 use crate::operation::{Attempt, Invocation, Outcome};
 
 const ROOT: &str = "grudge:log";
@@ -57,11 +58,11 @@ impl LogStore for Streams<'_> {
         let mut request = cmd("XRANGE");
         request.arg(format!("{ROOT}:{log}")).arg(first).arg("+").arg("COUNT").arg(limit);
 
-        let entries: Vec<(String, Vec<String>)> = self.session.read(self.options.local_reads, &request).await?;
-        let record = |(id, fields): &(String, Vec<String>)| {
-            Some(Record { offset: offset(id)?, message: decode(fields.get(1)?.as_bytes()) })
+        let entries: Vec<(String, Vec<Stored>)> = self.session.read(self.options.local_reads, &request).await?;
+        let record = |(id, fields): (String, Vec<Stored>)| {
+            Some(Record { offset: offset(&id)?, message: fields.into_iter().nth(1)?.into_value() })
         };
-        entries.iter().map(record).collect::<Option<_>>().ok_or_else(|| Outcome::fail("bad-reply"))
+        entries.into_iter().map(record).collect::<Option<_>>().ok_or_else(|| Outcome::fail("bad-reply"))
     }
 }
 

@@ -23,6 +23,7 @@ mod role;
 mod sentinel;
 mod session;
 mod set;
+mod stored;
 mod text;
 
 use super::Reads;

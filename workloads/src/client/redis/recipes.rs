@@ -5,6 +5,7 @@ use redis::cmd;
 
 use super::outcome::RequestError;
 use super::session::Session;
+use super::stored::Stored;
 use crate::client::{ClientOptions, Effect, Operations};
 use crate::operation::{Invocation, Outcome};
 
@@ -24,10 +25,10 @@ impl Operations<Session> for RedisRecipes {
     }
 
     async fn perform(&mut self, session: &mut Session, invocation: &Invocation) -> Result<Outcome, RequestError> {
-        let value: Option<i64> = match (invocation.f, self.options.misuse) {
+        let value: Option<Stored> = match (invocation.f, self.options.misuse) {
             ("enqueue", _) => {
                 let () = session.step(Effect::Write, cmd("RPUSH").arg(QUEUE).arg(invocation.value.to_string())).await?;
-                invocation.value.as_i64()
+                return Ok(Outcome::ok(invocation.value.clone(), None));
             }
             ("dequeue", false) => session.step(Effect::Write, cmd("LPOP").arg(QUEUE)).await?,
 
@@ -46,6 +47,6 @@ impl Operations<Session> for RedisRecipes {
             }
             _ => return Ok(Outcome::fail("unsupported")),
         };
-        Ok(Outcome::ok(value, None))
+        Ok(Outcome::ok(value.map(Stored::into_value), None))
     }
 }

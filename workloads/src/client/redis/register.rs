@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::outcome::RequestError;
 use super::session::Session;
+use super::stored::Stored;
 use crate::client::operations::Operations;
 use crate::client::{ClientOption, ClientOptions, Effect, Reads};
 use crate::operation::{Invocation, Outcome};
@@ -54,9 +55,8 @@ impl Operations<Session> for RedisRegister {
 }
 
 async fn read(session: &mut Session, key: &str, is_local: bool) -> Result<Outcome, RequestError> {
-    let stored: Option<String> = session.read(is_local, cmd("GET").arg(key)).await?;
-    let value = stored.map_or(Value::Null, |text| serde_json::from_str(&text).unwrap_or(Value::String(text)));
-    Ok(Outcome::ok(value, None))
+    let stored: Option<Stored> = session.read(is_local, cmd("GET").arg(key)).await?;
+    Ok(Outcome::ok(stored.map(Stored::into_value), None))
 }
 
 async fn write(

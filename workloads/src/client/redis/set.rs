@@ -5,6 +5,7 @@ use redis::cmd;
 
 use super::outcome::RequestError;
 use super::session::Session;
+use super::stored::Stored;
 use crate::client::operations::Operations;
 use crate::client::{ClientOption, ClientOptions, Effect, numbers};
 use crate::operation::{Invocation, Outcome};
@@ -33,7 +34,7 @@ impl Operations<Session> for RedisSet {
         let mut members = cmd("SMEMBERS");
         members.arg(&key);
 
-        let elements: Vec<String> = match invocation.f {
+        let elements: Vec<Stored> = match invocation.f {
             "add" => {
                 let element = self.options.encode(&invocation.value);
                 let () = session.step(Effect::Write, cmd("SADD").arg(&key).arg(element)).await?;
@@ -43,6 +44,6 @@ impl Operations<Session> for RedisSet {
             "read-local" => session.read(true, &members).await?,
             _ => return Ok(Outcome::fail("unsupported")),
         };
-        Ok(Outcome::ok(numbers(elements), None))
+        Ok(Outcome::ok(numbers(elements.iter().map(|Stored(text)| text)), None))
     }
 }

@@ -1,0 +1,183 @@
+//! What a client program keeps a run from testing: the options that it ignores, and the answers that it may have lost.
+
+use grudge_checkers::history::{Event, History, Kind, Process};
+use grudge_workloads::check::CheckRecord;
+
+use super::runner::check_outcome::CheckOutcome;
+use crate::cluster::client::{ClientPool, defect};
+use crate::cluster::tail;
+use crate::console::names::{counted, shortened};
+use crate::spec::TestSpec;
+use crate::system::SecretMask;
+
+/// The name of the check.
+const CHECK: &str = "clients";
+/// The kinds of faults that can change stored data. A program that fails under them may have met such data.
+const CHANGING_DATA: [&str; 2] = ["action", "file"];
+/// The number of characters to which a quoted line of a log is shortened.
+const MAX_LINE_CHARS: usize = 300;
+
+/// Warns of each option of the test on which the program does not say that it acts.
+pub(super) fn warn_of_ignored_options(spec: &TestSpec, pool: &ClientPool) {
+    let honoured = pool.honours();
+    let is_honoured = |option: &&str| honoured.iter().flatten().any(|named| named == option);
+
+    for option in chosen_options(spec).filter(|option| !is_honoured(option)) {
+        tracing::warn!("{}", ignored(option, spec, honoured.is_some()));
+    }
+}
+
+/// Returns the options that the test sets, among those that only the program can put into effect.
+fn chosen_options(spec: &TestSpec) -> impl Iterator<Item = &'static str> {
+    let usual = TestSpec::new(spec.system.clone(), spec.workload.clone(), spec.nodes, spec.seed);
+    let options = [
+        ("isolation", spec.isolation.is_some()),
+        ("misuse", spec.misuse),
+        ("value-size", spec.value_size.is_some()),
+        ("local-reads", spec.local_reads),
+        ("resume", spec.resume),
+        ("ttl", spec.ttl != usual.ttl),
+    ];
+    options.into_iter().filter_map(|(option, is_chosen)| is_chosen.then_some(option))
+}
+
+/// Says that an option has no effect, or may have none, and what follows from that for the checks.
+fn ignored(option: &str, spec: &TestSpec, is_certain: bool) -> String {
+    let fact = match is_certain {
+        true => format!("`{option}` has no effect on the client program of `{}` in `{}`", spec.system, spec.workload),
+        false => format!(
+            "`{option}` may have no effect, since the client program does not list it under `honours` in its answer \
+             to `start`"
+        ),
+    };
+
+    match (option, spec.isolation) {
+        ("isolation", Some(level)) if spec.consistency.is_none() => {
+            format!("{fact}; the history is still held to {level}, which the system may not have promised")
+        }
+        ("local-reads", _) => format!("{fact}; the checks still allow stale reads"),
+        _ => fact,
+    }
+}
+
+/// Judges the failures of the programs; none if there were none.
+///
+/// A program that fails in an operation may have had a wrong answer in its hands, so the run is unknown. Only a fault
+/// that can break its connection is taken as a reason.
+pub(super) fn judge(history: &History, pool: &ClientPool, mask: &SecretMask) -> Option<CheckRecord> {
+    let failures = pool.failures();
+    if failures == 0 {
+        return None;
+    }
+
+    let unexplained = unexplained_failures(history, pool.workers());
+    let Some(&LostAnswer { worker, event }) = unexplained.first() else {
+        let note = format!(
+            "the client program has failed {}, under faults or between operations; its logs are in clients/",
+            counted(failures, "time")
+        );
+        return Some(CheckRecord { notes: vec![note], ..CheckOutcome::Passed.record(CHECK) });
+    };
+
+    let last_line = tail::last_lines(&pool.log(worker), mask).into_iter().rfind(|line| !line.trim().is_empty());
+    let log = match last_line {
+        Some(line) => format!("ends with: {}", shortened(line.trim(), MAX_LINE_CHARS)),
+        None => "is empty".to_owned(),
+    };
+
+    let reason = format!(
+        "the client program has failed in {} that no fault explains, so wrong answers may be missing from the history; \
+         the first is the `{}` of event {} ({}), and clients/{worker}.log {log}",
+        counted(unexplained.len(), "operation"),
+        event.f,
+        event.index,
+        event.error.as_deref().unwrap_or_default(),
+    );
+    Some(CheckOutcome::Inconclusive(reason).record(CHECK))
+}
+
+/// An operation in which a program has failed.
+#[derive(Clone, Copy)]
+struct LostAnswer<'a> {
+    worker: usize,
+    /// The completion of the operation.
+    event: &'a Event,
+}
+
+/// Finds the operations in which a program has failed although no fault can have broken its connection.
+///
+/// A program may notice a broken connection long after the fault, so a worker counts as disturbed until one of its
+/// operations has succeeded with no fault in force.
+fn unexplained_failures(history: &History, workers: usize) -> Vec<LostAnswer<'_>> {
+    let mut faults_in_force = 0_usize;
+    let mut is_disturbed = vec![false; workers];
+    let mut failures = Vec::new();
+
+    for event in &history.events {
+        let Process::Client(process) = event.process else {
+            let step = event.f.split_once('-').filter(|(_, fault)| !CHANGING_DATA.contains(fault));
+            match (step.map(|(step, _)| step), event.kind) {
+                (Some("start"), Kind::Invoke) => {
+                    faults_in_force += 1;
+                    is_disturbed.fill(true);
+                }
+                (Some("start"), Kind::Fail) | (Some("stop"), Kind::Ok) => {
+                    faults_in_force = faults_in_force.saturating_sub(1);
+                }
+                _ => {}
+            }
+            continue;
+        };
+
+        let worker = (process % workers as u64) as usize;
+        match event.kind {
+            Kind::Ok => is_disturbed[worker] = faults_in_force > 0,
+            Kind::Info if !is_disturbed[worker] && event.error.as_deref().is_some_and(defect::may_hide_answer) => {
+                failures.push(LostAnswer { worker, event });
+            }
+            _ => {}
+        }
+    }
+
+    failures
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Counts the unexplained failures in a history of one worker: `ok`, `died`, or the start or stop of a fault.
+    fn unexplained(steps: &str) -> usize {
+        let event = |step: &str| {
+            let (process, kind) = match step {
+                "ok" => (Process::Client(0), Kind::Ok),
+                "died" => (Process::Client(0), Kind::Info),
+                _ if step.starts_with("start-") => (Process::Nemesis, Kind::Invoke),
+                _ => (Process::Nemesis, Kind::Ok),
+            };
+            let error = (step == "died").then(|| "client-died".to_owned());
+            Event { process, kind, f: step.to_owned(), error, ..Event::empty() }
+        };
+
+        let mut history = History::default();
+        history.events.extend(steps.split(' ').map(event));
+        unexplained_failures(&history, 1).len()
+    }
+
+    #[test]
+    fn only_a_fault_that_can_break_a_connection_explains_a_failure() {
+        let table = [
+            ("ok died died", 2),
+            ("start-kill ok died stop-kill", 0),
+            ("start-kill stop-kill died", 0),
+            ("start-kill stop-kill ok died", 1),
+            ("start-kill start-pause stop-kill ok died", 0),
+            ("start-action died stop-action", 1),
+            ("start-file died stop-file", 1),
+        ];
+
+        for (steps, count) in table {
+            assert_eq!(unexplained(steps), count, "{steps}");
+        }
+    }
+}
