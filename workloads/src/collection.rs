@@ -30,11 +30,11 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::check::Check;
 use crate::client::Program;
-use crate::generator::{Build, Generator, Next, Worker};
+use crate::generator::{Build, Generator, Next, SharedReads, Worker};
 use crate::integrity::Freshness;
 use crate::keys::{KeyPool, OpenKey};
 use crate::operation::Invocation;
-use crate::workload::{Behaviour, RETRY_PAUSE, Setup, WorkloadInfo};
+use crate::workload::{Behaviour, Options, RETRY_PAUSE, Setup, WorkloadInfo};
 
 pub(crate) const SETS: WorkloadInfo = WorkloadInfo {
     name: "set",
@@ -62,8 +62,7 @@ pub(crate) const PAIRS: WorkloadInfo = WorkloadInfo {
 
 fn behaviour(setup: &Setup<'_>, spec: CollectionSpec, checks: Vec<Check>) -> Behaviour {
     let options = setup.options;
-    let (main, liveness) = phases(spec, options.seed, options.keys.unwrap_or(2));
-    let liveness = CollectionRecovery { local_after: options.settling_time(), ..liveness };
+    let (main, liveness) = phases(spec, options);
     let liveness = liveness.patient(RETRY_PAUSE).boxed();
     Behaviour { main: options.timed(main.boxed()), liveness, checks }
 }
@@ -110,7 +109,7 @@ pub(crate) struct CollectionSpec {
     reads: &'static [&'static str],
     /// Values that a collection gets while it is open.
     share: usize,
-    /// Collections that each worker reads at the end.
+    /// Collections that are read at a node in the end, for each of its workers.
     max_final_reads: usize,
 }
 
@@ -125,12 +124,23 @@ pub(crate) const SPREAD: CollectionSpec = CollectionSpec { reads: &[READ_LOCAL],
 pub(crate) const MULTI: CollectionSpec =
     CollectionSpec { put: "write", reads: &["read"], share: 40, max_final_reads: 200 };
 
-/// Creates the main and the liveness phase, with so many collections open at a time.
-pub(crate) fn phases(spec: CollectionSpec, seed: u64, keys: usize) -> (AppendOnlyGenerator, CollectionRecovery) {
+/// Creates the main and the liveness phase.
+pub(crate) fn phases(spec: CollectionSpec, options: &Options) -> (AppendOnlyGenerator, CollectionRecovery) {
     let pool = KeyPool::default();
-    let open = (0..keys).map(|_| OpenKey::fresh(&pool)).collect();
-    let main = AppendOnlyGenerator { spec, rng: ChaCha8Rng::seed_from_u64(seed), open, pool: pool.clone(), put: 0 };
-    (main, CollectionRecovery { spec, pool, put: LIVENESS_VALUES, open: BTreeMap::new(), local_after: Duration::MAX })
+    let open = (0..options.keys.unwrap_or(2)).map(|_| OpenKey::fresh(&pool)).collect();
+    let rng = ChaCha8Rng::seed_from_u64(options.seed);
+    let main = AppendOnlyGenerator { spec, rng, open, pool: pool.clone(), put: 0 };
+
+    let liveness = CollectionRecovery {
+        spec,
+        pool,
+        put: LIVENESS_VALUES,
+        reads: options.shared_reads(),
+        max_reads: spec.max_final_reads * options.workers_per_node(),
+        open: BTreeMap::new(),
+        local_after: options.settling_time(),
+    };
+    (main, liveness)
 }
 
 /// The main phase, for ever.
@@ -174,22 +184,24 @@ impl Generator<Invocation> for AppendOnlyGenerator {
     }
 }
 
-/// The liveness phase: each worker puts one value into a collection of its own and reads what was put in the whole run,
-/// until each of those operations has succeeded once. If they keep failing, it reads its own node directly, so that the
-/// history shows what that has lost.
+/// The liveness phase: each worker puts one value into a collection of its own, and those of each node read what was put
+/// in the whole run. Every operation is repeated until it has succeeded. A worker whose operations keep failing reads its
+/// node directly, so that the history shows what that has lost.
 pub(crate) struct CollectionRecovery {
     spec: CollectionSpec,
     pool: KeyPool,
     put: u64,
+    reads: SharedReads<usize>,
+    /// The most collections that are read at one node.
+    max_reads: usize,
     open: BTreeMap<Worker, PendingOperations>,
     /// The time after which a worker that fails turns to local reads.
     local_after: Duration,
 }
 
-/// Operations that a worker has still to do.
+/// Operations that a worker has still to do, beside the shared reads.
 struct PendingOperations {
     put: Option<usize>,
-    reads: BTreeSet<usize>,
     /// The sets that it reads locally before its next attempt.
     local_reads: BTreeSet<usize>,
     /// The time after which a failure leads to local reads.
@@ -200,41 +212,40 @@ impl Generator<Invocation> for CollectionRecovery {
     fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
         let pending = self.open.entry(worker).or_insert_with(|| PendingOperations {
             put: Some(self.pool.opened() + worker.0),
-            reads: self.pool.keys_to_read(self.spec.max_final_reads),
             local_reads: BTreeSet::new(),
-            local_from: now.saturating_add(self.local_after),
+            local_from: now + self.local_after,
         });
 
         if let Some(key) = pending.local_reads.pop_first() {
             return Next::Op(Invocation::new(READ_LOCAL).on(key.to_string()));
         }
+        if let Some(key) = pending.put {
+            self.put += 1;
+            return Next::Op(Invocation::new(self.spec.put).on(key.to_string()).with(self.put));
+        }
 
-        match (pending.put, pending.reads.first()) {
-            (Some(key), _) => {
-                self.put += 1;
-                Next::Op(Invocation::new(self.spec.put).on(key.to_string()).with(self.put))
-            }
-            (None, Some(key)) => Next::Op(Invocation::new(self.spec.reads[0]).on(key.to_string())),
-            (None, None) => Next::Done,
+        match self.reads.next(now, worker, || self.pool.keys_by_urgency(self.max_reads)) {
+            Some(key) => Next::Op(Invocation::new(self.spec.reads[0]).on(key.to_string())),
+            None => Next::Done,
         }
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
-        let Some(pending) = worker.and_then(|worker| self.open.get_mut(&worker)) else { return };
+        let Some(worker) = worker else { return };
+        let Some(pending) = self.open.get_mut(&worker) else { return };
+
         match (event.kind, event.f == READ_LOCAL) {
-            (Kind::Ok, false) => {}
-            (Kind::Fail | Kind::Info, true) => return pending.local_reads.clear(),
+            (Kind::Ok, false) if event.f == self.spec.put => pending.put = None,
+            (Kind::Ok, false) => drop(self.reads.finish(now, worker)),
+            (Kind::Fail | Kind::Info, true) => pending.local_reads.clear(),
             (Kind::Fail | Kind::Info, false) if now >= pending.local_from && self.spec.reads.contains(&READ_LOCAL) => {
                 pending.local_from = now + LOCAL_READS_PAUSE;
-                return pending.local_reads.clone_from(&pending.reads);
+                pending.local_reads = match pending.put {
+                    Some(_) => self.pool.keys_to_read(self.spec.max_final_reads),
+                    None => self.reads.unfinished(worker).copied().collect(),
+                };
             }
-            _ => return,
-        }
-
-        if event.f == self.spec.put {
-            pending.put = None;
-        } else if let Some(Ok(key)) = event.key.as_ref().map(|key| key.parse::<usize>()) {
-            pending.reads.remove(&key);
+            _ => {}
         }
     }
 }
@@ -322,7 +333,7 @@ mod tests {
 
     fn run(spec: CollectionSpec, seed: u64, workers: usize, lose: u64, bug: StoreBug) -> History {
         let mut memory = CollectionStore { spec, collections: BTreeMap::new(), calls: 0, lose, bug };
-        let (main, mut liveness) = phases(spec, seed, 2);
+        let (main, mut liveness) = phases(spec, &Options { seed, workers, nodes: Some(2), ..Options::default() });
         let mut history = simulate(&mut main.limit(1500), workers, |now, _, invocation| memory.answer(now, invocation));
         let rest = simulate(&mut liveness, workers, |now, _, invocation| memory.answer(now, invocation));
 
@@ -382,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_unique_and_everybody_reads_everything_at_the_end() {
+    fn values_are_unique_and_each_node_reads_everything_at_the_end() {
         let history = run(SET, 3, 4, 10, StoreBug::None);
         let mut added = BTreeSet::new();
         let mut final_reads: BTreeMap<&str, usize> = BTreeMap::new();
@@ -396,7 +407,7 @@ mod tests {
         }
 
         assert!(final_reads.len() > 10, "{final_reads:?}");
-        assert!(final_reads.values().all(|reads| *reads == 4), "{final_reads:?}");
+        assert!(final_reads.values().all(|reads| *reads == 2), "{final_reads:?}");
     }
 
     #[test]

@@ -1,6 +1,5 @@
-//! The last phase for systems that agree only eventually: all workers read, round after round, until they agree.
+//! The last phase for systems that agree only eventually: all nodes are read, round after round, until they agree.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -11,33 +10,36 @@ use grudge_checkers::paired::PairedHistory;
 use serde_json::Value;
 
 use crate::check::Check;
-use crate::generator::{Generator, Next, Worker};
+use crate::generator::{Generator, Next, SharedReads, Worker};
 use crate::operation::Invocation;
 use crate::workload::Options;
 
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Tells whether the results of one read at all workers are final.
+/// Tells whether the results of one read at all nodes are final.
 type Agreement = Box<dyn Fn(&[Value]) -> bool + Send>;
 
 pub(crate) struct FinalReads {
     /// Gives the reads of the first round, which depend on the main phase.
     plan: Option<Box<dyn FnOnce() -> Vec<Invocation> + Send>>,
     agree: Agreement,
-    workers: usize,
+    /// The number of nodes that have workers.
+    nodes: usize,
     /// The time for which rounds are repeated after the first.
     settling_time: Duration,
     /// The reads of this round, each with its results so far.
     reads: Vec<RoundRead>,
-    /// The number of them that each worker has finished.
-    finished: BTreeMap<Worker, usize>,
+    /// Their positions, as the workers of each node share them.
+    turns: SharedReads<usize>,
+    /// The number of answers that this round has got.
+    answers: usize,
     round_begins: Duration,
-    /// The time after which no round begins.
+    /// The round that begins at or after this time is the last.
     end: Option<Duration>,
     concluded: Arc<AtomicBool>,
 }
 
-/// A read that every worker makes in a round.
+/// A read that every node answers in a round.
 struct RoundRead {
     invocation: Invocation,
     results: Vec<Value>,
@@ -49,13 +51,15 @@ impl FinalReads {
         plan: impl FnOnce() -> Vec<Invocation> + Send + 'static,
         agree: impl Fn(&[Value]) -> bool + Send + 'static,
     ) -> FinalReads {
+        let nodes = options.nodes().min(options.workers);
         FinalReads {
             plan: Some(Box::new(plan)),
             agree: Box::new(agree),
-            workers: options.workers,
+            nodes,
             settling_time: options.settling_time(),
             reads: Vec::new(),
-            finished: BTreeMap::new(),
+            turns: SharedReads::without_deadline(nodes),
+            answers: 0,
             round_begins: Duration::ZERO,
             end: None,
             concluded: Arc::default(),
@@ -74,28 +78,33 @@ impl Generator<Invocation> for FinalReads {
             self.reads = plan().into_iter().map(|invocation| RoundRead { invocation, results: Vec::new() }).collect();
         }
 
-        match self.reads.get(self.finished.get(&worker).copied().unwrap_or(0)) {
-            Some(_) if now < self.round_begins => Next::At(self.round_begins),
-            Some(read) => Next::Op(read.invocation.clone()),
-            None if self.reads.is_empty() => Next::Done,
+        if self.reads.is_empty() {
+            return Next::Done;
+        }
+        if now < self.round_begins {
+            return Next::At(self.round_begins);
+        }
+
+        match self.turns.next(now, worker, || (0..self.reads.len()).collect()) {
+            Some(position) => Next::Op(self.reads[*position].invocation.clone()),
             None => Next::Wait,
         }
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
         let Some(worker) = worker.filter(|_| event.kind == Kind::Ok) else { return };
-        let finished = self.finished.entry(worker).or_default();
-        let Some(read) = self.reads.get_mut(*finished) else { return };
-        read.results.push(event.value.clone());
-        *finished += 1;
+        let Some(position) = self.turns.finish(now, worker) else { return };
+        self.reads[position].results.push(event.value.clone());
+        self.answers += 1;
 
-        // Each worker reads in order, so a round is over when all have answered its last read. The next round repeats
-        // only the reads on which they disagree.
-        if self.reads.last().is_some_and(|read| read.results.len() == self.workers) {
-            let in_time = now < *self.end.get_or_insert(now + self.settling_time);
-            self.reads.retain_mut(|read| in_time && !(self.agree)(&std::mem::take(&mut read.results)));
+        // The next round repeats only the reads on which the nodes disagree. A slow round may end long after its first
+        // reads, so it is the last only if it has begun after the nodes had their time.
+        if self.answers == self.reads.len() * self.nodes {
+            let is_last = self.round_begins >= *self.end.get_or_insert(now + self.settling_time);
+            self.reads.retain_mut(|read| !is_last && !(self.agree)(&std::mem::take(&mut read.results)));
 
-            self.finished = BTreeMap::new();
+            self.turns = SharedReads::without_deadline(self.nodes);
+            self.answers = 0;
             self.round_begins = now + PAUSE;
             self.concluded.store(self.reads.is_empty(), Ordering::Relaxed);
         }

@@ -45,6 +45,15 @@ impl KeyPool {
         doubtful.chain(even).collect()
     }
 
+    /// Lists the same keys with those in doubt first, since a slow system may not get to the last.
+    pub(crate) fn keys_by_urgency(&self, limit: usize) -> Vec<usize> {
+        let keys = self.keys_to_read(limit);
+        let state = self.state();
+        let (doubtful, others): (Vec<usize>, Vec<usize>) =
+            keys.into_iter().partition(|key| state.doubtful.contains(key));
+        [doubtful, others].concat()
+    }
+
     #[cfg(test)]
     pub(crate) fn doubtful(&self) -> BTreeSet<usize> {
         self.state().doubtful.clone()

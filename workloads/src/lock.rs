@@ -18,7 +18,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::check::Check;
 use crate::client::Program;
-use crate::generator::{Boxed, Build, Generator, Next, PerWorker, Worker};
+use crate::generator::{Boxed, Build, Generator, Length, Next, PerWorker, Worker};
 use crate::keys::KeyPool;
 use crate::operation::Invocation;
 use crate::workload::{Behaviour, Setup, WorkloadInfo};
@@ -52,7 +52,8 @@ fn build(setup: &Setup<'_>, mode: FencingMode) -> (Boxed<Invocation>, Boxed<Invo
     let options = setup.options;
     // Fewer locks than workers, so that they compete; not too few, or workers would mostly wait.
     let keys = options.keys.unwrap_or_else(|| (options.workers / 2).max(1));
-    let (main, liveness) = phases(options.seed, options.workers, keys, options.time, mode);
+    let (main, liveness) = phases(options.seed, options.workers, keys, options.length(), mode);
+    let liveness = LockRecovery { time: options.settling_time(), ..liveness };
     (options.paced(main), liveness.boxed())
 }
 
@@ -95,13 +96,22 @@ fn phases(
     seed: u64,
     workers: usize,
     keys: usize,
-    time: Duration,
+    time: impl Into<Length>,
     mode: FencingMode,
 ) -> (Boxed<Invocation>, LockRecovery) {
     let held = LockOwners::default();
     let pool = KeyPool::of(keys);
-    let recovery =
-        LockRecovery { workers, held: held.clone(), pool: pool.clone(), open: BTreeMap::new(), taken: BTreeSet::new() };
+    let time = time.into();
+    let recovery = LockRecovery {
+        workers,
+        held: held.clone(),
+        pool: pool.clone(),
+        open: BTreeMap::new(),
+        taken: BTreeSet::new(),
+        time: Duration::MAX,
+        deadline: None,
+        unproven: BTreeSet::new(),
+    };
     let for_worker = move |worker: Worker| {
         // Each worker draws from a stream of its own, so that one worker's luck does not change another's.
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
@@ -114,8 +124,8 @@ fn phases(
             rng,
             keys,
             mode,
-            time,
-            end: None,
+            time: time.clone(),
+            start: None,
             resume_at: Duration::ZERO,
             state: LockState::Free,
             held,
@@ -167,8 +177,8 @@ struct LockGenerator {
     rng: ChaCha8Rng,
     keys: usize,
     mode: FencingMode,
-    time: Duration,
-    end: Option<Duration>,
+    time: Length,
+    start: Option<Duration>,
     resume_at: Duration,
     state: LockState,
     held: LockOwners,
@@ -184,7 +194,7 @@ enum LockState {
 
 impl Generator<Invocation> for LockGenerator {
     fn next(&mut self, now: Duration, _: Worker) -> Next<Invocation> {
-        let end = *self.end.get_or_insert(now + self.time);
+        let end = *self.start.get_or_insert(now) + self.time.get();
         match &mut self.state {
             LockState::Free if now >= end => Next::Done,
             LockState::Free if now < self.resume_at => Next::At(self.resume_at.min(end)),
@@ -234,11 +244,18 @@ pub(crate) struct LockRecovery {
     open: BTreeMap<Worker, LockTurns>,
     /// Locks that a worker asks for or holds: the others wait for their turn.
     taken: BTreeSet<String>,
+    /// The time from the first release until the deadline.
+    time: Duration,
+    /// The time after which a worker that has had a lock takes only those on which an attempt has failed.
+    deadline: Option<Duration>,
+    /// The locks whose last attempt has failed.
+    unproven: BTreeSet<String>,
 }
 
 struct LockTurns {
     /// The locks left to acquire, in an order that differs from worker to worker.
     keys: VecDeque<usize>,
+    has_released: bool,
     resume_at: Duration,
     state: LockState,
 }
@@ -256,7 +273,7 @@ impl LockRecovery {
         // If every worker takes every lock, they start at different ones.
         let first = worker.0 * share.min(all.len() - 1);
         let keys = (first..first + share).map(|at| all[at % all.len()]).collect();
-        LockTurns { keys, resume_at: Duration::ZERO, state: self.held.take(worker) }
+        LockTurns { keys, has_released: false, resume_at: Duration::ZERO, state: self.held.take(worker) }
     }
 }
 
@@ -266,7 +283,11 @@ impl Generator<Invocation> for LockRecovery {
             self.open.insert(worker, self.round(worker));
         }
 
-        let round = &self.open[&worker];
+        let round = self.open.get_mut(&worker).expect("it was just planned");
+        if round.has_released && self.deadline.is_some_and(|deadline| now >= deadline) {
+            round.keys.retain(|key| self.unproven.contains(&key.to_string()));
+        }
+
         match &round.state {
             LockState::Holding { key, token, .. } => Next::Op(Invocation::new("release").on(key.as_str()).with(*token)),
             LockState::Free if round.keys.is_empty() => Next::Done,
@@ -295,9 +316,14 @@ impl Generator<Invocation> for LockRecovery {
             (Kind::Ok, "acquire", Some(token), Some(key)) => LockState::Holding { key: key.clone(), token, proofs: 0 },
             (Kind::Ok, "release", _, Some(key)) => {
                 round.keys.retain(|open| open.to_string() != *key);
+                round.has_released = true;
+                self.unproven.remove(key);
+                self.deadline.get_or_insert(now.saturating_add(self.time));
                 LockState::Free
             }
             _ => {
+                self.unproven.extend(event.key.clone());
+
                 // Another lock may be free meanwhile.
                 round.keys.rotate_left(usize::from(!round.keys.is_empty()));
                 round.resume_at = now + pause;

@@ -48,10 +48,10 @@ fn build(setup: &Setup<'_>) -> Behaviour {
     let operators = options.workers - nodes.min(options.workers / 2)..options.workers;
     let due = operators.map(|worker| (Worker(worker), Duration::ZERO)).collect();
     let rng = ChaCha8Rng::seed_from_u64(!options.seed);
-    let main = WithChanges { registers: main, rng, nodes, due }.time_limit(options.time);
+    let main = options.until_the_end(WithChanges { registers: main, rng, nodes, due }.boxed());
 
     let checks = checks.into_iter().map(|check| check.passing_over(OPERATION));
-    Behaviour { main: main.boxed(), liveness, checks: checks.chain([Check::paired("configurations", check)]).collect() }
+    Behaviour { main, liveness, checks: checks.chain([Check::paired("configurations", check)]).collect() }
 }
 
 /// Lets some workers change the voters. They do nothing else, so that no write without a quorum holds them up.

@@ -9,7 +9,7 @@
 //! next write. Besides, each worker has a key that only it writes: a write that one node kept and the others never
 //! had would be overwritten at once on a shared key, and here it is not. A key is closed after its share of
 //! operations, or when the outcome of an update of it is unknown; a fresh one takes its place. Closed keys are still
-//! read, now and then in the main phase and by every worker after the last fault was healed. This keeps each key's
+//! read, now and then in the main phase and at every node after the last fault was healed. This keeps each key's
 //! history short as well, which is what judging it costs.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,12 +28,12 @@ use serde_json::{Value, json};
 use crate::check::{Check, INFORMATIONAL};
 use crate::client::Program;
 use crate::client::{Reads, http};
-use crate::generator::{Build, Generator, Next, Worker};
+use crate::generator::{Build, Generator, Next, SharedReads, Worker};
 use crate::integrity::Freshness;
 use crate::keys::{KeyPool, OpenKey};
 use crate::operation::Invocation;
 use crate::transactions::single_row::SingleRow;
-use crate::workload::{Behaviour, RETRY_PAUSE, Setup, WorkloadInfo};
+use crate::workload::{Behaviour, Options, RETRY_PAUSE, Setup, WorkloadInfo};
 
 pub(crate) const REGISTER: WorkloadInfo = WorkloadInfo {
     name: "register",
@@ -81,7 +81,7 @@ pub(crate) fn behaviour(setup: &Setup<'_>, reads: Reads, may_be_stale: bool) -> 
     // Few keys at a time, so that workers meet on them.
     let keys = options.keys.unwrap_or_else(|| (options.workers / 4).max(1));
 
-    let (main, liveness) = phases(options.seed, options.workers, keys);
+    let (main, liveness) = phases(options, keys);
     let main = main.changed_by(if setup.clients.can("cas") { UpdateKind::Both } else { UpdateKind::Writes });
     let main = options.timed(main.boxed());
     let liveness = liveness.patient(RETRY_PAUSE).boxed();
@@ -146,25 +146,32 @@ const CAS_FROM_LAST_SEEN: u32 = 9;
 /// Operations that a key gets while it is open.
 const OPERATIONS_PER_KEY: usize = 200;
 
-/// Keys that every worker reads at the end: those in doubt first, then an even choice of the others.
+/// Keys that are read at a node in the end, for each of its workers: those in doubt first, then an even choice of the others.
 const MAX_FINAL_READS: usize = 200;
 
 /// Values of the liveness phase begin here, far from those of the main phase.
 const LIVENESS_VALUES: u64 = 1_000_000_000;
 
-/// Creates the main and the liveness phase of so many workers, with so many shared keys open at a time.
-fn phases(seed: u64, workers: usize, keys: usize) -> (RegisterGenerator, RegisterRecovery) {
+/// Creates the main and the liveness phase, with so many shared keys open at a time.
+fn phases(options: &Options, keys: usize) -> (RegisterGenerator, RegisterRecovery) {
     let pool = KeyPool::default();
     let main = RegisterGenerator {
-        rng: ChaCha8Rng::seed_from_u64(seed),
+        rng: ChaCha8Rng::seed_from_u64(options.seed),
         shared: (0..keys).map(|_| OpenKey::fresh(&pool)).collect(),
-        own: (0..workers).map(|worker| (Worker(worker), OpenKey::fresh(&pool))).collect(),
+        own: (0..options.workers).map(|worker| (Worker(worker), OpenKey::fresh(&pool))).collect(),
         pool: pool.clone(),
         updates: UpdateKind::Both,
         written: 0,
         seen: BTreeMap::new(),
     };
-    (main, RegisterRecovery { pool, written: LIVENESS_VALUES, open: BTreeMap::new() })
+    let liveness = RegisterRecovery {
+        pool,
+        reads: options.shared_reads(),
+        max_reads: MAX_FINAL_READS * options.workers_per_node(),
+        written: LIVENESS_VALUES,
+        finished: BTreeSet::new(),
+    };
+    (main, liveness)
 }
 
 /// Operations that change registers.
@@ -287,44 +294,37 @@ impl Generator<Invocation> for RegisterGenerator {
     }
 }
 
-/// The liveness phase: each worker reads what was written in the whole run and writes a key of its own, until each
-/// of those operations has succeeded once.
+/// The liveness phase: the workers of each node read what was written in the whole run. Then each writes a key of its
+/// own. Every operation is repeated until it has succeeded.
 pub(crate) struct RegisterRecovery {
     pool: KeyPool,
+    reads: SharedReads<usize>,
+    /// The most keys that are read at one node.
+    max_reads: usize,
     written: u64,
-    open: BTreeMap<Worker, FinalOperations>,
-}
-
-/// Operations that a worker has still to do, with their keys.
-type FinalOperations = BTreeSet<(&'static str, usize)>;
-
-impl RegisterRecovery {
-    fn final_operations(&self, worker: Worker) -> FinalOperations {
-        let reads = self.pool.keys_to_read(MAX_FINAL_READS).into_iter().map(|key| ("read", key));
-        reads.chain([("write", self.pool.opened() + worker.0)]).collect()
-    }
+    /// The workers whose write has succeeded.
+    finished: BTreeSet<Worker>,
 }
 
 impl Generator<Invocation> for RegisterRecovery {
-    fn next(&mut self, _: Duration, worker: Worker) -> Next<Invocation> {
-        if !self.open.contains_key(&worker) {
-            self.open.insert(worker, self.final_operations(worker));
+    fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
+        if self.finished.contains(&worker) {
+            return Next::Done;
         }
-
-        let Some((f, key)) = self.open.get(&worker).and_then(BTreeSet::first) else { return Next::Done };
-        let invocation = Invocation::new(f).on(key.to_string());
-        if *f == "read" {
-            return Next::Op(invocation);
+        if let Some(key) = self.reads.next(now, worker, || self.pool.keys_by_urgency(self.max_reads)) {
+            return Next::Op(Invocation::new("read").on(key.to_string()));
         }
 
         self.written += 1;
-        Next::Op(invocation.with(self.written))
+        let own_key = self.pool.opened() + worker.0;
+        Next::Op(Invocation::new("write").on(own_key.to_string()).with(self.written))
     }
 
-    fn update(&mut self, _: Duration, worker: Option<Worker>, event: &Event) {
+    fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
         let Some(worker) = worker.filter(|_| event.kind == Kind::Ok) else { return };
-        if let Some(open) = self.open.get_mut(&worker) {
-            open.retain(|(f, key)| event.f != *f || event.key.as_deref() != Some(key.to_string().as_str()));
+        match event.f.as_str() {
+            "read" => drop(self.reads.finish(now, worker)),
+            _ => drop(self.finished.insert(worker)),
         }
     }
 }
@@ -339,6 +339,11 @@ mod tests {
     use crate::generator::Build;
     use crate::generator::simulate::{Answer, simulate};
     use crate::operation::Outcome;
+
+    /// Creates the phases for two nodes.
+    fn phases(seed: u64, workers: usize, keys: usize) -> (RegisterGenerator, RegisterRecovery) {
+        super::phases(&Options { seed, workers, nodes: Some(2), ..Options::default() }, keys)
+    }
 
     /// Registers in memory. The outcome of every `lose`-th operation is lost.
     struct RegisterStore {
@@ -486,7 +491,7 @@ mod tests {
     }
 
     #[test]
-    fn everybody_reads_the_keys_in_doubt_at_the_end_and_writes() {
+    fn each_node_reads_the_keys_in_doubt_once_at_the_end_and_each_worker_writes() {
         for (workers, keys, operations) in [(1, 1, 50), (5, 2, 400), (2, 5, 300), (3, 3, 20_000)] {
             let (main, mut liveness) = phases(6, workers, keys);
             run(&mut main.limit(operations), workers);
@@ -501,7 +506,7 @@ mod tests {
             }
 
             for key in doubtful.iter().take(MAX_FINAL_READS).map(usize::to_string) {
-                assert_eq!(done.get(&("read", key.as_str())), Some(&workers), "key {key}");
+                assert_eq!(done.get(&("read", key.as_str())), Some(&workers.min(2)), "key {key}");
             }
 
             assert!(count(&history, "read", Kind::Ok) <= workers * 2 * MAX_FINAL_READS);

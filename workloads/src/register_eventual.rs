@@ -32,7 +32,7 @@ pub(crate) const EVENTUAL: WorkloadInfo = WorkloadInfo {
 
 /// Number of operations after which the oldest key in use gives way to a new one.
 const OPERATIONS_PER_KEY: usize = 100;
-/// Every worker reads every key at the end, so after so many the first is used again.
+/// Every key is read at every node in the end, so after so many the first is used again.
 const MAX_KEYS: usize = 1000;
 
 /// Any write of a key may win, so only a key with a single write shows that one is lost. So many such keys are spread

@@ -182,7 +182,8 @@ pub fn find(name: &str, binding: impl Into<ClientBinding>, options: &Options) ->
         checks.push(if options.max_loss.is_some() { versions.excused_by_faults() } else { versions });
     }
 
-    let workload = Workload { name: info.name, connect, program: info.program, main, liveness, checks };
+    let overtime = options.overtime.clone();
+    let workload = Workload { name: info.name, connect, program: info.program, main, overtime, liveness, checks };
     check_options(&workload, options)?;
     check_client_options(&workload, &binding, options)?;
     Ok(workload)

@@ -1,8 +1,8 @@
 //! Sets that spread from node to node: what one was given, all have in the end.
 //!
 //! `add` puts an element into the set that is the key, and `read-local` reads the set as the node that is asked has it,
-//! which may be behind for as long as faults last and a while longer. After the last fault was healed, each worker
-//! reads each set until its node shows everything that was acknowledged or shown anywhere. Judged: every node gets
+//! which may be behind for as long as faults last and a while longer. After the last fault was healed, each set is
+//! read at each node until that shows everything that was acknowledged or shown anywhere. Judged: every node gets
 //! there, and nothing is shown that was never added.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,10 +15,10 @@ use grudge_checkers::set;
 use crate::check::Check;
 use crate::client::Program;
 use crate::collection::{AppendOnlyGenerator, LIVENESS_VALUES, SPREAD, phases as collection_phases};
-use crate::generator::{Build, Generator, Next, Worker};
+use crate::generator::{Build, Generator, Next, SharedReads, Worker};
 use crate::keys::KeyPool;
 use crate::operation::Invocation;
-use crate::workload::{Behaviour, WorkloadInfo};
+use crate::workload::{Behaviour, Options, WorkloadInfo};
 
 pub(crate) const EVENTUAL_SETS: WorkloadInfo = WorkloadInfo {
     name: "set-eventual",
@@ -28,7 +28,7 @@ pub(crate) const EVENTUAL_SETS: WorkloadInfo = WorkloadInfo {
     program: Program::PerProtocol,
     build: |setup| {
         let options = setup.options;
-        let (main, liveness) = phases(options.seed, options.keys.unwrap_or(2));
+        let (main, liveness) = phases(options);
         Behaviour { main: options.timed(main.boxed()), liveness: liveness.boxed(), checks: checks() }
     },
 };
@@ -38,21 +38,27 @@ fn checks() -> Vec<Check> {
     vec![Check::paired("set-eventual", |history| set::diagnose_converged(history, end(history.history())))]
 }
 
-/// Sets that each worker reads at the end.
+/// Sets that are read at a node in the end, for each of its workers.
 const MAX_FINAL_READS: usize = 200;
 
 /// Pause before a worker tries again.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Creates the main and the liveness phase, with so many sets open at a time.
-pub(crate) fn phases(seed: u64, keys: usize) -> (SpreadGenerator, SpreadRecovery) {
+/// Creates the main and the liveness phase.
+pub(crate) fn phases(options: &Options) -> (SpreadGenerator, SpreadRecovery) {
     let known = KnownElements::default();
-    let (inner, _) = collection_phases(SPREAD, seed, keys);
+    let (inner, _) = collection_phases(SPREAD, options);
     let pool = inner.pool();
-    (
-        SpreadGenerator { inner, known: known.clone() },
-        SpreadRecovery { pool, known, put: LIVENESS_VALUES, open: BTreeMap::new() },
-    )
+
+    let liveness = SpreadRecovery {
+        pool,
+        known: known.clone(),
+        put: LIVENESS_VALUES,
+        reads: options.shared_reads(),
+        max_reads: MAX_FINAL_READS * options.workers_per_node(),
+        open: BTreeMap::new(),
+    };
+    (SpreadGenerator { inner, known }, liveness)
 }
 
 /// Returns the index of the first `add` of the liveness phase, by which all faults have ended.
@@ -67,9 +73,9 @@ pub(crate) fn end(history: &History) -> u64 {
 struct KnownElements(Arc<Mutex<BTreeMap<usize, BTreeSet<u64>>>>);
 
 impl KnownElements {
-    /// Records the elements of an event. For a read, returns its key and whether it showed all known elements.
-    fn learn(&self, event: &Event) -> Option<(usize, bool)> {
-        let key = event.key.as_ref()?.parse().ok().filter(|_| event.kind == Kind::Ok)?;
+    /// Records the elements of an event. For a read, returns whether it showed all known elements.
+    fn learn(&self, event: &Event) -> Option<bool> {
+        let key: usize = event.key.as_ref()?.parse().ok().filter(|_| event.kind == Kind::Ok)?;
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let known = known.entry(key).or_default();
         let Some(shown) = event.value.as_array() else {
@@ -79,7 +85,7 @@ impl KnownElements {
 
         let shown: BTreeSet<u64> = shown.iter().filter_map(serde_json::Value::as_u64).collect();
         known.extend(&shown);
-        Some((key, known.len() == shown.len()))
+        Some(known.len() == shown.len())
     }
 }
 
@@ -102,46 +108,51 @@ impl Generator<Invocation> for SpreadGenerator {
     }
 }
 
-/// The liveness phase: each worker puts one element into a set of its own, and reads the others until its node has them
-/// whole.
+/// The liveness phase: each worker puts one element into a set of its own, and those of each node read the others until
+/// the node has them whole.
 pub(crate) struct SpreadRecovery {
     pool: KeyPool,
     known: KnownElements,
     put: u64,
-    open: BTreeMap<Worker, PendingReads>,
+    reads: SharedReads<usize>,
+    /// The most sets that are read at one node.
+    max_reads: usize,
+    open: BTreeMap<Worker, PendingOperations>,
 }
 
-/// Operations that a worker has still to do.
-struct PendingReads {
+/// Operations that a worker has still to do, beside the shared reads.
+struct PendingOperations {
     put: Option<usize>,
-    reads: BTreeSet<usize>,
     /// The end of its pause after a failed attempt.
     resume_at: Duration,
 }
 
 impl Generator<Invocation> for SpreadRecovery {
     fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
-        let pending = self.open.entry(worker).or_insert_with(|| PendingReads {
-            put: Some(self.pool.opened() + worker.0),
-            reads: self.pool.keys_to_read(MAX_FINAL_READS),
-            resume_at: Duration::ZERO,
-        });
+        let own_key = self.pool.opened() + worker.0;
+        let pending = PendingOperations { put: Some(own_key), resume_at: Duration::ZERO };
+        let pending = self.open.entry(worker).or_insert(pending);
 
-        match (pending.put, pending.reads.first()) {
-            (None, None) => Next::Done,
-            _ if now < pending.resume_at => Next::At(pending.resume_at),
-            (Some(key), _) => {
-                self.put += 1;
-                Next::Op(Invocation::new("add").on(key.to_string()).with(self.put))
-            }
-            (None, Some(key)) => Next::Op(Invocation::new("read-local").on(key.to_string())),
+        if now < pending.resume_at {
+            return Next::At(pending.resume_at);
+        }
+        if let Some(key) = pending.put {
+            self.put += 1;
+            return Next::Op(Invocation::new("add").on(key.to_string()).with(self.put));
+        }
+
+        match self.reads.next(now, worker, || self.pool.keys_by_urgency(self.max_reads)) {
+            Some(key) => Next::Op(Invocation::new("read-local").on(key.to_string())),
+            None => Next::Done,
         }
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
-        let Some(pending) = worker.and_then(|worker| self.open.get_mut(&worker)) else { return };
+        let Some(worker) = worker else { return };
+        let Some(pending) = self.open.get_mut(&worker) else { return };
+
         match (self.known.learn(event), event.kind) {
-            (Some((key, true)), _) => drop(pending.reads.remove(&key)),
+            (Some(true), _) => drop(self.reads.finish(now, worker)),
             (None, Kind::Ok) => pending.put = None,
             (None, Kind::Invoke) => {}
             // The operation has not succeeded, or the read has missed elements.
@@ -183,7 +194,7 @@ mod tests {
             (Duration::from_millis(2), outcome)
         };
 
-        let (main, liveness) = phases(5, 2);
+        let (main, liveness) = phases(&Options { seed: 5, workers: 4, nodes: Some(2), ..Options::default() });
         let mut history = simulate(&mut main.limit(800), 4, &mut answer);
         let began = history.events.len() as u64;
         let late = simulate(&mut liveness.time_limit(Duration::from_secs(20)), 4, |now, worker, invocation| {

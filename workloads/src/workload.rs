@@ -8,7 +8,7 @@ use grudge_checkers::transactions::Isolation;
 
 use crate::check::Check;
 use crate::client::{ClientOptions, Connect, Program, Protocol, Reads};
-use crate::generator::{Boxed, Build, Bursts, Generator, Rhythm};
+use crate::generator::{Boxed, Build, Bursts, Generator, Length, Overtime, Rhythm, SharedReads, TimeLimit};
 pub use crate::integrity::MaxLoss;
 use crate::operation::Invocation;
 use crate::{churn, lock, maelstrom, members, persistent_watch, reconfig, register, register_eventual, sweep};
@@ -27,6 +27,8 @@ pub struct Options {
     pub rate: Option<f64>,
     /// Length of the main phase.
     pub time: Duration,
+    /// The time that the runner adds to it.
+    pub overtime: Overtime,
     /// The behaviour of clients.
     pub clients: ClientOptions,
     /// The level that transactions have to satisfy; none for the one that their isolation promises.
@@ -35,7 +37,7 @@ pub struct Options {
     pub usual_consistency: Option<Isolation>,
     /// Number of nodes, over which the workers are spread in turn; none for one.
     pub nodes: Option<usize>,
-    /// Length of the liveness phase; none for [`DEFAULT_RECOVERY`].
+    /// The time for which the liveness phase may make no progress; none for [`DEFAULT_RECOVERY`].
     pub recovery: Option<Duration>,
     /// The acknowledged writes that a fault may take away; none if all must be kept.
     pub max_loss: Option<MaxLoss>,
@@ -49,7 +51,7 @@ pub struct Options {
     pub maelstrom: maelstrom::LoadOptions,
 }
 
-/// The default length of the liveness phase.
+/// The default time for which the liveness phase may make no progress.
 pub const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 
 /// A workload, ready to run against one kind of client protocol.
@@ -62,6 +64,8 @@ pub struct Workload {
     pub program: Program,
     /// The main phase.
     pub main: Box<dyn Generator<Invocation>>,
+    /// The means to extend the main phase.
+    pub overtime: Overtime,
     /// The liveness phase, after everything was healed: the same operations until each worker has succeeded once;
     /// it answers [`crate::generator::Next::Done`] to a worker that has.
     pub liveness: Box<dyn Generator<Invocation>>,
@@ -185,7 +189,22 @@ impl Options {
         self.consistency.or(self.usual_consistency).unwrap_or(self.clients.isolation.unwrap_or_default().promise())
     }
 
-    /// Returns the length of the liveness phase.
+    /// Returns the length of the main phase.
+    pub(crate) fn length(&self) -> Length {
+        Length { planned: self.time, overtime: self.overtime.clone() }
+    }
+
+    /// Returns the number of workers that every node has at least, if it has any.
+    pub(crate) fn workers_per_node(&self) -> usize {
+        (self.workers / self.nodes()).max(1)
+    }
+
+    /// Creates the last reads, which the workers of each node share.
+    pub(crate) fn shared_reads<T>(&self) -> SharedReads<T> {
+        SharedReads::new(self.nodes(), self.settling_time())
+    }
+
+    /// Returns the time for which the liveness phase may make no progress.
     pub(crate) fn recovery(&self) -> Duration {
         self.recovery.unwrap_or(DEFAULT_RECOVERY)
     }
@@ -208,13 +227,18 @@ impl Options {
         };
 
         match self.rhythm {
-            Some(rhythm) => Bursts::new(rhythm, self.time, paced).boxed(),
+            Some(rhythm) => Bursts::of(rhythm, self.length(), paced).boxed(),
             None => paced,
         }
     }
 
     /// Limits operations to the chosen rate, and to the length of the main phase.
     pub(crate) fn timed(&self, operations: Boxed<Invocation>) -> Boxed<Invocation> {
-        self.paced(operations).time_limit(self.time).boxed()
+        self.until_the_end(self.paced(operations))
+    }
+
+    /// Limits operations to the length of the main phase.
+    pub(crate) fn until_the_end(&self, operations: Boxed<Invocation>) -> Boxed<Invocation> {
+        TimeLimit::of(self.length(), operations).boxed()
     }
 }

@@ -23,7 +23,7 @@ use crate::spec::{TestSpec, fresh_seed};
 use crate::store::exchanges::{self, ErrorSample};
 use crate::system::{System, SystemRef, SystemTemplate};
 
-/// The length of the load of the trial, and of its recovery.
+/// The length of the load of the trial, and the time for which its recovery may make no progress.
 const TRIAL_TIME: SignedDuration = SignedDuration::from_secs(2);
 /// The time in which the nodes must begin to serve. A file with a mistake should not keep its author waiting.
 const TRIAL_PATIENCE: Duration = Duration::from_secs(15);

@@ -10,10 +10,11 @@ use futures::future::BoxFuture;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::row::{HeldAt, HeldProcess, Measured, Phase};
+use super::row::{HeldAt, HeldProcess, InterruptedCall, Measured, Phase};
 use super::{Action, Backend, FailpointStop, FaultScheduler, NemesisEvent, NemesisReport, StepId, target_rng};
 use crate::console::names::value_name;
 use crate::fault::{BegunFault, Fault, FaultError, FaultKind, HeldCall, ProcessState, Proof, Receipt};
+use crate::linux::disk::FileEvent;
 
 /// The run in which faults are recorded.
 pub(crate) trait FaultLog {
@@ -50,6 +51,12 @@ struct ArmedFailpoint {
     failpoint: FailpointStop,
 }
 
+/// A call for which the disks watch, and the step that waits for it.
+struct WatchedCall {
+    step: StepId,
+    event: FileEvent,
+}
+
 /// Injects and ends the faults of a scheduler, and keeps those that are in force.
 pub(crate) struct FaultExecutor {
     pub(crate) scheduler: FaultScheduler,
@@ -59,8 +66,7 @@ pub(crate) struct FaultExecutor {
     /// The steps whose beginning is still measured, with the end if that was measured first.
     unmeasured: BTreeMap<StepId, Option<Measured>>,
     armed: Option<ArmedFailpoint>,
-    /// The step for which the disks watch.
-    watching: Option<StepId>,
+    watching: Option<WatchedCall>,
     /// The process that has stopped at the failpoint, as the receipt of its fault shows it.
     held: Option<HeldProcess>,
     report: NemesisReport,
@@ -93,7 +99,7 @@ impl FaultExecutor {
 
             Action::WatchFiles { step, stop } => match backend.watch_files(&stop).await {
                 Ok(held) => {
-                    self.watching = Some(step);
+                    self.watching = Some(WatchedCall { step, event: stop.event.clone() });
                     return Ok(Some(held.map(move |call| FaultTaskResult::Held { step, call }).boxed()));
                 }
                 Err(error) => self.report.add_unproven(&error),
@@ -152,10 +158,11 @@ impl FaultExecutor {
             }
             FaultTaskResult::Held { step, call: HeldCall { process, file } } => {
                 // The step may have been given up meanwhile, and the node released.
-                if self.watching == Some(step) {
+                if let Some(WatchedCall { event, .. }) = self.watching.as_ref().filter(|call| call.step == step) {
                     tracing::info!("{} is held at a call on {}", process.node, file.display());
                     self.scheduler.reached(step, &process.node);
-                    self.held = Some(HeldProcess { process, at: HeldAt::File(file) });
+                    let at = HeldAt::Call(InterruptedCall { moment: event.moment, call: event.call, file });
+                    self.held = Some(HeldProcess { process, at });
                 }
                 Ok(None)
             }
@@ -199,8 +206,8 @@ impl FaultExecutor {
         if let Some(ArmedFailpoint { step, failpoint }) = self.armed.take() {
             tracing::info!("{node} stopped at failpoint {}", value_name(&failpoint.point));
             self.scheduler.reached(step, node);
-            self.held =
-                process.map(|process| HeldProcess { process: process.clone(), at: HeldAt::Point(failpoint.point) });
+            self.held = process
+                .map(|process| HeldProcess { process: process.clone(), at: HeldAt::Point { point: failpoint.point } });
         }
     }
 
@@ -216,7 +223,8 @@ impl FaultExecutor {
 
     pub(crate) fn into_report(self) -> NemesisReport {
         let leader_changes = self.scheduler.leader_changes();
-        NemesisReport { leader_changes, periods: self.scheduler.into_periods(), ..self.report }
+        let outage_without_failover = self.scheduler.outage_without_failover();
+        NemesisReport { leader_changes, outage_without_failover, periods: self.scheduler.into_periods(), ..self.report }
     }
 
     /// Disarms the failpoint and resumes the node that has stopped there.

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use futures::poll;
+use grudge_workloads::generator::Overtime;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -29,6 +30,7 @@ mod backend;
 pub(crate) mod episodes;
 mod executor;
 mod fault_set;
+mod fault_times;
 mod generator;
 mod repeat;
 pub(crate) mod row;
@@ -48,6 +50,7 @@ use executor::FaultTaskResult;
 pub(crate) use executor::{FaultExecutor, FaultLog};
 pub(crate) use fault_set::points;
 pub use fault_set::{FaultSelector, FaultSet};
+pub(crate) use fault_times::FaultTimes;
 pub(crate) use generator::FaultGenerator;
 pub use repeat::Repeat;
 pub(crate) use repeat::unrolled;
@@ -65,6 +68,10 @@ const TARGET_STREAM: u64 = 2;
 const EPISODE_STREAM: u64 = 3;
 /// Interval between two looks for crashed nodes.
 const CRASH_POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The time for which clients go on after a script that has ended late, so that they see what its last step has done.
+const AFTERMATH: Duration = Duration::from_secs(2);
+/// A shorter outage of the leader is not announced while the run goes on: few systems elect another so soon.
+const MIN_ANNOUNCED_OUTAGE: Duration = Duration::from_secs(2);
 
 /// Returns the random generator for the targets of faults.
 pub(crate) fn target_rng(seed: u64) -> ChaCha8Rng {
@@ -80,7 +87,9 @@ pub(crate) struct NemesisReport {
     pub(crate) in_force: usize,
     /// Number of times that a node became leader.
     pub(crate) leader_changes: u64,
-    /// The periods of these faults.
+    /// The longest time for which the leader was out, if no node has become leader.
+    pub(crate) outage_without_failover: Option<Duration>,
+    /// The periods of the faults that were active.
     pub(crate) periods: Vec<FaultPeriod>,
     /// Faults with an unknown effect, and those of a script that were not injected, in words.
     pub(crate) unproven: Vec<String>,
@@ -114,8 +123,12 @@ pub(crate) struct Nemesis {
     pub(crate) acknowledged: watch::Receiver<u64>,
     /// The beginning of the run.
     pub(crate) start: Instant,
-    /// The latest end of the run.
+    /// The planned end of the run.
     pub(crate) end: Instant,
+    /// The time that the run may go on beyond that. It is lowered when the script is done.
+    pub(crate) overtime: Overtime,
+    /// Is called at most once, with the length of an outage of the leader after which no node has become leader.
+    pub(crate) on_missed_failover: Option<fn(Duration)>,
     /// A request to end earlier.
     pub(crate) stop: Stop,
 }
@@ -130,6 +143,8 @@ struct NemesisState {
     /// Set if the schedule has changed since it was written.
     is_unsaved: bool,
     watches: Watches,
+    /// Set while the run has to wait for steps of its script.
+    awaits_script: bool,
     /// Number of times that a node became leader.
     leaders: watch::Receiver<u64>,
 }
@@ -147,11 +162,12 @@ impl Nemesis {
             deferred: Vec::new(),
             is_unsaved: true,
             watches: Watches::default(),
+            awaits_script: true,
             leaders: self.cluster.leaders(),
         };
 
         loop {
-            let ending = Instant::now() >= self.end || self.is_cut_short();
+            let ending = Instant::now() >= self.latest_end() || self.is_cut_short();
             if ending {
                 state.executor.scheduler.end();
             }
@@ -161,6 +177,7 @@ impl Nemesis {
             let decision = state.executor.scheduler.next(self.start.elapsed(), &progress);
             if !matches!(decision, Decision::Act(_)) {
                 self.catch_up(&mut state)?;
+                self.review(&mut state);
             }
 
             match decision {
@@ -173,13 +190,34 @@ impl Nemesis {
                 Decision::Wait(wait) => self.wait(wait, &mut state).await?,
                 Decision::Done if ending => break,
 
-                // A script that is over does not end the run.
+                // A script that is over early does not end the run.
                 Decision::Done => self.wait(Wait::default(), &mut state).await?,
             }
         }
 
         state.executor.heal_all().await;
         Ok(state.executor.into_report())
+    }
+
+    fn latest_end(&self) -> Instant {
+        self.end + self.overtime.get()
+    }
+
+    /// Gives up the overtime that the script does not need, and reports a failover that did not happen.
+    fn review(&mut self, state: &mut NemesisState) {
+        let scheduler = &state.executor.scheduler;
+        if state.awaits_script && !scheduler.has_steps_until(self.latest_end() - self.start) {
+            state.awaits_script = false;
+            let needed =
+                Instant::now().checked_duration_since(self.end).map_or(Duration::ZERO, |late| late + AFTERMATH);
+            self.overtime.set(needed.min(self.overtime.get()));
+        }
+
+        if let Some(outage) = scheduler.outage_without_failover().filter(|outage| *outage >= MIN_ANNOUNCED_OUTAGE)
+            && let Some(report) = self.on_missed_failover.take()
+        {
+            report(outage);
+        }
     }
 
     /// Begins an action, and lets it go on in the background.
@@ -210,7 +248,7 @@ impl Nemesis {
     async fn wait(&mut self, wait: Wait, state: &mut NemesisState) -> Result<()> {
         // Nothing signals a crash, so every wait is short enough to notice one.
         let until = wait.until.and_then(|until| self.start.checked_add(until));
-        let until = until.unwrap_or(self.end).min(self.end).min(Instant::now() + CRASH_POLL_INTERVAL);
+        let until = until.into_iter().fold(self.latest_end().min(Instant::now() + CRASH_POLL_INTERVAL), Instant::min);
 
         let target = wait.acknowledged.unwrap_or(u64::MAX);
         let done = tokio::select! {

@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use grudge_checkers::history::Kind;
 use grudge_nodes::replica::failpoint::Failpoint;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::oneshot;
 
+use crate::console::names::value_name;
 use crate::fault::{Fault, FaultError, FaultKind, ProcessState, Receipt};
+use crate::linux::disk::{FileCall, Moment};
 
 /// An event of the nemesis, on real processes and in simulation.
 #[derive(Clone, Debug, PartialEq)]
@@ -108,11 +110,26 @@ pub(crate) struct HeldProcess {
 
 /// The place at which a process stood.
 #[derive(Clone, Serialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(untagged)]
 pub(crate) enum HeldAt {
-    Point(Failpoint),
-    /// A call on this file.
-    File(PathBuf),
+    Point { point: Failpoint },
+    Call(InterruptedCall),
+}
+
+/// A call on a file during which a fault began.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct InterruptedCall {
+    pub(crate) moment: Moment,
+    pub(crate) call: FileCall,
+    pub(crate) file: PathBuf,
+}
+
+/// Writes it as in `before the rename of data/dump`.
+impl fmt::Display for InterruptedCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let moment = if self.moment == Moment::Before { "before" } else { "after" };
+        write!(f, "{moment} the {} of {}", value_name(&self.call), self.file.display())
+    }
 }
 
 /// An event for the history, and the channel that returns its time once it is written.

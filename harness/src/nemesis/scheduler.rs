@@ -9,6 +9,7 @@
 //! one failpoint is armed at a time.
 
 mod decision;
+mod overtime;
 mod triggers;
 
 use std::time::Duration;
@@ -16,7 +17,7 @@ use std::time::Duration;
 use super::repeat::unrolled;
 use super::schedule::{Schedule, TriggerContext};
 use super::{FaultGenerator, Step, Trigger};
-use crate::fault::Fault;
+use crate::fault::{Fault, KillFault, PartitionFault, PartitionShape, PauseFault, PowerFault, Targets};
 pub use decision::{Action, Decision, RunProgress, StepId, Wait};
 
 /// The time limit of a trigger that is waited for as long as its fault lasts.
@@ -113,6 +114,12 @@ pub struct FaultScheduler {
     last_in_force: Option<Baseline>,
     /// The periods of all faults that were active and are ending or have ended.
     periods: Vec<(StepId, FaultPeriod)>,
+    /// The longest time for which a fault has taken the leader from its followers.
+    longest_leader_outage: Option<Duration>,
+    /// The longest time for which the script may go on after the planned end of the run.
+    overtime: Duration,
+    /// The time that a trigger may take beyond the usual limit, until one has used it up.
+    spare_patience: Duration,
     schedule: Schedule,
 }
 
@@ -152,6 +159,11 @@ impl FaultScheduler {
     /// Returns the number of times that a node has become leader so far.
     pub(crate) fn leader_changes(&self) -> u64 {
         self.last_leader_change.count
+    }
+
+    /// Returns the longest time for which the leader was out, if no node has become leader so far.
+    pub(crate) fn outage_without_failover(&self) -> Option<Duration> {
+        self.longest_leader_outage.filter(|_| self.leader_changes() == 0)
     }
 
     /// Returns the periods in which faults were active, once all are over.
@@ -246,6 +258,9 @@ impl FaultScheduler {
         let done = entry.record.and_then(|record| self.schedule.faults[record].done.clone());
         if let (Some(fault), Some(Baseline { at: from, .. })) = (done, entry.begun) {
             self.periods.push((StepId(step), FaultPeriod { fault, from, until: now }));
+            if deposes_leader(&entry.step.fault) {
+                self.longest_leader_outage = self.longest_leader_outage.max(Some(now.saturating_sub(from)));
+            }
         }
 
         Action::Stop { step: StepId(step) }
@@ -399,8 +414,12 @@ impl FaultScheduler {
     }
 
     fn time_out(&mut self, step: usize, now: Duration, progress: &RunProgress) -> Action {
+        let patience = self.patience(step);
         let timed_out = &self.entries[step].step;
-        let why = format!("trigger not reached within {:?}: {}", timed_out.patience(), timed_out.when);
+        let why = format!("trigger not reached within {patience:?}: {}", timed_out.when);
+
+        // The run is `unknown` now, so later triggers need not be waited for any longer than usual.
+        self.spare_patience = Duration::ZERO;
         self.give_up(step, now, progress, why)
     }
 
@@ -439,6 +458,17 @@ impl FaultScheduler {
         self.open.retain(|other| *other != step);
         self.calm_since = self.calm_since.max(now);
     }
+}
+
+/// Returns true if a fault keeps the leader from its followers, so that one of them should replace it.
+fn deposes_leader(fault: &Fault) -> bool {
+    matches!(
+        fault,
+        Fault::Partition(PartitionFault(PartitionShape::Leader | PartitionShape::LeaderMute))
+            | Fault::Kill(KillFault(Targets::Leader))
+            | Fault::Pause(PauseFault(Targets::Leader))
+            | Fault::Power(PowerFault(Targets::Leader))
+    )
 }
 
 /// The node at which a step was triggered.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use grudge_checkers::history::Kind;
+use grudge_workloads::generator::Overtime;
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::{Mutex, Semaphore, mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -86,6 +87,8 @@ async fn play(script: &str) -> (NemesisReport, Vec<NemesisEvent>) {
         acknowledged,
         start,
         end: start + Duration::from_millis(500),
+        overtime: Overtime::default(),
+        on_missed_failover: None,
         stop,
     };
 

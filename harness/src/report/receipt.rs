@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::fault::targets::CLIENTS;
 use crate::fault::{NamedLink, Receipt};
+use crate::nemesis::row::InterruptedCall;
 
 /// A receipt from a history or from `results.json`.
 ///
@@ -71,7 +72,11 @@ impl RecordedReceipt {
 
     /// Describes it in one line; one that cannot be decoded stays JSON.
     pub(super) fn summary(&self) -> String {
-        self.decoded().map_or_else(|| self.json.to_string(), Receipt::summary)
+        let summary = self.decoded().map_or_else(|| self.json.to_string(), Receipt::summary);
+        match InterruptedCall::deserialize(&self.json["held"]) {
+            Ok(call) => format!("{call}: {summary}"),
+            Err(_) => summary,
+        }
     }
 }
 

@@ -94,7 +94,8 @@ impl PreparedRun {
         let version = if deployment.is_local() { system.installed_version().await } else { None };
         system.check_version(version.as_deref())?;
 
-        let scheduler = spec.scheduler(system.replica, system.leaders());
+        let scheduler =
+            spec.scheduler(system.replica, system.leaders()).with_overtime(spec::to_std(spec.max_overtime()));
 
         let cluster_spec =
             session::cluster_spec(&system, spec.nodes, &spec.bugs, spec.seed, spec.preparations(), &folder);

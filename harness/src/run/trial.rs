@@ -40,7 +40,7 @@ const RATE: f64 = 20.0;
 const TIME: Duration = Duration::from_secs(1);
 /// The time limit of an operation.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// The time limit of the final operations.
+/// The time for which the final operations may make no progress.
 const RECOVERY: Duration = Duration::from_secs(10);
 
 /// The node of a trial.
@@ -156,8 +156,8 @@ impl ClientTrial {
         let file = HistoryFile::create(&folder.history(), self.system().map(System::log_mask).unwrap_or_default())?;
 
         let mut interpreter = Interpreter::new(file, fail_fast, &[target], WORKERS, &clients, rows, progress);
-        interpreter.phase(&mut *workload.main, TIME + RECOVERY, &mut stop).await?;
-        let unfinished = interpreter.phase(&mut *workload.liveness, RECOVERY, &mut stop).await?;
+        interpreter.main_phase(&mut *workload.main, TIME + RECOVERY, &workload.overtime, &mut stop).await?;
+        let unfinished = interpreter.recovery_phase(&mut *workload.liveness, RECOVERY, &mut stop).await?.unrecovered;
         interpreter.finish().await?;
 
         let history = history_file::read(&folder.history())?;

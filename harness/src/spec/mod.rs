@@ -21,7 +21,7 @@ use anyhow::Context;
 use grudge_nodes::kind::ReplicaKind;
 use grudge_workloads::client::{ClientOption, ClientOptions, Program};
 use grudge_workloads::client_binding::ClientBinding;
-use grudge_workloads::generator::Rhythm;
+use grudge_workloads::generator::{Overtime, Rhythm};
 use grudge_workloads::registry;
 use grudge_workloads::workload::{Options, Workload, WorkloadInfo};
 use jiff::SignedDuration;
@@ -106,6 +106,7 @@ impl TestSpec {
             keys: self.keys,
             rate: self.rate,
             time: to_std(self.time),
+            overtime: Overtime::default(),
             clients,
             consistency: self.consistency,
             usual_consistency: usual.and_then(|system| system.consistency),

@@ -137,12 +137,19 @@ pub struct TestSpec {
     /// Time to live of sessions and leases.
     #[serde(default = "defaults::ttl", serialize_with = "jiff::fmt::serde::duration::friendly::compact::required")]
     pub ttl: SignedDuration,
-    /// Time limit after the final heal for every worker to complete an operation.
+    /// The time without progress, after the final heal, after which the system has not recovered.
     #[serde(
         default = "defaults::recovery",
         serialize_with = "jiff::fmt::serde::duration::friendly::compact::required"
     )]
     pub recovery: SignedDuration,
+    /// The longest time for which a script goes on after `time`, on real processes; a minute if absent.
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        serialize_with = "jiff::fmt::serde::duration::friendly::compact::optional"
+    )]
+    pub overtime: Option<SignedDuration>,
     /// Ends the run at the first violation that is seen while it runs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fail_fast: bool,
@@ -188,9 +195,12 @@ pub(crate) struct Overrides {
     /// Time to live of the clients' sessions and leases [default: 4s]
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::LOAD, display_order = 10)]
     ttl: Option<SignedDuration>,
-    /// Time in which every worker must complete an operation after the last fault is healed [default: 30s]
+    /// After the last fault, the time without progress after which the system has not recovered [default: 30s]
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::FAULTS)]
     recovery: Option<SignedDuration>,
+    /// How long a script may go on after --time to finish its steps (not in simulation) [default: 1m]
+    #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::FAULTS)]
+    overtime: Option<SignedDuration>,
     /// How long a random fault lasts, as in 10s or 10s..20s; make it longer than the system's election timeout
     /// [default: 2s..5s]
     #[arg(long, value_name = "T", help_heading = heading::FAULTS)]
@@ -288,6 +298,7 @@ impl Overrides {
             timeout,
             ttl,
             recovery,
+            overtime,
             isolation,
             consistency,
             misuse,
@@ -319,6 +330,7 @@ impl Overrides {
         spec.timeout = timeout.unwrap_or(spec.timeout);
         spec.ttl = ttl.unwrap_or(spec.ttl);
         spec.recovery = recovery.unwrap_or(spec.recovery);
+        spec.overtime = overtime.or(spec.overtime);
         spec.isolation = isolation.or(spec.isolation);
         spec.consistency = consistency.or(spec.consistency);
         spec.misuse = misuse.unwrap_or(spec.misuse);
@@ -412,6 +424,7 @@ impl TestSpec {
             timeout: defaults::timeout(),
             ttl: defaults::ttl(),
             recovery: defaults::recovery(),
+            overtime: None,
             fail_fast: false,
             record_files: false,
             require: Require::default(),
@@ -488,7 +501,16 @@ impl TestSpec {
             }
         }
 
+        if let Some(overtime) = self.overtime.filter(|overtime| overtime.is_negative() || *overtime > MAX_DURATION) {
+            return invalid(format!("`overtime` must be 0 to 30 days, not {overtime:#}"));
+        }
+
         Ok(())
+    }
+
+    /// Returns the longest time for which its script goes on after `time`.
+    pub(crate) fn max_overtime(&self) -> SignedDuration {
+        if self.script.is_empty() { SignedDuration::ZERO } else { self.overtime.unwrap_or_else(defaults::overtime) }
     }
 
     /// Returns the flags that reproduce this test, quoted for a shell. They follow the name of its system, or that of
@@ -540,6 +562,7 @@ impl TestSpec {
             timeout,
             ttl,
             recovery,
+            overtime,
             fail_fast,
             record_files,
             require,
@@ -578,6 +601,9 @@ impl TestSpec {
         line.duration("timeout", *timeout);
         line.duration("ttl", *ttl);
         line.duration("recovery", *recovery);
+        if let Some(overtime) = overtime.filter(|_| !script.is_empty()) {
+            line.duration("overtime", overtime);
+        }
         line.values("bug", bugs.iter().map(value_name));
         line.values("require", (!require.is_usual()).then_some(require));
         line.value("seed", seed);
@@ -605,6 +631,10 @@ mod defaults {
 
     pub(super) fn ttl() -> SignedDuration {
         SignedDuration::from_secs(4)
+    }
+
+    pub(super) fn overtime() -> SignedDuration {
+        SignedDuration::from_secs(60)
     }
 
     pub(super) fn recovery() -> SignedDuration {

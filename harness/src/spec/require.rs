@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::ops::Range;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use grudge_checkers::history::{History, Kind, Process};
 use serde::{Deserialize, Serialize};
 
 use crate::console::names::counted;
-use crate::nemesis::FaultPeriod;
+use crate::nemesis::{FaultPeriod, FaultTimes};
 
 /// The minimum activity for a verdict of `valid`: `[require]` in a test file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,14 +82,14 @@ pub(crate) fn missing(history: &History, faults: &[FaultPeriod], require: Requir
     let mut during = 0;
     let mut first_success = u64::MAX;
     let mut first_update = u64::MAX;
-    let faulty = union(faults);
+    let faulty = FaultTimes::of(faults);
 
     for event in history.events.iter().filter(|event| event.process != Process::Nemesis) {
         invoked.insert(event.f.as_str());
         if event.kind == Kind::Ok {
             answered.insert(event.f.as_str());
             succeeded += 1;
-            during += u64::from(is_within(&faulty, Duration::from_nanos(event.time)));
+            during += u64::from(faulty.contains(Duration::from_nanos(event.time)));
             first_success = first_success.min(event.time);
             if is_update(&event.f) {
                 first_update = first_update.min(event.time);
@@ -144,31 +143,8 @@ pub(crate) fn missing_elections(changes: u64, require: Require) -> Option<String
 }
 
 /// Returns true if an operation of this name may change the system.
-fn is_update(f: &str) -> bool {
+pub(crate) fn is_update(f: &str) -> bool {
     !OBSERVING_OPERATIONS.contains(&f)
-}
-
-/// Returns the times during which at least one fault was active, as disjoint intervals in ascending order.
-fn union(faults: &[FaultPeriod]) -> Vec<Range<Duration>> {
-    let mut spans: Vec<Range<Duration>> = faults.iter().map(|period| period.from..period.until).collect();
-    spans.sort_by_key(|span| (span.start, span.end));
-
-    // In this order, an interval can only overlap the last merged one.
-    let mut union: Vec<Range<Duration>> = Vec::new();
-    for span in spans {
-        match union.last_mut().filter(|last| span.start <= last.end) {
-            Some(last) => last.end = last.end.max(span.end),
-            None => union.push(span),
-        }
-    }
-
-    union
-}
-
-/// Returns true if one of the intervals, which must be disjoint and ascending, contains `time`.
-fn is_within(union: &[Range<Duration>], time: Duration) -> bool {
-    let next = union.partition_point(|span| span.start <= time);
-    next.checked_sub(1).is_some_and(|index| time < union[index].end)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use grudge_checkers::history::Event;
 
-use super::{Generator, Next, Worker};
+use super::{Generator, Length, Next, Worker};
 
 /// Limits the number of operations, over all workers together.
 #[derive(Clone, Debug)]
@@ -41,21 +41,26 @@ impl<T, G: Generator<T>> Generator<T> for Limit<G> {
 /// Ends a generator after a time, counted from the first request.
 #[derive(Clone, Debug)]
 pub struct TimeLimit<G> {
-    length: Duration,
-    end: Option<Duration>,
+    length: Length,
+    start: Option<Duration>,
     inner: G,
 }
 
 impl<G> TimeLimit<G> {
     /// Limits `inner` to `length`.
     pub fn new(length: Duration, inner: G) -> Self {
-        TimeLimit { length, end: None, inner }
+        TimeLimit::of(length.into(), inner)
+    }
+
+    /// Does the same with a length that may grow.
+    pub(crate) fn of(length: Length, inner: G) -> Self {
+        TimeLimit { length, start: None, inner }
     }
 }
 
 impl<T, G: Generator<T>> Generator<T> for TimeLimit<G> {
     fn next(&mut self, now: Duration, worker: Worker) -> Next<T> {
-        let end = *self.end.get_or_insert(now + self.length);
+        let end = *self.start.get_or_insert(now) + self.length.get();
         if now >= end {
             return Next::Done;
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use grudge_checkers::history::Event;
 
-use super::{Generator, Next, Worker};
+use super::{Generator, Length, Next, Worker};
 
 /// The lengths of a phase with operations and of one without, which take turns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub struct Rhythm {
 pub struct Bursts<G> {
     rhythm: Rhythm,
     /// The time after which there are no more lulls, so that workers can wind down.
-    length: Duration,
+    length: Length,
     start: Option<Duration>,
     inner: G,
 }
@@ -27,6 +27,11 @@ pub struct Bursts<G> {
 impl<G> Bursts<G> {
     /// Gives `inner` a rhythm for `length`, counted from the first request.
     pub fn new(rhythm: Rhythm, length: Duration, inner: G) -> Self {
+        Bursts::of(rhythm, length.into(), inner)
+    }
+
+    /// Does the same with a length that may grow.
+    pub(crate) fn of(rhythm: Rhythm, length: Length, inner: G) -> Self {
         Bursts { rhythm, length, start: None, inner }
     }
 }
@@ -37,7 +42,7 @@ impl<T, G: Generator<T>> Generator<T> for Bursts<G> {
         let period = self.rhythm.burst + self.rhythm.lull;
         let phase = Duration::from_nanos(((now - start).as_nanos() % period.as_nanos().max(1)) as u64);
 
-        let end = start + self.length;
+        let end = start + self.length.get();
         if now < end && phase >= self.rhythm.burst {
             return Next::At(end.min(now + period - phase));
         }

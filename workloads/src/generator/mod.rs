@@ -25,8 +25,11 @@
 mod bound;
 mod build;
 mod bursts;
+mod length;
 mod pace;
 mod per_worker;
+mod progress;
+mod shared_reads;
 #[cfg(test)]
 pub(crate) mod simulate;
 mod source;
@@ -40,8 +43,12 @@ use grudge_checkers::history::Event;
 pub use bound::{Limit, TimeLimit};
 pub use build::Build;
 pub use bursts::{Bursts, Rhythm};
+pub(crate) use length::Length;
+pub use length::Overtime;
 pub use pace::{Paced, Patient};
 pub use per_worker::PerWorker;
+pub use progress::Progress;
+pub(crate) use shared_reads::SharedReads;
 pub use source::{Draw, Sequence};
 
 /// A worker: one of the runner's concurrent tasks. It outlives the processes under which its operations are recorded.

@@ -78,7 +78,7 @@ fn durability(shape: Shape, max_loss: Option<MaxLoss>, unread_nodes: usize, phas
         }
         Some(match diagnosis.verdict {
             Verdict::Invalid { witness } if was_hurried => Diagnosis::unknown(format!(
-                "the system recovered too late for its nodes to catch up; a longer --recovery may decide: {}",
+                "the run ended before the nodes had their time to catch up; a longer --recovery may decide: {}",
                 witness.reason
             )),
             _ => diagnosis,

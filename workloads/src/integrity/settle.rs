@@ -1,6 +1,6 @@
 //! The end of the liveness phase: final reads that miss a write are repeated until their node has caught up.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use grudge_checkers::history::{Event, Kind};
 
 use super::ledger::Ledger;
-use crate::generator::{Boxed, Build, Generator, Next, Worker};
+use crate::generator::{Boxed, Build, Generator, Next, Progress, Worker};
 use crate::operation::Invocation;
 
 /// The pause between two rounds of repetitions begins with the first of these, and doubles up to the second.
@@ -16,7 +16,6 @@ const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 /// What the check of durability has to know of the liveness phase.
-#[derive(Clone, Copy, Default)]
 pub(super) struct FinalPhase {
     /// The index of its first event.
     pub since: Option<u64>,
@@ -25,7 +24,10 @@ pub(super) struct FinalPhase {
 }
 
 struct State {
-    phase: FinalPhase,
+    /// The index of the first event of the liveness phase.
+    since: Option<u64>,
+    /// The workers that are served, and have stale reads whose last repetition is still to come.
+    unsettled: BTreeSet<Worker>,
     /// None if reads are not repeated.
     ledger: Option<Ledger>,
 }
@@ -40,7 +42,16 @@ impl SharedPhase {
     }
 
     pub(super) fn get(&self) -> FinalPhase {
-        self.lock().phase
+        let state = self.lock();
+        FinalPhase { since: state.since, was_hurried: !state.unsettled.is_empty() }
+    }
+
+    fn set_unsettled(&self, worker: Worker, is_unsettled: bool) {
+        let unsettled = &mut self.lock().unsettled;
+        match is_unsettled {
+            true => unsettled.insert(worker),
+            false => unsettled.remove(&worker),
+        };
     }
 
     /// Records an event, and returns true if it completes a read that misses a write.
@@ -57,12 +68,17 @@ pub(super) fn wrap(
     ledger: Option<Ledger>,
     recovery: Duration,
 ) -> (Boxed<Invocation>, Boxed<Invocation>, SharedPhase) {
-    let state = State { phase: FinalPhase::default(), ledger };
+    let state = State { since: None, unsettled: BTreeSet::new(), ledger };
     let shared = SharedPhase(Arc::new(Mutex::new(state)));
 
     let main = Recorded { inner: main, shared: shared.clone() };
-    let liveness =
-        Settling { inner: liveness, shared: shared.clone(), recovery, start: None, workers: BTreeMap::new() };
+    let liveness = Settling {
+        inner: liveness,
+        shared: shared.clone(),
+        recovery,
+        progress: Progress::default(),
+        workers: BTreeMap::new(),
+    };
     (main.boxed(), liveness.boxed(), shared)
 }
 
@@ -88,7 +104,7 @@ struct Settling {
     inner: Boxed<Invocation>,
     shared: SharedPhase,
     recovery: Duration,
-    start: Option<Duration>,
+    progress: Progress,
     workers: BTreeMap<Worker, Repeats>,
 }
 
@@ -102,6 +118,8 @@ struct Repeats {
     round: Vec<Invocation>,
     /// The time at which the worker had finished its other operations.
     since: Option<Duration>,
+    /// Set if this round begins at the deadline.
+    is_last_round: bool,
     pause: Duration,
     paused_until: Duration,
 }
@@ -110,24 +128,24 @@ impl Settling {
     fn repeat(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
         let repeats = self.workers.entry(worker).or_default();
         let since = *repeats.since.get_or_insert(now);
-        if repeats.round.is_empty() && repeats.stale.is_empty() {
+        if repeats.round.is_empty() && (repeats.stale.is_empty() || repeats.is_last_round) {
+            self.shared.set_unsettled(worker, false);
             return Next::Done;
         }
 
-        // A worker that is still busy when the phase ends would count as not having recovered.
-        let latest = self.start.unwrap_or(now) + self.recovery * 5 / 6;
-        let deadline = latest.min(since + self.recovery / 2);
-        if now >= deadline {
-            self.shared.lock().phase.was_hurried |= deadline < since + self.recovery / 4;
+        // A worker that is still busy when progress has ceased for the whole time would count as not having recovered.
+        let progress = self.progress.latest(now);
+        if now >= progress + self.recovery * 5 / 6 {
             return Next::Done;
         }
 
+        // A stale read counts only if it was made after the deadline, however long the rounds of a slow node take.
         if repeats.round.is_empty() {
+            let deadline = (since + self.recovery / 2).min(progress + self.recovery * 2 / 3);
             repeats.round = mem::take(&mut repeats.stale).into_values().collect();
             repeats.pause = (2 * repeats.pause).clamp(MIN_PAUSE, MAX_PAUSE);
-
-            // The last round comes just before the deadline.
-            repeats.paused_until = (now + repeats.pause).min(deadline.saturating_sub(MIN_PAUSE)).max(now + MIN_PAUSE);
+            repeats.paused_until = (now + repeats.pause).min(deadline).max(now);
+            repeats.is_last_round = repeats.paused_until >= deadline;
         }
 
         match now < repeats.paused_until {
@@ -139,7 +157,7 @@ impl Settling {
 
 impl Generator<Invocation> for Settling {
     fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
-        self.start.get_or_insert(now);
+        self.progress.latest(now);
 
         let is_repeating = self.workers.get(&worker).is_some_and(|repeats| repeats.since.is_some());
         let next = match if is_repeating { Next::Done } else { self.inner.next(now, worker) } {
@@ -154,13 +172,15 @@ impl Generator<Invocation> for Settling {
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
-        self.shared.lock().phase.since.get_or_insert(event.index);
+        self.shared.lock().since.get_or_insert(event.index);
+        self.progress.update(now, worker, event);
         let is_stale = self.shared.record(worker, event);
 
-        let Some(repeats) = worker.and_then(|worker| self.workers.get_mut(&worker)) else { return };
+        let Some(worker) = worker else { return };
+        let Some(repeats) = self.workers.get_mut(&worker) else { return };
         let is_repeating = repeats.since.is_some();
         if !is_repeating {
-            self.inner.update(now, worker, event);
+            self.inner.update(now, Some(worker), event);
         }
 
         let Some(read) = repeats.current.take_if(|_| event.kind != Kind::Invoke) else { return };
@@ -170,5 +190,9 @@ impl Generator<Invocation> for Settling {
         } else if event.kind == Kind::Ok {
             repeats.stale.remove(&name);
         }
+
+        // A node that keeps refusing the worker's other operations has had its time when the phase ends.
+        let has_work = !(repeats.stale.is_empty() && repeats.round.is_empty());
+        self.shared.set_unsettled(worker, has_work && (is_repeating || event.kind == Kind::Ok));
     }
 }

@@ -10,10 +10,10 @@ use grudge_checkers::diagnosis::Diagnosis;
 use grudge_checkers::history::{Event, Kind, Process};
 
 use crate::check::Check;
-use crate::generator::{Boxed, Generator, Next, Worker};
+use crate::generator::{Boxed, Generator, Next, Progress, Worker};
 use crate::operation::Invocation;
 
-/// The share of the time after which a worker whose operations succeed is given no further one.
+/// The share of the time without progress after which a worker whose operations succeed is given no further one.
 const USED_SHARE: f64 = 0.9;
 
 /// A longer wait is one that the plan asks for, and no pause between two attempts.
@@ -22,7 +22,7 @@ const MAX_RETRY_PAUSE: Duration = Duration::from_millis(500);
 pub(super) struct LastPhase {
     inner: Boxed<Invocation>,
     time: Duration,
-    deadline: Option<Duration>,
+    progress: Progress,
     /// The workers whose last operation has succeeded.
     served: BTreeSet<Worker>,
     facts: Arc<Facts>,
@@ -37,7 +37,7 @@ struct Facts {
 
 impl LastPhase {
     pub(super) fn new(inner: Boxed<Invocation>, time: Duration) -> LastPhase {
-        LastPhase { inner, time, deadline: None, served: BTreeSet::new(), facts: Arc::default() }
+        LastPhase { inner, time, progress: Progress::default(), served: BTreeSet::new(), facts: Arc::default() }
     }
 
     /// Creates the check that is reported only if the phase has not done its job.
@@ -63,7 +63,7 @@ impl LastPhase {
 impl Generator<Invocation> for LastPhase {
     fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
         self.facts.has_begun.store(true, Ordering::Relaxed);
-        let deadline = *self.deadline.get_or_insert(now + self.time.mul_f64(USED_SHARE));
+        let deadline = self.progress.latest(now) + self.time.mul_f64(USED_SHARE);
 
         let next = self.inner.next(now, worker);
         let is_too_late = match &next {
@@ -86,6 +86,7 @@ impl Generator<Invocation> for LastPhase {
             (Some(worker), Kind::Fail | Kind::Info) => drop(self.served.remove(&worker)),
             _ => {}
         }
+        self.progress.update(now, worker, event);
         self.inner.update(now, worker, event);
     }
 }

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::check::Check;
 
-use crate::generator::{Build, Generator, Next, Worker};
+use crate::generator::{Build, Generator, Next, Progress, Worker};
 use crate::operation::Invocation;
 use crate::workload::{Behaviour, Options, RETRY_PAUSE, Setup};
 
@@ -83,7 +83,8 @@ impl Rounds {
                 options: Options::clone(options),
                 rng: ChaCha8Rng::seed_from_u64(options.seed),
                 next_number: Arc::clone(&next_number),
-                deadline: None,
+                start: None,
+                progress: Progress::default(),
                 workers: BTreeMap::new(),
             };
             rounds.patient(RETRY_PAUSE).boxed()
@@ -113,8 +114,10 @@ struct RoundGenerator {
     options: Options,
     rng: ChaCha8Rng,
     next_number: Arc<AtomicU64>,
-    /// The end of the main phase, or of the final reads. It is set when the first worker asks.
-    deadline: Option<Duration>,
+    /// The time at which the first worker has asked.
+    start: Option<Duration>,
+    /// The progress of the liveness phase.
+    progress: Progress,
     workers: BTreeMap<Worker, WorkerRound>,
 }
 
@@ -140,11 +143,12 @@ struct WorkerRound {
 
 impl Generator<Invocation> for RoundGenerator {
     fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
-        let length = match self.phase {
-            Phase::Main => self.options.time,
-            Phase::Liveness => self.options.settling_time(),
+        let start = *self.start.get_or_insert(now);
+        let deadline = match self.phase {
+            Phase::Main => start + self.options.length().get(),
+            // The final reads go on while they get somewhere, so that a slow queue is drained, too.
+            Phase::Liveness => self.progress.latest(now) + self.options.settling_time(),
         };
-        let deadline = *self.deadline.get_or_insert(now + length);
         let time_is_up = now >= deadline;
 
         let round = self.workers.entry(worker).or_default();
@@ -171,7 +175,7 @@ impl Generator<Invocation> for RoundGenerator {
             let mut inputs = Round {
                 number: self.next_number.fetch_add(1, Ordering::Relaxed),
                 last: self.phase == Phase::Liveness,
-                elapsed: now + length - deadline,
+                elapsed: now - start,
                 options: &self.options,
                 rng: &mut self.rng,
             };
@@ -189,6 +193,9 @@ impl Generator<Invocation> for RoundGenerator {
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
+        if self.phase == Phase::Liveness {
+            self.progress.update(now, worker, event);
+        }
         let Some(round) = worker.and_then(|worker| self.workers.get_mut(&worker)) else { return };
 
         if event.kind != Kind::Invoke && std::mem::take(&mut round.is_giving_up) {

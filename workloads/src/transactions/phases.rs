@@ -1,6 +1,6 @@
 //! The two phases of a workload of transactions: random ones, and after the last fault a read of every key.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::check::Check;
 
-use crate::generator::{Build, Generator, Next, Worker};
+use crate::generator::{Build, Generator, Next, SharedReads, Worker};
 use crate::operation::Invocation;
 use crate::workload::{Behaviour, Options, RETRY_PAUSE};
 
@@ -46,8 +46,9 @@ impl<S: TxnSource> SharedSource<S> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns the final reads, the most important first.
     fn final_reads(&self) -> Vec<Invocation> {
-        self.lock().source.final_reads()
+        self.lock().source.final_reads().into_iter().rev().collect()
     }
 
     fn draw(&self) -> Invocation {
@@ -62,19 +63,17 @@ pub(super) fn behaviour(options: &Options, source: impl TxnSource, checks: Vec<C
     let source = Arc::new(SharedSource(Mutex::new(SeededSource { source, rng })));
     let sweep = FinalSweep {
         source: Arc::clone(&source),
-        nodes: options.nodes(),
         workers: options.workers,
         latest_start: None,
-        time: options.settling_time(),
+        longest_wait: options.settling_time() / 3,
         recovered: BTreeSet::new(),
-        backlogs: BTreeMap::new(),
-        reading: BTreeMap::new(),
+        reads: options.shared_reads(),
     };
 
     // At a low rate, a large volley would leave the system idle for long.
     let volley = (VOLLEY * options.workers).min(options.rate.map_or(usize::MAX, |rate| (rate / 5.0) as usize));
-    let main = options.in_volleys(volley, RandomTxns(source).boxed()).time_limit(options.time);
-    Behaviour { main: main.boxed(), liveness: sweep.patient(RETRY_PAUSE).boxed(), checks }
+    let main = options.until_the_end(options.in_volleys(volley, RandomTxns(source).boxed()));
+    Behaviour { main, liveness: sweep.patient(RETRY_PAUSE).boxed(), checks }
 }
 
 /// Creates a check of rules that hold from snapshot isolation on. It is informational at a weaker level.
@@ -98,34 +97,22 @@ impl<S: TxnSource> Generator<Invocation> for RandomTxns<S> {
     }
 }
 
-/// Each worker commits one random transaction. Then those of each node share the final reads, as far as their time
-/// allows: the number of reads grows with the run, and must not make a healthy system miss its time for recovery.
+/// Each worker commits one random transaction. Then those of each node share the final reads.
 struct FinalSweep<S> {
     source: Arc<SharedSource<S>>,
-    nodes: usize,
     workers: usize,
     /// The time after which the reads wait for no other worker.
     latest_start: Option<Duration>,
-    /// The time in which the reads of a node begin.
-    time: Duration,
+    /// The time from the beginning of the phase until then.
+    longest_wait: Duration,
     /// The workers that have committed their random transaction.
     recovered: BTreeSet<Worker>,
-    /// The backlog of each node at which a worker has recovered.
-    backlogs: BTreeMap<usize, Backlog>,
-    /// The read that each worker has begun and not finished.
-    reading: BTreeMap<Worker, Invocation>,
-}
-
-/// The final reads that no worker of a node has begun.
-struct Backlog {
-    reads: Vec<Invocation>,
-    /// The time after which none is begun.
-    deadline: Duration,
+    reads: SharedReads<Invocation>,
 }
 
 impl<S: TxnSource> Generator<Invocation> for FinalSweep<S> {
     fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
-        let latest_start = *self.latest_start.get_or_insert(now + self.time / 3);
+        let latest_start = *self.latest_start.get_or_insert(now + self.longest_wait);
         if !self.recovered.contains(&worker) {
             return Next::Op(self.source.draw());
         }
@@ -134,24 +121,13 @@ impl<S: TxnSource> Generator<Invocation> for FinalSweep<S> {
         if self.recovered.len() < self.workers && now < latest_start {
             return Next::At(latest_start);
         }
-
-        let backlog = self
-            .backlogs
-            .entry(worker.0 % self.nodes)
-            .or_insert_with(|| Backlog { reads: self.source.final_reads(), deadline: now + self.time });
-
-        // A read that did not succeed is repeated by its worker, even after the deadline.
-        let unfinished = self.reading.remove(&worker);
-        match unfinished.or_else(|| backlog.reads.pop().filter(|_| now < backlog.deadline)) {
-            Some(read) => Next::Op(self.reading.entry(worker).or_insert(read).clone()),
-            None => Next::Done,
-        }
+        self.reads.next(now, worker, || self.source.final_reads()).cloned().map_or(Next::Done, Next::Op)
     }
 
-    fn update(&mut self, _: Duration, worker: Option<Worker>, event: &Event) {
+    fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
         if let (Some(worker), Kind::Ok) = (worker, event.kind) {
             self.recovered.insert(worker);
-            self.reading.remove(&worker);
+            self.reads.finish(now, worker);
         }
     }
 }

@@ -19,6 +19,7 @@ use crate::console::exit::Failure;
 use crate::console::interrupt;
 use crate::linux::locked_folder::LockedFolder;
 use crate::report::Results;
+use crate::run::runner::recovery;
 use crate::run::{FinishedRun, subprocess};
 use crate::spec::{self, TestSpec};
 use crate::store::{self, RunFolder};
@@ -235,7 +236,8 @@ impl RunningJob {
     /// Returns its status once it has ended, and kills it if it hangs.
     fn status(&mut self) -> anyhow::Result<Option<ExitStatus>> {
         let spec = &self.job.spec;
-        let is_overdue = self.began.elapsed() > spec::to_std(spec.time + spec.recovery) + TIME_MARGIN;
+        let longest = spec::to_std(spec.time + spec.max_overtime()) + recovery::limit(spec::to_std(spec.recovery));
+        let is_overdue = self.began.elapsed() > longest + TIME_MARGIN;
         if is_overdue || self.interrupted.is_some_and(|since| since.elapsed() > TIME_TO_END) {
             self.child.kill().context("cannot end `grudge test`")?;
         }

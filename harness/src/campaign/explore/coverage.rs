@@ -43,6 +43,10 @@ pub(crate) struct Coverage {
     pub(super) cues: BTreeMap<String, u64>,
     /// Runs that have proven nothing, by the beginning of their reason.
     pub(super) inconclusive: BTreeMap<String, Setback>,
+    /// Runs that have tested less than they seem to, by the topic of the warning.
+    pub(super) warnings: BTreeMap<String, Setback>,
+    /// The runs in which a node has become leader.
+    pub(super) runs_with_failover: u64,
     /// Tests that could not be run, in the same way.
     pub(super) errors: BTreeMap<String, Setback>,
     #[serde(skip)]
@@ -91,6 +95,12 @@ impl Coverage {
         self.recent.truncate(RECENT_RUNS);
         for cue in trial.samples.iter().flat_map(|sample| &sample.cues).filter(|cue| matches!(cue, Cue::Point(_))) {
             self.reached.insert(cue.clone());
+        }
+
+        self.runs_with_failover += u64::from(trial.leader_changes > 0);
+        for warning in &trial.warnings {
+            let first = || Setback { runs: 0, example: warning.sentence.clone() };
+            self.warnings.entry(warning.topic.clone()).or_insert_with(first).runs += 1;
         }
 
         // Faults count only in a run that could have shown their effect.

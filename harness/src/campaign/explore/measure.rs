@@ -1,8 +1,9 @@
 //! Measures a system before the search: a healthy run, an election, and the restart of a node.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use grudge_checkers::history::Kind;
 use jiff::SignedDuration;
@@ -10,12 +11,13 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
+use super::Progress;
+use super::announcer::Announcer;
 use super::lab::Lab;
 use super::space::SearchSpace;
 use super::timeline::What;
 use super::trial::Recording;
 use crate::campaign::clusters::{self, Campaign, Job};
-use crate::campaign::symptom::Symptom;
 use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
 use crate::console::interrupt;
@@ -26,6 +28,7 @@ use crate::nemesis::episodes::TimeScale;
 use crate::nemesis::episodes::cues::Cue;
 use crate::nemesis::{FaultSelector, Step, Trigger};
 use crate::run::FinishedRun;
+use crate::run::runner::caveats::{NO_FAILOVER, Warning};
 use crate::spec::{self, TestSpec};
 use crate::store::RunFolder;
 
@@ -42,6 +45,38 @@ const FAULT_BEGINS: Duration = Duration::from_millis(500);
 const DEFAULT_ELECTION: Duration = Duration::from_millis(500);
 /// The smallest unit of faults.
 const MIN_ELECTION: Duration = Duration::from_millis(100);
+
+/// Parts of the names that systems give to the files of their snapshots.
+const SNAPSHOT_NAMES: [&str; 5] = ["snap", "dump", "checkpoint", "ckpt", ".rdb"];
+
+/// An election that did not happen while the leader was out.
+#[derive(Clone, Copy, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct MissedElection {
+    /// The longest time for which it was waited for.
+    pub(super) seconds: f64,
+    /// Set if the system's file has a `[leader]`. Some systems whose protocol tells the leader have no failover.
+    pub(super) is_expected: bool,
+}
+
+impl fmt::Display for MissedElection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{NO_FAILOVER}: no node has become leader while the leader was out for {:.0} s; check that all nodes vote when \
+             a run begins, and that each tells its role. If the system has no failover, name --faults that spare the leader",
+            self.seconds
+        )
+    }
+}
+
+/// A run that has measured the system.
+pub(super) struct MeasuringRun {
+    pub(super) recording: Recording,
+    /// Its folder, if it has failed on real processes.
+    pub(super) folder: Option<RunFolder>,
+    pub(super) ended: Instant,
+}
 
 /// What was measured. Times are in seconds.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -99,16 +134,34 @@ pub(super) struct Survey<'a> {
     results: Vec<Measurements>,
     /// The kinds of faults that this machine cannot inject.
     pub(super) lacking: Vec<FaultKind>,
-    /// The runs, each with its folder if it has failed on real processes.
-    pub(super) runs: Vec<(Recording, Option<RunFolder>)>,
+    pub(super) runs: Vec<MeasuringRun>,
+    pub(super) announcer: Announcer,
+    on_progress: &'a dyn Fn(Progress<'_>),
+    /// The seconds for which a run has waited in vain for an election, at most.
+    longest_wait: Option<f64>,
 }
 
 impl<'a> Survey<'a> {
     /// Measures a system. Runs on real processes that fail are kept in `store`.
-    pub(super) fn take(space: &'a SearchSpace, lab: &mut Lab, store: &'a Path) -> Result<Survey<'a>, Failure> {
+    pub(super) fn take(
+        space: &'a SearchSpace,
+        lab: &mut Lab,
+        store: &'a Path,
+        on_progress: &'a dyn Fn(Progress<'_>),
+    ) -> Result<Survey<'a>, Failure> {
         let probes = vec![Probe::Healthy];
-        let mut survey =
-            Survey { space, store, probes, begun: 0, results: Vec::new(), lacking: Vec::new(), runs: Vec::new() };
+        let mut survey = Survey {
+            space,
+            store,
+            probes,
+            begun: 0,
+            results: Vec::new(),
+            lacking: Vec::new(),
+            runs: Vec::new(),
+            announcer: Announcer::new(),
+            on_progress,
+            longest_wait: None,
+        };
 
         let restart = crash(space).map(|crash| Probe::Restart { crash });
         let election = deposition(space).map(|deposition| Probe::Election { deposition, attempt: 0 });
@@ -166,7 +219,29 @@ impl<'a> Survey<'a> {
         }
     }
 
+    /// Returns the election that was waited for, if no run has seen one.
+    pub(super) fn missed_election(&self) -> Option<MissedElection> {
+        let seconds = self.longest_wait.filter(|_| self.results.iter().all(|result| result.election.is_none()))?;
+        Some(MissedElection { seconds, is_expected: self.space.system.leader.is_some() })
+    }
+
+    /// Notes a run that has seen no election, and says so if it has waited longer than any before.
+    fn note_missed_election(&mut self, run: &Recording) {
+        let was_out = run.schedule.faults.first().filter(|fault| fault.error.is_none() && !interrupt::requested());
+        let Some(seconds) = was_out.map(|fault| run.spec.time.as_secs_f64() - fault.start) else { return };
+
+        // Two runs of the same length differ by a little.
+        if self.longest_wait.is_none_or(|longest| seconds > longest + 1.0) {
+            self.longest_wait = Some(seconds);
+            if let Some(missed) = self.missed_election() {
+                tracing::warn!("{missed}");
+            }
+        }
+    }
+
     fn read(&mut self, probe: Probe, run: Recording, folder: Option<RunFolder>) {
+        self.announcer.announce(&run.symptoms(), &Warning::all(&run.judgements), &run.spec, self.on_progress);
+
         let mut result = Measurements::default();
         match probe {
             Probe::Healthy => {
@@ -183,6 +258,9 @@ impl<'a> Survey<'a> {
             Probe::Election { deposition, attempt } => {
                 // An interruption heals the fault, too.
                 result.election = election(&run).filter(|_| !interrupt::requested());
+                if result.election.is_none() {
+                    self.note_missed_election(&run);
+                }
 
                 let longer = Probe::Election { deposition, attempt: attempt + 1 };
                 if result.election.is_none() && attempt + 1 < ELECTION_RUNS.len() && !self.probes.contains(&longer) {
@@ -192,7 +270,7 @@ impl<'a> Survey<'a> {
         }
 
         self.results.push(result);
-        self.runs.push((run, folder));
+        self.runs.push(MeasuringRun { recording: run, folder, ended: Instant::now() });
     }
 }
 
@@ -233,7 +311,7 @@ impl Campaign for Survey<'_> {
 
         self.lacking.extend(&run.results.environment.left_out);
         let recording = Recording::read(TestSpec { record_files: false, ..job.spec }, &run)?;
-        let has_failed = !Symptom::all(&run.results.judgements, run.results.environment.longest_stall).is_empty();
+        let has_failed = !recording.symptoms().is_empty();
         let folder = has_failed.then(|| clusters::keep(&run, self.store)).transpose()?;
         self.read(probe, recording, folder);
         Ok(())
@@ -288,14 +366,14 @@ fn catch_up(run: &Recording) -> Option<Duration> {
     Some(served - accepted)
 }
 
-/// Returns the operations between two snapshots of a healthy node: it says so, or it replaces or adds a file.
+/// Returns the operations between two snapshots of a healthy node: it says so, or it writes a file that is named like one.
 fn snapshot_interval(run: &Recording) -> Option<u64> {
     let mut counts: BTreeMap<&Cue, u64> = BTreeMap::new();
     for happening in run.timeline.iter().filter(|happening| happening.node == 0) {
         let What::Cue(cue) = &happening.what else { continue };
         let is_snapshot = match cue {
             Cue::Point(point) => value_name(point).ends_with("snapshot-taken"),
-            Cue::File(call, _) => matches!(call, FileCall::Rename | FileCall::Create),
+            Cue::File(call, file) => is_snapshot_call(*call, file),
             Cue::Observed(_) => false,
         };
         *counts.entry(cue).or_default() += u64::from(is_snapshot);
@@ -303,4 +381,21 @@ fn snapshot_interval(run: &Recording) -> Option<u64> {
 
     let snapshots = counts.into_values().max()?;
     (run.successes().count() as u64).checked_div(snapshots).filter(|interval| *interval > 0)
+}
+
+/// Returns true if a call puts a snapshot in place. Many systems also replace their metadata, or all data, by a rename.
+fn is_snapshot_call(call: FileCall, file: &str) -> bool {
+    let file = file.to_lowercase();
+    matches!(call, FileCall::Rename | FileCall::Create) && SNAPSHOT_NAMES.iter().any(|name| file.contains(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_file_that_is_named_like_a_snapshot_is_one() {
+        let files = ["data/dump.tmp", "data/version-2/snapshot.*", "data/journal.meta", "data/state.json.gz.tmp"];
+        assert_eq!(files.map(|file| is_snapshot_call(FileCall::Rename, file)), [true, true, false, false]);
+    }
 }

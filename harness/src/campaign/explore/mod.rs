@@ -8,6 +8,7 @@
 //!
 //! Nothing here knows a particular system or bug.
 
+mod announcer;
 mod behaviour;
 mod corpus;
 mod coverage;
@@ -41,7 +42,7 @@ use crate::fault::BackendKind;
 use crate::store;
 use corpus::Corpus;
 use lab::Lab;
-use measure::Survey;
+use measure::{MeasuringRun, Survey};
 pub(crate) use planner::Mechanism;
 use planner::Planner;
 pub(crate) use report::SearchReport;
@@ -97,20 +98,21 @@ impl Exploration<'_> {
             _ => Lab::Processes(Box::new(Clusters::new(&family, self.jobs)?)),
         };
 
-        let survey = Survey::take(&space, &mut lab, &folder)?;
+        let survey = Survey::take(&space, &mut lab, &folder, self.on_progress)?;
         let measurements = survey.measurements();
-        let Survey { lacking, runs, .. } = survey;
+        let missed_election = survey.missed_election();
+        let Survey { lacking, runs, announcer, .. } = survey;
         space.remove_faults(&lacking, "this machine cannot inject them; `grudge doctor` says why");
         space.require_faults()?;
 
         let scale = measurements.scale(space.base());
         let seed = space.base().seed;
         let planner = Planner::new(space, scale, corpus, &without, self.budget / 4);
-        let mut search = Search::new(self, planner, &folder, corpus_file, began);
+        let mut search = Search::new(self, announcer, planner, &folder, corpus_file, began);
         search.coverage.measuring_runs = runs.len() as u64;
-        for (recording, kept) in runs {
+        for MeasuringRun { recording, folder, ended } in runs {
             let trial = recording.into_trial(scale, &search.planner.cues);
-            search.learn(trial, || Ok(kept))?;
+            search.learn(trial, ended, || Ok(folder))?;
         }
 
         search.run(&mut lab, budget)?;
@@ -132,6 +134,7 @@ impl Exploration<'_> {
             without,
             interrupted: interrupt::requested(),
             measurements,
+            missed_election,
             outlook: coverage.outlook(&planner),
             coverage,
             defects,

@@ -9,8 +9,9 @@ use serde::Serialize;
 use super::Mechanism;
 use super::coverage::{Coverage, Outlook};
 use super::defects::Defect;
-use super::measure::Measurements;
+use super::measure::{Measurements, MissedElection};
 use crate::console::exit::Exit;
+use crate::run::runner::caveats::NO_FAILOVER;
 use crate::store;
 
 /// The result of a search.
@@ -28,6 +29,8 @@ pub(crate) struct SearchReport {
     pub(super) without: Vec<Mechanism>,
     pub(super) interrupted: bool,
     pub(super) measurements: Measurements,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) missed_election: Option<MissedElection>,
     pub(super) defects: Vec<Defect>,
     pub(super) coverage: Coverage,
     pub(super) outlook: Outlook,
@@ -40,6 +43,8 @@ impl SearchReport {
         let drawn = self.coverage.runs - self.coverage.measuring_runs + self.coverage.failed_starts();
         if self.interrupted {
             Some("the search was interrupted")
+        } else if self.lacks_failover() {
+            Some("the leader was hit, and in most of those runs no other node took over, so failover was not tested")
         } else if drawn == 0 {
             Some("the budget was too short for any run beyond the measurements")
         } else if 2 * self.coverage.runs_with_faults <= drawn {
@@ -47,6 +52,12 @@ impl SearchReport {
         } else {
             None
         }
+    }
+
+    /// Returns true if a cluster that should elect leaders has not when it was measured, and has only seldom since.
+    fn lacks_failover(&self) -> bool {
+        let without = self.coverage.warnings.get(NO_FAILOVER).map_or(0, |setback| setback.runs);
+        self.missed_election.is_some_and(|missed| missed.is_expected) && self.coverage.runs_with_failover <= without
     }
 
     pub(crate) fn exit(&self) -> Exit {

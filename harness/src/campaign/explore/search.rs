@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 
+use super::announcer::Announcer;
 use super::coverage::Coverage;
 use super::finding::Finding;
 use super::lab::Lab;
@@ -32,6 +33,7 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 /// A search that is under way.
 pub(super) struct Search<'a> {
     settings: &'a Exploration<'a>,
+    announcer: Announcer,
     pub(super) planner: Planner,
     pub(super) coverage: Coverage,
     pub(super) findings: Vec<Finding>,
@@ -52,6 +54,7 @@ pub(super) struct Search<'a> {
 impl<'a> Search<'a> {
     pub(super) fn new(
         settings: &'a Exploration<'a>,
+        announcer: Announcer,
         planner: Planner,
         store: &'a Path,
         corpus_file: Option<PathBuf>,
@@ -60,6 +63,7 @@ impl<'a> Search<'a> {
         let with_findings = settings.budget.saturating_sub(settings.time_for_shrinking());
         Search {
             settings,
+            announcer,
             planner,
             coverage: Coverage::default(),
             findings: Vec::new(),
@@ -100,7 +104,7 @@ impl<'a> Search<'a> {
 
             for (spec, outcome) in batch.iter().zip(outcomes) {
                 match outcome {
-                    Ok(trial) => self.learn(trial, || Ok(None))?,
+                    Ok(trial) => self.learn(trial, Instant::now(), || Ok(None))?,
                     Err(failure) => self.fail(spec, failure)?,
                 }
             }
@@ -117,21 +121,20 @@ impl<'a> Search<'a> {
     pub(super) fn learn(
         &mut self,
         trial: Trial,
+        ended: Instant,
         keep: impl FnOnce() -> anyhow::Result<Option<RunFolder>>,
     ) -> Result<(), Failure> {
         self.planner.learn(&trial.samples);
 
         // Variations of a failing test would mostly fail again, and crowd out the search for other defects.
         let is_new = trial.symptoms.is_empty() && self.planner.corpus.absorb(&trial);
+        self.announcer.announce(&trial.symptoms, &trial.warnings, &trial.spec, self.settings.on_progress);
         self.coverage.add(&trial, is_new);
 
         let is_known = |symptom: &&Symptom| self.findings.iter().any(|finding| symptom.is_among(&finding.symptoms));
         let new: Vec<_> = trial.symptoms.iter().filter(|symptom| !is_known(symptom)).cloned().collect();
 
-        if let Some(symptom) = new.first() {
-            (self.settings.on_progress)(Progress::Found { symptom, workload: &trial.spec.workload });
-            let after = self.began.elapsed();
-
+        if !new.is_empty() {
             // A simulated run is repeated, to write its folder.
             let folder = match keep()? {
                 Some(folder) => folder,
@@ -140,7 +143,7 @@ impl<'a> Search<'a> {
 
             self.planner.corpus.add_failure(&trial.spec);
             self.save_corpus()?;
-            self.findings.push(Finding::new(new, trial, folder, self.coverage.runs, after));
+            self.findings.push(Finding::new(new, trial, folder, self.coverage.runs, ended - self.began));
         } else if let Some(symptom) = trial.symptoms.first() {
             let same = self.findings.iter_mut().filter(|finding| symptom.is_among(&finding.symptoms));
             same.for_each(|finding| finding.runs += 1);
@@ -202,7 +205,7 @@ impl Campaign for Search<'_> {
         self.planner.cues.count_crashes(&trial.schedule, trial.spec.time.unsigned_abs());
 
         let store = self.store;
-        self.learn(trial, || clusters::keep(&run, store).map(Some))
+        self.learn(trial, Instant::now(), || clusters::keep(&run, store).map(Some))
     }
 
     fn is_over(&self) -> bool {

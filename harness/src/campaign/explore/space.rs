@@ -74,6 +74,8 @@ impl SearchSpace {
         request.base.script.clear();
         request.base.faults.clear();
         request.base.first_leader = None;
+        // A drawn script is longer than its run on purpose, and may wait for cues that do not come.
+        request.base.overtime.get_or_insert_default();
 
         let (system, _) = request.base.resolve(backend)?;
         let mut space = SearchSpace {

@@ -8,6 +8,7 @@ use super::defects::{Defect, Sign};
 use crate::console::names::{counted, quoted};
 use crate::console::program;
 use crate::nemesis::{Repeat, Step};
+use crate::run::runner::caveats::NO_FAILOVER;
 
 /// The most names in one line of the summary. The JSON has all.
 const MAX_NAMES: usize = 8;
@@ -18,6 +19,7 @@ impl SearchReport {
     pub(crate) fn summary(&self) -> String {
         let mut lines = vec![self.header(), self.measured(), String::new()];
         lines.extend(self.covered());
+        lines.extend(self.warnings());
 
         for (index, defect) in self.defects.iter().enumerate() {
             lines.push(String::new());
@@ -103,6 +105,14 @@ impl SearchReport {
             outlook.unseen_features,
         ));
         lines
+    }
+
+    /// Says in which ways the search has tested less than it seems to.
+    fn warnings(&self) -> impl Iterator<Item = String> {
+        let of_runs = self.coverage.warnings.iter().filter(|(topic, _)| *topic != NO_FAILOVER);
+        let of_runs =
+            of_runs.map(|(topic, it)| format!("warning: {topic}: {}, as in: {}", counted(it.runs, "run"), it.example));
+        self.missed_election.map(|missed| format!("warning: {missed}")).into_iter().chain(of_runs)
     }
 
     fn defect(&self, number: usize, Defect { signs, small }: &Defect) -> Vec<String> {

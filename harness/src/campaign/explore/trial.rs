@@ -14,6 +14,7 @@ use crate::nemesis::episodes::TimeScale;
 use crate::nemesis::episodes::cues::Cues;
 use crate::report::CheckRecord;
 use crate::run::FinishedRun;
+use crate::run::runner::caveats::Warning;
 use crate::run::runner::history_file;
 use crate::run::sim::{self, Study};
 use crate::spec::TestSpec;
@@ -26,6 +27,7 @@ pub(super) struct Recording {
     pub(super) schedule: Schedule,
     pub(super) timeline: Vec<Happening>,
     pub(super) judgements: Vec<CheckRecord>,
+    leader_changes: u64,
     /// The longest stall of the machine, in seconds.
     stall: f64,
 }
@@ -37,6 +39,8 @@ pub(super) struct Trial {
     pub(super) symptoms: Vec<Symptom>,
     /// The reason why its operations were not checked, if they were not.
     pub(super) doubt: Option<String>,
+    pub(super) warnings: Vec<Warning>,
+    pub(super) leader_changes: u64,
     pub(super) behaviour: Behaviour,
     pub(super) samples: Vec<Sample>,
     pub(super) acknowledged: u64,
@@ -62,6 +66,7 @@ impl Recording {
             schedule: run.schedule,
             timeline,
             judgements: run.judgements,
+            leader_changes: run.leader_changes,
             stall: 0.0,
         })
     }
@@ -75,6 +80,7 @@ impl Recording {
             timeline: timeline::of_processes(&lanes::read(&folder.lanes()), file_calls::read(folder.path()), &schedule),
             schedule,
             judgements: results.judgements.clone(),
+            leader_changes: results.leader_changes.unwrap_or_default(),
             stall: results.environment.longest_stall,
         })
     }
@@ -86,10 +92,16 @@ impl Recording {
         of_clients.map(|event| (Duration::from_nanos(event.time), event.node.as_deref()))
     }
 
+    pub(super) fn symptoms(&self) -> Vec<Symptom> {
+        Symptom::all(&self.judgements, self.stall)
+    }
+
     pub(super) fn into_trial(self, scale: TimeScale, cues: &Cues) -> Trial {
-        let symptoms = Symptom::all(&self.judgements, self.stall);
+        let symptoms = self.symptoms();
         Trial {
             doubt: symptom::doubt(&self.judgements, &symptoms),
+            warnings: Warning::all(&self.judgements),
+            leader_changes: self.leader_changes,
             symptoms,
             behaviour: Behaviour::of(&self.timeline, &self.spec, &self.history, cues),
             samples: occasions::samples(&self.timeline, scale),

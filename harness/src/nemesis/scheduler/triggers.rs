@@ -29,7 +29,7 @@ impl FaultScheduler {
             }
 
             StepState::Armed { since } | StepState::Observing { since } => {
-                let limit = since + self.entries[step].step.patience();
+                let limit = since + self.patience(step);
                 if now >= limit {
                     return Some(self.time_out(step, now, progress));
                 }
@@ -141,6 +141,7 @@ impl FaultScheduler {
         then: Duration,
         acknowledged: Option<u64>,
     ) -> Due {
+        let patience = self.patience(step);
         let entry = &mut self.entries[step];
         let StepState::Waiting { seen } = &mut entry.state else { return Due::Blocked };
 
@@ -149,7 +150,7 @@ impl FaultScheduler {
 
         match seen {
             Some(seen) => Due::At(*seen + then),
-            None => Due::Unseen { limit: base.at + entry.step.patience(), acknowledged },
+            None => Due::Unseen { limit: base.at + patience, acknowledged },
         }
     }
 }

@@ -12,16 +12,19 @@ use grudge_nodes::runtime::events;
 use grudge_workloads::check::CheckRecord;
 use nix::sys::signal::Signal;
 
+use super::caveats::{self, AnswerTally, Caveat};
 use super::check_outcome::CheckOutcome;
 use super::core::UnrecoveredWorker;
 use super::monitor::DetectedViolation;
 use super::outcome::RunOutcome;
+use super::recovery::{self, Recovery};
 use super::refusal::{self, Refusal};
+use super::slowness::Stall;
 use super::{held_locks, log_signature, silenced};
 use crate::cluster::Crash;
 use crate::cluster::client::defect;
 use crate::cluster::log_text::readable;
-use crate::nemesis::NemesisReport;
+use crate::nemesis::{FaultTimes, NemesisReport};
 use crate::report::CrashReason;
 use crate::report::plot::seconds;
 use crate::spec::require::{self, Require};
@@ -34,12 +37,14 @@ const MAX_EVENTS_PER_WORKER: usize = 4;
 pub(crate) struct CheckOptions {
     /// Set if faults were to be injected.
     pub(crate) faults: bool,
-    /// Time after the final heal in which every worker must complete its operations.
+    /// The time without progress, after the final heal, after which the system has not recovered.
     pub(crate) recovery: Duration,
     /// The minimum activity.
     pub(crate) require: Require,
     /// The number of nodes, if clients may contact any of them.
     pub(crate) any_of: Option<usize>,
+    pub(crate) nodes: usize,
+    pub(crate) workers: usize,
 }
 
 /// Returns the results of all checks, in the order in which they are reported.
@@ -51,12 +56,10 @@ pub(crate) fn harness(history: &PairedHistory<'_>, outcome: &RunOutcome, options
     crashes.moment = last_call.map(|call| seconds(call.invoke.time));
 
     let mut judgements = vec![crashes];
-    if let Some(unrecovered) = &outcome.unrecovered {
-        let recovery = match &outcome.nemesis.failure {
-            Some(failure) if !unrecovered.is_empty() => CheckOutcome::Inconclusive(format!(
-                "the system did not recover, but a failure of grudge may be the cause: {failure}"
-            )),
-            _ => liveness(history.history(), unrecovered, options.faults, options.recovery),
+    if let Some(ended @ Recovery { unrecovered, .. }) = &outcome.recovery {
+        let recovery = match doubt_of_failure(history, ended, &outcome.nemesis, options) {
+            Some(doubt) => CheckOutcome::Inconclusive(doubt),
+            None => liveness(history.history(), unrecovered, options.faults, options.recovery),
         };
         let error = refusal::persisting_error(unrecovered).map(|error| refusal::signature(unrecovered, error));
         judgements.push(recovery.record_with("liveness", error));
@@ -69,7 +72,12 @@ pub(crate) fn harness(history: &PairedHistory<'_>, outcome: &RunOutcome, options
     }
 
     if let Some(failure) = completeness(history.history(), outcome, options.require) {
-        judgements.push(failure.record("completeness"));
+        judgements.push(failure.record(caveats::CHECK));
+    }
+
+    let no_failover = outcome.nemesis.outage_without_failover.filter(|_| options.nodes > 1).map(Caveat::no_failover);
+    for caveat in AnswerTally::caveats(history.events(), options.require).chain(no_failover) {
+        caveat.add_to(&mut judgements);
     }
     judgements
 }
@@ -186,6 +194,42 @@ fn crash_anomaly(crash: &Crash) -> String {
         Some(Ok(signal)) => format!("crashed: killed by {signal}"),
         Some(Err(_)) => "crashed: killed by signal".to_owned(),
     }
+}
+
+/// Returns the reason why workers that have not finished prove nothing against the system, if there is one.
+fn doubt_of_failure(
+    history: &PairedHistory<'_>,
+    Recovery { unrecovered, was_progressing }: &Recovery,
+    nemesis: &NemesisReport,
+    options: CheckOptions,
+) -> Option<String> {
+    if unrecovered.is_empty() {
+        return None;
+    }
+    if let Some(failure) = &nemesis.failure {
+        return Some(format!("the system did not recover, but a failure of grudge may be the cause: {failure}"));
+    }
+
+    if *was_progressing {
+        return Some(format!(
+            "operations still succeeded, but {} of {} workers had not finished their last ones after {} s: raise \
+             --recovery, or lower --concurrency",
+            unrecovered.len(),
+            options.workers,
+            recovery::limit(options.recovery).as_secs_f64()
+        ));
+    }
+
+    // An answer that was already unreadable before the first fault is a habit of the server, and no damage.
+    if let Some(error) = refusal::persisting_error(unrecovered).filter(|error| caveats::is_unreadable(error)) {
+        let mut undisturbed = history.events().iter().take_while(|event| event.process != Process::Nemesis);
+        if undisturbed.any(|event| event.error.as_deref() == Some(error)) {
+            return Some(format!("the client cannot read the system's answers ({error}), so recovery was not checked"));
+        }
+    }
+
+    let faults = FaultTimes::of(&nemesis.periods);
+    Stall { operations: history.operations(), unrecovered, faults, workers: options.workers }.excuse()
 }
 
 /// Checks that every worker completed its operations after the final heal.
@@ -429,7 +473,7 @@ mod tests {
     fn an_idle_run_has_another_class_than_an_interrupted_one() {
         let class = |interrupted| {
             let nemesis = NemesisReport::default();
-            let outcome = RunOutcome { nemesis, crashes: vec![], unrecovered: None, interrupted, violation: None };
+            let outcome = RunOutcome { nemesis, crashes: vec![], recovery: None, interrupted, violation: None };
             completeness(&History::default(), &outcome, Require::default())?.record("completeness").class
         };
 
@@ -453,13 +497,19 @@ mod tests {
             let outcome = RunOutcome {
                 nemesis,
                 crashes: vec![],
-                unrecovered: Some(vec![worker]),
+                recovery: Some(Recovery { unrecovered: vec![worker], was_progressing: false }),
                 interrupted: false,
                 violation: None,
             };
 
-            let options =
-                CheckOptions { faults: true, recovery: Duration::ZERO, require: Require::default(), any_of: None };
+            let options = CheckOptions {
+                faults: true,
+                recovery: Duration::ZERO,
+                require: Require::default(),
+                any_of: None,
+                nodes: 1,
+                workers: 1,
+            };
             let history = History::default();
             let record = harness(&PairedHistory::new(&history).expect("it is empty"), &outcome, options).swap_remove(1);
             (record.verdict.name(), record.class)

@@ -14,7 +14,9 @@ use grudge_workloads::generator::{Generator, Next, Worker};
 use grudge_workloads::operation::{Invocation, Outcome};
 use serde_json::Value;
 
+use super::caveats::AnswerTally;
 use super::monitor::{DetectedViolation, ViolationMonitor};
+use super::recovery::{Recovery, RecoveryClock};
 use crate::nemesis::NemesisEvent;
 
 /// The time that a workload's main phase may take beyond that of the nemesis, in which lock holders release their
@@ -144,6 +146,10 @@ pub(crate) struct RunnerCore<H> {
     turn: usize,
     /// No worker gets an operation before this time, unless an event is written first.
     idle_until: Option<Duration>,
+    /// Present during the recovery phase.
+    recovery: Option<RecoveryClock>,
+    /// Present if caveats are announced while the run goes on.
+    answers: Option<AnswerTally>,
 }
 
 impl<H: HistoryWriter> RunnerCore<H> {
@@ -162,7 +168,12 @@ impl<H: HistoryWriter> RunnerCore<H> {
             .collect();
 
         let free = (0..concurrency).collect();
-        RunnerCore { history, monitor, slots, free, busy: 0, turn: 0, idle_until: None }
+        RunnerCore { history, monitor, slots, free, busy: 0, turn: 0, idle_until: None, recovery: None, answers: None }
+    }
+
+    /// Lets it announce the caveats that the outcomes of operations show.
+    pub(crate) fn announcing_caveats(self) -> RunnerCore<H> {
+        RunnerCore { answers: Some(AnswerTally::default()), ..self }
     }
 
     pub(crate) fn history(&self) -> &H {
@@ -189,6 +200,34 @@ impl<H: HistoryWriter> RunnerCore<H> {
                 self.enter(i, WorkerState::Free(Duration::ZERO));
             }
         }
+    }
+
+    /// Begins the recovery phase, which ends after so long without progress.
+    pub(crate) fn begin_recovery(&mut self, recovery: Duration) {
+        self.begin();
+        self.recovery = Some(RecoveryClock::new(self.history.now(), recovery));
+    }
+
+    /// Returns the time at which the recovery phase ends, unless there is further progress; none if it is over. An
+    /// operation that is still pending then may yet be progress, and continue the phase.
+    pub(crate) fn recovery_deadline(&mut self) -> Option<Duration> {
+        let end = self.recovery.as_mut()?.end();
+        (self.history.now() < end && !self.finished() && self.violation().is_none()).then_some(end)
+    }
+
+    /// Ends the recovery phase.
+    pub(crate) fn end_recovery(&mut self, generator: &mut dyn Generator<Invocation>) -> Recovery {
+        let now = self.history.now();
+
+        // A worker whose last operation has ended after the deadline has not heard yet that it is done.
+        for i in self.free.clone() {
+            if generator.next(now, Worker(i)) == Next::Done {
+                self.enter(i, WorkerState::Done);
+            }
+        }
+
+        let was_progressing = self.recovery.take().is_some_and(|mut clock| now < clock.standstill());
+        Recovery { unrecovered: self.unrecovered(), was_progressing }
     }
 
     /// Returns true if the phase's generator has no more operations for any worker.
@@ -272,6 +311,7 @@ impl<H: HistoryWriter> RunnerCore<H> {
         })?;
 
         self.monitor.check(event);
+        self.recovery.iter_mut().for_each(|clock| clock.record(Worker(i), event));
         generator.update(Duration::from_nanos(event.time), Some(Worker(i)), event);
         slot.current = Some(invocation.clone());
         self.enter(i, WorkerState::Busy);
@@ -345,6 +385,8 @@ impl<H: HistoryWriter> RunnerCore<H> {
         })?;
 
         self.monitor.check(event);
+        self.recovery.iter_mut().for_each(|clock| clock.record(worker, event));
+        self.answers.iter_mut().for_each(|answers| answers.watch(event));
         generator.update(Duration::from_nanos(event.time), Some(worker), event);
         self.enter(worker.0, WorkerState::Free(free_from));
         Ok(kind)
@@ -369,6 +411,7 @@ impl<H: HistoryWriter> RunnerCore<H> {
         })?;
 
         self.monitor.check(event);
+        self.answers.iter_mut().for_each(|answers| answers.watch(event));
         let time = Duration::from_nanos(event.time);
         if let Some(generator) = generator {
             generator.update(time, None, event);
@@ -378,7 +421,7 @@ impl<H: HistoryWriter> RunnerCore<H> {
     }
 
     /// Returns the workers that are not done.
-    pub(crate) fn unrecovered(&self) -> Vec<UnrecoveredWorker> {
+    fn unrecovered(&self) -> Vec<UnrecoveredWorker> {
         self.slots
             .iter()
             .enumerate()

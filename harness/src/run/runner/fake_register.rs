@@ -12,7 +12,7 @@ use grudge_checkers::model::Register;
 use grudge_checkers::online::{Reads, Watch};
 use grudge_workloads::check::Check;
 use grudge_workloads::client::{Client, Connect, Role, Target};
-use grudge_workloads::generator::{Build, Generator, Next, Worker};
+use grudge_workloads::generator::{Build, Generator, Next, Overtime, Worker};
 use grudge_workloads::operation::{Invocation, Outcome};
 use grudge_workloads::workload::Workload;
 use rand_chacha::ChaCha8Rng;
@@ -89,6 +89,7 @@ impl FakeRegister {
             name: "memory",
             connect: Arc::new(self.clone()),
             main: WriteAndRead { next: 0 }.time_limit(time).boxed(),
+            overtime: Overtime::default(),
             liveness: Box::new(UntilOk { done: BTreeSet::new() }),
             checks: vec![
                 Check::linearizable(Register::default(), Limits::default()).watched_by(Watch::registers(Reads::Judged)),

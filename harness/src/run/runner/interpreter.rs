@@ -9,16 +9,17 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use grudge_workloads::client::Target;
-use grudge_workloads::generator::{Generator, Worker};
+use grudge_workloads::generator::{Generator, Overtime, Worker};
 use grudge_workloads::operation::Invocation;
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::core::{Completion, HistoryWriter, RunnerCore, UnrecoveredWorker};
+use super::core::{Completion, HistoryWriter, RunnerCore};
 use super::history_file::HistoryFile;
 use super::monitor::{DetectedViolation, ViolationMonitor};
 use super::progress::ProgressLine;
+use super::recovery::Recovery;
 use super::worker::run_worker;
 use crate::cluster::client::Clients;
 use crate::console::stop::{Stop, Stopper};
@@ -75,7 +76,7 @@ impl Interpreter {
             })
             .collect();
 
-        let core = RunnerCore::new(history_file, monitor, &nodes, concurrency);
+        let core = RunnerCore::new(history_file, monitor, &nodes, concurrency).announcing_caveats();
         Interpreter { core, workers, completions, rows, progress, stopper }
     }
 
@@ -89,51 +90,80 @@ impl Interpreter {
         self.core.violation()
     }
 
-    /// Runs a generator until it has no more operations, `limit` has passed, the run is stopped, or a violation is
-    /// detected. Then waits for pending operations, after a violation only for [`DRAIN_TIMEOUT`]. Returns the workers
-    /// that were not done.
+    /// Runs the main phase until its generator has no more operations, `limit` and the overtime have passed, the run is
+    /// stopped, or a violation is detected. Then waits for pending operations.
     ///
     /// # Errors
     /// The history cannot be written, or a worker has ended, which is a failure of the harness.
-    pub(crate) async fn phase(
+    pub(crate) async fn main_phase(
         &mut self,
         generator: &mut dyn Generator<Invocation>,
         limit: Duration,
+        overtime: &Overtime,
         stop: &mut Stop,
-    ) -> Result<Vec<UnrecoveredWorker>> {
+    ) -> Result<()> {
         let end = self.now() + limit;
-        let mut ended = Vec::new();
         self.core.begin();
 
-        loop {
-            if self.violation().is_some() {
-                self.stopper.stop();
-                break;
-            }
-            if stop.requested() || self.now() >= end {
-                break;
-            }
+        while !self.is_cut_short(stop) && !self.core.finished() && self.now() < end + overtime.get() {
+            self.step(generator, end + overtime.get(), stop).await?;
+        }
+        self.drain(generator).await
+    }
 
-            let wake = self.dispatch(generator, end).await?;
-            if self.core.finished() {
-                break;
-            }
+    /// Runs the recovery phase in the same way, but for as long as its workers make progress.
+    ///
+    /// # Errors
+    /// As for the main phase.
+    pub(crate) async fn recovery_phase(
+        &mut self,
+        generator: &mut dyn Generator<Invocation>,
+        recovery: Duration,
+        stop: &mut Stop,
+    ) -> Result<Recovery> {
+        self.progress.begin_recovery();
+        self.core.begin_recovery(recovery);
 
-            // A worker that has panicked sends no completion, so the loop wakes regularly to look for one.
-            let wake = self.core.history().moment(wake.min(self.now() + WORKER_CHECK_INTERVAL));
-            tokio::select! {
-                () = stop.wait() => {}
-                _ = self.completions.recv_many(&mut ended, self.workers.len()) => self.complete(&mut ended, generator)?,
-                Some(row) = self.rows.recv() => self.nemesis(row, Some(&mut *generator))?,
-                () = sleep_until(wake) => self.check_workers()?,
+        while !self.is_cut_short(stop)
+            && let Some(end) = self.core.recovery_deadline()
+        {
+            self.step(generator, end, stop).await?;
+            if self.core.recovery_deadline().is_none() {
+                self.drain(generator).await?;
             }
-            self.progress.tick(self.now());
         }
 
-        // An operation that ends after the limit is recorded, but does not count as recovery.
-        let unrecovered = self.core.unrecovered();
         self.drain(generator).await?;
-        Ok(unrecovered)
+        Ok(self.core.end_recovery(generator))
+    }
+
+    /// Returns true if the run was stopped, and stops it if a violation was detected.
+    fn is_cut_short(&self, stop: &Stop) -> bool {
+        if self.violation().is_some() {
+            self.stopper.stop();
+        }
+        self.violation().is_some() || stop.requested()
+    }
+
+    /// Hands out operations, and records what happens next, at the latest at `end`.
+    async fn step(&mut self, generator: &mut dyn Generator<Invocation>, end: Duration, stop: &mut Stop) -> Result<()> {
+        // No event tells of a worker that has panicked, or of a change of the overtime, so it wakes regularly.
+        let wake = self.dispatch(generator, end.min(self.now() + WORKER_CHECK_INTERVAL)).await?;
+        if self.core.finished() {
+            return Ok(());
+        }
+
+        let wake = self.core.history().moment(wake);
+        let mut ended = Vec::new();
+        tokio::select! {
+            () = stop.wait() => {}
+            _ = self.completions.recv_many(&mut ended, self.workers.len()) => self.complete(&mut ended, generator)?,
+            Some(row) = self.rows.recv() => self.nemesis(row, Some(&mut *generator))?,
+            () = sleep_until(wake) => self.check_workers()?,
+        }
+
+        self.progress.tick(self.now());
+        Ok(())
     }
 
     /// Waits for pending operations, but after a violation only for [`DRAIN_TIMEOUT`].

@@ -25,6 +25,7 @@ use crate::spec::require::Require;
 use crate::store;
 
 pub(crate) mod assertions;
+pub(crate) mod caveats;
 pub(crate) mod check_outcome;
 pub(crate) mod checks;
 pub(crate) mod core;
@@ -41,13 +42,18 @@ pub(crate) mod messages;
 pub(crate) mod monitor;
 pub(crate) mod outcome;
 pub(crate) mod progress;
+pub(crate) mod recovery;
 mod refusal;
 mod silenced;
+#[cfg(test)]
+mod slow_store;
+mod slowness;
 #[cfg(test)]
 mod tests;
 mod worker;
 
 use self::core::WIND_DOWN;
+use caveats::Caveat;
 use checks::CheckOptions;
 use fatal_lines::LogWatch;
 use history_file::HistoryFile;
@@ -74,7 +80,7 @@ pub struct Run {
     pub seed: u64,
     /// Duration of the main phase.
     pub time: Duration,
-    /// Time after the final heal in which every worker must complete its operations.
+    /// The time without progress, after the final heal, after which the system has not recovered.
     pub recovery: Duration,
     /// The minimum activity for a verdict of `valid`.
     pub require: Require,
@@ -173,11 +179,17 @@ impl Run {
         let outcome = self.drive(cluster, &mut stop, live, logs.as_ref()).await?;
         let longest_stall = last.borrow().longest_stall;
 
-        let Run { workload, recovery, require, history, events, folders, .. } = self;
+        let nodes = self.nodes();
+        let Run { workload, recovery, require, concurrency: workers, history, events, folders, .. } = self;
         let any_of = self.roaming.then_some(self.targets.len());
-        let options = CheckOptions { faults, recovery, require, any_of };
+        let options = CheckOptions { faults, recovery, require, any_of, nodes, workers };
 
         Ok(RecordedRun { checks: workload.checks, history, events, folders, outcome, logs, options, longest_stall })
+    }
+
+    /// Returns the number of nodes, also of those that serve no clients.
+    fn nodes(&self) -> usize {
+        self.targets.len().max(self.folders.len())
     }
 
     /// Starts the nemesis, the recorder and the workers, and runs them until the run ends or the harness fails.
@@ -196,6 +208,8 @@ impl Run {
         let (cutter, mut cut) = stop::pair();
         stop.forward(cutter.clone());
 
+        self.workload.overtime.set(self.scheduler.overtime());
+        let warn: fn(Duration) = |outage| Caveat::no_failover(outage).announce();
         let nemesis = Nemesis {
             cluster: Arc::clone(cluster),
             schedule: self.schedule.clone(),
@@ -204,6 +218,8 @@ impl Run {
             acknowledged: history_file.acknowledged(),
             start: history_file.moment(Duration::ZERO),
             end: Instant::now() + self.time,
+            overtime: self.workload.overtime.clone(),
+            on_missed_failover: (self.nodes() > 1).then_some(warn),
             stop: cut.clone(),
         };
 
@@ -279,14 +295,15 @@ impl Run {
         mut halted: Stop,
         stop: &mut Stop,
     ) -> Result<RunOutcome> {
-        interpreter.phase(&mut *self.workload.main, self.time + WIND_DOWN, &mut halted).await?;
+        let Workload { main, overtime, liveness, .. } = &mut self.workload;
+        interpreter.main_phase(&mut **main, self.time + WIND_DOWN, overtime, &mut halted).await?;
         let report = interpreter.listen(nemesis).await??;
 
         // Recovery can be demanded only of a cluster that is healed and has all of its nodes.
-        let unrecovered = if stop.requested() || !cluster.crashes().is_empty() || report.unhealed.is_some() {
+        let recovery = if stop.requested() || !cluster.crashes().is_empty() || report.unhealed.is_some() {
             None
         } else {
-            Some(interpreter.phase(&mut *self.workload.liveness, self.recovery, stop).await?)
+            Some(interpreter.recovery_phase(&mut **liveness, self.recovery, stop).await?)
         };
 
         let violation = interpreter.violation().cloned();
@@ -302,8 +319,8 @@ impl Run {
         }
 
         // A recovery phase that was stopped early proves nothing.
-        let unrecovered = unrecovered.filter(|_| !stop.requested());
-        Ok(RunOutcome { nemesis: report, crashes, unrecovered, interrupted, violation })
+        let recovery = recovery.filter(|_| !stop.requested());
+        Ok(RunOutcome { nemesis: report, crashes, recovery, interrupted, violation })
     }
 }
 

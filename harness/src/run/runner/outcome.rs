@@ -1,7 +1,7 @@
 //! The end of a run, before its history is checked.
 
-use super::core::UnrecoveredWorker;
 use super::monitor::DetectedViolation;
+use super::recovery::Recovery;
 use crate::cluster::Crash;
 use crate::nemesis::NemesisReport;
 
@@ -9,8 +9,8 @@ use crate::nemesis::NemesisReport;
 pub(crate) struct RunOutcome {
     pub(crate) nemesis: NemesisReport,
     pub(crate) crashes: Vec<Crash>,
-    /// Workers that did not complete an operation after the final heal; none if recovery was not checked.
-    pub(crate) unrecovered: Option<Vec<UnrecoveredWorker>>,
+    /// The end of the recovery phase; none if recovery was not checked.
+    pub(crate) recovery: Option<Recovery>,
     pub(crate) interrupted: bool,
     /// The violation that ended the run early.
     pub(crate) violation: Option<DetectedViolation>,

@@ -15,6 +15,7 @@ use crate::report::{Counts, RecordedReceipt};
 pub(crate) struct ProgressLine {
     status: StatusLine,
     total: Duration,
+    is_recovering: bool,
     live: watch::Receiver<LiveState>,
     counts: Counts,
     /// The time of the last update.
@@ -30,12 +31,17 @@ impl ProgressLine {
         ProgressLine {
             status: StatusLine::new("running"),
             total,
+            is_recovering: false,
             live,
             counts: Counts::default(),
             shown_at: Duration::ZERO,
             shown_operations: 0,
             faults: BTreeMap::new(),
         }
+    }
+
+    pub(crate) fn begin_recovery(&mut self) {
+        self.is_recovering = true;
     }
 
     pub(crate) fn tick(&mut self, now: Duration) {
@@ -51,8 +57,11 @@ impl ProgressLine {
 
         // The rate is that since the last update, so that a stall shows at once.
         let rate = (self.counts.sum() - self.shown_operations) as f64 / (now - self.shown_at).as_secs_f64();
-        let phase =
-            self.total.checked_sub(now).map_or("recovery".to_owned(), |left| format!("{} s left", left.as_secs()));
+        let phase = match self.total.checked_sub(now) {
+            _ if self.is_recovering => "recovery".to_owned(),
+            Some(left) => format!("{} s left", left.as_secs()),
+            None => "finishing".to_owned(),
+        };
         let mut parts = vec![phase, format!("{rate:.0}/s"), format!("{ok} ok {fail} fail {info} info")];
 
         parts.extend(self.live.borrow().leaders.iter().map(|node| format!("leader {node}")));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use grudge_checkers::history::{Event, History, Kind, Process};
 
 use super::core::UnrecoveredWorker;
-use super::log_signature;
+use super::{caveats, log_signature};
 use crate::console::names::listed;
 use crate::report::plot::seconds;
 use crate::report::{first_words, summary};
@@ -82,6 +82,8 @@ impl<'h> Refusal<'h> {
         let error = error.as_deref().unwrap_or_default();
 
         let verb = match (error.contains("timeout"), nodes.len()) {
+            (_, 1) if caveats::is_unreadable(error) => "gives an unreadable answer to every",
+            _ if caveats::is_unreadable(error) => "give an unreadable answer to every",
             (true, 1) => "completes no",
             (true, _) => "complete no",
             (false, 1) => "refuses every",

@@ -36,9 +36,10 @@ use crate::nemesis::{
 };
 use crate::run::known;
 use crate::run::runner::checks::{self, CheckOptions};
-use crate::run::runner::core::{RunnerCore, STEP, UnrecoveredWorker, WIND_DOWN};
+use crate::run::runner::core::{RunnerCore, STEP, WIND_DOWN};
 use crate::run::runner::monitor::ViolationMonitor;
 use crate::run::runner::outcome::RunOutcome;
+use crate::run::runner::recovery::Recovery;
 use crate::spec::{self, TestSpec};
 use crate::store::lanes::LaneEvent;
 
@@ -98,8 +99,8 @@ pub(super) fn play<P: SimReplica>(
     run.heal_at = study.branch.map_or(Duration::MAX, Branch::departure);
 
     run.main(&mut *main, spec::to_std(spec.time))?;
-    let unrecovered = run.liveness(&mut *liveness, spec::to_std(spec.recovery))?;
-    Ok(run.judge(spec, unrecovered, checks)?)
+    let recovery = run.liveness(&mut *liveness, spec::to_std(spec.recovery))?;
+    Ok(run.judge(spec, recovery, checks)?)
 }
 
 struct SimRun<P: SimReplica> {
@@ -229,33 +230,28 @@ impl<P: SimReplica> SimRun<P> {
         Ok(())
     }
 
-    /// Lets every worker complete its operations after the final heal. Returns those that did not; none if a replica
-    /// has failed for good or the run was cut short.
-    fn liveness(
-        &mut self,
-        generator: &mut dyn Generator<Invocation>,
-        recovery: Duration,
-    ) -> Result<Option<Vec<UnrecoveredWorker>>> {
+    /// Lets every worker complete its operations after the final heal. Returns none if a replica has failed for good
+    /// or the run was cut short.
+    fn liveness(&mut self, generator: &mut dyn Generator<Invocation>, recovery: Duration) -> Result<Option<Recovery>> {
         let nodes = self.cluster.lock().world.ids();
         if nodes.into_iter().any(|node| self.cluster.lock().world.death(node) == Some(Death::Broken)) {
             return Ok(None);
         }
 
-        let end = self.now() + recovery;
-        self.core.begin();
-
-        while self.now() < end && self.core.violation().is_none() {
+        self.core.begin_recovery(recovery);
+        while let Some(end) = self.core.recovery_deadline() {
             let wake = self.dispatch(generator, end)?;
-            if self.core.finished() {
-                break;
+            if !self.core.finished() {
+                self.advance(wake, generator)?;
             }
-            self.advance(wake, generator)?;
+
+            if self.core.recovery_deadline().is_none() {
+                self.await_calls(end, generator)?;
+            }
         }
 
-        // An operation that ends after the limit is recorded, but does not count as recovery.
-        let unrecovered = self.core.unrecovered();
-        self.await_calls(end, generator)?;
-        Ok(Some(unrecovered).filter(|_| self.core.violation().is_none()))
+        let recovery = self.core.end_recovery(generator);
+        Ok(Some(recovery).filter(|_| self.core.violation().is_none()))
     }
 
     /// Waits for pending operations.
@@ -445,12 +441,7 @@ impl<P: SimReplica> SimRun<P> {
     }
 
     /// Checks the history of the finished run.
-    fn judge(
-        self,
-        spec: &TestSpec,
-        unrecovered: Option<Vec<UnrecoveredWorker>>,
-        checks: Vec<Check>,
-    ) -> Result<SimulatedRun> {
+    fn judge(self, spec: &TestSpec, recovery: Option<Recovery>, checks: Vec<Check>) -> Result<SimulatedRun> {
         let has_faults = !self.faults.scheduler.is_empty();
         let schedule = self.faults.scheduler.schedule().clone();
         let simulated = self.time;
@@ -459,12 +450,14 @@ impl<P: SimReplica> SimRun<P> {
         let history = self.core.into_history().into_history();
 
         let report = self.faults.into_report();
-        let outcome = RunOutcome { nemesis: report, crashes: Vec::new(), unrecovered, interrupted: false, violation };
+        let outcome = RunOutcome { nemesis: report, crashes: Vec::new(), recovery, interrupted: false, violation };
         let options = CheckOptions {
             faults: has_faults,
             recovery: spec::to_std(spec.recovery),
             require: spec.require,
             any_of: None,
+            nodes: spec.nodes,
+            workers: spec.concurrency,
         };
 
         let paired = PairedHistory::new(&history)?;

@@ -65,7 +65,8 @@ fn is_draft_left(moment: &str) -> Option<bool> {
 
     // One client makes one call at a time.
     let test = ZooTest::new(&start, &[format!("{when}, fault = {{ kill = 'here' }}, hold = '100ms'")], "")?;
-    test.run_with(&["--concurrency", "1"], 0);
+    let printed = test.run_with(&["--concurrency", "1"], 0);
+    assert!(printed.contains(&format!("{moment} the rename of data/key-")), "{printed}");
 
     let held = test.results()["faults"][0]["receipt"]["held"]["file"].clone();
     assert!(held.as_str().is_some_and(|file| file.starts_with("data/key-")), "{held}");

@@ -42,6 +42,19 @@ fn a_run_without_the_required_elections_is_unknown() {
 }
 
 #[test]
+#[ignore = "runs in `make test-long`"]
+fn a_search_of_a_cluster_that_elects_nobody_is_unknown() {
+    let leader = "leader = { command = ['echo', '{id}'], is = 1, timeout = '5s' }";
+    let Some(test) = ZooTest::new(&format!("exec {SERVER}"), &[], leader) else { return };
+
+    let line = "explore test.toml --nodes 2 --faults partition:leader --runs 1 --time 4s --budget 5m --store store";
+    let output = crate::binary::command(test.folder.path(), line).output().expect("the binary was built");
+    let printed = crate::binary::printed(&output);
+    assert_eq!(output.status.code(), Some(2), "{printed}");
+    assert!(printed.contains("warning: no failover") && printed.contains("failover was not tested"), "{printed}");
+}
+
+#[test]
 fn the_first_leader_is_the_one_that_the_test_asks_for() {
     let Some(_turn) = crate::binary::turn("zoo") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");

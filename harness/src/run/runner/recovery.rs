@@ -1,0 +1,56 @@
+//! The length of the recovery phase. It lasts as long as workers make progress, so that a slow system is not taken for
+//! a dead one, and has a limit, so that every run ends.
+
+use std::time::Duration;
+
+use grudge_checkers::history::Event;
+use grudge_workloads::generator::{Progress, Worker};
+
+use super::core::UnrecoveredWorker;
+
+/// The phase lasts at most this multiple of `--recovery`.
+const MAX_STRETCH: u32 = 4;
+/// The limit is never lower than this, since a short `--recovery` may be over after one slow call.
+const MIN_LIMIT: Duration = Duration::from_secs(30);
+
+/// Returns the longest time for which the phase hands out operations.
+pub(crate) fn limit(recovery: Duration) -> Duration {
+    (recovery * MAX_STRETCH).max(MIN_LIMIT)
+}
+
+/// The end of a recovery phase.
+#[derive(Debug)]
+pub(crate) struct Recovery {
+    /// The workers that had operations left.
+    pub(crate) unrecovered: Vec<UnrecoveredWorker>,
+    /// Set if the phase has reached its limit while workers made progress.
+    pub(crate) was_progressing: bool,
+}
+
+/// Decides when a recovery phase ends.
+pub(super) struct RecoveryClock {
+    start: Duration,
+    /// The time without progress after which the system has not recovered.
+    recovery: Duration,
+    progress: Progress,
+}
+
+impl RecoveryClock {
+    pub(super) fn new(start: Duration, recovery: Duration) -> RecoveryClock {
+        RecoveryClock { start, recovery, progress: Progress::default() }
+    }
+
+    pub(super) fn record(&mut self, worker: Worker, event: &Event) {
+        self.progress.update(Duration::from_nanos(event.time), Some(worker), event);
+    }
+
+    /// Returns the time at which the phase ends, unless there is further progress.
+    pub(super) fn end(&mut self) -> Duration {
+        self.standstill().min(self.start + limit(self.recovery))
+    }
+
+    /// Returns the time at which progress will have ceased for too long.
+    pub(super) fn standstill(&mut self) -> Duration {
+        self.progress.latest(self.start) + self.recovery
+    }
+}

@@ -1,0 +1,157 @@
+//! Tells timeouts that a correct but slow system can cause from those of a system that has stopped.
+//!
+//! A timeout only says that the client has stopped waiting. It counts against the system if the history shows that the
+//! system could have answered in time. Three kinds of correct servers never can: one whose calls take longer than
+//! `--timeout`, one that still works on calls which were given up, and one that has fewer connections than workers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+use grudge_checkers::history::{Operation, Outcome, Process};
+use grudge_workloads::operation::LOCAL_OPERATIONS;
+
+use super::core::UnrecoveredWorker;
+use crate::nemesis::FaultTimes;
+
+/// Calls that were given up explain a silence if they take this share of it. The speed of a server is only estimated.
+const MIN_BUSY_SHARE: f64 = 0.75;
+
+/// Returns true if an error says that no answer came in time.
+pub(super) fn is_timeout(error: &str) -> bool {
+    let error = error.to_lowercase();
+    ["timeout", "timed-out", "timed out", "deadline", "http-408", "http-504"].iter().any(|word| error.contains(word))
+}
+
+/// The calls of a run whose workers have not recovered.
+pub(super) struct Stall<'a> {
+    pub(super) operations: &'a [Operation<'a>],
+    pub(super) unrecovered: &'a [UnrecoveredWorker],
+    pub(super) faults: FaultTimes,
+    /// The number of all workers.
+    pub(super) workers: usize,
+}
+
+impl Stall<'_> {
+    /// Returns the reason why a correct system may have left these workers without an answer, if there is one.
+    pub(super) fn excuse(&self) -> Option<String> {
+        let nodes = self.silent_nodes()?;
+        let at_each_node = || {
+            let excuses = nodes.iter().map(|node| self.backlog(Some(node)).or_else(|| self.starvation(node)));
+            excuses.collect::<Option<Vec<String>>>()?.into_iter().next()
+        };
+        self.never_in_time().or_else(|| self.backlog(None)).or_else(at_each_node)
+    }
+
+    /// Returns the nodes at which workers have errors, if most errors at each of them are timeouts.
+    fn silent_nodes(&self) -> Option<Vec<&str>> {
+        let mut majorities: BTreeMap<&str, i64> = BTreeMap::new();
+        for worker in self.unrecovered {
+            for error in &worker.errors {
+                *majorities.entry(&worker.node).or_default() += if is_timeout(error) { 1 } else { -1 };
+            }
+        }
+
+        let are_silent = !majorities.is_empty() && majorities.values().all(|majority| *majority > 0);
+        are_silent.then(|| majorities.into_keys().collect())
+    }
+
+    /// Returns the calls that were sent to a node, or to any.
+    fn calls(&self, node: Option<&str>) -> Vec<&Operation<'_>> {
+        let is_sent =
+            |call: &&Operation<'_>| call.process() != Process::Nemesis && !LOCAL_OPERATIONS.contains(&call.f());
+        let is_there = |call: &&Operation<'_>| node.is_none() || call.invoke.node.as_deref() == node;
+        self.operations.iter().filter(is_sent).filter(is_there).collect()
+    }
+
+    /// Excuses operations that have never succeeded: nothing shows that they take less than the timeout.
+    fn never_in_time(&self) -> Option<String> {
+        let errors = self.unrecovered.iter().flat_map(|worker| &worker.errors);
+        let waiting: BTreeSet<&str> = errors.filter_map(|error| Some(error.split_once(' ')?.0)).collect();
+
+        let has_succeeded = self.operations.iter().any(|call| succeeded(call) && waiting.contains(call.f()));
+        let f = waiting.first().filter(|_| !has_succeeded)?;
+        Some(format!(
+            "no `{f}` was answered in time in the whole run, so the system may only be slower than --timeout: raise that"
+        ))
+    }
+
+    /// Excuses a server that has got calls as fast as it was ever seen to answer them, since its last answer.
+    fn backlog(&self, node: Option<&str>) -> Option<String> {
+        let calls = self.calls(node);
+        let answered: Vec<Range<Duration>> = calls.iter().filter(|call| succeeded(call)).map(|it| span(it)).collect();
+        let last_answer = answered.iter().map(|span| span.end).max()?;
+        let per_call = self.time_per_call(answered);
+
+        let given_up = calls.iter().filter(|call| timed_out(call)).map(|call| span(call).end);
+        let given_up: Vec<Duration> = given_up.filter(|end| *end > last_answer).collect();
+        let silence = last_answer..*given_up.iter().max()?;
+        let working_time = (silence.end - silence.start).saturating_sub(self.faults.within(&silence));
+
+        let work = per_call * given_up.len() as f64;
+        (work >= MIN_BUSY_SHARE * working_time.as_secs_f64()).then(|| {
+            format!(
+                "{} was only seen to answer {:.1} calls a second, and {} have timed out since its last answer, so it may \
+                 still be busy with those: lower --concurrency, or raise --timeout",
+                node.unwrap_or("the system"),
+                per_call.recip(),
+                given_up.len()
+            )
+        })
+    }
+
+    /// Estimates the seconds of work for one call, from the time in which any of these calls was pending. They must be
+    /// in the order of their beginnings.
+    fn time_per_call(&self, mut answered: Vec<Range<Duration>>) -> f64 {
+        // A call that waits for the end of a pause says nothing about the speed.
+        let is_undisturbed = |call: &Range<Duration>| self.faults.within(call).is_zero();
+        if answered.iter().any(is_undisturbed) {
+            answered.retain(is_undisturbed);
+        }
+
+        let mut busy = Duration::ZERO;
+        let mut covered_until = Duration::ZERO;
+        for call in &answered {
+            busy += call.end.saturating_sub(call.start.max(covered_until));
+            covered_until = covered_until.max(call.end);
+        }
+        busy.as_secs_f64() / answered.len() as f64
+    }
+
+    /// Excuses a node that has never served one of its workers, although it went on to serve others.
+    fn starvation(&self, node: &str) -> Option<String> {
+        let calls = self.calls(Some(node));
+        let worker_of = |call: &Operation<'_>| match call.process() {
+            Process::Client(process) => Some(process as usize % self.workers),
+            Process::Nemesis => None,
+        };
+
+        let mut served = BTreeSet::new();
+        let mut last_successes = BTreeMap::new();
+        for call in calls.iter().filter(|call| succeeded(call)) {
+            served.extend(worker_of(call));
+            last_successes.insert(call.f(), span(call).start);
+        }
+
+        let was_overtaken = |call: &Operation<'_>| last_successes.get(call.f()).is_some_and(|at| *at > span(call).end);
+        let overtaken = calls.iter().filter(|call| timed_out(call) && was_overtaken(call));
+        let starved = overtaken.filter_map(|call| worker_of(call)).find(|worker| !served.contains(worker))?;
+        Some(format!(
+            "{node} has never answered worker {starved}, but has answered others, so it may serve only a few \
+             connections at a time: lower --concurrency"
+        ))
+    }
+}
+
+fn succeeded(call: &Operation<'_>) -> bool {
+    call.outcome() == Outcome::Ok
+}
+
+fn timed_out(call: &Operation<'_>) -> bool {
+    call.completion.and_then(|end| end.error.as_deref()).is_some_and(is_timeout)
+}
+
+/// Returns the time from the invocation of a call to its completion.
+fn span(call: &Operation<'_>) -> Range<Duration> {
+    Duration::from_nanos(call.invoke.time)..Duration::from_nanos(call.completion.unwrap_or(call.invoke).time)
+}
