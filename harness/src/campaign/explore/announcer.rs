@@ -27,7 +27,7 @@ impl Announcer {
         spec: &TestSpec,
         on_progress: &dyn Fn(Progress<'_>),
     ) {
-        let new: Vec<Symptom> = symptoms.iter().filter(|symptom| !self.symptoms.contains(symptom)).cloned().collect();
+        let new: Vec<Symptom> = symptoms.iter().filter(|symptom| !symptom.is_among(&self.symptoms)).cloned().collect();
         if let Some(symptom) = new.first() {
             on_progress(Progress::Found { symptom, workload: &spec.workload });
         }

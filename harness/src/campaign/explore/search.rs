@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::announcer::Announcer;
 use super::coverage::Coverage;
-use super::finding::Finding;
+use super::discovery::Discovery;
 use super::lab::Lab;
 use super::planner::Planner;
 use super::trial::{Recording, Trial};
@@ -27,7 +27,7 @@ use crate::store::RunFolder;
 const BATCH: u64 = 32;
 /// So many tests with a number of nodes must fail to start, and none succeed, before that number is given up.
 const MAX_FAILED_STARTS: u32 = 2;
-/// The corpus is saved so often, and with each finding. A search that is killed loses no more.
+/// The corpus is saved so often, and with each discovery. A search that is killed loses no more.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A search that is under way.
@@ -36,7 +36,7 @@ pub(super) struct Search<'a> {
     announcer: Announcer,
     pub(super) planner: Planner,
     pub(super) coverage: Coverage,
-    pub(super) findings: Vec<Finding>,
+    pub(super) findings: Vec<Discovery>,
     /// The folder for runs that are kept.
     store: &'a Path,
     /// The file of the corpus, unless that is not kept.
@@ -131,7 +131,7 @@ impl<'a> Search<'a> {
         self.announcer.announce(&trial.symptoms, &trial.warnings, &trial.spec, self.settings.on_progress);
         self.coverage.add(&trial, is_new);
 
-        let is_known = |symptom: &&Symptom| self.findings.iter().any(|finding| symptom.is_among(&finding.symptoms));
+        let is_known = |symptom: &&Symptom| self.findings.iter().any(|discovery| symptom.is_among(&discovery.symptoms));
         let new: Vec<_> = trial.symptoms.iter().filter(|symptom| !is_known(symptom)).cloned().collect();
 
         if !new.is_empty() {
@@ -143,10 +143,10 @@ impl<'a> Search<'a> {
 
             self.planner.corpus.add_failure(&trial.spec);
             self.save_corpus()?;
-            self.findings.push(Finding::new(new, trial, folder, self.coverage.runs, ended - self.began));
+            self.findings.push(Discovery::new(new, trial, folder, self.coverage.runs, ended - self.began));
         } else if let Some(symptom) = trial.symptoms.first() {
-            let same = self.findings.iter_mut().filter(|finding| symptom.is_among(&finding.symptoms));
-            same.for_each(|finding| finding.runs += 1);
+            let same = self.findings.iter_mut().filter(|discovery| symptom.is_among(&discovery.symptoms));
+            same.for_each(|discovery| discovery.runs += 1);
         }
 
         if self.saved.elapsed() > SAVE_INTERVAL {

@@ -94,12 +94,6 @@ impl ProcessRunner {
         let finished = results.take_while(|_| !interrupt::requested());
         finished.map(|results| self.kind.within(&Findings::of(&results.judgements))).collect()
     }
-
-    /// Returns the time that is kept back to measure the smallest candidate so far.
-    fn reserve(&self) -> Duration {
-        let measuring = self.failed.last().map_or(Duration::ZERO, |candidate| candidate.took * (RELIABLE.runs + 1));
-        measuring.min(self.max_reserve)
-    }
 }
 
 /// Returns that index, and then earlier ones in steps that double, down to 0.
@@ -131,9 +125,12 @@ impl CandidateRunner for ProcessRunner {
         Ok(None)
     }
 
-    /// Lets only the first run start although it cannot end in time.
+    /// Keeps time back to measure the smallest candidate. Only the first run starts although it cannot end in time.
     fn out_of_time(&self, length: SignedDuration) -> bool {
-        interrupt::requested() || self.runs > 0 && !self.budget.fits(spec::to_std(length) + self.reserve())
+        // A script may go on after the time of its test.
+        let last_run = self.failed.last().map_or(Duration::ZERO, |candidate| candidate.took);
+        let needed = spec::to_std(length).max(last_run) + (last_run * RELIABLE.runs).min(self.max_reserve);
+        interrupt::requested() || self.runs > 0 && !self.budget.fits(needed)
     }
 }
 

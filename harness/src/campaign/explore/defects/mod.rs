@@ -1,7 +1,7 @@
-//! Turns the findings of a search into distinct defects, each with a small test and an explanation.
+//! Turns the discoveries of a search into distinct defects, each with a small test and an explanation.
 //!
-//! One defect shows in many ways: each workload has its own checks. A finding is counted to an earlier defect if its
-//! run also has that defect's symptom, or if that defect's faults alone cause it. Every finding keeps its own run all
+//! One defect shows in many ways: each workload has its own checks. A discovery is counted to an earlier defect if its
+//! run also has that defect's symptom, or if that defect's faults alone cause it. Every discovery keeps its own run all
 //! the same, so a second defect that the same faults expose is not lost.
 
 mod processes;
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::finding::Finding;
+use super::discovery::Discovery;
 use super::lab::Lab;
 use super::{Exploration, Progress};
 use crate::campaign::shrink::{Reliability, ShrunkTest};
@@ -65,7 +65,7 @@ pub(super) struct SmallTest {
     pub(super) spec: TestSpec,
 }
 
-/// The result of shrinking a finding.
+/// The result of shrinking a discovery.
 struct Reduction {
     spec: TestSpec,
     folder: RunFolder,
@@ -73,31 +73,31 @@ struct Reduction {
     explanation: Option<Explanation>,
 }
 
-/// Groups and shrinks the findings, within the budget. Files are written to `folder`.
+/// Groups and shrinks the discoveries, within the budget. Files are written to `folder`.
 pub(super) fn of(
-    findings: Vec<Finding>,
+    discoveries: Vec<Discovery>,
     settings: &Exploration<'_>,
     lab: &mut Lab,
     folder: &Path,
     budget: Budget,
 ) -> Result<Vec<Defect>, Failure> {
     let mut defects: Vec<Defect> = Vec::new();
-    let count = findings.len();
+    let count = discoveries.len();
 
-    for (index, finding) in findings.into_iter().enumerate() {
-        let sign = Sign::of(&finding);
-        if let Some(same) = find_same(&finding, &defects, lab, budget)? {
+    for (index, discovery) in discoveries.into_iter().enumerate() {
+        let sign = Sign::of(&discovery);
+        if let Some(same) = find_same(&discovery, &defects, lab, budget)? {
             defects[same].signs.push(sign);
             continue;
         }
 
-        // Most later findings are signs of the same defect, so the first gets the larger part of the time.
+        // Most later discoveries are signs of the same defect, so the first gets the larger part of the time.
         let share = if index + 1 == count { budget.left() } else { budget.left() / 3 * 2 };
-        (settings.on_progress)(Progress::Shrinking { symptom: finding.symptom() });
+        (settings.on_progress)(Progress::Shrinking { symptom: discovery.symptom() });
         let reduction = match lab {
             _ if share.is_zero() => None,
-            Lab::Simulation { jobs } => simulation::reduce(&finding, *jobs, share, folder)?,
-            Lab::Processes(clusters) => processes::reduce(&finding, clusters, Budget::of(share), folder)?,
+            Lab::Simulation { jobs } => simulation::reduce(&discovery, *jobs, share, folder)?,
+            Lab::Processes(clusters) => processes::reduce(&discovery, clusters, Budget::of(share), folder)?,
         };
 
         let file = folder.join(format!("defect-{}.toml", defects.len() + 1));
@@ -108,10 +108,10 @@ pub(super) fn of(
     Ok(defects)
 }
 
-/// Returns the index of the defect of which a finding is a sign.
-fn find_same(finding: &Finding, defects: &[Defect], lab: &Lab, budget: Budget) -> Result<Option<usize>, Failure> {
+/// Returns the index of the defect of which a discovery is a sign.
+fn find_same(discovery: &Discovery, defects: &[Defect], lab: &Lab, budget: Budget) -> Result<Option<usize>, Failure> {
     let shares_symptom = |defect: &Defect| {
-        defect.signs.iter().flat_map(|sign| &sign.symptoms).any(|symptom| symptom.is_among(&finding.all_symptoms))
+        defect.signs.iter().flat_map(|sign| &sign.symptoms).any(|symptom| symptom.is_among(&discovery.all_symptoms))
     };
     if let Some(index) = defects.iter().position(shares_symptom) {
         return Ok(Some(index));
@@ -120,7 +120,7 @@ fn find_same(finding: &Finding, defects: &[Defect], lab: &Lab, budget: Budget) -
     for (index, defect) in defects.iter().enumerate() {
         if let (Some(small), Lab::Simulation { jobs }) = (&defect.small, lab)
             && budget.fits(Duration::ZERO)
-            && simulation::is_caused_by(finding, &small.spec, *jobs)?
+            && simulation::is_caused_by(discovery, &small.spec, *jobs)?
         {
             return Ok(Some(index));
         }
@@ -129,14 +129,14 @@ fn find_same(finding: &Finding, defects: &[Defect], lab: &Lab, budget: Budget) -
 }
 
 impl Sign {
-    fn of(finding: &Finding) -> Sign {
+    fn of(discovery: &Discovery) -> Sign {
         Sign {
-            symptoms: finding.symptoms.clone(),
-            workload: finding.spec.workload.clone(),
-            first_run: finding.number,
-            seconds: finding.after.as_secs_f64(),
-            runs: finding.runs,
-            run: store::relative(finding.folder.path()),
+            symptoms: discovery.symptoms.clone(),
+            workload: discovery.spec.workload.clone(),
+            first_run: discovery.number,
+            seconds: discovery.after.as_secs_f64(),
+            runs: discovery.runs,
+            run: store::relative(discovery.folder.path()),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Shrinks a finding on real processes, where each run is dear and no two are the same.
+//! Shrinks a discovery on real processes, where each run is dear and no two are the same.
 //!
 //! There is time for a few rounds, each of many runs side by side: one to find the episode that shows the defect, and
 //! further ones to leave out what it does not need. The episode is repeated within each run, so the test fails more
@@ -12,7 +12,7 @@ use jiff::SignedDuration;
 use super::Reduction;
 use crate::campaign::clusters::Clusters;
 use crate::campaign::explain::needs::{self, Attempts, RepeatedTest};
-use crate::campaign::explore::finding::Finding;
+use crate::campaign::explore::discovery::Discovery;
 use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
 use crate::nemesis::schedule::RecordedFault;
@@ -31,16 +31,16 @@ const MAX_TIMES: usize = 5;
 /// The time of a run beyond its faults.
 const MARGIN: Duration = Duration::from_secs(1);
 
-/// Returns the smallest test that has shown the symptom of a finding again. Runs are kept below `store`.
+/// Returns the smallest test that has shown the symptom of a discovery again. Runs are kept below `store`.
 pub(super) fn reduce(
-    finding: &Finding,
+    discovery: &Discovery,
     clusters: &mut Clusters,
     budget: Budget,
     store: &Path,
 ) -> Result<Option<Reduction>, Failure> {
-    let mut attempts = Attempts { symptom: finding.symptom(), tries: TRIES, clusters, budget, store };
+    let mut attempts = Attempts { symptom: discovery.symptom(), tries: TRIES, clusters, budget, store };
 
-    let candidates = suspects(finding)?;
+    let candidates = suspects(discovery)?;
     let outcomes = attempts.run(candidates.iter().map(RepeatedTest::to_spec).collect())?;
 
     // Of those that fail equally often, the first is the smallest.
@@ -77,21 +77,21 @@ fn is_unreliable(tries: Tries) -> bool {
 }
 
 /// Returns the last episodes before the violation one by one, the latest first, and then all of them together.
-fn suspects(finding: &Finding) -> Result<Vec<RepeatedTest>, Failure> {
-    let moment = Results::read(&finding.folder)?.moment();
+fn suspects(discovery: &Discovery) -> Result<Vec<RepeatedTest>, Failure> {
+    let moment = Results::read(&discovery.folder)?.moment();
     let is_before = |fault: &&RecordedFault| moment.is_none_or(|moment| fault.start <= moment);
-    let recorded: Vec<&RecordedFault> = finding.schedule.faults.iter().take_while(is_before).collect();
+    let recorded: Vec<&RecordedFault> = discovery.schedule.faults.iter().take_while(is_before).collect();
     let steps: Vec<Step> = recorded.iter().map(|fault| fault.as_drawn()).collect();
 
     let mut first = 0;
     let mut all = Vec::new();
     for episode in episodes::split(&steps) {
-        all.extend(injected(&finding.spec, episode, &recorded[first..first + episode.len()]));
+        all.extend(injected(&discovery.spec, episode, &recorded[first..first + episode.len()]));
         first += episode.len();
     }
 
     let whole = RepeatedTest {
-        spec: TestSpec { time: finding.spec.time, ..plain(&finding.spec) },
+        spec: TestSpec { time: discovery.spec.time, ..plain(&discovery.spec) },
         steps: all.iter().flat_map(|episode| episode.steps.clone()).collect(),
         times: 1,
     };

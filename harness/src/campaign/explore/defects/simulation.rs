@@ -1,4 +1,4 @@
-//! Shrinks and explains a finding in simulation.
+//! Shrinks and explains a discovery in simulation.
 
 use std::path::Path;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::Reduction;
 use crate::campaign::explain;
-use crate::campaign::explore::finding::Finding;
+use crate::campaign::explore::discovery::Discovery;
 use crate::campaign::shrink::{self, ShrinkSearch, SimulationRunner};
 use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
@@ -18,21 +18,21 @@ use crate::spec::TestSpec;
 /// The seeds with which a smaller test is tried, beside its own.
 const SHRINKING_SEEDS: u64 = 12;
 
-/// Returns the smallest test that shows the symptom of a finding, with its run below `store`.
+/// Returns the smallest test that shows the symptom of a discovery, with its run below `store`.
 pub(super) fn reduce(
-    finding: &Finding,
+    discovery: &Discovery,
     jobs: usize,
     time: Duration,
     store: &Path,
 ) -> Result<Option<Reduction>, Failure> {
-    let symptom = finding.symptom();
+    let symptom = discovery.symptom();
     let budget = Budget::of(time);
     let wanted = Findings::from_iter([symptom.finding.clone()]);
     let mut runner = SimulationRunner::new(wanted.clone(), SHRINKING_SEEDS, time / 3 * 2).on_threads(jobs);
 
     // The drawn test fails with its seed, even if no script of its recorded faults does.
     let mut search = ShrinkSearch::new(&mut runner, &|_| {});
-    let failing = search.reproduce(&finding.spec, &finding.schedule)?.unwrap_or_else(|| finding.spec.clone());
+    let failing = search.reproduce(&discovery.spec, &discovery.schedule)?.unwrap_or_else(|| discovery.spec.clone());
     let spec = search.shrink(failing);
 
     Ok(Some(Reduction {
@@ -43,10 +43,10 @@ pub(super) fn reduce(
     }))
 }
 
-/// Returns true if the faults of a small test cause the symptom of a finding, under the finding's load.
-pub(super) fn is_caused_by(finding: &Finding, small: &TestSpec, jobs: usize) -> Result<bool, Failure> {
+/// Returns true if the faults of a small test cause the symptom of a discovery, under its load.
+pub(super) fn is_caused_by(discovery: &Discovery, small: &TestSpec, jobs: usize) -> Result<bool, Failure> {
     let TestSpec { nodes, script, parameters, time, .. } = small.clone();
-    let spec = TestSpec { nodes, script, parameters, time, faults: Vec::new(), ..finding.spec.clone() };
-    let wanted = Findings::from_iter([finding.symptom().finding.clone()]);
+    let spec = TestSpec { nodes, script, parameters, time, faults: Vec::new(), ..discovery.spec.clone() };
+    let wanted = Findings::from_iter([discovery.symptom().finding.clone()]);
     Ok(shrink::with_other_seeds(&spec, &wanted, jobs)?.failed > 0)
 }

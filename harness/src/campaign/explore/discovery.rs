@@ -1,4 +1,4 @@
-//! Findings: the first run with each symptom. Several of them may turn out to be one defect.
+//! Discoveries: the first run with each symptom. Several of them may turn out to be one defect.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::spec::TestSpec;
 use crate::store::RunFolder;
 
 /// A run that has failed in a new way.
-pub(super) struct Finding {
+pub(super) struct Discovery {
     /// The symptoms that no run had before, the most telling first; at least one.
     pub(super) symptoms: Vec<Symptom>,
     /// All symptoms of the run.
@@ -25,16 +25,16 @@ pub(super) struct Finding {
     pub(super) runs: u64,
 }
 
-impl Finding {
+impl Discovery {
     pub(super) fn new(
         symptoms: Vec<Symptom>,
         trial: Trial,
         folder: RunFolder,
         number: u64,
         after: Duration,
-    ) -> Finding {
+    ) -> Discovery {
         let Trial { spec, schedule, symptoms: all_symptoms, .. } = trial;
-        Finding { symptoms, all_symptoms, spec, schedule, folder, number, after, runs: 1 }
+        Discovery { symptoms, all_symptoms, spec, schedule, folder, number, after, runs: 1 }
     }
 
     pub(super) fn symptom(&self) -> &Symptom {
