@@ -4,6 +4,7 @@
 use std::fmt::Display;
 use std::fs;
 use std::path::Path;
+use std::sync::Once;
 
 use clap::Args;
 use clap::builder::TypedValueParser;
@@ -87,9 +88,7 @@ impl SpecArgs {
         self.options.apply_to(&mut spec);
 
         if let SystemRef::Described(system) = &spec.system {
-            for wrong in wrong_names(system) {
-                tracing::warn!("{wrong}");
-            }
+            warn_of_wrong_names(system);
         }
 
         spec.check()?;
@@ -180,6 +179,12 @@ impl SpecArgs {
 pub(super) fn refuse_wrong_names(system: &System) -> Result<(), Failure> {
     let wrong = wrong_names(system);
     if wrong.is_empty() { Ok(()) } else { Err(Failure::BadArguments(wrong.join("\n"))) }
+}
+
+fn warn_of_wrong_names(system: &System) {
+    // A command may resolve its test several times.
+    static WARNED: Once = Once::new();
+    WARNED.call_once(|| wrong_names(system).iter().for_each(|wrong| tracing::warn!("{wrong}")));
 }
 
 fn wrong_names(system: &System) -> Vec<String> {
