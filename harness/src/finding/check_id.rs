@@ -64,6 +64,12 @@ impl CheckId {
     }
 }
 
+impl From<&str> for CheckId {
+    fn from(name: &str) -> CheckId {
+        CheckId::named(name)
+    }
+}
+
 impl fmt::Display for CheckId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())

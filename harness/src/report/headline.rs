@@ -10,6 +10,7 @@ use super::{CheckRecord, CrashReason, FailureClass, FaultSpan, Results, triage};
 use crate::cluster::last_words::is_date;
 use crate::console::names::{capitalized, counted, shortened};
 use crate::console::text::plain;
+use crate::finding::{CheckId, Finding, is_unnamed};
 
 /// Operations that only change an object, so that their answer cannot be wrong.
 const UPDATES: [&str; 3] = ["write", "add", "enqueue"];
@@ -41,7 +42,7 @@ impl Results {
 
     /// Returns the crash that decides the verdict, if one does.
     pub(super) fn crash(&self) -> Option<CrashReason<'_>> {
-        triage::decisive(&self.judgements).filter(|record| record.checker == "processes")?;
+        triage::decisive(&self.judgements).filter(|record| CheckId::Processes.made(record))?;
         CrashReason::parse(first_line(&self.witness()?.reason))
     }
 
@@ -52,7 +53,8 @@ impl Results {
 
     /// Returns the reason of a crash, whether or not that decides the verdict.
     pub(crate) fn crash_reason(&self) -> Option<&str> {
-        let record = self.judgements.iter().find(|record| record.checker == "processes" && record.anomaly.is_some())?;
+        let record =
+            self.judgements.iter().find(|record| CheckId::Processes.made(record) && record.anomaly.is_some())?;
         record.verdict.reason().map(first_line)
     }
 
@@ -90,13 +92,13 @@ impl Results {
 
         let sentence = match (&record.verdict, self.last_event()) {
             (Verdict::Unknown { .. }, _) => format!("The check `{}` has no verdict: {clause}", record.checker),
-            _ if record.checker == "liveness" => {
+            _ if CheckId::Liveness.made(record) => {
                 // A reason that dates the refusal from a restart has named the fault.
                 let faults = if reason.contains("its restart") { String::new() } else { self.circumstances() };
                 format!("No recovery{faults}: {reason}")
             }
             (_, Some(event)) => format!("{}{}", anomaly_at(record, event), self.circumstances()),
-            _ if record.checker == "logs" => format!("Fatal log line: {reason}"),
+            _ if CheckId::Logs.made(record) => format!("Fatal log line: {reason}"),
             _ => format!("Violation of `{}`{}: {reason}", record.checker, self.circumstances()),
         };
         let crashed = self.crash_reason().and_then(CrashReason::parse).map(|crash| crash.node);
@@ -162,7 +164,7 @@ fn anomaly_at(record: &CheckRecord, event: &Event) -> String {
 
 /// Returns the name of an anomaly in the field's terms, or else that of its check.
 fn anomaly_name(record: &CheckRecord) -> String {
-    named_anomaly(record).unwrap_or_else(|| match triage::anomaly(record).filter(|name| !triage::is_unnamed(name)) {
+    named_anomaly(record).unwrap_or_else(|| match Finding::of(record).anomaly().filter(|name| !is_unnamed(name)) {
         Some(anomaly) => format!("violation of `{}` ({anomaly})", record.checker),
         None => format!("violation of `{}`", record.checker),
     })
@@ -170,7 +172,7 @@ fn anomaly_name(record: &CheckRecord) -> String {
 
 /// Returns the name of an anomaly, if it is understood without that of its check.
 pub(super) fn named_anomaly(record: &CheckRecord) -> Option<String> {
-    let anomaly = record.detail.clone().or_else(|| triage::anomaly(record))?;
+    let anomaly = record.detail.clone().or_else(|| Finding::of(record).anomaly().map(str::to_owned))?;
     if let Some(class) = Class::of_anomaly(&anomaly) {
         return Some(format!("{} ({anomaly})", class.title()));
     }

@@ -48,8 +48,6 @@ pub use summary::{Counts, FaultSpan, Latency, Operations};
 pub(crate) use test_text::test_text;
 pub use triage::Triage;
 
-pub(crate) use crate::finding::first_words;
-
 /// The results of one run, as `results.json` holds them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Results {

@@ -8,7 +8,6 @@ use grudge_checkers::verdict::Verdict;
 use grudge_workloads::check::{CheckRecord, FailureClass};
 use serde::{Deserialize, Serialize};
 
-pub(super) use crate::finding::is_unnamed;
 use crate::finding::legacy::class;
 use crate::finding::{CheckId, Finding, first_words};
 
@@ -71,11 +70,6 @@ pub(super) fn decisive(judgements: &[CheckRecord]) -> Option<&CheckRecord> {
 
     // The classes are ordered from the most informative to the least.
     failed.min_by_key(|record| class(record))
-}
-
-/// Returns the name of the anomaly that a check has found.
-pub(super) fn anomaly(record: &CheckRecord) -> Option<String> {
-    Finding::of(record).anomaly().map(str::to_owned)
 }
 
 #[cfg(test)]

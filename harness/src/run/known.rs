@@ -37,7 +37,7 @@ pub(super) fn set_aside(records: Vec<CheckRecord>, known: &[Finding]) -> Vec<Che
 
         if CheckId::Processes.made(&record) {
             let reason = "a known crash ended the run early; the other checks cover the operations until then";
-            judged.push(CheckOutcome::Inconclusive(reason.to_owned()).record(CheckId::Completeness.name()));
+            judged.push(CheckOutcome::Inconclusive(reason.to_owned()).record(CheckId::Completeness));
         }
         judged.extend(with_violations(record, new));
     }

@@ -28,6 +28,7 @@ use crate::cluster::client::{ClientConfig, ClientPool, Clients};
 use crate::cluster::recorder::LiveState;
 use crate::console::exit::Failure;
 use crate::console::stop::{self, Stop};
+use crate::finding::CheckId;
 use crate::linux::sandbox::Network;
 use crate::store::RunFolder;
 use crate::system::System;
@@ -169,7 +170,7 @@ impl ClientTrial {
         if !unfinished.is_empty() {
             let reason =
                 format!("these workers did not complete their final operations: {}", describe_workers(&unfinished));
-            judgements.push(CheckOutcome::Inconclusive(reason).record("liveness"));
+            judgements.push(CheckOutcome::Inconclusive(reason).record(CheckId::Liveness));
         }
         Ok(TrialResult { history, judgements, folder })
     }

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use super::timeline::{Happening, What};
 use crate::cluster::{Observation, ObservedRole};
 use crate::fault::FaultKind;
+use crate::finding::first_words;
 use crate::nemesis::episodes::cues::{Cue, Cues};
-use crate::report::first_words;
 use crate::spec::TestSpec;
 
 /// A node that has applied so many entries fewer than another is behind, and not just about to apply them.

@@ -9,9 +9,9 @@ use super::space::LeftOut;
 use super::trial::Trial;
 use crate::console::exit::Failure;
 use crate::console::names::{shortened, value_name};
+use crate::finding::first_words;
 use crate::nemesis::episodes::cues::Cue;
 use crate::nemesis::points;
-use crate::report::first_words;
 
 /// The number of the last runs from which the chance of something new is estimated.
 const RECENT_RUNS: usize = 100;

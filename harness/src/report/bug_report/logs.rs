@@ -7,6 +7,7 @@ use super::FailedRun;
 use super::markdown::{fenced, prose};
 use crate::cluster::log_text::JsonLine;
 use crate::console::names::shortened;
+use crate::finding::CheckId;
 use crate::report::CrashReason;
 use crate::report::lead_up::shown_line;
 use crate::report::plot::seconds;
@@ -38,7 +39,7 @@ pub(super) fn blocks(run: &FailedRun<'_>) -> Vec<String> {
 
 /// Returns a fatal line that a node has survived, like the last words of a crash.
 fn fatal_line<'r>(run: &FailedRun<'r>) -> Option<CrashReason<'r>> {
-    let sentence = run.witness.reason.lines().next().filter(|_| run.record.checker == "logs")?;
+    let sentence = run.witness.reason.lines().next().filter(|_| CheckId::Logs.made(run.record))?;
     let (node, rest) = sentence.split_once(" logged ")?;
     Some(CrashReason { node, status: "", logged: Some(rest.split_once(": ")?.1) })
 }
@@ -74,7 +75,7 @@ fn around_last_words(run: &FailedRun<'_>, crash: CrashReason<'_>) -> Option<Vec<
 
 /// Returns the lines that the reason of the first crash quotes.
 fn quoted_lines(run: &FailedRun<'_>) -> Vec<String> {
-    let record = run.results.judgements.iter().find(|record| record.checker == "processes");
+    let record = run.results.judgements.iter().find(|record| CheckId::Processes.made(record));
     let reason = record.and_then(|record| record.verdict.reason()).unwrap_or_default();
     reason.lines().skip(1).map_while(|line| line.strip_prefix("    ")).map(shown_line).collect()
 }

@@ -22,6 +22,7 @@ use super::headline::{from_first_word, named_anomaly};
 use super::lead_up::LeadUp;
 use super::{CheckRecord, CrashReason, FailureClass, Results, triage};
 use crate::console::names::{capitalized, counted, listed, shortened};
+use crate::finding::CheckId;
 use crate::store::lanes::LaneEvent;
 use crate::system::{SecretMask, System};
 use markdown::{code, prose};
@@ -110,7 +111,7 @@ impl FailedRun<'_> {
 
     /// Names the failure and the faults of that time.
     fn title(&self) -> String {
-        let is_of_harness = self.witness.events.is_empty() || self.record.checker == "liveness";
+        let is_of_harness = self.witness.events.is_empty() || CheckId::Liveness.made(self.record);
         let anomaly = named_anomaly(self.record).filter(|_| !is_of_harness);
         let anomaly = anomaly.map_or_else(|| self.promise.breach.to_owned(), |name| prose(&name));
 
@@ -133,7 +134,7 @@ impl FailedRun<'_> {
             }
         }
 
-        let moment = self.results.moment().filter(|_| self.record.checker != "liveness");
+        let moment = self.results.moment().filter(|_| !CheckId::Liveness.made(self.record));
         let is_lasting =
             named.iter().any(|span| !span.ends_with_restart() && moment.is_some_and(|at| span.overlaps(at, at)));
         match nouns.len() {
@@ -151,9 +152,9 @@ impl FailedRun<'_> {
         }
 
         let reason = story.cited_in(&self.mask.apply(&self.witness.reason));
-        let reason = match self.record.checker.as_str() {
-            "liveness" => reason.replace("worker", "client").replace("\n  ", ". "),
-            "logs" => reason.lines().next().unwrap_or_default().to_owned(),
+        let reason = match CheckId::named(&self.record.checker) {
+            CheckId::Liveness => reason.replace("worker", "client").replace("\n  ", ". "),
+            CheckId::Logs => reason.lines().next().unwrap_or_default().to_owned(),
             _ => reason,
         };
 

@@ -14,6 +14,7 @@ use super::text::{reason, sentence};
 use super::view::RunView;
 use crate::console::names::shortened;
 use crate::console::text::plain;
+use crate::finding::Finding;
 use crate::report::plot::{fault_colour, seconds};
 use crate::report::suspects::ShownFaults;
 use crate::report::{CheckRecord, Results, triage};
@@ -151,7 +152,7 @@ fn bands(events: &[Event], results: &Results) -> Vec<Band> {
 /// Returns the dependencies between the transactions of a counterexample, if they alone show its anomaly.
 fn cycle(record: &CheckRecord) -> Option<(Cycle, String)> {
     let Verdict::Invalid { witness } = &record.verdict else { return None };
-    let anomaly = triage::anomaly(record)?;
+    let anomaly = Finding::of(record).anomaly()?.to_owned();
     let history: History = witness.events.iter().cloned().collect();
 
     // The transactions may be on lists or on registers, so both analyses are tried.

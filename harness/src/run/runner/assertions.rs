@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use super::check_outcome::CheckOutcome;
 use crate::cluster::assertions::is_file;
-use crate::report::first_words;
+use crate::finding::first_words;
 
 /// The length of the longest valid line.
 const MAX_LINE_BYTES: u64 = 1 << 20;

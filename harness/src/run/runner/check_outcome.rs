@@ -5,6 +5,8 @@ use grudge_checkers::history::Event;
 use grudge_checkers::verdict::Witness;
 use grudge_workloads::check::{CheckRecord, FailureClass};
 
+use crate::finding::{CheckId, NO_RECOVERY};
+
 /// The outcome of a check. Each way to fail is a [`FailureClass`], so a check cannot fail without choosing one.
 #[derive(Debug, PartialEq)]
 pub(crate) enum CheckOutcome {
@@ -29,28 +31,27 @@ pub(crate) enum CheckOutcome {
 
 impl CheckOutcome {
     /// Records it like [`CheckOutcome::record`]. If the check has failed, `detail` tells that from its other failures.
-    pub(crate) fn record_with(self, check: &str, detail: Option<String>) -> CheckRecord {
+    pub(crate) fn record_with(self, check: impl Into<CheckId>, detail: Option<String>) -> CheckRecord {
         let is_invalid = matches!(self, CheckOutcome::Violation { .. } | CheckOutcome::Liveness { .. });
         CheckRecord { detail: detail.filter(|_| is_invalid), ..self.record(check) }
     }
 
     /// Records it as the result of the required check with this name.
-    pub(crate) fn record(self, check: &str) -> CheckRecord {
+    pub(crate) fn record(self, check: impl Into<CheckId>) -> CheckRecord {
+        let check = check.into();
         let invalid =
             |anomaly: &str, reason, events| Diagnosis::invalid(Some(anomaly), Witness { key: None, reason, events });
 
         let (class, diagnosis) = match self {
-            CheckOutcome::Passed => return CheckRecord::new(check, Diagnosis::valid()),
+            CheckOutcome::Passed => return CheckRecord::new(check.name(), Diagnosis::valid()),
             CheckOutcome::Violation { anomaly, reason } => {
                 (FailureClass::Violation, invalid(&anomaly, reason, Vec::new()))
             }
-            CheckOutcome::Liveness { reason, events } => {
-                (FailureClass::Liveness, invalid("no recovery", reason, events))
-            }
+            CheckOutcome::Liveness { reason, events } => (FailureClass::Liveness, invalid(NO_RECOVERY, reason, events)),
             CheckOutcome::Overload(reason) => (FailureClass::Overload, Diagnosis::unknown(reason)),
             CheckOutcome::TooLittle(reason) => (FailureClass::TooLittle, Diagnosis::unknown(reason)),
             CheckOutcome::Inconclusive(reason) => (FailureClass::Inconclusive, Diagnosis::unknown(reason)),
         };
-        CheckRecord { class: Some(class), ..CheckRecord::new(check, diagnosis) }
+        CheckRecord { class: Some(class), ..CheckRecord::new(check.name(), diagnosis) }
     }
 }

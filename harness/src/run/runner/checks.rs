@@ -24,6 +24,7 @@ use super::{held_locks, log_signature, silenced};
 use crate::cluster::Crash;
 use crate::cluster::client::defect;
 use crate::cluster::log_text::readable;
+use crate::finding::CheckId;
 use crate::nemesis::{FaultTimes, NemesisReport};
 use crate::report::CrashReason;
 use crate::report::plot::seconds;
@@ -49,7 +50,7 @@ pub(crate) struct CheckOptions {
 
 /// Returns the results of all checks, in the order in which they are reported.
 pub(crate) fn harness(history: &PairedHistory<'_>, outcome: &RunOutcome, options: CheckOptions) -> Vec<CheckRecord> {
-    let mut crashes = processes(&outcome.crashes).record_with("processes", crash_detail(&outcome.crashes));
+    let mut crashes = processes(&outcome.crashes).record_with(CheckId::Processes, crash_detail(&outcome.crashes));
 
     // A crash stops the workers, so their last call dates it.
     let last_call = history.operations().last().filter(|_| crashes.anomaly.is_some());
@@ -62,17 +63,17 @@ pub(crate) fn harness(history: &PairedHistory<'_>, outcome: &RunOutcome, options
             None => liveness(history.history(), unrecovered, options.faults, options.recovery),
         };
         let error = refusal::persisting_error(unrecovered).map(|error| refusal::signature(unrecovered, error));
-        judgements.push(recovery.record_with("liveness", error));
+        judgements.push(recovery.record_with(CheckId::Liveness, error));
     }
 
     if options.faults {
         // A run that ended early may not have reached its first fault.
         let interrupted = outcome.interrupted || outcome.violation.is_some();
-        judgements.push(in_force(history, &outcome.nemesis, interrupted, options.any_of).record("faults"));
+        judgements.push(in_force(history, &outcome.nemesis, interrupted, options.any_of).record(CheckId::Faults));
     }
 
     if let Some(failure) = completeness(history.history(), outcome, options.require) {
-        judgements.push(failure.record(caveats::CHECK));
+        judgements.push(failure.record(CheckId::Completeness));
     }
 
     let no_failover = outcome.nemesis.outage_without_failover.filter(|_| options.nodes > 1).map(Caveat::no_failover);
@@ -99,7 +100,7 @@ pub(super) fn replicas(files: &[(NodeId, PathBuf)]) -> Option<CheckRecord> {
             Ok(events) => events,
             Err(error) => {
                 let reason = format!("cannot check the replicas: {error}");
-                return Some(CheckOutcome::Inconclusive(reason).record("replicas"));
+                return Some(CheckOutcome::Inconclusive(reason).record(CheckId::Replicas));
             }
         };
 
@@ -121,7 +122,7 @@ pub(super) fn replicas(files: &[(NodeId, PathBuf)]) -> Option<CheckRecord> {
             CheckOutcome::Violation { anomaly: first.invariant.name().to_owned(), reason: format!("{first}{more}") }
         }
     };
-    Some(outcome.record("replicas"))
+    Some(outcome.record(CheckId::Replicas))
 }
 
 /// Checks that no node crashed. If another program has killed one, or damage explains its exit, the verdict is unknown.

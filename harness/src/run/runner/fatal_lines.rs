@@ -15,6 +15,7 @@ use crate::cluster::tail::Tail;
 use crate::cluster::{Crash, LastWords, NodeObserver, last_words, log_text};
 use crate::console::names::shortened;
 use crate::fault::Harm;
+use crate::finding::CheckId;
 use crate::nemesis::FaultPeriod;
 use crate::system::{SecretMask, System, shows_undefined_behaviour};
 
@@ -144,18 +145,18 @@ impl LogSearch {
 
         if let Some(FaultPeriod { fault, .. }) = cause(line) {
             let outcome = CheckOutcome::Inconclusive(format!("`{fault}` may be the reason that {logged}"));
-            return Some(CheckRecord { finding: true, ..outcome.record("logs") });
+            return Some(CheckRecord { finding: true, ..outcome.record(CheckId::Logs) });
         }
 
         if outcome.nemesis.has_unknown_effects && time.is_some() {
             let reason = format!("a fault without a receipt may be the reason that {logged}");
-            return Some(CheckOutcome::Inconclusive(reason).record("logs"));
+            return Some(CheckOutcome::Inconclusive(reason).record(CheckId::Logs));
         }
 
         let reason = format!("{logged}\n  nodes/{node}/log has the rest; `harmless-lines` of the system can excuse it");
         let violation = CheckOutcome::Violation { anomaly: "fatal log line".to_owned(), reason };
         let moment = time.map(|time| time.as_secs_f64());
-        Some(CheckRecord { moment, ..violation.record_with("logs", log_signature::of(text)) })
+        Some(CheckRecord { moment, ..violation.record_with(CheckId::Logs, log_signature::of(text)) })
     }
 
     /// Returns true if a program may give up with this line because of that fault.

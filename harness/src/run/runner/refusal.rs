@@ -7,8 +7,9 @@ use grudge_checkers::history::{Event, History, Kind, Process};
 use super::core::UnrecoveredWorker;
 use super::{caveats, log_signature};
 use crate::console::names::listed;
+use crate::finding::first_words;
 use crate::report::plot::seconds;
-use crate::report::{first_words, summary};
+use crate::report::summary;
 
 /// An operation that some nodes have not completed any more.
 pub(super) struct Refusal<'h> {

@@ -3,6 +3,7 @@
 use grudge_nodes::runtime::sim::Violation;
 use grudge_workloads::check::CheckRecord;
 
+use crate::finding::CheckId;
 use crate::run::runner::check_outcome::CheckOutcome;
 use crate::run::runner::log_signature;
 
@@ -22,6 +23,6 @@ pub(super) fn replicas(violations: &[Violation]) -> CheckRecord {
 
     // The other kinds name an invariant, which says enough.
     let worded = violations.first().filter(|first| matches!(first.kind.name(), "panic" | "own invariant"));
-    let record = outcome.record_with("replicas", worded.and_then(|first| log_signature::of(&first.what)));
+    let record = outcome.record_with(CheckId::Replicas, worded.and_then(|first| log_signature::of(&first.what)));
     CheckRecord { moment: violations.first().map(|first| first.at.as_secs_f64()), ..record }
 }

@@ -12,9 +12,8 @@ use grudge_workloads::check::CheckRecord;
 
 pub(super) use self::answers::{AnswerTally, is_unreadable};
 use super::check_outcome::CheckOutcome;
+use crate::finding::CheckId;
 
-/// The check that holds the caveats.
-pub(super) const CHECK: &str = "completeness";
 /// The beginning of a note that is a caveat.
 const WARNING: &str = "warning: ";
 /// The topic of a run in which no node has replaced a leader that was out.
@@ -60,8 +59,8 @@ impl Caveat {
 
     /// Adds it to the results of a run's checks.
     pub(crate) fn add_to(self, judgements: &mut Vec<CheckRecord>) {
-        let position = judgements.iter().position(|record| record.checker == CHECK).unwrap_or_else(|| {
-            judgements.push(CheckOutcome::Passed.record(CHECK));
+        let position = judgements.iter().position(|record| CheckId::Completeness.made(record)).unwrap_or_else(|| {
+            judgements.push(CheckOutcome::Passed.record(CheckId::Completeness));
             judgements.len() - 1
         });
 
@@ -69,7 +68,7 @@ impl Caveat {
         let text = format!("{}: {}", self.topic, self.sentence);
         if self.leaves_too_little && record.verdict == Verdict::Valid {
             let notes = std::mem::take(&mut record.notes);
-            *record = CheckRecord { notes, ..CheckOutcome::TooLittle(text).record(CHECK) };
+            *record = CheckRecord { notes, ..CheckOutcome::TooLittle(text).record(CheckId::Completeness) };
         } else {
             record.notes.push(format!("{WARNING}{text}"));
         }
@@ -86,7 +85,8 @@ pub(crate) struct Warning {
 impl Warning {
     /// Returns those of a run.
     pub(crate) fn all(judgements: &[CheckRecord]) -> Vec<Warning> {
-        let notes = judgements.iter().filter(|record| record.checker == CHECK).flat_map(|record| &record.notes);
+        let notes =
+            judgements.iter().filter(|record| CheckId::Completeness.made(record)).flat_map(|record| &record.notes);
         let parts = notes.filter_map(|note| note.strip_prefix(WARNING)?.split_once(": "));
         parts.map(|(topic, sentence)| Warning { topic: topic.to_owned(), sentence: sentence.to_owned() }).collect()
     }
