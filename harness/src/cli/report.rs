@@ -13,7 +13,7 @@ use crate::report::bug_report::{self, Reproducer};
 use crate::report::explanation::Tries;
 use crate::report::{self, Results, first_line, terminal};
 use crate::run;
-use crate::store::{RunFolder, lanes};
+use crate::store::RunFolder;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -74,7 +74,7 @@ fn write_bug_report(args: &ReportArgs, folder: &RunFolder) -> Result<Exit, Failu
         None => {}
     }
 
-    let text = bug_report::text(&results, &lanes::read(&folder.lanes()), folder.path())?;
+    let text = bug_report::of_stored(&results, folder)?;
     match &args.output {
         None => terminal::print(&text),
         Some(file) => {

@@ -19,6 +19,8 @@ const MAX_STRING_CHARS: usize = 200;
 /// The most lines of the requests and answers of one operation, and the most characters of each.
 const MAX_TRANSCRIPT_LINES: usize = 40;
 const MAX_TRANSCRIPT_CHARS: usize = 240;
+/// The most lines of one answer.
+const MAX_ANSWER_LINES: usize = 8;
 
 /// An operation of a counterexample, which may have only one of its two events.
 #[derive(Clone, Copy)]
@@ -61,9 +63,15 @@ impl Transcripts {
     }
 }
 
-/// Makes a transcript safe to show, and cuts the middle out of a long one, whose end has the outcome.
+/// Makes a transcript safe to show, and cuts long answers, and the middle of a long one, whose end has the outcome.
 pub(super) fn bounded(transcript: &str) -> String {
-    let mut lines: Vec<String> = transcript.lines().map(|line| plain(&shortened(line, MAX_TRANSCRIPT_CHARS))).collect();
+    let all: Vec<&str> = transcript.lines().collect();
+    let mut lines = Vec::new();
+    for part in all.chunk_by(|one, other| one.starts_with('<') && other.starts_with('<')) {
+        lines.extend(part.iter().take(MAX_ANSWER_LINES).map(|line| plain(&shortened(line, MAX_TRANSCRIPT_CHARS))));
+        lines.extend((part.len() > MAX_ANSWER_LINES).then(|| "< …".to_owned()));
+    }
+
     if lines.len() > MAX_TRANSCRIPT_LINES {
         let middle = MAX_TRANSCRIPT_LINES / 2..lines.len() - MAX_TRANSCRIPT_LINES / 2;
         lines.splice(middle.clone(), [format!("({} more lines)", middle.len())]);

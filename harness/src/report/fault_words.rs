@@ -107,42 +107,55 @@ impl FaultSpan {
 
 /// A row of a table of faults.
 pub(super) struct FaultRow<'r> {
+    /// The first of its faults.
     pub span: &'r FaultSpan,
-    /// The number of faults that it stands for, and the last of them.
-    count: usize,
-    last: &'r FaultSpan,
+    others: Vec<&'r FaultSpan>,
 }
 
 impl<'r> FaultRow<'r> {
-    /// Gives each fault a row, but one to all of a kind that were not injected for the same reason.
+    /// Gives each fault a row, but one to all that were not injected for the same reason.
     pub(super) fn of(spans: &'r [FaultSpan]) -> Vec<FaultRow<'r>> {
         let mut rows: Vec<FaultRow<'r>> = Vec::new();
         let mut refused = BTreeMap::new();
 
         for span in spans {
-            let error = span.error.as_ref().filter(|_| !span.may_have_acted());
-            let reason = error.map(|error| (&span.kind, error.replace(|c: char| c.is_ascii_digit(), "")));
+            let error = span.error.as_deref().filter(|_| !span.may_have_acted());
+            let reason = error.map(|error| first_clause(error).replace(|c: char| c.is_ascii_digit(), ""));
             let at = reason.map_or(rows.len(), |reason| *refused.entry(reason).or_insert(rows.len()));
 
             match rows.get_mut(at) {
-                Some(row) => *row = FaultRow { span: row.span, count: row.count + 1, last: span },
-                None => rows.push(FaultRow { span, count: 1, last: span }),
+                Some(row) => row.others.push(span),
+                None => rows.push(FaultRow { span, others: Vec::new() }),
             }
         }
         rows
     }
 
+    /// Returns its fault, or the kinds of its faults if they differ.
+    pub(super) fn title(&self) -> String {
+        if self.others.iter().all(|other| other.drawn == self.span.drawn) {
+            return self.span.drawn.clone();
+        }
+
+        let kinds: BTreeSet<_> = self.others.iter().chain([&self.span]).map(|span| span.kind.as_str()).collect();
+        Vec::from_iter(kinds).join(", ")
+    }
+
     pub(super) fn end(&self) -> Option<f64> {
-        self.last.end
+        self.others.last().unwrap_or(&self.span).end
     }
 
     /// Returns the reason if its faults were never active, ended early, or could not be undone.
     pub(super) fn failure(&self) -> Option<String> {
-        match self.count {
-            1 => self.span.failure(),
-            count => self.span.error.as_ref().map(|error| format!("not injected {count} times: {error}")),
+        if self.others.is_empty() {
+            return self.span.failure();
         }
+        Some(format!("{} not injected; the first: {}", self.others.len() + 1, self.span.error.as_ref()?))
     }
+}
+
+fn first_clause(error: &str) -> &str {
+    error.split(": ").next().unwrap_or(error)
 }
 
 /// The time from which a sentence looks at a fault.

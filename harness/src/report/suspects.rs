@@ -13,7 +13,7 @@ use crate::console::names::counted;
 const SHORTLY_BEFORE: f64 = 5.0;
 /// The most random faults that count although they have ended before the counterexample.
 const MAX_EARLIER_DRAWN: usize = 3;
-/// The most such faults of a script, in which each has a purpose.
+/// The most such faults of a script.
 const MAX_EARLIER_SCRIPTED: usize = 6;
 
 /// Faults in the order of their beginnings.
@@ -25,35 +25,45 @@ pub(super) struct ShownFaults<'r> {
 }
 
 impl Results {
-    /// Returns the seconds that a counterexample spans. Without events, they begin with the last fault of the node that
-    /// has failed, or else with the last fault.
-    pub(super) fn period(&self, events: &[Event]) -> RangeInclusive<f64> {
+    /// Returns the seconds that a counterexample spans. Without events, they end at the `moment` of the violation, and
+    /// begin with the last fault of the node that has failed, or else with the last fault.
+    pub(super) fn period(&self, events: &[Event], moment: Option<f64>) -> RangeInclusive<f64> {
         let times = events.iter().map(|event| event.time);
         if let Some((first, last)) = times.clone().min().zip(times.max()) {
             return seconds(first)..=seconds(last);
         }
 
-        let Some(moment) = self.moment() else { return 0.0..=self.seconds };
+        let Some(moment) = moment else { return 0.0..=self.seconds };
         let mut begun = self.faults.iter().filter(|span| span.may_have_acted() && span.start <= moment);
         let own = begun.clone().rfind(|span| self.failing_node().is_some_and(|node| span.has_hit(node)));
         own.or_else(|| begun.next_back()).map_or(moment, |span| span.start)..=moment
     }
 
-    /// Returns every fault that was in force during a counterexample, and the last ones before it.
-    pub(super) fn suspects(&self, events: &[Event]) -> Vec<&FaultSpan> {
-        let period = self.period(events);
-        let begun = self.faults.iter().filter(|span| span.may_have_acted() && span.start <= *period.end());
+    /// Returns the faults that may have acted until that second.
+    pub(super) fn faults_until(&self, second: f64) -> impl Iterator<Item = &FaultSpan> {
+        // A crash may be the very reason that a fault has no receipt, and such a fault is dated by its failure.
+        let has_crashed = self.crash().is_some();
+        self.faults
+            .iter()
+            .filter(move |span| span.may_have_acted() && (span.start <= second || span.unproven && has_crashed))
+    }
+
+    /// Returns every fault that was in force in the period of a counterexample, and the last ones before it.
+    pub(super) fn suspects(&self, period: &RangeInclusive<f64>) -> Vec<&FaultSpan> {
         let (mut earlier, during): (Vec<_>, Vec<_>) =
-            begun.partition(|span| span.end.is_some_and(|end| end < *period.start()));
+            self.faults_until(*period.end()).partition(|span| span.end.is_some_and(|end| end < *period.start()));
 
         let ended = |span: &FaultSpan| span.end.unwrap_or(span.start);
         earlier.sort_by(|one, other| ended(other).total_cmp(&ended(one)));
         let recent = earlier.iter().take_while(|span| ended(span) >= period.start() - SHORTLY_BEFORE).count();
 
         // What a fault has broken may show much later, so the last one counts if there is no other suspect.
-        earlier.truncate(match self.spec.script.is_empty() {
-            true => recent.clamp(usize::from(during.is_empty()), MAX_EARLIER_DRAWN),
-            false => MAX_EARLIER_SCRIPTED,
+        let least = usize::from(during.is_empty());
+
+        // Each step of a script has a purpose, but one round of a repeated script is enough.
+        earlier.truncate(match self.spec.script.len() {
+            0 => recent.clamp(least, MAX_EARLIER_DRAWN),
+            steps => steps.saturating_sub(during.len()).clamp(recent.min(1).max(least), MAX_EARLIER_SCRIPTED),
         });
 
         let mut suspects = [earlier, during].concat();

@@ -221,7 +221,7 @@ fn faults(spans: &[FaultSpan]) -> Table {
         });
 
         table.add_row([
-            escaped(&span.drawn),
+            escaped(&row.title()),
             format!("{:.1}", span.start),
             row.end().map_or_else(|| "–".to_owned(), |end| format!("{end:.1}")),
             span.total(|counts| counts.ok),

@@ -14,9 +14,10 @@ use crate::report::plot::seconds;
 
 /// The number of bytes at the end of a log in which the last words of its node are looked for.
 const TAIL_BYTES: u64 = 1 << 20;
-/// The number of lines that are shown before these words, and after them.
-const LINES_BEFORE: usize = 5;
-const LINES_AFTER: usize = 20;
+/// The number of lines that are shown before these words and their stack trace.
+const LINES_BEFORE: usize = 4;
+/// The most lines of a stack trace, which stands before or after them.
+const MAX_TRACE_LINES: usize = 20;
 const MAX_LINE_CHARS: usize = 300;
 
 /// Returns the log around a crash, or else the last lines before the violation. Nodes may have logged nothing.
@@ -39,15 +40,15 @@ pub(super) fn blocks(run: &FailedRun<'_>) -> Vec<String> {
 
 /// Returns a fatal line that a node has survived, like the last words of a crash.
 fn fatal_line<'r>(run: &FailedRun<'r>) -> Option<CrashReason<'r>> {
-    let sentence = run.witness.reason.lines().next().filter(|_| CheckId::Logs.made(run.record))?;
+    let sentence = run.witness.reason.lines().next().filter(|_| run.check == CheckId::Logs)?;
     let (node, rest) = sentence.split_once(" logged ")?;
     Some(CrashReason { node, status: "", logged: Some(rest.split_once(": ")?.1) })
 }
 
 fn block(run: &FailedRun<'_>, lines: &[String]) -> String {
-    let text = run.mask.apply(&lines.join("\n"));
+    let text = run.public(&lines.join("\n"));
     let lines = text.lines().map(|line| shortened(line, MAX_LINE_CHARS));
-    fenced("text", &lines.take(2 * LINES_AFTER).collect::<Vec<_>>().join("\n"))
+    fenced("text", &lines.take(LINES_BEFORE + 2 * MAX_TRACE_LINES).collect::<Vec<_>>().join("\n"))
 }
 
 /// Reads the last words of a node with their stack trace from its log.
@@ -65,12 +66,20 @@ fn around_last_words(run: &FailedRun<'_>, crash: CrashReason<'_>) -> Option<Vec<
     let text = run.mask.apply(&String::from_utf8_lossy(&tail));
     let lines: Vec<&str> = text.lines().skip(usize::from(start > 0)).filter(|line| !line.trim().is_empty()).collect();
     let at = lines.iter().rposition(|line| crash.is_said_in(line))?;
-    let before = lines[at.saturating_sub(LINES_BEFORE)..=at].iter().copied();
+    let trace_before = lines[..at].iter().rev().take(MAX_TRACE_LINES).take_while(|line| line.starts_with(' ')).count();
+    let before = lines[at.saturating_sub(trace_before + LINES_BEFORE)..=at].iter().copied().map(shown_line);
 
     // A line of JSON has its stack trace inside.
     let stack = JsonLine::parse(lines[at]).and_then(|line| line.stack).unwrap_or_default();
-    let after = stack.lines().chain(lines[at + 1..].iter().copied()).take(LINES_AFTER);
-    Some(before.map(shown_line).chain(after.map(shown_line)).collect())
+
+    // The reason quotes the last line of the process that has crashed. What follows is from a restart.
+    let last = quoted_lines(run).into_iter().rfind(|line| !line.trim().is_empty()).filter(|_| !crash.status.is_empty());
+    let is_last =
+        |line: &&str| last.as_ref().is_some_and(|last| shown_line(line).starts_with(last.trim_end_matches('…')));
+    let end = lines[at..].iter().take(MAX_TRACE_LINES).position(is_last).map_or(lines.len(), |last| at + last + 1);
+
+    let after = stack.lines().chain(lines[at + 1..end].iter().copied()).take(MAX_TRACE_LINES);
+    Some(before.chain(after.map(shown_line)).collect())
 }
 
 /// Returns the lines that the reason of the first crash quotes.

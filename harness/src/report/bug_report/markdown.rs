@@ -34,16 +34,19 @@ pub(super) fn prose(text: &str) -> String {
     words(&text).into_iter().map(word).collect::<Vec<_>>().join(" ")
 }
 
-/// Splits text at the spaces that are not between two backticks.
+/// Splits text at the spaces that are not between two backticks or in brackets.
 fn words(text: &str) -> Vec<&str> {
     let mut words = Vec::new();
     let mut start = 0;
     let mut is_quoted = false;
+    let mut depth = 0_usize;
 
     for (at, c) in text.char_indices() {
         match c {
             '`' => is_quoted = !is_quoted && text[at + 1..].contains('`'),
-            ' ' if !is_quoted => {
+            '[' | '{' if !is_quoted && text[at..].contains([']', '}']) => depth += 1,
+            ']' | '}' if !is_quoted => depth = depth.saturating_sub(1),
+            ' ' if !is_quoted && depth == 0 => {
                 words.push(&text[start..at]);
                 start = at + 1;
             }
@@ -87,7 +90,7 @@ mod tests {
 
     #[test]
     fn only_words_that_could_be_markup_become_code() {
-        assert_eq!(prose("n1 read [1,2] of `a b`, said @all: <b>"), "n1 read `[1,2]` of `a b`, said `@all`: `<b>`");
+        assert_eq!(prose("n1 read [1 2] of `a b`, said @all: <b>"), "n1 read `[1 2]` of `a b`, said `@all`: `<b>`");
     }
 
     proptest! {

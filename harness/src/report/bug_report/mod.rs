@@ -1,29 +1,35 @@
 //! A failed run as a bug report in Markdown, for the tracker of the tested system.
 //!
 //! Its reader has never heard of Grudge and does not have the run's folder. So it speaks of clients, requests and steps
-//! where the run has processes, operations and events, explains each fault, and contains the test. It is made from
-//! `results.json` and whichever other files the run has, never from the whole history.
+//! where the run has processes, operations and events, explains each fault, and contains the test.
 
 mod faults;
 mod logs;
 mod markdown;
+mod observation;
 mod operation;
 mod promise;
 mod reproducer;
 mod setup;
 mod story;
 
+use std::fs::File;
+use std::ops::RangeInclusive;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use anyhow::{Context, Result};
+use grudge_checkers::history::{Operation, csv};
 use grudge_checkers::verdict::Witness;
+use regex_lite::Regex;
 
 use super::headline::{from_first_word, named_anomaly};
+use super::html::RunView;
 use super::lead_up::LeadUp;
-use super::{CheckRecord, CrashReason, FailureClass, Results, triage};
-use crate::console::names::{capitalized, counted, listed, shortened};
+use super::{CheckRecord, CrashReason, FailureClass, FaultSpan, Results, triage};
+use crate::console::names::{counted, listed, shortened};
 use crate::finding::CheckId;
-use crate::store::lanes::LaneEvent;
+use crate::store::{RunFolder, lanes};
 use crate::system::{SecretMask, System};
 use markdown::{code, prose};
 use promise::Promise;
@@ -31,10 +37,13 @@ pub(crate) use reproducer::Reproducer;
 use story::Story;
 
 /// The most kinds of faults that the title names.
-const MAX_TITLE_FAULTS: usize = 2;
-/// The most characters of a check's reason, and of a node's last words in the title.
-const MAX_REASON_CHARS: usize = 1_500;
-const MAX_TITLE_CHARS: usize = 80;
+const MAX_TITLE_FAULTS: usize = 3;
+/// The most characters of a node's last words in the title.
+const MAX_TITLE_CHARS: usize = 140;
+
+/// The folder of a node on this machine.
+static NODE_FOLDER: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r#"/[^\s"'=:,]*/\d{8}T\d{6}Z[-\d]*/nodes/(n\d+)"#).expect("the pattern is valid"));
 
 /// What the parts of a report share.
 struct FailedRun<'r> {
@@ -42,7 +51,12 @@ struct FailedRun<'r> {
     folder: &'r Path,
     /// The check that decides the verdict.
     record: &'r CheckRecord,
+    check: CheckId,
     witness: &'r Witness,
+    /// The seconds that the counterexample spans, and the faults that may have caused it.
+    period: RangeInclusive<f64>,
+    suspects: Vec<&'r FaultSpan>,
+    calls: &'r [Operation<'r>],
     promise: Promise,
     lead_up: LeadUp<'r>,
     /// Absent if this program does not know it.
@@ -50,21 +64,38 @@ struct FailedRun<'r> {
     mask: SecretMask,
 }
 
-/// Returns the report of a run.
+/// Returns the report of a stored run.
 ///
 /// # Errors
 /// The run is not invalid.
-pub(crate) fn text(results: &Results, lanes: &[LaneEvent], folder: &Path) -> Result<String> {
+pub(crate) fn of_stored(results: &Results, folder: &RunFolder) -> Result<String> {
+    // A counterexample has its operations, so only a crash needs the history.
+    let file = results.crash().and_then(|_| File::open(folder.history()).ok());
+    let history = file.map(|file| csv::read(file).0).unwrap_or_default();
+
+    let calls = history.operations().unwrap_or_default();
+    text(&RunView { results, calls: &calls, lanes: &lanes::read(&folder.lanes()), folder: folder.path() })
+}
+
+/// Returns the report of a run, unless that is not invalid.
+pub(super) fn text(&RunView { results, calls, lanes, folder }: &RunView<'_>) -> Result<String> {
     let (record, witness) =
         triage::decisive(&results.judgements).zip(results.witness()).context("the run is not invalid")?;
+    let lead_up = LeadUp::of(results, lanes);
+    let period = results.period(&witness.events, lead_up.moment);
     let system = results.spec.configured_system().ok();
+
     let run = FailedRun {
         results,
         folder,
         record,
+        check: CheckId::named(&record.checker),
         witness,
+        suspects: results.suspects(&period),
+        period,
+        calls,
         promise: Promise::of(record, &results.spec),
-        lead_up: LeadUp::of(results, lanes),
+        lead_up,
         mask: system.as_ref().map(System::public_mask).unwrap_or_default(),
         system,
     };
@@ -73,7 +104,7 @@ pub(crate) fn text(results: &Results, lanes: &[LaneEvent], folder: &Path) -> Res
     let mut blocks = vec![
         format!("# {}: {}", run.system_name(), run.title()),
         format!("**Expected:** {}", run.promise.sentence),
-        format!("**Observed:** {}", run.observation(&story)),
+        format!("**Observed:** {}", observation::of(&run, &story)),
     ];
     blocks.extend(run.remarks());
 
@@ -95,9 +126,17 @@ pub(crate) fn text(results: &Results, lanes: &[LaneEvent], folder: &Path) -> Res
 impl FailedRun<'_> {
     /// Returns the second at which the counterexample begins, or the first fault that is told.
     fn beginning(&self) -> f64 {
-        let events = &self.witness.events;
-        let starts = self.results.suspects(events).into_iter().map(|span| span.start);
-        starts.fold(*self.results.period(events).start(), f64::min)
+        self.suspects.iter().map(|span| span.start).fold(*self.period.start(), f64::min)
+    }
+
+    /// Frees what a node has said of secrets, and of the paths of this machine, which are shortened as in the setup.
+    fn public(&self, text: &str) -> String {
+        let masked = self.mask.apply(text);
+        let text = NODE_FOLDER.replace_all(&masked, "$1");
+        match self.system.as_ref().and_then(System::own_folder) {
+            Some(folder) => text.replace(&format!("{}/", folder.display()), "./"),
+            None => text.into_owned(),
+        }
     }
 
     fn system_name(&self) -> String {
@@ -111,21 +150,21 @@ impl FailedRun<'_> {
 
     /// Names the failure and the faults of that time.
     fn title(&self) -> String {
-        let is_of_harness = self.witness.events.is_empty() || CheckId::Liveness.made(self.record);
+        let is_of_harness = self.witness.events.is_empty() || self.check == CheckId::Liveness;
         let anomaly = named_anomaly(self.record).filter(|_| !is_of_harness);
         let anomaly = anomaly.map_or_else(|| self.promise.breach.to_owned(), |name| prose(&name));
 
-        let words = self.results.crash().and_then(|crash| crash.logged).map(|line| self.mask.apply(line));
+        let words = self.results.crash().and_then(|crash| crash.logged).map(|line| self.public(line));
         let words = words.map(|line| format!(": {}", code(&shortened(from_first_word(&line), MAX_TITLE_CHARS))));
         format!("{anomaly} {}{}", self.circumstances(), words.unwrap_or_default())
     }
 
     fn circumstances(&self) -> String {
-        let period = self.results.period(&self.witness.events);
-        let suspects = self.results.suspects(&self.witness.events);
-        let during: Vec<_> =
-            suspects.iter().copied().filter(|span| span.overlaps(*period.start(), *period.end())).collect();
-        let named = if during.is_empty() { suspects } else { during };
+        let is_during = |span: &&FaultSpan| span.unproven || span.overlaps(*self.period.start(), *self.period.end());
+        let during: Vec<_> = self.suspects.iter().copied().filter(is_during).collect();
+
+        // The steps of a script act together.
+        let named = if during.is_empty() || !self.results.spec.script.is_empty() { &self.suspects } else { &during };
 
         let mut nouns = Vec::new();
         for noun in named.iter().map(|span| faults::noun(span)) {
@@ -134,42 +173,24 @@ impl FailedRun<'_> {
             }
         }
 
-        let moment = self.results.moment().filter(|_| !CheckId::Liveness.made(self.record));
+        let moment = self.lead_up.moment.filter(|_| self.check != CheckId::Liveness);
         let is_lasting =
             named.iter().any(|span| !span.ends_with_restart() && moment.is_some_and(|at| span.overlaps(at, at)));
         match nouns.len() {
-            0 => "without any fault".to_owned(),
+            0 if self.results.faults.is_empty() => "without any fault".to_owned(),
+            0 => "before any fault".to_owned(),
             1 if is_lasting => format!("during {}", nouns[0]),
             1..=MAX_TITLE_FAULTS => format!("after {}", listed(&nouns)),
             _ => "after several faults".to_owned(),
         }
     }
 
-    /// Says what contradicts the promise.
-    fn observation(&self, story: &Story) -> String {
-        if let Some(crash) = self.results.crash() {
-            return self.crash_sentence(crash);
-        }
-
-        let reason = story.cited_in(&self.mask.apply(&self.witness.reason));
-        let reason = match CheckId::named(&self.record.checker) {
-            CheckId::Liveness => reason.replace("worker", "client").replace("\n  ", ". "),
-            CheckId::Logs => reason.lines().next().unwrap_or_default().to_owned(),
-            _ => reason,
-        };
-
-        // The name of a node keeps its small letter.
-        let sentence = shortened(reason.trim().trim_end_matches('.'), MAX_REASON_CHARS);
-        let begins_with_word =
-            sentence.split([' ', ':']).next().is_some_and(|word| word.chars().all(char::is_alphabetic));
-        prose(&if begins_with_word { capitalized(&sentence) } else { sentence }) + "."
-    }
-
     /// Returns what else a reader should know at once.
     fn remarks(&self) -> Vec<String> {
         let results = self.results;
         let crash = results.crash_reason().and_then(CrashReason::parse).filter(|_| results.crash().is_none());
-        let mut remarks = Vec::from_iter(crash.map(|crash| format!("**Besides:** {}", self.crash_sentence(crash))));
+        let mut remarks =
+            Vec::from_iter(crash.map(|crash| format!("**Besides:** {}", observation::of_crash(self, crash))));
 
         if results.triage.as_ref().is_some_and(|triage| triage.class == FailureClass::Overload) {
             let stall = results.environment.longest_stall;
@@ -197,16 +218,10 @@ impl FailedRun<'_> {
         format!(
             "This was found with Grudge, a fault-injection tester in the style of Jepsen. {} sent {} ({}) to {nodes}. \
              These steps are the ones that matter; times count from the start of the test.{}",
-            counted(results.spec.concurrency, "concurrent client"),
+            counted(results.spec.concurrency, "client"),
             counted(results.total().sum(), "request"),
             names.join(", "),
             if counts_from_zero { last.as_str() } else { "" },
         )
-    }
-
-    fn crash_sentence(&self, crash: CrashReason<'_>) -> String {
-        let words = crash.logged.map(|line| code(&shortened(&self.mask.apply(line), MAX_REASON_CHARS)));
-        let words = words.map(|words| format!(" It logged: {words}")).unwrap_or_default();
-        format!("{} ended by itself ({}).{words}", prose(crash.node), prose(crash.status))
     }
 }

@@ -37,6 +37,23 @@ const ENTRIES: &[Entry] = &[
     entry(&["assertions"], "failed assertion", "The assertions in the code of the nodes hold."),
     entry(&["messages"], "malformed message", "Nodes send only well-formed messages of Maelstrom's protocol."),
     entry(
+        &["linearizable cas-register (updates only)"],
+        "updates of one key are not linearizable",
+        "Each write and each compare-and-set of a key takes effect at one instant between its request and its answer \
+         (linearizability). Reads may be stale.",
+    ),
+    entry(
+        &["linearizable mutex", "linearizable fenced-mutex"],
+        "a lock is granted wrongly",
+        "At most one client holds a lock at a time. Each holder gets a higher token than the one before, and an older \
+         token is refused.",
+    ),
+    entry(
+        &["linearizable queue"],
+        "wrong element from a queue",
+        "A queue returns each element once, in the order in which the elements were added.",
+    ),
+    entry(
         &["linearizable cas-register", "linearizable register"],
         "operations on one key are not linearizable",
         "Each operation on a key takes effect at one instant between its request and its answer (linearizability). So \
@@ -59,6 +76,11 @@ const ENTRIES: &[Entry] = &[
         "wrong version of a write",
         "Each write gets a version of its own, later writes get higher ones, and a read reports the version of the \
          write that it found.",
+    ),
+    entry(
+        &["set-full with stale reads"],
+        "wrong read of a set",
+        "An element whose addition to a set was acknowledged is not lost, and no read returns one that was never added.",
     ),
     entry(
         &["set-full"],
@@ -143,10 +165,11 @@ const ENTRIES: &[Entry] = &[
         "Changes of the cluster's members happen one after the other, each on the result of the one before.",
     ),
     entry(
-        &["failure detection", "all alive in the end", "joins and leaves last"],
+        &["failure detection", "all alive in the end", "one group in the end", "joins and leaves last"],
         "wrong view of the members",
         "Every node learns in time which members are alive, and which have died or left.",
     ),
+    entry(&["causal"], "causality is violated", "A client that sees a write also sees all writes that came before it."),
     entry(&["echo"], "wrong echo", "Each request is answered with its own text."),
     entry(&["availability"], "too few requests succeed", "The required share of all requests succeeds."),
 ];
@@ -209,7 +232,9 @@ mod tests {
                 let spec = TestSpec { workload: info.name.to_owned(), ..usual.clone() };
                 let Ok((_, workload)) = spec.resolve(BackendKind::Simulation) else { continue };
 
-                for check in &workload.checks {
+                // These say only whether the run has tested enough, and are never invalid.
+                let of_effort = ["last phase", "each kind of operation", "all nodes are read"];
+                for check in workload.checks.iter().filter(|check| !of_effort.contains(&check.name())) {
                     let promise = Promise::of(&CheckRecord::required(check.name(), Verdict::Valid), &spec);
                     lacking
                         .extend(promise.sentence.starts_with("The answers satisfy").then(|| check.name().to_owned()));

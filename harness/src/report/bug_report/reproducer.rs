@@ -33,6 +33,8 @@ pub(crate) struct Reproducer {
     is_simulated: bool,
     /// For a small test, how often it failed when it was made.
     when_shrunk: Option<Tries>,
+    /// Set if the small test was chosen by those runs, which then overstate how often it fails.
+    is_overstated: bool,
 }
 
 /// The tries of one test.
@@ -49,6 +51,7 @@ struct SmallTest {
     spec: TestSpec,
     is_simulated: bool,
     tries: Tries,
+    is_overstated: bool,
 }
 
 impl SmallTest {
@@ -60,7 +63,12 @@ impl SmallTest {
         let (failed, rest) = comment("# failed in ")?.split_once(" of ")?;
         let tries = Tries { failed: failed.parse().ok()?, runs: rest.split(' ').next()?.parse().ok()? };
         let is_simulated = comment("# run it: ")?.contains(" sim ");
-        Some(SmallTest { spec: TestSpec::parse(&file, &text).ok()?, is_simulated, tries })
+        Some(SmallTest {
+            spec: TestSpec::parse(&file, &text).ok()?,
+            is_simulated,
+            tries,
+            is_overstated: rest.contains("by which it was chosen"),
+        })
     }
 }
 
@@ -81,6 +89,7 @@ impl Reproducer {
             here,
             run: run.to_owned(),
             is_simulated: small.as_ref().map_or(results.environment.simulated, |small| small.is_simulated),
+            is_overstated: small.as_ref().is_some_and(|small| small.is_overstated),
             when_shrunk: small.map(|small| small.tries),
         })
     }
@@ -200,6 +209,12 @@ impl Reproducer {
             _ if self.is_simulated => {
                 "The simulation is deterministic: with that version it fails every time.".to_owned()
             }
+            Some(Tries { failed, runs }) if self.is_overstated && self.tries().is_none() => {
+                format!(
+                    "It failed in **{failed} of {}**, but was chosen for that, so it may fail less often.",
+                    counted(runs, "run")
+                )
+            }
             Some(Tries { failed, runs }) => {
                 format!("When it was repeated, it failed in the same way in **{failed} of {}**.", counted(runs, "run"))
             }
@@ -207,7 +222,8 @@ impl Reproducer {
                 .to_owned(),
         };
 
-        let is_certain = self.is_simulated || self.tries().or(self.when_shrunk).is_some_and(|it| it.failed == it.runs);
+        let is_certain = self.is_simulated
+            || self.tries().or(self.when_shrunk.filter(|_| !self.is_overstated)).is_some_and(|it| it.failed == it.runs);
         let advice = match is_certain {
             true => "",
             false => " Timing differs from run to run; with `--until-failure`, the test is repeated until it fails.",

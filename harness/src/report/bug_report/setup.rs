@@ -49,7 +49,7 @@ fn facts(run: &FailedRun<'_>) -> Vec<String> {
     let settings = parameters.iter().filter(|(_, value)| !value.0.is_empty());
     let settings = settings.map(|(name, value)| format!("{name}={}", value.0));
     let settings = settings.chain(system.into_iter().flat_map(|system| system.settings.clone()));
-    let settings: Vec<_> = settings.map(|setting| code(&shortened(&run.mask.apply(&setting), 200))).collect();
+    let settings: Vec<_> = settings.map(|setting| code(&shortened(&run.public(&setting), 200))).collect();
     facts.extend((!settings.is_empty()).then(|| format!("Settings: {}", settings.join(", "))));
 
     facts.extend(spec.bugs.iter().map(|bug| format!("A bug that was built in on purpose: {}", code(&value_name(bug)))));
@@ -89,6 +89,9 @@ fn start(run: &FailedRun<'_>, system: &System) -> Option<String> {
 
     let block = fenced("sh", &plain(&scripts));
     let block = match addresses[..] {
+        [_, _, ..] if !scripts.contains(&addresses[0].to_string()) => {
+            format!("{block}\n\nThe other nodes were started alike.")
+        }
         [first, .., last] => {
             format!("{block}\n\nThe other nodes were started alike. {first} to {last} stand for the nodes' addresses.")
         }
@@ -122,11 +125,14 @@ fn script(id: u64, start: &NodeStart) -> String {
 fn wrapped(words: &[String]) -> String {
     let mut text = String::new();
     for (at, word) in words.iter().enumerate() {
-        let value = words.get(at + 1).filter(|next| !next.starts_with('-')).map_or(0, String::len);
+        let value = words
+            .get(at + 1)
+            .filter(|next| !next.starts_with('-'))
+            .map_or(0, |next| next.lines().next().map_or(0, str::len));
         let used = text.rsplit('\n').next().map_or(0, str::len);
         text += match at {
             0 => "",
-            _ if word.starts_with('-') && used + word.len() + value > WIDTH => " \\\n  ",
+            _ if word.starts_with('-') && used > WIDTH / 4 && used + word.len() + value > WIDTH => " \\\n  ",
             _ => " ",
         };
         text += &quoted(word);

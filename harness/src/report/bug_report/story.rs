@@ -1,6 +1,6 @@
 //! What happened, as numbered steps in the order of time: operations, faults, new leaders, and a crash.
 
-use grudge_checkers::history::Process;
+use grudge_checkers::history::{Operation, Outcome, Process};
 use grudge_checkers::mentions::{self, Mention};
 
 use super::FailedRun;
@@ -19,6 +19,9 @@ use crate::system::System;
 const MAX_FAULTS: usize = 12;
 /// The most operations that are told: the first third of them from the beginning, and the others from the end.
 const MAX_OPERATIONS: usize = 12;
+/// The most operations that are told of those that a crash has cut off, and how long before it they may have ended.
+const MAX_UNANSWERED: usize = 2;
+const CRASH_DELAY: f64 = 0.5;
 /// The most changes of leader that are told, counted from the end.
 const MAX_LEADERS: usize = 3;
 
@@ -57,7 +60,7 @@ impl Story {
     fn add_faults(&mut self, run: &FailedRun<'_>) {
         let schedule = Schedule::read(&run.folder.join("schedule.toml")).unwrap_or_default();
         let system = run.system.as_ref().map(System::portable);
-        let suspects = ShownFaults::of(run.results.suspects(&run.witness.events), MAX_FAULTS);
+        let suspects = ShownFaults::of(run.suspects.clone(), MAX_FAULTS);
 
         for &span in &suspects.shown {
             let fault = ToldFault { span, recorded: span.number.checked_sub(1).and_then(|at| schedule.faults.get(at)) };
@@ -72,8 +75,7 @@ impl Story {
             self.steps.push(Step::at(*period.start(), format!("{}.", prose(&words))));
         }
 
-        let end = *run.results.period(&run.witness.events).end();
-        let begun = run.results.faults.iter().filter(|span| span.may_have_acted() && span.start <= end).count();
+        let begun = run.results.faults_until(*run.period.end()).count();
         match begun - suspects.shown.len() - suspects.others.len() {
             0 if begun == 0 => self.notes.push("No fault had been injected until then.".to_owned()),
             0 => {}
@@ -99,7 +101,7 @@ impl Story {
     }
 
     fn add_operations(&mut self, run: &FailedRun<'_>) {
-        let all = calls::paired(&run.witness.events);
+        let all = [calls::paired(&run.witness.events), unanswered_at_crash(run)].concat();
         let mut told = all.clone();
         if told.len() > MAX_OPERATIONS {
             let first_untold = MAX_OPERATIONS / 3;
@@ -110,7 +112,7 @@ impl Story {
         let transcripts = Transcripts::read(run.folder, &told);
         let words = OperationWords { calls: &all, mask: &run.mask };
         for call in &told {
-            let transcript = transcripts.of(call).map(|text| format!("\n{}", fenced("text", &run.mask.apply(text))));
+            let transcript = transcripts.of(call).map(|text| format!("\n{}", fenced("text", &run.public(text))));
             self.steps.push(Step {
                 second: seconds(call.first.time),
                 events: [call.first].into_iter().chain(call.completion).map(|event| event.index).collect(),
@@ -164,4 +166,22 @@ impl Story {
         let list = (1..).zip(&self.steps).map(item).collect::<Vec<_>>().join("\n");
         [list, self.notes.join(" ")].into_iter().filter(|block| !block.is_empty()).collect()
     }
+}
+
+/// Returns the first operations that a node had taken after its last fault, and did not answer since it crashed. One of
+/// them may be the cause.
+fn unanswered_at_crash<'r>(run: &FailedRun<'r>) -> Vec<WitnessCall<'r>> {
+    let Some((crash, moment)) = run.results.crash().zip(run.lead_up.moment) else { return Vec::new() };
+    let ends =
+        run.suspects.iter().filter(|span| span.has_hit(crash.node)).map(|span| span.end.unwrap_or(f64::INFINITY));
+    let calm = ends.fold(0.0, f64::max)..=moment;
+
+    let is_cut_off = |call: &&Operation<'r>| {
+        call.outcome() == Outcome::Info
+            && call.node() == Some(crash.node)
+            && calm.contains(&seconds(call.invoke.time))
+            && call.completion.is_none_or(|end| seconds(end.time) >= moment - CRASH_DELAY)
+    };
+    let calls = run.calls.iter().filter(is_cut_off).take(MAX_UNANSWERED);
+    calls.map(|call| WitnessCall { first: call.invoke, completion: call.completion }).collect()
 }

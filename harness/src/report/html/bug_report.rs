@@ -6,7 +6,7 @@ use super::view::RunView;
 use crate::report::bug_report;
 
 pub(super) fn section(run: &RunView<'_>) -> Markup {
-    let Ok(text) = bug_report::text(run.results, run.lanes, run.folder) else { return Markup::default() };
+    let Ok(text) = bug_report::text(run) else { return Markup::default() };
     html! {
         section {
             h2 { "Report it" }

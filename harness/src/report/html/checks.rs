@@ -128,7 +128,7 @@ fn fitted(svg: &str) -> Markup {
 
 /// Returns the faults that may have caused these events.
 fn bands(events: &[Event], results: &Results) -> Vec<Band> {
-    let faults = ShownFaults::of(results.suspects(events), MAX_BANDS);
+    let faults = ShownFaults::of(results.suspects(&results.period(events, None)), MAX_BANDS);
     let nanoseconds = |second: f64| (second * 1e9) as u64;
 
     let own = faults.shown.iter().map(|span| Band {

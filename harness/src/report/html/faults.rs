@@ -61,7 +61,7 @@ fn row(faults: &FaultRow<'_>) -> Markup {
     let summary = span.receipt.as_ref().map_or_else(|| "null".to_owned(), RecordedReceipt::summary);
     html! {
         tr {
-            td { (swatch(&band_colour(&span.kind))) " " (shortened(&span.drawn, 200)) }
+            td { (swatch(&band_colour(&span.kind))) " " (shortened(&faults.title(), 200)) }
             td.number { (format!("{:.2} s", span.start)) }
             td.number { @if let Some(end) = faults.end() { (format!("{end:.2} s")) } }
             td.number { (span.total(|counts| counts.ok)) }

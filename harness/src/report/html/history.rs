@@ -6,6 +6,7 @@ use std::ops::Range;
 use grudge_checkers::history::{Operation, Outcome, Process};
 use maud::{Markup, PreEscaped, html};
 use serde::Serialize;
+use serde_json::Value;
 
 use super::view::RunView;
 use crate::console::names::shortened;
@@ -206,15 +207,23 @@ fn label(call: &Operation<'_>) -> String {
     let result = call.completion.filter(|end| call.outcome() == Outcome::Ok && has_result(invoke, end));
 
     // The result of a transaction repeats its call.
-    let is_repeated = invoke.f == "txn" && result.is_some();
-    if !invoke.value.is_null() && !is_repeated {
+    let steps = result.unwrap_or(invoke).value.as_array().filter(|_| invoke.f == "txn");
+    if let Some(steps) = steps {
+        label = shortened(&steps.iter().map(transaction_step).collect::<Vec<_>>().join(", "), 2 * MAX_CHARS);
+    } else if !invoke.value.is_null() {
         label.extend([" ", shortened(&brief(&invoke.value), MAX_CHARS).as_str()]);
     }
 
-    if let Some(end) = result {
+    if let Some(end) = result.filter(|_| steps.is_none()) {
         label.extend([" → ", shortened(&brief(&end.value), MAX_CHARS).as_str()]);
     } else if let Some(error) = call.completion.and_then(|end| end.error.as_deref()) {
         label.extend([": ", shortened(error, MAX_CHARS).as_str()]);
     }
     label
+}
+
+/// Formats a step of a transaction: `r 7 [1,2]`.
+fn transaction_step(step: &Value) -> String {
+    let word = |part: &Value| part.as_str().map_or_else(|| brief(part), str::to_owned);
+    step.as_array().map_or_else(|| brief(step), |parts| parts.iter().map(word).collect::<Vec<_>>().join(" "))
 }

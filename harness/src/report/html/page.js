@@ -12,6 +12,7 @@ const COLOURS = ["#2ea067", "#dc911e", "#80868f"];
 const OUTCOMES = ["ok", "fail", "info"];
 const RED = "#d6485c";
 const FONT = "12px ui-monospace, monospace";
+const LETTER = 7.3;
 
 function offerCopy(button) {
   const text = document.getElementById("markdown");
@@ -104,7 +105,7 @@ function describe(it) {
 
 // Writes as much of a text as fits between two points.
 function write(context, text, left, right, y) {
-  const letters = Math.floor((right - left - 6) / 7.3);
+  const letters = Math.floor((right - left - 6) / LETTER);
   if (letters >= 3) context.fillText(text.length > letters ? `${text.slice(0, letters - 1)}…` : text, left + 3, y);
 }
 
@@ -337,7 +338,9 @@ class HistoryView {
       context.lineWidth = operation === this.focused ? 3 : 1;
       context.strokeRect(left, top, right - left, height);
       context.fillStyle = this.ink;
-      if (height >= 12) write(context, operation.label, Math.max(left, 0), right, top + height / 2 + 4);
+      const text = operation.node ? `${operation.label} (${operation.node})` : operation.label;
+      const fits = text.length * LETTER + 6 <= right - Math.max(left, 0);
+      if (height >= 12) write(context, fits ? text : operation.label, Math.max(left, 0), right, top + height / 2 + 4);
     }
     return visible.length;
   }

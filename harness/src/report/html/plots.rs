@@ -40,7 +40,7 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
 /// Returns the time from a little before the counterexample until just after it.
 fn close_up<'r>(run: &'r RunView<'_>) -> Option<TimeAxis<'r>> {
     let moment = run.results.moment()?;
-    let first = *run.results.period(&run.results.witness()?.events).start();
+    let first = *run.results.period(&run.results.witness()?.events, Some(moment)).start();
 
     let before = (moment - first + SECONDS_AFTER).clamp(*SECONDS_BEFORE.start(), *SECONDS_BEFORE.end());
     Some(TimeAxis { span: (moment - before).max(0.0)..moment + SECONDS_AFTER, ..run.axis() })

@@ -37,7 +37,7 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
     let mut roles: Vec<_> = lead_up.roles().take(MAX_ROLES).collect();
     roles.reverse();
 
-    let mut happenings = faults(run, witness, moment.unwrap_or(run.results.seconds));
+    let mut happenings = faults(run, witness, moment);
     happenings.extend(roles.into_iter().chain(lead_up.lines()).map(|event| of_lane(run, event)));
 
     // What a node has logged before its crash may have been noticed after it.
@@ -80,9 +80,10 @@ fn violation(run: &RunView<'_>, second: f64) -> Happening {
 }
 
 /// Returns the beginnings and ends of the faults that may have caused a counterexample.
-fn faults(run: &RunView<'_>, witness: &Witness, until: f64) -> Vec<Happening> {
-    let mut suspects = run.results.suspects(&witness.events);
-    suspects.retain(|span| span.start <= until);
+fn faults(run: &RunView<'_>, witness: &Witness, moment: Option<f64>) -> Vec<Happening> {
+    let until = moment.unwrap_or(run.results.seconds);
+    let mut suspects = run.results.suspects(&run.results.period(&witness.events, moment));
+    suspects.retain(|span| span.start <= until || span.unproven);
     let faults = ShownFaults::of(suspects, MAX_FAULTS);
 
     let others = faults.others_period().zip(faults.others_in_words());

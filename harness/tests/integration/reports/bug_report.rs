@@ -161,8 +161,17 @@ fn a_crash_has_its_masked_stack_trace_and_is_counted_when_tried() {
 
     assert_in_order(
         &report,
-        &["a node crashes after a kill", "n1 was killed", "n1 crashed", "in claim_folder", "1 of 1 run"],
+        &["a node crashes after a kill", "n1 was killed", "n1 crashed", "Traceback", "in claim_folder", "1 of 1 run"],
     );
-    assert!(!report.contains("hunter2"), "{report}");
+    assert!(!report.contains("hunter2") && !report.contains(&store.path("").display().to_string()), "{report}");
     assert!(store.read("store/forgetful-register/latest/report.html").contains("<pre class=\"quoted\">"));
+}
+
+#[test]
+fn a_cycle_names_its_transactions_by_their_steps() {
+    let store = Store::new();
+    store.run("sim raft --nodes 3 --workload write-skew --isolation snapshot --consistency serializable --faults none --time 5s --seed 1", 1);
+
+    let report = store.run("report store/sim-raft-write-skew/latest --markdown", 1);
+    assert_in_order(&report, &["write skew", "T1 read key ", "T1 is step ", "to run a transaction: read key"]);
 }

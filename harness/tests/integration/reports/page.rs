@@ -104,12 +104,14 @@ fn nothing_after_a_crash_has_led_up_to_it() {
 fn faults_that_were_refused_for_one_reason_share_a_line() {
     let store = Store::new();
     let run = store.add_valid();
-    let refused =
-        |nth: u32| json!({ "kind": "kill", "drawn": "kill one", "start": nth, "error": format!("n{nth} is down") });
+    let refused = |nth: u32| {
+        let kind = ["kill", "pause"][nth as usize % 2];
+        json!({ "kind": kind, "drawn": kind, "start": nth, "error": format!("trigger not reached: step {nth}") })
+    };
     store.edit_results(&run, |results| results["faults"] = (0..45).map(refused).collect());
 
     for text in [store.run(&format!("report {run}"), 0), store.read(&format!("{run}/report.html"))] {
-        assert!(text.matches("not injected").count() == 1 && text.contains("not injected 45 times"), "{text}");
+        assert!(text.matches("not injected").count() == 1 && text.contains("45 not injected"), "{text}");
     }
 }
 
