@@ -135,6 +135,7 @@ def measure(options: argparse.Namespace, name: str) -> Outcome | str:
 
     small = folder / "small.toml"
     command = [options.grudge, "--quiet", "shrink", original, "--budget", options.budget, "--output", small]
+    command += ["--tries", options.tries] if options.tries else []
     if subprocess.run(command, capture_output=True, check=False).returncode != 0:
         return "not reproduced, and no test was written"
 
@@ -177,6 +178,7 @@ def main() -> None:
     parser.add_argument("mode", choices=["planted", "museum"])
     parser.add_argument("--only", nargs="+", help="these bugs or rows")
     parser.add_argument("--budget", default="5m", help="the time for each shrink")
+    parser.add_argument("--tries", help="the seeds or runs for each candidate")
     parser.add_argument("--jobs", type=int, default=2)
     parser.add_argument("--store", type=Path, default=Path("store/shrink"))
     options = parser.parse_args()
