@@ -1,5 +1,7 @@
 //! The outcome of one test of a suite, and its comparison with the expected one.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::console::exit::Exit;
@@ -148,13 +150,24 @@ impl Expect {
 
     /// Checks that it consists of names which `check` accepts.
     pub(super) fn check_names(&self, check: &dyn Fn(&Finding) -> Result<(), String>) -> Result<(), String> {
-        let mut start = 0;
-        while start < self.parts().len() {
-            let mut readings = self.names_from(start).map(|(name, end)| check(&name).map(|()| end));
-            let shortest = readings.next().unwrap_or_else(|| Err("a name is missing".to_owned()));
-            start = shortest.or_else(|why| readings.find_map(Result::ok).ok_or(why))?;
+        let mut starts = BTreeSet::from([0]);
+        let mut refusal = "a name is missing".to_owned();
+
+        // Last words may contain ` or `, so every way to cut the text into names is tried.
+        while let Some(start) = starts.pop_first() {
+            if start == self.parts().len() {
+                return Ok(());
+            }
+
+            for (name, end) in self.names_from(start) {
+                match check(&name) {
+                    Ok(()) => starts.extend([end]),
+                    Err(why) if end == start + 1 => refusal = why,
+                    Err(_) => {}
+                }
+            }
         }
-        Ok(())
+        Err(refusal)
     }
 
     /// Returns the texts between its ` or `s.
@@ -291,6 +304,13 @@ mod tests {
         {
             assert_eq!(status_after(&found, expect), TestStatus::AsExpected, "{expect}");
         }
+    }
+
+    #[test]
+    fn an_expected_crash_may_have_or_in_its_last_words() {
+        let found = [("processes", "crashed: exit code", Some("No such file or directory"))];
+        let expect = "invalid: processes: crashed: exit code: No such file or directory or liveness";
+        assert_eq!(status_after(&found, expect), TestStatus::AsExpected);
     }
 
     #[test]
