@@ -44,7 +44,7 @@ impl Retention {
 }
 
 /// Returns the data folders of a run's nodes.
-fn data_folders(run: &Path) -> Vec<PathBuf> {
+pub(crate) fn data_folders(run: &Path) -> Vec<PathBuf> {
     let Ok(nodes) = fs::read_dir(run.join("nodes")) else { return Vec::new() };
     let folders = nodes.flatten().map(|node| node.path().join("data"));
 

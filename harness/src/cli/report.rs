@@ -7,6 +7,7 @@ use clap::Args;
 use grudge_checkers::verdict::Verdict;
 
 use crate::campaign::replay::VerdictSignature;
+use crate::catalog::prune;
 use crate::console::exit::{Exit, Failure};
 use crate::console::names::listed;
 use crate::report::bug_report::{self, Reproducer};
@@ -95,6 +96,11 @@ fn measure(reproducer: &Reproducer, results: &Results, folder: &RunFolder, count
     let recorded = VerdictSignature::of(&results.judgements);
     let failed = runs.iter().filter(|run| recorded.reproduced_by(&run.results.judgements)).count();
     reproducer.count(Tries { failed: failed as u32, runs: runs.len() as u32 })?;
+
+    // The data of the nodes is by far the largest part of a run, and says nothing about the count.
+    for data in runs.iter().flat_map(|run| prune::data_folders(run.folder.path())) {
+        let _ = std::fs::remove_dir_all(data);
+    }
 
     // The page offers the same text.
     report::rewrite(folder)?;

@@ -217,7 +217,7 @@ impl FailedRun<'_> {
 
         format!(
             "This was found with Grudge, a fault-injection tester in the style of Jepsen. {} sent {} ({}) to {nodes}. \
-             These steps are the ones that matter; times count from the start of the test.{}",
+             The steps below are those around the failure; times count from the start of the test.{}",
             counted(results.spec.concurrency, "client"),
             counted(results.total().sum(), "request"),
             names.join(", "),

@@ -177,7 +177,9 @@ fn unanswered_at_crash<'r>(run: &FailedRun<'r>) -> Vec<WitnessCall<'r>> {
     let calm = ends.fold(0.0, f64::max)..=moment;
 
     let is_cut_off = |call: &&Operation<'r>| {
-        call.outcome() == Outcome::Info
+        // A read that was cut off has failed, since it has no effect either way.
+        let error = call.completion.and_then(|end| end.error.as_deref());
+        (call.outcome() == Outcome::Info || error == Some("connection-lost"))
             && call.node() == Some(crash.node)
             && calm.contains(&seconds(call.invoke.time))
             && call.completion.is_none_or(|end| seconds(end.time) >= moment - CRASH_DELAY)

@@ -168,6 +168,17 @@ fn a_crash_has_its_masked_stack_trace_and_is_counted_when_tried() {
 }
 
 #[test]
+fn a_crash_shows_the_request_that_it_has_cut_off() {
+    let Some(_turn) = turn("bug report of a fatal request") else { return };
+    let (calm, _) = TEST.split_once("[[script]]").expect("the test has a script");
+    let test =
+        calm.replace("environment = {", "environment = { FRAGILE = '1',").replace("concurrency = 2", "concurrency = 1");
+
+    let report = report_of(&checkout(), &test, "");
+    assert_in_order(&report, &["a node crashes without any fault", "to read key", "> GET /", "n1 crashed"]);
+}
+
+#[test]
 fn a_cycle_names_its_transactions_by_their_steps() {
     let store = Store::new();
     store.run("sim raft --nodes 3 --workload write-skew --isolation snapshot --consistency serializable --faults none --time 5s --seed 1", 1);

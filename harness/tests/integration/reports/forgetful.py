@@ -1,6 +1,7 @@
-"""A key-value server with two defects: forgetful.py ADDRESS FOLDER [WORD…]
+"""A key-value server with defects: forgetful.py ADDRESS FOLDER [WORD…]
 
-It keeps its data in memory only. With STRICT set, it cannot start on the folder of an earlier life.
+It keeps its data in memory only. With STRICT set, it cannot start on the folder of an earlier life. With FRAGILE set,
+the first read after a write ends it.
 """
 
 import os
@@ -17,6 +18,8 @@ class Handler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def do_GET(self):
+        if "FRAGILE" in os.environ and values:
+            os._exit(3)
         self.answer(200 if self.path in values else 404, values.get(self.path, b""))
 
     def do_PUT(self):
