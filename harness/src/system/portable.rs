@@ -19,7 +19,15 @@ const KEPT: [(&str, &str); 4] = [
 ];
 
 /// The endings of the options whose values are secrets.
-const SECRET_OPTIONS: [&str; 7] = ["password", "passwd", "requirepass", "secret", "token", "api-key", "apikey"];
+const PASSWORD_OPTIONS: [&str; 3] = ["password", "passwd", "requirepass"];
+/// The endings of options that may also choose a method, as `--auth-token simple` does.
+const TOKEN_OPTIONS: [&str; 4] = ["secret", "token", "api-key", "apikey"];
+/// The beginnings of options that are switches.
+const SWITCHES: [&str; 6] = ["no-", "use-", "require-", "allow-", "enable-", "disable-"];
+/// Values that are no secrets. The last is the public password of the built-in systems.
+const PUBLIC_VALUES: [&str; 4] = ["true", "false", "none", "grudge"];
+/// A shorter word of small letters is taken for a method, and not for a token.
+const MIN_TOKEN_LETTERS: usize = 12;
 
 /// Variables to which the folders of a release are added.
 const SEARCH_PATHS: [&str; 2] = ["PATH", "PYTHONPATH"];
@@ -50,8 +58,8 @@ impl System {
         file.parent().filter(|folder| folder.is_absolute() && folder.parent().is_some()).map(Path::to_owned)
     }
 
-    /// Returns it with `{here}` in place of its own folder, and variables in place of the secrets in its options.
-    pub(crate) fn portable(&self) -> System {
+    /// Returns it with `{here}` in place of its own folder.
+    pub(crate) fn relocated(&self) -> System {
         let moved_to = |place: &str| {
             let folder = self.own_folder()?.display().to_string();
             self.with_texts(&|text| replace_folder(text, &folder, place))
@@ -59,7 +67,12 @@ impl System {
 
         // The path of an image takes no placeholder, and begins at that folder anyway.
         let image = moved_to(".").map_or_else(|| self.image.clone(), |moved| moved.image);
-        let mut portable = System { source: None, image, ..moved_to("{here}").unwrap_or_else(|| self.clone()) };
+        System { source: None, image, ..moved_to("{here}").unwrap_or_else(|| self.clone()) }
+    }
+
+    /// Returns the same with variables in place of the secrets in its options.
+    pub(crate) fn portable(&self) -> System {
+        let mut portable = self.relocated();
 
         // A program keeps its name, although a password may be the same word.
         let mask = self.with_option_secrets(SecretMask::default());
@@ -82,10 +95,7 @@ impl System {
             let Some(option) = argument.strip_prefix("--") else { continue };
             let (name, value) = option.split_once('=').unwrap_or((option, arguments.get(at + 1).unwrap_or(&"")));
 
-            // The built-in systems have public ones, which are all `grudge`.
-            let is_named = SECRET_OPTIONS.iter().any(|ending| name.replace('_', "-").ends_with(ending));
-            let is_written_out = value != "grudge" && !value.contains('{') && !value.starts_with('-');
-            if is_named && is_written_out {
+            if is_secret_option(&name.replace('_', "-"), value) {
                 let variable = name.to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
                 mask.add(value, &format!("{{env:{variable}}}"));
             }
@@ -146,5 +156,39 @@ impl System {
             files: files.collect(),
             commands: commands.collect(),
         })
+    }
+}
+
+/// Returns true if the value of an option is a secret that is written out. Masking another would hide from the reader
+/// what the test needs.
+fn is_secret_option(name: &str, value: &str) -> bool {
+    let is_switch = SWITCHES.iter().any(|beginning| name.starts_with(beginning));
+    let is_public = PUBLIC_VALUES.contains(&value.to_lowercase().as_str());
+    if is_switch || is_public || value.contains('{') || value.starts_with('-') {
+        return false;
+    }
+
+    let ends_with = |endings: &[&str]| endings.iter().any(|ending| name.ends_with(ending));
+    let is_method =
+        value.contains(',') || value.len() < MIN_TOKEN_LETTERS && value.chars().all(|c| c.is_ascii_lowercase());
+    ends_with(&PASSWORD_OPTIONS) || ends_with(&TOKEN_OPTIONS) && !is_method
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_switch_or_a_method_is_no_secret() {
+        for (name, value, is_secret) in [
+            ("password", "hunter", true),
+            ("api-token", "s3cr3t", true),
+            ("auth-token", "simple", false),
+            ("require-token", "1234", false),
+            ("hash-password", "True", false),
+            ("password", "{env:A}", false),
+        ] {
+            assert_eq!(is_secret_option(name, value), is_secret, "--{name} {value}");
+        }
     }
 }

@@ -11,7 +11,6 @@ use super::page::{Filters, page, run_link};
 use super::site::Site;
 use crate::catalog::FailureGroup;
 use crate::report::html::layout::table;
-use crate::report::html::text::sentence;
 
 /// Number of defects on a page.
 const PAGE_SIZE: usize = 250;
@@ -37,6 +36,7 @@ pub(super) async fn list(State(site): State<Arc<Site>>, query: RawQuery) -> Html
 }
 
 fn listing<'c>(title: &str, groups: &[FailureGroup<'c>], news: &News<'c>, filters: &Filters) -> Markup {
+    // The name of a finding keeps its backticks, so that it can be copied into `--known`.
     let rows = html! {
         @for group in groups {
             @let triage = group.triage;
@@ -44,7 +44,7 @@ fn listing<'c>(title: &str, groups: &[FailureGroup<'c>], news: &News<'c>, filter
                 td { a href={ "/" (filters.with(&[("defect", &triage.fingerprint)])) } { (triage.fingerprint) } }
                 td { (tests(group)) }
                 td { (news.state(group).name()) }
-                td { (description(group)) br; span.quiet { (sentence(&triage.shape)) } }
+                td { (description(group)) br; code.quiet { (triage.shape) } }
                 td.number { (news.rate(group)) }
                 td { (run_link(group.first_seen())) }
                 td { (run_link(group.last_seen())) }

@@ -11,7 +11,6 @@ use super::page::{Filters, VERDICTS, link, page, run_link};
 use super::site::Site;
 use crate::catalog::{RunEntry, UNFINISHED};
 use crate::report::html::layout::{badge, table};
-use crate::report::html::text::sentence;
 
 /// Number of runs on a page.
 const PAGE_SIZE: usize = 250;
@@ -77,7 +76,7 @@ fn row(run: &RunEntry) -> Markup {
             td { (badge(run.verdict)) }
             td {
                 @if let Some(triage) = &run.triage {
-                    a href=(only("defect", &triage.fingerprint)) title=(triage.class) { (sentence(&triage.shape)) }
+                    a href=(only("defect", &triage.fingerprint)) title=(triage.class) { (triage.shape) }
                 }
             }
             td.number { (run.seconds.round()) }

@@ -206,6 +206,7 @@ impl FailedRun<'_> {
         let results = self.results;
         let nodes = match results.spec.nodes {
             1 => "one node, n1".to_owned(),
+            2 => "two nodes, n1 and n2".to_owned(),
             count => format!("{count} nodes, n1 to n{count}"),
         };
 

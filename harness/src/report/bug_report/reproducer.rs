@@ -26,6 +26,8 @@ pub(crate) struct Reproducer {
     /// Without the paths of this machine.
     spec: TestSpec,
     text: String,
+    /// The same text with the secrets that the run's own files have in the clear.
+    unmasked: String,
     /// The folder that `{here}` stands for on this machine.
     here: PathBuf,
     /// The run's folder.
@@ -78,13 +80,16 @@ impl Reproducer {
         let mut spec = small.as_ref().map_or(&results.spec, |small| &small.spec).clone();
 
         let mut here = run.to_owned();
+        let mut unmasked = spec.clone();
         if let SystemRef::Described(system) = &mut spec.system {
             here = system.own_folder().unwrap_or(here);
+            unmasked.system = SystemRef::Described(Box::new(system.relocated()));
             **system = system.portable();
         }
 
         Ok(Reproducer {
             text: test_text(&spec)?,
+            unmasked: test_text(&unmasked)?,
             spec,
             here,
             run: run.to_owned(),
@@ -99,9 +104,9 @@ impl Reproducer {
         self.is_simulated
     }
 
-    /// Reads the test from the very text that the report has.
+    /// Reads the test from its text, as the reader of the report will.
     pub(crate) fn test(&self) -> Result<TestSpec, Failure> {
-        TestSpec::parse(&self.here.join(self.file_name()), &self.text)
+        TestSpec::parse(&self.here.join(self.file_name()), &self.unmasked)
     }
 
     /// Returns the files that it needs beside Grudge and the installed system.

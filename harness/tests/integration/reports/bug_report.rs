@@ -49,10 +49,7 @@ fn report_of(store: &Store, test: &str, options: &str) -> String {
     store.run("test kill.toml", 1);
 
     let line = format!("report store/forgetful-register/latest --markdown --output bug.md{options}");
-    let output = command(&store.path(""), &line)
-        .envs([("API_TOKEN", SECRET), ("PASSWORD", SECRET)])
-        .output()
-        .expect("the binary was built");
+    let output = command(&store.path(""), &line).env("API_TOKEN", SECRET).output().expect("the binary was built");
     assert_eq!(output.status.code(), Some(1), "{}", printed(&output));
     store.read("bug.md")
 }
