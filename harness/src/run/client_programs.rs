@@ -3,6 +3,7 @@
 use grudge_checkers::history::{Event, History, Kind, Process};
 use grudge_workloads::check::CheckRecord;
 
+use super::runner::caveats::Caveat;
 use super::runner::check_outcome::CheckOutcome;
 use crate::cluster::client::{ClientPool, defect};
 use crate::cluster::tail;
@@ -17,14 +18,13 @@ const CHANGING_DATA: [&str; 2] = ["action", "file"];
 /// The number of characters to which a quoted line of a log is shortened.
 const MAX_LINE_CHARS: usize = 300;
 
-/// Warns of each option of the test on which the program does not say that it acts.
-pub(super) fn warn_of_ignored_options(spec: &TestSpec, pool: &ClientPool) {
+/// Returns a warning for each option of the test on which the program does not say that it acts.
+pub(super) fn ignored_options(spec: &TestSpec, pool: &ClientPool) -> Vec<Caveat> {
     let honoured = pool.honours();
     let is_honoured = |option: &&str| honoured.iter().flatten().any(|named| named == option);
 
-    for option in chosen_options(spec).filter(|option| !is_honoured(option)) {
-        tracing::warn!("{}", ignored(option, spec, honoured.is_some()));
-    }
+    let warning = |option| Caveat::warning("option without effect", ignored(option, spec, honoured.is_some()));
+    chosen_options(spec).filter(|option| !is_honoured(option)).map(warning).collect()
 }
 
 /// Returns the options that the test sets, among those that only the program can put into effect.
@@ -60,23 +60,23 @@ fn ignored(option: &str, spec: &TestSpec, is_certain: bool) -> String {
     }
 }
 
-/// Judges the failures of the programs; none if there were none.
+/// Adds the failures of the programs to the results of a run's checks.
 ///
 /// A program that fails in an operation may have had a wrong answer in its hands, so the run is unknown. Only a fault
 /// that can break its connection is taken as a reason.
-pub(super) fn judge(history: &History, pool: &ClientPool, mask: &SecretMask) -> Option<CheckRecord> {
+pub(super) fn judge(history: &History, pool: &ClientPool, mask: &SecretMask, judgements: &mut Vec<CheckRecord>) {
     let failures = pool.failures();
     if failures == 0 {
-        return None;
+        return;
     }
 
     let unexplained = unexplained_failures(history, pool.workers());
     let Some(&LostAnswer { worker, event }) = unexplained.first() else {
-        let note = format!(
-            "the client program has failed {}, under faults or between operations; its logs are in clients/",
+        let sentence = format!(
+            "the program has failed {}, under faults or between operations; its logs are in clients/",
             counted(failures, "time")
         );
-        return Some(CheckRecord { notes: vec![note], ..CheckOutcome::Passed.record(CHECK) });
+        return Caveat::warning("client failed", sentence).add_to(judgements);
     };
 
     let last_line = tail::last_lines(&pool.log(worker), mask).into_iter().rfind(|line| !line.trim().is_empty());
@@ -93,7 +93,7 @@ pub(super) fn judge(history: &History, pool: &ClientPool, mask: &SecretMask) -> 
         event.index,
         event.error.as_deref().unwrap_or_default(),
     );
-    Some(CheckOutcome::Inconclusive(reason).record(CHECK))
+    judgements.push(CheckOutcome::Inconclusive(reason).record(CHECK));
 }
 
 /// An operation in which a program has failed.

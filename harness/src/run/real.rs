@@ -21,6 +21,7 @@ use crate::console::stop::Stop;
 use crate::fault::FaultKind;
 use crate::report::{Environment, Results};
 use crate::run::deployment::{Deployment, RunningCluster};
+use crate::run::runner::caveats::Caveat;
 use crate::run::runner::{Run, RunResult, messages};
 use crate::run::{FinishedRun, client_programs, first_leader, known, session};
 use crate::spec::{self, TestSpec};
@@ -120,9 +121,8 @@ impl PreparedRun {
 
         // The built-in clients are processes, too, if faults hit clients.
         let programs = clients.pool().filter(|_| !system.client.is_empty()).cloned();
-        if let Some(pool) = &programs {
-            client_programs::warn_of_ignored_options(&spec, pool);
-        }
+        let ignored = programs.as_ref().map(|pool| client_programs::ignored_options(&spec, pool)).unwrap_or_default();
+        ignored.iter().for_each(Caveat::announce);
 
         known::unwatch(&mut workload.checks, &spec.known);
         let run = Run {
@@ -162,7 +162,10 @@ impl PreparedRun {
         }
 
         let mask = system.log_mask();
-        judgements.extend(programs.and_then(|pool| client_programs::judge(history.history(), &pool, &mask)));
+        ignored.into_iter().for_each(|caveat| caveat.add_to(&mut judgements));
+        if let Some(pool) = &programs {
+            client_programs::judge(history.history(), pool, &mask, &mut judgements);
+        }
         judgements.iter_mut().for_each(|judgement| hide_secrets(judgement, &mask));
 
         let environment = Environment {

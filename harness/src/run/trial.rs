@@ -164,8 +164,10 @@ impl ClientTrial {
         let history = history_file::read(&folder.history())?;
         let mut judgements = check_all(workload.checks, &history);
 
-        let mask = self.system().map(System::log_mask).unwrap_or_default();
-        judgements.extend(clients.pool().and_then(|pool| client_programs::judge(&history, pool, &mask)));
+        if let Some(pool) = clients.pool() {
+            let mask = self.system().map(System::log_mask).unwrap_or_default();
+            client_programs::judge(&history, pool, &mask, &mut judgements);
+        }
 
         if !unfinished.is_empty() {
             let reason =

@@ -149,6 +149,10 @@ class NatsClient(Client):
             with suppress(*TROUBLES):
                 self._loop.run_until_complete(asyncio.wait_for(self._connection.close(), self._start.timeout))
 
+        # The library leaves tasks behind when a connection breaks, and each would write to the log in the end.
+        for task in asyncio.all_tasks(self._loop):
+            task.cancel()
+
     def _run(self, call: Coroutine[Any, Any, Result]) -> Result:
         task = self._loop.create_task(asyncio.wait_for(call, self._start.timeout))
         self._call = task
@@ -158,18 +162,20 @@ class NatsClient(Client):
         except asyncio.CancelledError:
             raise errors.ConnectionClosedError from None
 
-    async def _end_call(self) -> None:
-        """The library lets a request wait for its timeout, although its connection is gone."""
-        if self._call is not None and self._connection.is_closed:
+    async def _end_call(self, error: Exception) -> None:
+        """The library lets a request wait for its timeout, although the server has closed its connection.
+
+        Any other error is raised by the call that it concerns, or ends in that timeout.
+        """
+        if self._call is not None and isinstance(error, errors.UnexpectedEOF):
             self._call.cancel()
 
     async def _connect(self) -> Bucket:
         # After a reconnection the library would send again what it has buffered.
         node = self._start.node
         self._connection = RecordedConnection()
-        await self._connection.connect(
-            f"nats://{node.host}:{node.port}", allow_reconnect=False, error_cb=ignore, closed_cb=self._end_call
-        )
+        address = f"nats://{node.host}:{node.port}"
+        await self._connection.connect(address, allow_reconnect=False, error_cb=self._end_call)
 
         # The library reads directly if the bucket allows that.
         store = await self._connection.jetstream(timeout=self._start.timeout).key_value(BUCKET)
@@ -190,10 +196,6 @@ class NatsClient(Client):
         if f == "cas":
             return await self._bucket.compare_and_set(key, *value)
         raise Failed("unsupported")
-
-
-async def ignore(_: Exception) -> None:
-    """The call that an error concerns raises it, too."""
 
 
 def outcome_of(error: Exception, *, is_read: bool) -> Exception:

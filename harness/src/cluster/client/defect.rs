@@ -12,14 +12,19 @@ pub(super) const GARBAGE: &str = "client-garbage";
 /// The program itself says that it has met an error that it does not know.
 pub(super) const EXCEPTION: &str = "client-exception";
 
-/// The workload `set` tries local reads when other reads keep failing, so this error is not why a worker is stuck.
+/// The error of a program that cannot read at the worker's own node.
 const NO_LOCAL_READS: &str = "read-local unsupported";
 
 /// Returns true if the client program itself caused the last of a worker's errors. Each error begins with its
 /// operation: `read client-died`.
 pub(crate) fn is_client_error(errors: &[String]) -> bool {
     let is_own = |error: &String| error.split_once(' ').is_some_and(|(_, word)| CLIENT_ERRORS.contains(&word));
-    errors.iter().rfind(|error| *error != NO_LOCAL_READS).or(errors.last()).is_some_and(is_own)
+
+    match errors {
+        // The workload `set` tries a local read when other operations keep failing. It is those that hold the worker up.
+        [.., other, last] if last == NO_LOCAL_READS && !other.starts_with("read-local ") => is_own(other),
+        _ => errors.last().is_some_and(is_own),
+    }
 }
 
 /// Returns true if this error of an operation says that the program may have had an answer, and did not pass it on.
@@ -44,7 +49,7 @@ mod tests {
             (&["cas mismatch", "read client-stuck"], true),
             (&["read client-died", "write timeout"], false),
             (&["read timeout", "read-local unsupported"], false),
-            (&["read-local unsupported"], true),
+            (&["read-local timeout", "read-local unsupported"], true),
             (&["acquire taken"], false),
             (&[], false),
         ];

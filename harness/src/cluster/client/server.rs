@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
-use grudge_workloads::client::{Client, Connect, Target};
+use grudge_workloads::client::{Client, Connect, Target, transcript};
 use grudge_workloads::client_binding::ClientBinding;
 use grudge_workloads::operation::Invocation;
 use grudge_workloads::registry;
@@ -23,8 +23,8 @@ pub async fn serve(
 ) -> io::Result<()> {
     let mut server = ClientServer { binding, connector: None, client: None, answered_by: None, names: BTreeSet::new() };
     while let Some(request) = read_message(&mut input).await? {
-        let response = server.handle(request).await;
-        let answer = ClientAnswer { node: server.answered_by.take(), ..response.into() };
+        let (response, exchanges) = transcript::record(server.handle(request)).await;
+        let answer = ClientAnswer { node: server.answered_by.take(), exchanges, ..response.into() };
         output.write_all(&encode(&answer)?).await?;
         output.flush().await?;
     }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use grudge_workloads::client::{Client, Connect, Role, Target};
+use grudge_workloads::client::{Client, Connect, Role, Target, transcript};
 use grudge_workloads::generator::Worker;
 use grudge_workloads::holders::Holders;
 use grudge_workloads::operation::{Invocation, Outcome};
@@ -248,7 +248,12 @@ impl Connect for ClientSlot {
                 over: false,
                 answered_by: None,
             })),
-            ClientResponse::Fail { error, .. } | ClientResponse::Info { error } => Err(error),
+
+            // The requests that open a session are of interest only if they fail.
+            ClientResponse::Fail { error, .. } | ClientResponse::Info { error } => {
+                transcript::extend(opened.exchanges);
+                Err(error)
+            }
         }
     }
 
@@ -295,6 +300,7 @@ impl Client for SlotSession {
         self.answered_by = None;
         let (outcome, over) = match self.ask(&ClientRequest::Invoke { f: f.to_owned(), key, value }).await {
             Ok(answer) => {
+                transcript::extend(answer.exchanges);
                 self.answered_by = answer.node.map(|node| self.name_of(node));
                 answer.response.into_outcome(invocation)
             }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use grudge_workloads::client::{Access, ClientOptions, Peer, Target};
+use grudge_workloads::client::{Access, ClientOptions, Exchange, Peer, Target};
 use grudge_workloads::operation::{Invocation, Outcome};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -104,11 +104,14 @@ pub(crate) struct ClientAnswer {
     /// In the answer to `start`: the options of that request on which the program acts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub honours: Option<Vec<String>>,
+    /// What the program has sent to the system for this request, and what came back.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exchanges: Vec<Exchange>,
 }
 
 impl From<ClientResponse> for ClientAnswer {
     fn from(response: ClientResponse) -> ClientAnswer {
-        ClientAnswer { response, node: None, honours: None }
+        ClientAnswer { response, node: None, honours: None, exchanges: Vec::new() }
     }
 }
 

@@ -57,4 +57,5 @@ fn an_option_that_a_program_does_not_list_is_named_and_the_run_goes_on() {
         assert!(printed.contains(&format!("`{option}` may have no effect")), "{printed}");
     }
     assert!(!printed.contains("`ttl`"), "{printed}");
+    assert!(run.read("results.json").contains("option without effect"), "the results keep the warning");
 }

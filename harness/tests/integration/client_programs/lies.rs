@@ -37,6 +37,7 @@ fn cells(shipped: Shipped) -> Vec<Cell> {
 fn mistake(shipped: Shipped, Cell { workload, lie, verdict }: &Cell) -> Option<String> {
     let run = Run::of(&shipped.with_liar(lie), workload, OPTIONS);
     let checks = run.checks();
+    eprintln!("`{workload}` against `{lie}`: {}, and the manual says {verdict}", run.verdict());
 
     let is_invalid = |check: &&serde_json::Value| check["verdict"] == "invalid" && check["finding"] != true;
     let is_about_data = |check: &serde_json::Value| check["checker"] != "liveness" && check["checker"] != "processes";
@@ -45,7 +46,7 @@ fn mistake(shipped: Shipped, Cell { workload, lie, verdict }: &Cell) -> Option<S
         format!("the manual says {verdict}")
     } else if *verdict == "invalid" && !checks.iter().filter(is_invalid).any(is_about_data) {
         "no check of the data has failed".to_owned()
-    } else if checks.iter().any(|check| check["checker"] == "clients") {
+    } else if run.printed().contains("the program of client") {
         "the program has failed".to_owned()
     } else {
         return None;
@@ -141,4 +142,11 @@ fn mongodb_replaces_null_and_says_that_it_has_no_serializable_level() {
     let options = "--nodes 1 --concurrency 1 --time 1s --isolation serializable --value-size 10";
     let printed = Run::of(&system, "write-skew", options).printed();
     assert!(printed.contains("`isolation` has no effect") && !printed.contains("`value-size`"), "{printed}");
+}
+
+#[test]
+fn the_words_of_a_refusal_are_kept() {
+    let Some(_turn) = turn("words").filter(|_| REDIS.is_installed()) else { return };
+    let errors = Run::of(&REDIS.with_liar("refuse"), "set", "--nodes 1 --concurrency 1 --time 1s").read("errors.json");
+    assert!(errors.contains("SADD grudge:") && errors.contains("The cluster is down"), "{errors}");
 }
