@@ -58,6 +58,7 @@ pub(super) const FAMILIES: &[Family] = &[
 
     family(&["read-atomic pairs"], &["fractured read", "invented", "failed write"]),
     family(&["bank"], &["wrong total", "impossible balance", "forbidden balance", "missing accounts"]),
+    family(&["balances"], &["invented"]),
     family(&["monotonic counters"], &["lost update", "counter that went back", "incomparable reads"]),
     family(&["no long fork"], &["long fork"]),
     family(&["no G2 of predicates"], &["G2"]),

@@ -125,7 +125,7 @@ const ENTRIES: &[Entry] = &[
     ),
     entry(&["monotonic counters"], "a counter goes back", "A counter that is only incremented never goes back."),
     entry(
-        &["bank"],
+        &["bank", "balances"],
         "wrong balances",
         "A transfer between two accounts is atomic and is not lost, so every read of all accounts finds the same total.",
     ),
