@@ -1,10 +1,11 @@
 //! Replaces known secrets by their placeholders wherever they stand in a text.
 
+mod escaped;
+
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use grudge_workloads::client::http::percent_encode;
 use serde::{Deserialize, Serialize};
 
 /// Shorter values are left alone: they protect nothing, and would match all over a text.
@@ -29,11 +30,11 @@ impl fmt::Debug for SecretMask {
 impl SecretMask {
     /// Lets `placeholder` stand for `secret`.
     pub(super) fn add(&mut self, secret: &str, placeholder: &str) {
-        // A log may have it as a string of JSON, an answer is shown with single spaces, and a form is percent-encoded.
+        // A log may have it as a string of JSON, and an answer is shown with single spaces.
         let json = serde_json::Value::from(secret).to_string();
         let spaced = secret.split_whitespace().collect::<Vec<_>>().join(" ");
 
-        for form in BTreeSet::from([secret, &json[1..json.len() - 1], &spaced, &percent_encode(secret)]) {
+        for form in BTreeSet::from([secret, &json[1..json.len() - 1], &spaced]) {
             if form.len() >= MIN_LENGTH {
                 self.0.push(MaskedText { secret: form.to_owned(), placeholder: placeholder.to_owned() });
             }
@@ -50,8 +51,7 @@ impl SecretMask {
 
     /// Masks what a node has printed. Wherever that has `…`, it may have been cut within a secret.
     pub(crate) fn apply(&self, text: &str) -> String {
-        let text =
-            self.0.iter().fold(text.to_owned(), |text, masked| text.replace(&masked.secret, &masked.placeholder));
+        let text = self.0.iter().fold(text.to_owned(), |text, masked| masked.replace(&text));
         text.split_inclusive('…').map(|part| self.mask_cut(part).unwrap_or_else(|| part.to_owned())).collect()
     }
 
@@ -67,6 +67,14 @@ impl SecretMask {
 }
 
 impl MaskedText {
+    fn replace(&self, text: &str) -> String {
+        // No encoder changes ASCII letters and digits.
+        match self.secret.chars().all(|c| c.is_ascii_alphanumeric()) {
+            true => text.replace(&self.secret, &self.placeholder),
+            false => escaped::replace(text, &self.secret, &self.placeholder),
+        }
+    }
+
     /// Masks the beginning of the secret at the end of a text that was cut, if it is there.
     fn replace_beginning(&self, text: &str) -> Option<String> {
         let mut beginnings = (MIN_LENGTH..self.secret.len()).rev().filter_map(|length| self.secret.get(..length));

@@ -74,8 +74,7 @@ pub(super) fn placeholders(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Percent-encodes `text`.
-#[must_use]
-pub fn percent_encode(text: &str) -> String {
+pub(in crate::client) fn percent_encode(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
 }
 

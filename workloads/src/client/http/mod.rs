@@ -28,7 +28,7 @@ pub(crate) mod value;
 pub use api::{Call, HttpBinding, ReadGuarantee};
 pub(crate) use clients::DescribedClients;
 pub use line::RequestLine;
-pub use line::percent_encode;
+pub(super) use line::percent_encode;
 pub use matcher::ResponseMatcher;
 pub(super) use matcher::{check_pointer, found, same};
 pub(super) use session::ask;
