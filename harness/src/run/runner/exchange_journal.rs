@@ -1,4 +1,4 @@
-//! Writes the requests and answers of a run to its folder, without their secrets.
+//! Writes the requests and answers of a run to its folder.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -11,7 +11,6 @@ use grudge_workloads::client::Exchange;
 
 use crate::store;
 use crate::store::exchanges::{ERRORS_FILE, ErrorSample, OPERATIONS_FILE, OperationExchanges};
-use crate::system::SecretMask;
 
 /// The size at which the file of all operations ends.
 const MAX_FILE_BYTES: usize = 1 << 30;
@@ -25,7 +24,6 @@ const MAX_WORDS: usize = 24;
 /// The writer of `exchanges.jsonl` and `errors.json`. It keeps only the examples of errors in memory.
 pub(crate) struct ExchangeJournal {
     run: PathBuf,
-    mask: SecretMask,
     /// Created for the first operation that has exchanges.
     file: Option<BufWriter<File>>,
     bytes: usize,
@@ -41,24 +39,20 @@ struct ErrorKind {
 }
 
 impl ExchangeJournal {
-    pub(crate) fn new(run: &Path, mask: SecretMask) -> ExchangeJournal {
+    pub(crate) fn new(run: &Path) -> ExchangeJournal {
         let run = run.to_owned();
-        ExchangeJournal { run, mask, file: None, bytes: 0, samples: Vec::new(), positions: BTreeMap::new() }
+        ExchangeJournal { run, file: None, bytes: 0, samples: Vec::new(), positions: BTreeMap::new() }
     }
 
     /// Keeps the exchanges of the operation that has ended with this event.
     ///
     /// # Errors
     /// The file cannot be written, which is a failure of the harness.
-    pub(crate) fn append(&mut self, completion: &Event, mut exchanges: Vec<Exchange>) -> Result<()> {
+    pub(crate) fn append(&mut self, completion: &Event, exchanges: Vec<Exchange>) -> Result<()> {
         if exchanges.is_empty() {
             return Ok(());
         }
 
-        if !self.mask.is_empty() {
-            let texts = exchanges.iter_mut().flat_map(|it| [&mut it.request].into_iter().chain(&mut it.answer));
-            texts.for_each(|text| *text = self.mask.apply(text));
-        }
         if let Some(error) = &completion.error {
             self.count_error(completion, error, &exchanges);
         }
@@ -103,7 +97,7 @@ impl ExchangeJournal {
         self.samples.push(ErrorSample {
             index: completion.index,
             f: completion.f.clone(),
-            error: self.mask.apply(error),
+            error: error.to_owned(),
             node: completion.node.clone(),
             count: 1,
             exchanges: exchanges.to_vec(),
@@ -156,7 +150,7 @@ mod tests {
     /// Records writes that have ended with `http-200` and these answers.
     fn run_with(answers: impl IntoIterator<Item = String>) -> tempfile::TempDir {
         let run = tempfile::tempdir().expect("a temporary folder");
-        let mut journal = ExchangeJournal::new(run.path(), SecretMask::default());
+        let mut journal = ExchangeJournal::new(run.path());
 
         for (index, answer) in (0..).zip(answers) {
             let event = Event { index, f: "write".to_owned(), error: Some("http-200".to_owned()), ..Event::empty() };

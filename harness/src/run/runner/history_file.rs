@@ -8,10 +8,11 @@ use anyhow::{Context, Result, anyhow};
 use grudge_checkers::history::csv::{self, Writer};
 use grudge_checkers::history::{Event, History, Kind, Process};
 use grudge_workloads::client::Exchange;
+use grudge_workloads::operation::Outcome;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::core::{HistoryWriter, NewEvent};
+use super::core::{Completion, HistoryWriter, NewEvent};
 use super::exchange_journal::ExchangeJournal;
 use crate::store;
 use crate::system::SecretMask;
@@ -20,6 +21,7 @@ use crate::system::SecretMask;
 pub(crate) struct HistoryFile {
     writer: Writer<File>,
     exchanges: ExchangeJournal,
+    mask: SecretMask,
     last: Event,
     written: usize,
     start: Instant,
@@ -28,7 +30,7 @@ pub(crate) struct HistoryFile {
 }
 
 impl HistoryFile {
-    /// Creates the file. The exchanges of its operations are kept beside it, without the secrets of `mask`.
+    /// Creates the file. The exchanges of its operations are kept beside it. `mask` has the secrets that neither may hold.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -37,10 +39,11 @@ impl HistoryFile {
         let file = File::create(path).with_context(|| advice(&path_text))?;
         let writer = Writer::new(file).with_context(|| advice(&path_text))?;
         let acknowledged = watch::Sender::new(0);
-        let exchanges = ExchangeJournal::new(path.parent().unwrap_or(Path::new(".")), mask);
+        let exchanges = ExchangeJournal::new(path.parent().unwrap_or(Path::new(".")));
         Ok(HistoryFile {
             writer,
             exchanges,
+            mask,
             last: Event::empty(),
             written: 0,
             start: Instant::now(),
@@ -57,6 +60,27 @@ impl HistoryFile {
     /// Returns the instant of this time of the run.
     pub(crate) fn moment(&self, time: Duration) -> Instant {
         self.start + time
+    }
+
+    /// Masks all words of the system in a completion. That comes first, since a secret is no longer recognized in what is
+    /// derived from them, such as the shape of a failure.
+    pub(crate) fn hide_secrets(&self, completion: &mut Completion) {
+        if self.mask.is_empty() {
+            return;
+        }
+
+        // Checks rely on tokens such as `mismatch`, of which a weak password may be a part.
+        let is_token = |error: &str| error.chars().all(|c| c.is_ascii_lowercase() || c == '-');
+        let error = match &mut completion.outcome {
+            Outcome::Fail { error } | Outcome::Info { error } => Some(error).filter(|error| !is_token(error)),
+            Outcome::Ok { .. } => None,
+        };
+
+        let exchanges = completion.exchanges.iter_mut();
+        let texts = exchanges.flat_map(|exchange| [&mut exchange.request].into_iter().chain(&mut exchange.answer));
+        for text in texts.chain(error).chain(&mut completion.said) {
+            *text = self.mask.apply(text);
+        }
     }
 
     /// Keeps the requests and answers of the operation that the last event has completed.

@@ -262,6 +262,7 @@ impl Interpreter {
         }
 
         for mut completion in ended.drain(..) {
+            self.core.history().hide_secrets(&mut completion);
             let exchanges = std::mem::take(&mut completion.exchanges);
             let kind = self.core.complete(completion, generator)?;
             self.core.history_mut().keep_exchanges(exchanges)?;

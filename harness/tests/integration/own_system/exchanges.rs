@@ -73,7 +73,12 @@ fn an_error_is_kept_with_its_exchange_and_without_secrets() {
     assert!(errors.contains("403 Forbidden\\n\\nwho is {env:AUTHORIZATION}?"), "{errors}");
 
     let all = fs::read_to_string(run.join("exchanges.jsonl")).expect("the run is not valid");
-    assert!(!errors.contains("hunter2") && !all.contains("hunter2"));
+    let results = fs::read_to_string(run.join("results.json")).expect("the run has ended");
+
+    // The shape of a failure has no digits, so a part of the secret must not be left either.
+    for text in [errors, all, results] {
+        assert!(!text.contains("hunter"), "{text}");
+    }
 }
 
 #[test]
