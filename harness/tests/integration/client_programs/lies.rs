@@ -7,7 +7,12 @@ use crate::binary::turn;
 
 const PAGE: &str = include_str!("../../../../docs/clients.md");
 
-const OPTIONS: &str = "--nodes 2 --concurrency 4 --time 3s --recovery 10s";
+const OPTIONS: &str = "--nodes 2 --concurrency 4 --recovery 10s";
+/// The length of a run on an idle machine, and the longest on a busy one.
+const SECONDS: u32 = 3;
+const MAX_SECONDS: u32 = 48;
+/// After so many successes, a lie that went unnoticed counts as missed.
+const ENOUGH_OPERATIONS: usize = 1000;
 const VERDICTS: [&str; 3] = ["valid", "invalid", "unknown"];
 
 /// A cell of the table, for one of the workloads of its row.
@@ -33,9 +38,19 @@ fn cells(shipped: Shipped) -> Vec<Cell> {
     cells
 }
 
-/// Runs the test of a cell. Returns what is wrong with its result.
-fn mistake(shipped: Shipped, Cell { workload, lie, verdict }: &Cell) -> Option<String> {
-    let run = Run::of(&shipped.with_liar(lie), workload, OPTIONS);
+/// Runs the test of a cell. The lies come with the requests, so a busy machine needs longer until enough were told.
+fn run_cell(shipped: Shipped, cell: &Cell, seconds: u32) -> Run {
+    let run = Run::of(&shipped.with_liar(&cell.lie), cell.workload, &format!("{OPTIONS} --time {seconds}s"));
+    let is_missed = cell.verdict == "invalid" && run.verdict() != "invalid";
+    let was_too_short = run.read("history.csv").matches(",ok,").count() < ENOUGH_OPERATIONS;
+
+    if is_missed && was_too_short && seconds < MAX_SECONDS { run_cell(shipped, cell, 4 * seconds) } else { run }
+}
+
+/// Returns what is wrong with the result of a cell's test.
+fn mistake(shipped: Shipped, cell: &Cell) -> Option<String> {
+    let Cell { workload, lie, verdict } = cell;
+    let run = run_cell(shipped, cell, SECONDS);
     let checks = run.checks();
     eprintln!("`{workload}` against `{lie}`: {}, and the manual says {verdict}", run.verdict());
 
