@@ -8,7 +8,7 @@ use grudge_checkers::history::{Operation, Outcome, Process};
 use grudge_checkers::verdict::Witness;
 
 use crate::check::Check;
-use crate::client::maelstrom::{KEY_DOES_NOT_EXIST, PRECONDITION_FAILED};
+use crate::client::maelstrom::{KEY_DOES_NOT_EXIST, MalformedReply, PRECONDITION_FAILED};
 
 /// The number of unsuccessful operations that a counterexample shows.
 const SHOWN: usize = 3;
@@ -16,8 +16,37 @@ const SHOWN: usize = 3;
 /// The most compare-and-sets that a correct register refuses before one succeeds, of which about one in eight does.
 const MAX_REFUSALS: usize = 80;
 
-fn error<'h>(operation: &Operation<'h>) -> &'h str {
+/// The errors with which a register refuses a compare-and-set because of its value.
+pub(super) const REFUSALS: [&str; 2] = [KEY_DOES_NOT_EXIST, PRECONDITION_FAILED];
+
+pub(super) fn error<'h>(operation: &Operation<'h>) -> &'h str {
     operation.completion.and_then(|event| event.error.as_deref()).unwrap_or("no answer")
+}
+
+/// Returns true for a compare-and-set that was refused because of the register's value.
+pub(super) fn is_refused_cas(operation: &Operation<'_>) -> bool {
+    operation.f() == "cas" && REFUSALS.contains(&error(operation))
+}
+
+/// Creates the check that each reply has the form that the protocol gives it. It is reported only if one has not.
+pub(super) fn well_formed() -> Check {
+    Check::optional("replies", |history| {
+        let malformed = history.operations().iter().filter_map(|it| Some((it, MalformedReply::parse(error(it))?)));
+        let count = malformed.clone().count();
+        let (operation, reply) = malformed.min_by_key(|(_, reply)| reply.quotation.is_none())?;
+
+        let reason = format!(
+            "{} answered the `{}` of process {} ({}) with {}",
+            operation.node().unwrap_or("a node"),
+            operation.f(),
+            operation.process(),
+            operation.events(),
+            reply.quotation.unwrap_or("a reply of the wrong form")
+        );
+        let mut diagnosis = Diagnosis::invalid(Some("malformed reply"), Witness::of(None, reason, [*operation]));
+        diagnosis.detail = Some(reply.token.to_owned());
+        Some(diagnosis.with_notes(vec![format!("replies of the wrong form: {count}")]))
+    })
 }
 
 /// Creates the check that each echo is the text that was sent. Only a fault excuses a missing one.
@@ -28,6 +57,7 @@ pub(super) fn echoes() -> Check {
             let sent = &echo.invoke.value;
             let (anomaly, answer) = match echo.completion.filter(|_| echo.outcome() == Outcome::Ok) {
                 Some(answer) if answer.value != *sent => ("wrong echo", format!("got {} back", answer.value)),
+                None if MalformedReply::parse(error(echo)).is_some() => return None,
                 None if !has_faults => ("no echo", format!("ended with `{}`", error(echo))),
                 _ => return None,
             };
@@ -48,17 +78,15 @@ pub(super) fn every_operation_succeeds() -> Check {
         }
 
         // A few compare-and-sets may all find another value by chance.
-        let is_refusal =
-            |it: &&&Operation<'_>| it.f() == "cas" && [KEY_DOES_NOT_EXIST, PRECONDITION_FAILED].contains(&error(it));
         let has_worked = |all: &[&Operation<'_>]| {
             all.iter().any(|it| it.outcome() == Outcome::Ok)
-                || (1..=MAX_REFUSALS).contains(&all.iter().filter(is_refusal).count())
+                || (1..=MAX_REFUSALS).contains(&all.iter().filter(|it| is_refused_cas(it)).count())
         };
         match kinds.into_iter().find(|(_, operations)| !has_worked(operations)) {
             Some((f, all)) => Diagnosis::unknown(format!(
                 "none of {} `{f}` has succeeded; the first ended with `{}`",
                 all.len(),
-                error(all[0])
+                MalformedReply::parse(error(all[0])).map_or(error(all[0]), |reply| reply.token)
             )),
             None if history.operations().is_empty() => Diagnosis::unknown("there was no operation"),
             None => Diagnosis::valid(),

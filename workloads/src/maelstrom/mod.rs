@@ -2,22 +2,17 @@
 
 mod answers;
 mod kafka;
+mod read_back;
+mod registers;
 mod transactions;
 
 use grudge_checkers::transactions::{Isolation, Kind};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use crate::check::Check;
 use crate::operation::Invocation;
 use crate::plan::{Gen, Plan};
 use crate::workload::{Behaviour, Setup, WorkloadInfo};
-
-/// The number of values of a register. With few, many compare-and-sets succeed.
-const REGISTER_VALUES: u64 = 5;
-
-/// The number of operations after which a register is left. Since its values repeat, a long history is hard to check.
-const OPERATIONS_PER_REGISTER: usize = 32;
 
 /// The choices of a test about these workloads.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -81,7 +76,7 @@ pub const WORKLOADS: &[WorkloadInfo] = &[
     WorkloadInfo::new("pn-counter", "a counter that also shrinks, on which nodes agree in the end", |setup| {
         counter(Gen::draw(|dice| Invocation::new("add").with(dice.below(10).cast_signed() - 5)), setup)
     }),
-    WorkloadInfo::new("lin-kv", "read, write and compare-and-set; checked for linearizability", registers),
+    WorkloadInfo::new("lin-kv", "read, write and compare-and-set; checked for linearizability", registers::workload),
     WorkloadInfo::new("txn-list-append", "transactions that append to lists and read them", |setup| {
         transactions::workload(Kind::ListAppend, setup)
     }),
@@ -91,10 +86,16 @@ pub const WORKLOADS: &[WorkloadInfo] = &[
     WorkloadInfo::new("kafka", "logs with offsets, whose messages consumers poll in order", kafka::workload),
 ];
 
-/// Returns true if a workload ends with reads that its checks need. Only those demand in Maelstrom that nodes recover.
+/// Returns true if a workload ends with reads in Maelstrom, too. Only those demand there that nodes recover.
 #[must_use]
 pub fn has_final_reads(workload: &str) -> bool {
     ["broadcast", "g-set", "g-counter", "pn-counter", "kafka"].contains(&workload)
+}
+
+/// Returns true if a workload spreads elements to all nodes, so that their stable latency can be measured.
+#[must_use]
+pub fn has_stable_latency(workload: &str) -> bool {
+    ["broadcast", "g-set"].contains(&workload)
 }
 
 /// Returns the main operations, or none if the test wants none.
@@ -104,7 +105,7 @@ fn load(main: Gen, setup: &Setup<'_>) -> Gen {
 
 /// Adds the checks that all these workloads have.
 fn build(plan: Plan, setup: &Setup<'_>) -> Behaviour {
-    let plan = plan.check(answers::every_operation_succeeds());
+    let plan = plan.check(answers::well_formed()).check(answers::every_operation_succeeds());
     match setup.options.maelstrom.availability {
         Some(Share(share)) => plan.check(answers::availability(share, setup.options.time)).build(setup),
         None => plan.build(setup),
@@ -131,18 +132,4 @@ fn set(add: &'static str, setup: &Setup<'_>) -> Behaviour {
 
 fn counter(add: Gen, setup: &Setup<'_>) -> Behaviour {
     build(eventual(add, setup).check(Check::named("pn-counter")), setup)
-}
-
-fn registers(setup: &Setup<'_>) -> Behaviour {
-    let read = Gen::repeat(Invocation::new("read"));
-    let write = Gen::draw(|dice| Invocation::new("write").with(dice.below(REGISTER_VALUES)));
-    let cas = Gen::draw(|dice| {
-        Invocation::new("cas").with(json!([dice.below(REGISTER_VALUES), dice.below(REGISTER_VALUES)]))
-    });
-
-    // As in Jepsen, two workers of each node share a key.
-    let options = setup.options;
-    let open = options.keys.unwrap_or(options.workers / (2 * options.nodes()));
-    let main = Gen::weighted([(3, read), (1, write), (2, cas)]).limit(OPERATIONS_PER_REGISTER).each_key(open);
-    build(Plan::new(load(main, setup)).check(Check::named("cas-register")), setup)
 }

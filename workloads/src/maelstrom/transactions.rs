@@ -1,18 +1,22 @@
 //! Maelstrom's workloads of transactions.
 
+use std::time::Duration;
+
 use grudge_checkers::checker::Checker;
+use grudge_checkers::diagnosis::Diagnosis;
+use grudge_checkers::history::{self, Event};
 use grudge_checkers::linearizability::Limits;
 use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::transactions::{Isolation, Kind, Promise};
+use grudge_checkers::verdict::Verdict;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use super::{build, load};
+use super::read_back::{self, KeyAccess, TxnForm};
 use crate::check::Check;
-use crate::generator::Draw;
+use crate::generator::{Generator, Next, Worker};
 use crate::operation::Invocation;
-use crate::plan::{Gen, Plan};
 use crate::transactions::zipf::{Write, ZipfKeys};
 use crate::workload::{Behaviour, Setup};
 
@@ -25,15 +29,13 @@ pub(super) fn workload(kind: Kind, setup: &Setup<'_>) -> Behaviour {
     let writes_per_key = options.maelstrom.writes_per_key();
     let max_length = options.maelstrom.max_txn_length.map_or(4, |length| length.get());
     let write = if kind == Kind::ListAppend { "append" } else { "w" };
+    let form = TxnForm { write, max_length: max_length.into() };
 
-    let transactions = Gen::custom(move |seed| {
-        let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let mut keys = ZipfKeys::new(key_count, writes_per_key);
-        Draw(move |_| {
-            let length = rng.random_range(1..=max_length);
-            Invocation::new("txn").with((0..length).map(|_| step(write, &mut keys, &mut rng)).collect::<Value>())
-        })
-    });
+    let transactions = move |seed| Transactions {
+        rng: ChaCha8Rng::seed_from_u64(seed),
+        keys: ZipfKeys::new(key_count, writes_per_key),
+        form,
+    };
 
     let mut levels: Vec<Isolation> =
         options.consistency.into_iter().chain(options.maelstrom.consistency_models.clone()).collect();
@@ -42,7 +44,38 @@ pub(super) fn workload(kind: Kind, setup: &Setup<'_>) -> Behaviour {
     }
 
     let checks = levels.into_iter().map(|level| check(Checker::Transactions(Promise::of(kind, level))));
-    build(checks.fold(Plan::new(load(transactions, setup)), Plan::check), setup)
+    read_back::workload(setup, KeyAccess::Transactions(form), key_count, transactions, checks.collect())
+}
+
+/// The main phase.
+struct Transactions {
+    rng: ChaCha8Rng,
+    keys: ZipfKeys,
+    form: TxnForm,
+}
+
+impl Transactions {
+    fn step(&mut self) -> Value {
+        if self.rng.random() {
+            return json!(["r", self.keys.read(&mut self.rng), null]);
+        }
+
+        let Write { key, number } = self.keys.write(&mut self.rng);
+        json!([self.form.write, key, number])
+    }
+}
+
+impl Generator<Invocation> for Transactions {
+    fn next(&mut self, _: Duration, _: Worker) -> Next<Invocation> {
+        let length = self.rng.random_range(1..=self.form.max_length);
+        Next::Op(Invocation::new("txn").with((0..length).map(|_| self.step()).collect::<Value>()))
+    }
+
+    fn update(&mut self, _: Duration, worker: Option<Worker>, event: &Event) {
+        if worker.is_some() && event.kind == history::Kind::Fail {
+            KeyAccess::Transactions(self.form).written(event).into_iter().for_each(|key| self.keys.refund(key));
+        }
+    }
 }
 
 /// Creates a check that takes a read of 0 for one of `null`. Programs in Go often answer so for a key that they lack, and
@@ -60,16 +93,20 @@ fn check(checker: Checker) -> Check {
 
         let mended = PairedHistory::new(&mended).expect("its events have paired before");
         let mut diagnosis = checker.diagnose(&mended, &Limits::default());
+        restore_events(&mut diagnosis, history.events());
         diagnosis.notes.push("reads of 0 were taken for `null`, which the protocol wants for a missing key".to_owned());
         diagnosis
     })
 }
 
-fn step(write: &str, keys: &mut ZipfKeys, rng: &mut ChaCha8Rng) -> Value {
-    if rng.random() {
-        return json!(["r", keys.read(rng), null]);
-    }
+/// Lets the counterexamples show the events as they were recorded.
+fn restore_events(diagnosis: &mut Diagnosis, recorded: &[Event]) {
+    let Verdict::Invalid { witness } = &mut diagnosis.verdict else { return };
+    let further = diagnosis.further.iter_mut().flatten().map(|violation| &mut violation.witness);
 
-    let Write { key, number } = keys.write(rng);
-    json!([write, key, number])
+    for event in further.chain([witness]).flat_map(|witness| &mut witness.events) {
+        if let Ok(position) = recorded.binary_search_by_key(&event.index, |other| other.index) {
+            event.clone_from(&recorded[position]);
+        }
+    }
 }

@@ -29,6 +29,8 @@ struct RankedKey {
     cumulative: f64,
     key: u64,
     writes: u64,
+    /// The number of those writes that do not count, because the system has refused them.
+    refused: u64,
 }
 
 /// A write that was drawn.
@@ -44,7 +46,7 @@ impl ZipfKeys {
         let mut cumulative = 0.0;
         let ranks = (0..count as u64).map(|key| {
             cumulative += 1.0 / (key + 1) as f64;
-            RankedKey { cumulative, key, writes: 0 }
+            RankedKey { cumulative, key, writes: 0, refused: 0 }
         });
         ZipfKeys {
             ranks: ranks.collect(),
@@ -67,7 +69,14 @@ impl ZipfKeys {
         self.retirements += 1;
 
         for rank in self.ranks.iter_mut().skip(first).step_by(2).filter(|rank| rank.writes > 0) {
-            rank.writes = self.writes_per_key;
+            rank.writes = rank.refused + self.writes_per_key;
+        }
+    }
+
+    /// Gives a key that is still in use one more write, since the system has refused one.
+    pub(crate) fn refund(&mut self, key: u64) {
+        if let Some(rank) = self.ranks.iter_mut().find(|rank| rank.key == key && rank.refused < rank.writes) {
+            rank.refused += 1;
         }
     }
 
@@ -83,9 +92,10 @@ impl ZipfKeys {
 
         let is_short = self.has_short_lives && !rank.key.is_multiple_of(LONG_LIVED_ONE_IN);
 
-        if rank.writes >= if is_short { SHORT_LIFE } else { self.writes_per_key } {
+        if rank.writes - rank.refused >= if is_short { SHORT_LIFE } else { self.writes_per_key } {
             rank.key = self.next_key;
             rank.writes = 0;
+            rank.refused = 0;
             self.next_key += 1;
         }
 

@@ -5,74 +5,80 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::{Session, malformed};
+use super::{MaelstromApi, ReplyReader, ResultKey};
 use crate::client::{Effect, Operations, RequestError};
 use crate::operation::{Invocation, Outcome};
 
 /// The effect of every request. A client that loses its connection loses its positions, so its process must end, too.
 const EFFECT: Effect = Effect::Write;
 
-/// An offset and its message, as the protocol writes them.
-type Record = (i64, Value);
-
-#[derive(Default)]
 pub(super) struct Consumer {
+    reader: ReplyReader,
     /// The next offset of each key that it polls.
     positions: BTreeMap<String, i64>,
 }
 
-impl Consumer {
-    /// Chooses the keys to poll. A new one is read from its beginning: Maelstrom's client asks for the committed
-    /// offsets, too, and does not use them either.
-    async fn assign(&mut self, session: &mut Session, keys: &Value) -> Result<Value, RequestError> {
-        let names: Vec<&str> = keys.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-        if !names.is_empty() {
-            let reply = session.call(EFFECT, json!({ "type": "list_committed_offsets", "keys": keys })).await?;
-            reply.get("offsets").ok_or_else(|| malformed(EFFECT, "offsets"))?;
-        }
+/// Returns the highest offset of each key in the result of a poll. These are the offsets that the poll has committed.
+pub(crate) fn highest_offsets(poll: &Value) -> impl Iterator<Item = (&str, i64)> {
+    poll[0][1].as_object().into_iter().flatten().filter_map(|(key, records)| {
+        let highest = records.as_array()?.iter().filter_map(|record| record[0].as_i64()).max()?;
+        Some((key.as_str(), highest))
+    })
+}
 
-        let position = |key: &str| (key.to_owned(), self.positions.get(key).copied().unwrap_or(0));
-        self.positions = names.into_iter().map(position).collect();
-        Ok(keys.clone())
+impl Consumer {
+    pub(super) fn new(reader: ReplyReader) -> Consumer {
+        Consumer { reader, positions: BTreeMap::new() }
     }
 
-    async fn poll(&mut self, session: &mut Session) -> Result<Value, RequestError> {
-        let mut reply = session.call(EFFECT, json!({ "type": "poll", "offsets": self.positions })).await?;
-        let messages = reply.get_mut("msgs").map(Value::take).ok_or_else(|| malformed(EFFECT, "msgs"))?;
-        let messages: Option<BTreeMap<String, Option<Vec<Record>>>> =
-            serde_json::from_value(messages).map_err(|_| malformed(EFFECT, "msgs"))?;
+    /// Chooses the keys to poll, and returns the committed offset of each, or `null`. A new key is read from its
+    /// beginning: Maelstrom's client asks for the committed offsets, too, and does not use them either.
+    async fn assign<S: MaelstromApi>(&mut self, session: &mut S, keys: &Value) -> Result<Value, RequestError> {
+        let names: Vec<&str> = keys.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+        let request = json!({ "type": "list_committed_offsets", "keys": keys });
+        let committed = match names.is_empty() {
+            true => Value::Null,
+            false => self.reader.call(session, EFFECT, &request, ResultKey::Offsets).await?,
+        };
 
-        let messages = messages.into_iter().flatten().map(|(key, pairs)| (key, pairs.unwrap_or_default()));
-        let messages: BTreeMap<String, Vec<Record>> = messages.filter(|(_, pairs)| !pairs.is_empty()).collect();
-        let highest = messages.iter().filter_map(|(key, pairs)| Some((key, pairs.iter().map(|pair| pair.0).max()?)));
-        let highest: BTreeMap<&String, i64> = highest.collect();
+        let position = |key: &&str| ((*key).to_owned(), self.positions.get(*key).copied().unwrap_or(0));
+        self.positions = names.iter().map(position).collect();
+        Ok(names.into_iter().map(|key| (key, committed[key].clone())).collect())
+    }
+
+    async fn poll<S: MaelstromApi>(&mut self, session: &mut S) -> Result<Value, RequestError> {
+        let request = json!({ "type": "poll", "offsets": self.positions });
+        let messages = self.reader.call(session, EFFECT, &request, ResultKey::Messages).await?;
+        let result = json!([["poll", messages]]);
+        let highest: BTreeMap<&str, i64> = highest_offsets(&result).collect();
 
         // If the commit fails, so does the poll, and the next one must not skip its messages.
         if !highest.is_empty() {
-            session.call(EFFECT, json!({ "type": "commit_offsets", "offsets": highest })).await?;
+            let request = json!({ "type": "commit_offsets", "offsets": highest });
+            self.reader.call(session, EFFECT, &request, ResultKey::None).await?;
         }
         for (key, offset) in highest {
-            let position = self.positions.entry(key.clone()).or_default();
+            let position = self.positions.entry(key.to_owned()).or_default();
             *position = offset.saturating_add(1).max(*position);
         }
-        Ok(json!([["poll", messages]]))
+        Ok(result)
+    }
+
+    /// Performs the step `["send", key, message]`.
+    async fn send<S: MaelstromApi>(&self, session: &mut S, step: &Value) -> Result<Value, RequestError> {
+        let request = json!({ "type": "send", "key": step[1], "msg": step[2] });
+        let offset = self.reader.call(session, EFFECT, &request, ResultKey::Integer("offset")).await?;
+        Ok(json!([["send", step[1], [offset, step[2]]]]))
     }
 }
 
-/// Performs the step `["send", key, message]`.
-async fn send(session: &mut Session, step: &Value) -> Result<Value, RequestError> {
-    let reply = session.call(EFFECT, json!({ "type": "send", "key": step[1], "msg": step[2] })).await?;
-    let offset = reply["offset"].as_i64().ok_or_else(|| malformed(EFFECT, "offset"))?;
-    Ok(json!([["send", step[1], [offset, step[2]]]]))
-}
-
 #[async_trait]
-impl Operations<Session> for Consumer {
-    async fn perform(&mut self, session: &mut Session, invocation: &Invocation) -> Result<Outcome, RequestError> {
+impl<S: MaelstromApi> Operations<S> for Consumer {
+    async fn perform(&mut self, session: &mut S, invocation: &Invocation) -> Result<Outcome, RequestError> {
         let result = match invocation.f {
             "assign" => self.assign(session, &invocation.value).await?,
             "poll" => self.poll(session).await?,
-            "send" => send(session, &invocation.value[0]).await?,
+            "send" => self.send(session, &invocation.value[0]).await?,
             _ => return Ok(Outcome::info("crash")),
         };
         Ok(Outcome::ok(result, None))

@@ -9,24 +9,10 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use super::MaelstromApi;
 use crate::client::error::token;
 use crate::client::operations::RealSession;
-use crate::client::{Asks, ClientSession, Connect, Effect, RequestError, Role, Target};
-
-/// The errors after which a request certainly has no effect, from Maelstrom's `doc/protocol.md`.
-const DEFINITE: [(i64, &str); 9] = [
-    (1, "node-not-found"),
-    (10, "not-supported"),
-    (11, "temporarily-unavailable"),
-    (12, "malformed-request"),
-    (14, "abort"),
-    (20, KEY_DOES_NOT_EXIST),
-    (21, "key-already-exists"),
-    (22, PRECONDITION_FAILED),
-    (30, "txn-conflict"),
-];
-pub(crate) const KEY_DOES_NOT_EXIST: &str = "key-does-not-exist";
-pub(crate) const PRECONDITION_FAILED: &str = "precondition-failed";
+use crate::client::{Asks, ClientSession, Connect, Effect, RequestError, Role, Target, transcript};
 
 pub(super) struct Session {
     /// None once it is unknown what was sent.
@@ -37,30 +23,28 @@ pub(super) struct Session {
     refusal: Option<String>,
 }
 
-impl Session {
-    /// Sends a request, and returns the body of its successful reply.
-    pub(super) async fn call(&mut self, effect: Effect, mut body: Value) -> Result<Value, RequestError> {
+impl MaelstromApi for Session {
+    async fn exchange(&mut self, effect: Effect, request: &Value) -> Result<Value, RequestError> {
         let mut stream = self.stream.take().ok_or(RequestError::NotSent)?;
+        let mut request = request.clone();
         self.last_id += 1;
-        body["msg_id"] = self.last_id.into();
+        request["msg_id"] = self.last_id.into();
+        transcript::request(&request);
 
-        let reply = timeout_at(Instant::now() + self.timeout, exchange(&mut stream, &body)).await;
+        let reply = timeout_at(Instant::now() + self.timeout, reply_to(&mut stream, &request)).await;
         let reply = reply.map_err(|_| RequestError::Timeout(effect))?.ok_or(RequestError::ConnectionLost(effect))?;
         self.stream = Some(stream);
+        transcript::answer(&reply);
 
-        match reply["type"].as_str() {
-            Some("error") => {
-                self.refusal = reply["text"].as_str().map(str::to_owned);
-                Err(error(effect, reply["code"].as_i64()))
-            }
-            kind if kind.and_then(|kind| kind.strip_suffix("_ok")) == body["type"].as_str() => Ok(reply),
-            _ => Err(RequestError::Ambiguous(effect, "wrong-type-of-reply".to_owned())),
+        if reply["type"] == "error" {
+            self.refusal = reply["text"].as_str().map(str::to_owned);
         }
+        Ok(reply)
     }
 }
 
 /// Returns the reply to a request, or none if the connection has ended. Replies to earlier requests are skipped.
-async fn exchange(stream: &mut BufReader<TcpStream>, request: &Value) -> Option<Value> {
+async fn reply_to(stream: &mut BufReader<TcpStream>, request: &Value) -> Option<Value> {
     stream.get_mut().write_all(format!("{request}\n").as_bytes()).await.ok()?;
     loop {
         let mut line = Vec::new();
@@ -72,20 +56,6 @@ async fn exchange(stream: &mut BufReader<TcpStream>, request: &Value) -> Option<
             return Some(reply);
         }
     }
-}
-
-fn error(effect: Effect, code: Option<i64>) -> RequestError {
-    if let Some((_, name)) = DEFINITE.iter().find(|(definite, _)| Some(*definite) == code) {
-        return RequestError::Rejected((*name).to_owned());
-    }
-
-    let name = match code {
-        Some(0) => "node-timeout".to_owned(),
-        Some(13) => "crash".to_owned(),
-        Some(code) => format!("error-{code}"),
-        None => return super::malformed(effect, "code"),
-    };
-    RequestError::Ambiguous(effect, name)
 }
 
 impl ClientSession for Session {

@@ -1,10 +1,13 @@
 //! Maelstrom's workload `kafka`: sends, polls, changes of the polled keys, and clients that crash.
 
+mod committed;
+mod final_polls;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use grudge_checkers::history::{Event, Kind};
+use grudge_checkers::history::{Event, Kind, Operation};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
@@ -16,12 +19,10 @@ use crate::operation::Invocation;
 use crate::plan::{Gen, Plan};
 use crate::transactions::zipf::{Write, ZipfKeys};
 use crate::workload::{Behaviour, Setup};
+use final_polls::FinalPolls;
 
 /// The number of keys in use.
 const KEYS: usize = 10;
-
-/// The pause after a final poll that has brought nothing.
-const POLL_PAUSE: Duration = Duration::from_millis(200);
 
 /// The highest acknowledged offset of each key to which a message was sent; -1 if there is none.
 #[derive(Clone, Default)]
@@ -47,13 +48,35 @@ pub(super) fn workload(setup: &Setup<'_>) -> Behaviour {
         assigned: BTreeSet::new(),
         ends: of_main.clone(),
     });
-    let last = Gen::custom(move |_| FinalPolls { ends: ends.clone(), time, deadline: None, step: FinalStep::Leave });
+    let last = Gen::custom(move |_| FinalPolls::new(ends.clone(), time));
 
-    build(Plan::new(load(main, setup)).finally(last).check(Check::named("kafka")), setup)
+    let checks = [Check::named("kafka"), final_polls::check(), committed::check(time / 4)];
+    build(checks.into_iter().fold(Plan::new(load(main, setup)).finally(last), Plan::check), setup)
 }
 
 fn poll() -> Invocation {
     Invocation::new("poll").with(json!([["poll"]]))
+}
+
+/// Returns the key of a send.
+fn sent_key(send: &Event) -> &str {
+    send.value[0][1].as_str().unwrap_or_default()
+}
+
+/// Returns the offset with which a send was acknowledged.
+fn sent_offset(completion: &Event) -> Option<i64> {
+    completion.value[0][2][0].as_i64()
+}
+
+/// Returns the result of an operation, if it has succeeded.
+fn result<'h>(operation: &Operation<'h>) -> Option<&'h Event> {
+    operation.completion.filter(|event| event.kind == Kind::Ok)
+}
+
+/// Returns the operations of the last phase, which begins when a worker gives up all its keys.
+fn last_phase<'a, 'h>(operations: &'a [Operation<'h>]) -> &'a [Operation<'h>] {
+    let leaves = |it: &Operation<'_>| it.f() == "assign" && it.invoke.value.as_array().is_some_and(Vec::is_empty);
+    &operations[operations.iter().position(leaves).unwrap_or(operations.len())..]
 }
 
 /// The main phase.
@@ -94,73 +117,11 @@ impl Generator<Invocation> for Traffic {
             (Kind::Info, _) => drop(self.assigned.remove(&worker)),
             (Kind::Ok, "assign") => drop(self.assigned.insert(worker)),
             (Kind::Ok, "send") => {
-                let step = &event.value[0];
-                if let Some(end) = self.ends.lock().get_mut(step[1].as_str().unwrap_or_default()) {
-                    *end = step[2][0].as_i64().unwrap_or(-1).max(*end);
+                if let Some(end) = self.ends.lock().get_mut(sent_key(event)) {
+                    *end = sent_offset(event).unwrap_or(-1).max(*end);
                 }
             }
-            _ => {}
-        }
-    }
-}
-
-/// The last phase of one worker: it polls all logs from their beginning, until it has reached their ends or its time is
-/// up.
-struct FinalPolls {
-    ends: LogEnds,
-    time: Duration,
-    deadline: Option<Duration>,
-    step: FinalStep,
-}
-
-enum FinalStep {
-    /// The client forgets its positions.
-    Leave,
-    Assign,
-    /// It polls from this time on, for the ends that it has not seen.
-    Poll {
-        from: Duration,
-        unseen: BTreeMap<String, i64>,
-    },
-    Done,
-}
-
-impl Generator<Invocation> for FinalPolls {
-    fn next(&mut self, now: Duration, _: Worker) -> Next<Invocation> {
-        let deadline = *self.deadline.get_or_insert(now + self.time);
-        match &self.step {
-            FinalStep::Leave => Next::Op(Invocation::new("assign").with(json!([]))),
-            FinalStep::Assign => {
-                Next::Op(Invocation::new("assign").with(Value::from_iter(self.ends.lock().keys().cloned())))
-            }
-            FinalStep::Poll { from, .. } if now < *from => Next::At(*from),
-            FinalStep::Poll { .. } if now < deadline => Next::Op(poll()),
-            FinalStep::Poll { .. } | FinalStep::Done => Next::Done,
-        }
-    }
-
-    fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
-        match (event.kind, &mut self.step) {
-            _ if worker.is_none() => {}
-            // A new client has no keys.
-            (Kind::Info, _) => self.step = FinalStep::Leave,
-            (Kind::Ok, FinalStep::Leave) if event.f == "assign" => self.step = FinalStep::Assign,
-            (Kind::Ok, FinalStep::Assign) => {
-                self.step = FinalStep::Poll { from: now, unseen: self.ends.lock().clone() }
-            }
-
-            (Kind::Ok, FinalStep::Poll { from, unseen }) => {
-                let polled = &event.value[0][1];
-                let highest =
-                    |key: &str| polled[key].as_array().into_iter().flatten().flat_map(|it| it[0].as_i64()).max();
-                unseen.retain(|key, end| highest(key).unwrap_or(-1) < *end);
-
-                if unseen.is_empty() {
-                    self.step = FinalStep::Done;
-                } else if polled.as_object().is_none_or(serde_json::Map::is_empty) {
-                    *from = now + POLL_PAUSE;
-                }
-            }
+            (Kind::Fail, "send") => sent_key(event).parse::<u64>().into_iter().for_each(|key| self.keys.refund(key)),
             _ => {}
         }
     }
