@@ -17,6 +17,7 @@ use crate::check::Check;
 use crate::client::Program;
 use crate::final_reads::FinalReads;
 use crate::generator::{Build, Draw};
+use crate::members;
 use crate::operation::Invocation;
 use crate::workload::{Behaviour, RETRY_PAUSE, Setup, WorkloadInfo};
 
@@ -40,7 +41,11 @@ fn build(setup: &Setup<'_>) -> Behaviour {
     });
 
     let last = FinalReads::new(setup.options, || vec![Invocation::new("members")], |views| agree(views.iter()));
-    let checks = vec![Check::optional("joins and leaves last", lasting), last.check("one group in the end", agreement)];
+    let checks = vec![
+        Check::optional("joins and leaves last", lasting),
+        last.check("one group in the end", agreement),
+        members::no_phantoms(setup.options),
+    ];
 
     Behaviour { main: setup.options.timed(main.boxed()), liveness: last.patient(RETRY_PAUSE).boxed(), checks }
 }

@@ -17,7 +17,7 @@ use crate::client::Program;
 use crate::final_reads::FinalReads;
 use crate::generator::{Build, Draw};
 use crate::operation::Invocation;
-use crate::workload::{Behaviour, RETRY_PAUSE, WorkloadInfo};
+use crate::workload::{Behaviour, Options, RETRY_PAUSE, WorkloadInfo};
 
 pub(crate) const MEMBERS: WorkloadInfo = WorkloadInfo {
     name: "members",
@@ -34,6 +34,7 @@ pub(crate) const MEMBERS: WorkloadInfo = WorkloadInfo {
         let checks = vec![
             Check::optional("failure detection", move |history| completeness(history, group)),
             last.check("all alive in the end", accuracy),
+            no_phantoms(setup.options),
         ];
         Behaviour {
             main: setup.options.timed(Draw(move |_| read()).boxed()),
@@ -58,6 +59,21 @@ fn all_alive(view: &Value, members: usize) -> bool {
 fn views<'h>(history: &PairedHistory<'h>) -> Vec<(Operation<'h>, &'h Event)> {
     let reads = history.operations().iter().copied().filter(|read| read.outcome() == Outcome::Ok);
     reads.filter_map(|read| Some((read, read.completion?))).collect()
+}
+
+/// Creates the check that no view has more living members than the cluster has nodes. It is reported only if one has.
+pub(crate) fn no_phantoms(options: &Options) -> Check {
+    let size = options.cluster_size;
+    Check::optional("known members", move |history| {
+        let size = size?;
+        let living =
+            |view: &Value| view.as_object().map_or(0, |view| view.values().filter(|it| *it == "alive").count());
+        let (read, end) = views(history).into_iter().find(|(_, end)| living(&end.value) > size)?;
+
+        let node = read.node().unwrap_or("a node");
+        let reason = format!("the cluster has {size} nodes, but the view of {node} is {}", end.value);
+        Some(Diagnosis::invalid(Some("phantom member"), Witness::of(None, reason, [read])))
+    })
 }
 
 /// Checks that the last view of each node has all members alive.

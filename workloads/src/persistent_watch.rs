@@ -4,7 +4,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use grudge_checkers::history::{Event, Kind};
+use grudge_checkers::diagnosis::Diagnosis;
+use grudge_checkers::history::{Event, Kind, Operation, Outcome, Process};
+use grudge_checkers::paired::PairedHistory;
+use grudge_checkers::verdict::Witness;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
@@ -35,7 +38,7 @@ fn build(Setup { options, .. }: &Setup<'_>) -> Behaviour {
     Behaviour {
         main: options.timed(main.boxed()),
         liveness: liveness.patient(RETRY_PAUSE).boxed(),
-        checks: vec![Check::named("persistent-watch")],
+        checks: vec![Check::named("persistent-watch"), Check::optional("change counts", wrong_count)],
     }
 }
 
@@ -86,4 +89,67 @@ impl Generator<Invocation> for Recovery {
             *self.successes.entry(worker).or_default() += 1;
         }
     }
+}
+
+/// The writes of one key.
+#[derive(Default)]
+struct KeyWrites<'h> {
+    /// The indexes of the calls of those that may have taken effect, in ascending order.
+    possible: Vec<u64>,
+    /// The acknowledged ones, each with the index of its completion, in that order.
+    acknowledged: Vec<(u64, Operation<'h>)>,
+}
+
+/// Finds a version that does not fit the writes of its key. Events are compared only with versions, so they agree even
+/// if a write was lost or repeated.
+fn wrong_count(history: &PairedHistory<'_>) -> Option<Diagnosis> {
+    let mut keys: BTreeMap<Option<u64>, KeyWrites<'_>> = BTreeMap::new();
+    for write in history.operations().iter().filter(|it| it.f() == "write" && it.outcome() != Outcome::Fail) {
+        let writes = keys.entry(write.invoke.value.as_u64()).or_default();
+        writes.possible.push(write.invoke.index);
+        writes.acknowledged.extend(write.completion.filter(|end| end.kind == Kind::Ok).map(|end| (end.index, *write)));
+    }
+    keys.values_mut().for_each(|writes| writes.acknowledged.sort_by_key(|(end, _)| *end));
+
+    let mut own_writes: BTreeMap<Process, Operation<'_>> = BTreeMap::new();
+    for operation in history.operations() {
+        let Some(end) = operation.completion.filter(|end| end.kind == Kind::Ok) else { continue };
+        if operation.f() == "write" {
+            own_writes.insert(operation.process(), *operation);
+        }
+
+        for reading in end.value.as_array().into_iter().flatten() {
+            let Some(version) = reading["version"].as_u64() else { continue };
+            let writes = keys.entry(reading["key"].as_u64()).or_default();
+            let found = || {
+                let key = &reading["key"];
+                format!("process {} found version {version} of key {key} ({})", operation.process(), operation.events())
+            };
+
+            let most = writes.possible.partition_point(|call| *call < end.index);
+            if version > most as u64 {
+                let reason = format!("{}, but only {most} writes of it can have taken effect by then", found());
+                return Some(Diagnosis::invalid(Some("extra change"), Witness::of(None, reason, [*operation])));
+            }
+
+            // A read may be old, but it comes after its process' own write, and so after all that were done before that.
+            let Some(own) = own_writes.get(&operation.process()) else { continue };
+            let earlier =
+                &writes.acknowledged[..writes.acknowledged.partition_point(|(end, _)| *end < own.invoke.index)];
+            if let Some((_, last)) = earlier.last().filter(|_| version < earlier.len() as u64) {
+                let reason = format!(
+                    "{}, but {} writes of it were acknowledged (the last in {}) before its own write ({})",
+                    found(),
+                    earlier.len(),
+                    last.events(),
+                    own.events()
+                );
+                return Some(Diagnosis::invalid(
+                    Some("missing change"),
+                    Witness::of(None, reason, [*last, *own, *operation]),
+                ));
+            }
+        }
+    }
+    None
 }

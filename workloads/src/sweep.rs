@@ -55,6 +55,7 @@ fn build(Setup { options, .. }: &Setup<'_>, ttl_ms: Option<Range<u64>>) -> Behav
         most_in_use: options.keys.unwrap_or(8),
         in_use: Vec::new(),
         finished: VecDeque::new(),
+        swept: VecDeque::new(),
         created: 0,
     }));
 
@@ -85,6 +86,8 @@ struct Nodes {
     in_use: Vec<NodeInUse>,
     /// The latest nodes that have to be swept, and have not been seen to be.
     finished: VecDeque<String>,
+    /// The latest nodes that have been seen to be swept, and must not come back.
+    swept: VecDeque<String>,
     created: u64,
 }
 
@@ -126,7 +129,10 @@ impl Nodes {
     fn completed(&mut self, now: Duration, event: &Event) {
         let Some(key) = &event.key else { return };
         if event.f == "exists" {
-            return self.finished.retain(|other| other != key || event.value != Value::Bool(false));
+            let at = self.finished.iter().position(|other| other == key && event.value == Value::Bool(false));
+            self.swept.extend(at.and_then(|at| self.finished.remove(at)));
+            self.swept.drain(..self.swept.len().saturating_sub(REMEMBERED));
+            return;
         }
 
         let Some(at) = self.in_use.iter().position(|node| node.key == *key) else { return };
@@ -169,7 +175,8 @@ impl Generator<Invocation> for MainPhase {
     }
 }
 
-/// The liveness phase: each worker creates a node, and the first one waits until the finished nodes are swept.
+/// The liveness phase: each worker creates a node, and the first one waits until the finished nodes are swept. It
+/// then looks once more at those that were.
 struct Recovery {
     nodes: Arc<Mutex<Nodes>>,
     wait: Duration,
@@ -193,10 +200,10 @@ impl Generator<Invocation> for Recovery {
 
         let waiting = self.waiting.get_or_insert(Waiting { until: now + self.wait, next_look: now });
         match nodes.finished.front() {
-            Some(_) if worker != Worker(0) || now > waiting.until => Next::Done,
+            _ if worker != Worker(0) || now > waiting.until => Next::Done,
             Some(_) if now < waiting.next_look => Next::At(waiting.next_look),
             Some(key) => Next::Op(exists(key)),
-            None => Next::Done,
+            None => nodes.swept.pop_back().map_or(Next::Done, |key| Next::Op(exists(&key))),
         }
     }
 

@@ -37,6 +37,8 @@ pub struct Options {
     pub usual_consistency: Option<Isolation>,
     /// Number of nodes, over which the workers are spread in turn; none for one.
     pub nodes: Option<usize>,
+    /// Number of nodes of the cluster, with those that serve no clients; none if it is not known.
+    pub cluster_size: Option<usize>,
     /// The time for which the liveness phase may make no progress; none for [`DEFAULT_RECOVERY`].
     pub recovery: Option<Duration>,
     /// The acknowledged writes that a fault may take away; none if all must be kept.

@@ -1,19 +1,35 @@
 //! Every workload against a store that lies, and against an honest one. The manual shows the results.
 
+mod group;
+mod lie;
+mod maelstrom;
+mod maelstrom_mistakes;
 mod page;
+mod replicas;
 mod run;
 mod session;
 mod store;
+mod witness;
+mod znodes;
+
+use std::sync::{Arc, Mutex};
 
 use grudge_checkers::verdict::Verdict;
 use grudge_workloads::check::overall;
+use grudge_workloads::client::{Protocol, etcd};
 use grudge_workloads::registry;
 use grudge_workloads::workload::WorkloadInfo;
 
-use self::run::{RunResult, run};
-use self::store::Lie::{self, Invent, Lose, Refuse, Reorder, Repeat, Reuse, Silent, Stale};
+use self::lie::Liar;
+use self::lie::Lie::{self, Invent, Lose, Refuse, Reorder, Repeat, Reuse, Silent, Stale};
+use self::run::{Client, RunResult};
+use self::session::Session;
+use self::store::Store;
 
 const SEED: u64 = 1;
+
+/// The most seeds for `churn`. It judges only the last request of each node, which need not have changed anything.
+const CHURN_SEEDS: u64 = 20;
 
 /// The lies that the promise of a workload permits. It has to notice every other that it is told.
 const PERMITTED: &[(&[Lie], &[&str])] = &[
@@ -33,16 +49,58 @@ const PERMITTED: &[(&[Lie], &[&str])] = &[
     // Their clients are told no revisions that have to differ.
     (&[Reuse], &["lock-naive", "lock-multi", "semaphore"]),
     (&[Reuse], &["barrier", "double-barrier", "queue", "queue-at-least-once", "service-registry", "group"]),
-    (&[Reuse], &["load-balancer", "rw-register", "long-fork", "adya-g2"]),
+    (&[Reuse], &["load-balancer", "rw-register", "long-fork", "adya-g2", "ttl"]),
+    // Their nodes have to agree only in the end.
+    (&[Stale, Reorder], &["members", "churn", "broadcast", "g-set", "g-counter", "pn-counter"]),
+    (&[Repeat], &["members", "broadcast", "g-set"]),
+    // An id may be skipped.
+    (&[Repeat, Refuse], &["unique-ids"]),
+    // Maelstrom demands only that some node returns a message, at any time.
+    (&[Stale, Silent], &["kafka"]),
 ];
 
 const LOCKS: &[&str] =
     &["lock-naive", "lock-fair", "lock-reentrant", "lock-read-write", "lock-multi", "semaphore", "election"];
 
-/// Returns the workloads that a key-value store can run. `members` only asks nodes about each other, and the extensions
-/// need features of ZooKeeper.
-fn workloads() -> impl Iterator<Item = &'static WorkloadInfo> {
-    registry::list().iter().filter(|info| !["members", "churn"].contains(&info.name) && !info.is_extension())
+/// Runs a workload against the store that has its operations.
+async fn run_against_store(info: &'static WorkloadInfo, liar: Liar, seed: u64) -> RunResult {
+    match info.name {
+        "members" | "churn" => group::run(info.name, liar, seed).await,
+        "container" | "ttl" | "persistent-watch" => znodes::run(info, liar, seed).await,
+        name if info.protocols().any(|protocol| protocol == Protocol::Maelstrom) => {
+            maelstrom::run(name, maelstrom::Nodes::new(name, liar), Vec::new(), seed).await
+        }
+        _ => run_against_key_value_store(info, liar, seed).await,
+    }
+}
+
+async fn run_against_key_value_store(info: &'static WorkloadInfo, liar: Liar, seed: u64) -> RunResult {
+    let store = Arc::new(Mutex::new(Store::new(liar)));
+
+    // A workload that etcd lacks has the operations of the one that it is like, or else those of registers.
+    let connect = |node| {
+        let like = registry::list().iter().find(|other| Some(other.name) == info.like);
+        let operations = [info].into_iter().chain(like).find_map(|info| etcd::operations(info.name, info.program));
+        let operations = operations.or_else(|| etcd::operations("register", info.program));
+        Client { session: Session::new(Arc::clone(&store), node), operations: operations.expect("etcd has registers") }
+    };
+
+    let workload = run::workload(info.name, &[Protocol::Etcd, Protocol::ZooKeeper, Protocol::Redis], seed);
+    run::run(workload, Vec::new(), &connect).await
+}
+
+/// A run, with the number of times that its store has lied.
+struct Hearing {
+    result: RunResult,
+    lies: usize,
+}
+
+fn hear(info: &'static WorkloadInfo, lie: Option<Lie>, seed: u64) -> Hearing {
+    run::in_paused_time(async {
+        let liar = Liar::new(lie, seed);
+        let lies = liar.counter();
+        Hearing { result: run_against_store(info, liar, seed).await, lies: lies() }
+    })
 }
 
 /// Lists the anomalies that were found. One that is known only by the operation that shows it has the name of its
@@ -68,21 +126,29 @@ fn anomalies(result: &RunResult) -> Option<String> {
 
 #[test]
 fn an_honest_store_is_valid() {
-    for info in workloads() {
-        let result = run(info, None, SEED);
+    for info in registry::all() {
+        let result = hear(info, None, SEED).result;
         assert_eq!(overall(&result.records), Verdict::Valid, "{}, seed {SEED}", info.name);
         assert!(result.has_recovered, "{}, seed {SEED}", info.name);
     }
 }
 
-/// Returns the cell of the manual's table, and fails if a forbidden lie goes unnoticed.
+/// Returns the cell of the manual's table, and fails if a forbidden lie goes unnoticed, or if a counterexample does not
+/// show what its sentence says.
 fn cell(info: &'static WorkloadInfo, lie: Lie) -> String {
-    let result = run(info, Some(lie), SEED);
     let is_permitted = PERMITTED.iter().any(|(lies, names)| names.contains(&info.name) && lies.contains(&lie));
+    let seeds = if info.name == "churn" && !is_permitted { CHURN_SEEDS } else { 1 };
+    let mut hearings = (SEED..SEED + seeds).map(|seed| hear(info, Some(lie), seed));
+    let first = hearings.next().expect("there is a seed");
+    let is_noticed = |hearing: &Hearing| anomalies(&hearing.result).is_some();
+    let Hearing { result, lies } = if is_noticed(&first) { first } else { hearings.find(is_noticed).unwrap_or(first) };
+
+    let mismatches = witness::mismatches(&result);
+    assert!(mismatches.is_empty(), "`{}` under {lie:?}, seed {SEED}: {mismatches:#?}", info.name);
 
     match anomalies(&result) {
         Some(anomalies) => anomalies,
-        None if result.lies == 0 => "–".to_owned(),
+        None if lies == 0 => "–".to_owned(),
         None if is_permitted => "*permitted*".to_owned(),
         None => panic!("`{}` has missed {lie:?}, seed {SEED}", info.name),
     }
@@ -93,14 +159,14 @@ fn cell(info: &'static WorkloadInfo, lie: Lie) -> String {
 fn is_noticed_as_the_manual_says(lie: Lie) {
     let cell_of = |info: &'static WorkloadInfo| page::Cell { workload: info.name.to_owned(), text: cell(info, lie) };
     if std::env::var("INSTA_UPDATE").is_ok_and(|update| update == "always") {
-        page::write_column(lie, &workloads().map(cell_of).collect::<Vec<_>>());
+        page::write_column(lie, &registry::all().map(cell_of).collect::<Vec<_>>());
     }
 
     let documented = page::column(lie);
-    assert_eq!(documented.len(), workloads().count(), "INSTA_UPDATE=always writes the table");
+    assert_eq!(documented.len(), registry::all().count(), "INSTA_UPDATE=always writes the table");
 
     let step = grudge_testing::scaled(2, 1);
-    for (info, documented) in workloads().zip(documented).skip(lie as usize % step).step_by(step) {
+    for (info, documented) in registry::all().zip(documented).skip(lie as usize % step).step_by(step) {
         assert_eq!(documented, cell_of(info), "seed {SEED}; INSTA_UPDATE=always writes the table");
     }
 }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::fs::{self, File};
 
 use super::LIES;
-use super::store::Lie;
+use super::lie::Lie;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/lies.md");
 

@@ -7,24 +7,27 @@ use grudge_workloads::client::etcd::{
     Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Span, Transaction, WatchUpdate,
 };
 use grudge_workloads::client::{ClientSession, Reads, RequestError, wait_limit};
+use grudge_workloads::operation::{Invocation, Outcome};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use super::lie::LATENCY;
+use super::run::{NODES, Place, name};
 use super::store::{Cursor, Store};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 const TTL: Duration = Duration::from_secs(2);
-/// The time of a request to the store, and of its answer.
-const LATENCY: Duration = Duration::from_millis(2);
+/// The key under which it keeps its voters.
+const VOTERS: &str = "voters";
 /// The interval at which a watch looks for events.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub struct Session {
     store: Arc<Mutex<Store>>,
-    pub node: usize,
-    pub is_alive: bool,
+    node: usize,
+    is_alive: bool,
     /// The start of the current operation.
-    pub begun: Instant,
+    begun: Instant,
     cursor: Option<Cursor>,
     renewals: JoinSet<()>,
 }
@@ -45,6 +48,24 @@ impl Session {
         let answer = perform(&mut lock(&self.store));
         sleep(LATENCY).await;
         answer
+    }
+}
+
+impl Place for Session {
+    fn node(&self) -> usize {
+        self.node
+    }
+
+    fn is_alive(&self) -> bool {
+        self.is_alive
+    }
+
+    fn begin(&mut self, call: &Invocation) -> Option<Outcome> {
+        self.begun = Instant::now();
+        (call.f == "hop").then(|| {
+            self.node = (self.node + call.value.as_u64().expect("a number") as usize) % NODES;
+            Outcome::ok(name(self.node), None)
+        })
     }
 }
 
@@ -122,13 +143,18 @@ impl EtcdApi for Session {
         });
     }
 
-    /// Like etcd, this store has no version of its members, and cannot set its voters.
     async fn members_version(&mut self) -> Result<u64, RequestError> {
-        Ok(0)
+        let (pairs, _) = self.range(Span::Key(VOTERS), Reads::Linearizable).await?;
+        Ok(pairs.first().map_or(0, |pair| pair.mod_revision.unsigned_abs()))
     }
 
-    async fn set_voters(&mut self, _: Vec<u64>, _: u64) -> Result<(), RequestError> {
-        Err(RequestError::Rejected("unimplemented".to_owned()))
+    async fn set_voters(&mut self, voters: Vec<u64>, version: u64) -> Result<(), RequestError> {
+        let is_current = Condition::Modified(VOTERS.to_owned(), version.cast_signed());
+        let put = Put { key: VOTERS.to_owned(), value: format!("{voters:?}").into(), ..Put::default() };
+        match self.transact([is_current], vec![Change::Put(put)]).await?.succeeded {
+            true => Ok(()),
+            false => Err(RequestError::Rejected("bad-version".to_owned())),
+        }
     }
 
     fn ttl(&self) -> Duration {

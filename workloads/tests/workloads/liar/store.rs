@@ -5,44 +5,14 @@ use std::time::Duration;
 
 use grudge_workloads::client::RequestError;
 use grudge_workloads::client::etcd::{Change, Condition, KeyValue, Put, Span, Transaction, WatchUpdate};
-use rand::{RngExt, SeedableRng};
-use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 use tokio::time::Instant;
 
-/// The node that lags if the store serves old data.
-const LAGGING_NODE: usize = 1;
-/// The time by which it lags, and by which a write is held back. A repetition comes up to five times as late.
-const DELAY: Duration = Duration::from_millis(300);
-/// The time for which the store is honest.
-const HONEST_START: Duration = Duration::from_secs(1);
-/// The share of the requests about which it lies.
-const SHARE: f64 = 0.2;
+use super::lie::{DELAY, INVENTED, LAGGING_NODE, Liar, Lie};
+
 const LEASE_NOT_FOUND: &str = "requested-lease-not-found";
 /// The most keys that it invents in directories. More would only make their lists slow.
 const MAX_CHILDREN: usize = 10;
-/// A number that no client writes.
-const INVENTED: i64 = 7_777_777;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lie {
-    /// It acknowledges a write, and drops it.
-    Lose,
-    /// It returns a value or a key that nobody wrote.
-    Invent,
-    /// It applies a write again later.
-    Repeat,
-    /// It acknowledges a write, and applies it after later ones.
-    Reorder,
-    /// It gives a write the revision of the one before.
-    Reuse,
-    /// One node reads and compares old data.
-    Stale,
-    /// Watches get no more events.
-    Silent,
-    /// It refuses a write that it applies, or a watch for a compaction that never was.
-    Refuse,
-}
 
 /// A write that takes effect later.
 struct LateWrite {
@@ -87,13 +57,7 @@ impl Cursor {
 }
 
 pub struct Store {
-    lie: Option<Lie>,
-    /// The number of times that it has lied.
-    pub lies: usize,
-    /// The time at which it becomes honest again, since most workloads would otherwise just fail to recover.
-    pub honest_from: Instant,
-    started: Instant,
-    rng: ChaCha8Rng,
+    liar: Liar,
     revision: i64,
     compacted: i64,
     keys: BTreeMap<Vec<u8>, Vec<Version>>,
@@ -104,13 +68,9 @@ pub struct Store {
 }
 
 impl Store {
-    pub fn new(lie: Option<Lie>, seed: u64, time: Duration) -> Store {
+    pub fn new(liar: Liar) -> Store {
         Store {
-            lie,
-            lies: 0,
-            honest_from: Instant::now() + time,
-            started: Instant::now(),
-            rng: ChaCha8Rng::seed_from_u64(seed),
+            liar,
             revision: 1,
             compacted: 0,
             keys: BTreeMap::new(),
@@ -119,21 +79,6 @@ impl Store {
             leases: BTreeMap::new(),
             granted: 0,
         }
-    }
-
-    /// Decides whether it tells this lie now.
-    fn tells(&mut self, lie: Lie) -> bool {
-        let now = Instant::now();
-        let is_ready = self.lie == Some(lie) && now >= self.started + HONEST_START;
-
-        let tells = match lie {
-            Lie::Silent => is_ready,
-            Lie::Invent => is_ready && self.rng.random_bool(SHARE),
-            Lie::Stale => is_ready && now < self.honest_from,
-            _ => is_ready && now < self.honest_from && self.rng.random_bool(SHARE),
-        };
-        self.lies += usize::from(tells);
-        tells
     }
 
     /// Applies the writes that are due, and ends the leases that have run out.
@@ -160,7 +105,7 @@ impl Store {
 
     /// Returns the time whose data a node has.
     fn time_of(&mut self, node: usize) -> Instant {
-        let lags = node == LAGGING_NODE && self.tells(Lie::Stale);
+        let lags = node == LAGGING_NODE && self.liar.tells(Lie::Stale);
         if lags { Instant::now() - DELAY } else { Instant::now() }
     }
 
@@ -169,8 +114,8 @@ impl Store {
     }
 
     pub fn range(&mut self, node: usize, span: Span<'_>) -> (Vec<KeyValue>, i64) {
-        let invents = self.tells(Lie::Invent);
-        if let (true, Span::Directory(directory)) = (invents && self.lies <= MAX_CHILDREN, span) {
+        let invents = self.liar.tells(Lie::Invent);
+        if let (true, Span::Directory(directory)) = (invents && self.liar.lies() <= MAX_CHILDREN, span) {
             self.invent_child(directory);
         }
 
@@ -211,19 +156,19 @@ impl Store {
             return Ok(Transaction { succeeded, revision: Some(self.revision) });
         }
 
-        let revision = if self.tells(Lie::Reuse) { self.revision } else { self.next_revision() };
-        if self.tells(Lie::Repeat) {
-            let due = Instant::now() + DELAY * self.rng.random_range(1..=5);
+        let revision = if self.liar.tells(Lie::Reuse) { self.revision } else { self.next_revision() };
+        if self.liar.tells(Lie::Repeat) {
+            let due = self.liar.time_of_repetition();
             self.late.push(LateWrite { due, revision: None, changes: changes.clone() });
         }
 
-        if self.tells(Lie::Reorder) {
+        if self.liar.tells(Lie::Reorder) {
             self.late.push(LateWrite { due: Instant::now() + DELAY, revision: Some(revision), changes });
-        } else if !self.tells(Lie::Lose) {
+        } else if !self.liar.tells(Lie::Lose) {
             self.apply(revision, changes, false);
         }
 
-        match self.tells(Lie::Refuse) {
+        match self.liar.tells(Lie::Refuse) {
             true => Err(RequestError::Rejected("busy".to_owned())),
             false => Ok(Transaction { succeeded, revision: Some(revision) }),
         }
@@ -278,10 +223,10 @@ impl Store {
 
     /// Returns the next response of a watch, if there is one.
     pub fn watched(&mut self, node: usize, cursor: &mut Cursor) -> Option<WatchUpdate> {
-        if self.tells(Lie::Silent) {
+        if self.liar.tells(Lie::Silent) {
             return None;
         }
-        if cursor.passed == 0 && (cursor.from < self.compacted || self.tells(Lie::Refuse)) {
+        if cursor.passed == 0 && (cursor.from < self.compacted || self.liar.tells(Lie::Refuse)) {
             return Some(WatchUpdate::Compacted);
         }
 
@@ -293,7 +238,7 @@ impl Store {
             let mut events: Vec<KeyValue> = wanted.cloned().collect();
 
             if let Some(first) = events.first_mut() {
-                if self.tells(Lie::Invent) {
+                if self.liar.tells(Lie::Invent) {
                     first.value = INVENTED.to_string().into();
                 }
                 return Some(WatchUpdate::Events(events));
@@ -312,7 +257,7 @@ impl Store {
 
     /// Renews a lease, and returns its time to live if it exists.
     pub fn renew(&mut self, id: i64) -> Option<Duration> {
-        let is_lost = self.tells(Lie::Lose);
+        let is_lost = self.liar.tells(Lie::Lose);
         let lease = self.leases.get_mut(&id)?;
         if !is_lost {
             lease.ends = Instant::now() + lease.ttl;
@@ -327,7 +272,7 @@ impl Store {
         }
 
         let revision = self.end_lease(id);
-        if self.tells(Lie::Refuse) { Err(RequestError::Rejected("busy".to_owned())) } else { Ok(revision) }
+        if self.liar.tells(Lie::Refuse) { Err(RequestError::Rejected("busy".to_owned())) } else { Ok(revision) }
     }
 
     /// Ends a lease and deletes its keys. Returns the revision.
