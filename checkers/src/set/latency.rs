@@ -1,5 +1,7 @@
 //! Time until elements were visible to all reads, as Jepsen's *set-full* measures it.
 
+use std::time::Duration;
+
 use super::elements::{ElementOutcome, SetElements};
 use crate::history::History;
 
@@ -29,6 +31,14 @@ impl Latencies {
                 self.stable.push((since(behind.invoke.time), element.value.to_string()));
             }
         }
+    }
+
+    /// Returns the time of each element that was not lost, in ascending order. It is zero if no read has missed it.
+    pub(super) fn of_all_elements(self) -> Vec<Duration> {
+        let mut times = vec![Duration::ZERO; self.known - self.stable.len() - self.lost.len()];
+        times.extend(self.stable.iter().map(|(time, _)| Duration::from_nanos(*time)));
+        times.sort_unstable();
+        times
     }
 
     /// Formats a line for elements that reappeared, and one for lost ones.

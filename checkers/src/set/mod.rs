@@ -107,6 +107,13 @@ pub(crate) fn diagnose_allowing_stale(history: &PairedHistory<'_>) -> Diagnosis 
     Diagnosis::valid().with_notes(stale.into_iter().chain(latencies.lines()).collect())
 }
 
+/// Returns Jepsen's *stable latencies* in ascending order: for each element that was not lost, the time from when it
+/// was known to the last read that missed it. There are none if the history is not one of a set.
+#[must_use]
+pub fn stable_latencies(history: &PairedHistory<'_>) -> Vec<std::time::Duration> {
+    report::of(history, LocalReads::MayBeStale).map(|analysis| analysis.latencies.of_all_elements()).unwrap_or_default()
+}
+
 /// Finds an element that a read shows twice.
 fn duplicate(read: &Operation<'_>) -> Option<Witness> {
     let completion = read.completion.filter(|_| !is_addition(read.f()) && read.outcome() == Outcome::Ok)?;

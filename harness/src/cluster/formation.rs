@@ -26,7 +26,7 @@ pub(super) struct PlannedNode {
 pub(super) async fn form(
     spec: &ClusterSpec,
     nodes: Vec<PlannedNode>,
-    net: &Net,
+    net: Option<&Net>,
     observer: &NodeObserver,
     started: &mut Vec<NodeProcess>,
 ) -> Result<(), ClusterError> {
@@ -36,7 +36,8 @@ pub(super) async fn form(
     let joins: Vec<_> = nodes.iter().map(|node| node.start.join.clone()).collect();
 
     let mut starts = nodes.into_iter().enumerate().map(|(index, PlannedNode { start, disk, machine })| async move {
-        NodeProcess::start(start, net.namespace(index)?, machine, disk, start_timeout, observer).await
+        let network = net.map(|net| net.namespace(index)).transpose()?;
+        NodeProcess::start(start, network, machine, disk, start_timeout, observer).await
     });
 
     let batch_size = if spec.system.one_by_one { 1 } else { count };

@@ -29,7 +29,7 @@ pub(crate) struct Launcher {
     pub clock: NodeClock,
     pub(super) own_kills: OwnKills,
     files: Vec<GivenFile>,
-    network: OwnedFd,
+    network: Option<OwnedFd>,
     router: Option<Router>,
     /// The log, opened underneath the disk layer.
     log: File,
@@ -60,7 +60,7 @@ impl Launcher {
     /// Prepares the node's files in memory. They are put into place inside its container.
     pub(super) fn new(
         start: NodeStart,
-        network: OwnedFd,
+        network: Option<OwnedFd>,
         machine: Machine,
         router: Option<Router>,
     ) -> Result<Launcher, ClusterError> {
@@ -194,7 +194,11 @@ impl Launcher {
         command.current_dir(folder);
         command.env(assertions::VARIABLE, assertions::file(folder, number));
         command.envs(&program.env);
-        enter_namespace(&mut command, self.network.as_fd());
+
+        let network = self.network.as_ref().map(AsFd::as_fd);
+        if let Some(network) = network {
+            enter_namespace(&mut command, network);
+        }
 
         let (output, router) = match streams {
             Streams::OfNode => (&self.log, self.router.as_ref()),
@@ -206,7 +210,7 @@ impl Launcher {
             false => (None, output.try_clone()?),
         };
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
-        let pipes = router.map(|_| NodePipes::connect(&mut command, self.network.as_fd())).transpose()?;
+        let pipes = router.map(|_| NodePipes::connect(&mut command, network)).transpose()?;
 
         let mut rules = OwnKills::RULES.to_vec();
         if self.machine.has_disk_layer {

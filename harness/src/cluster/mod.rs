@@ -48,6 +48,7 @@ use tokio::sync::Mutex;
 use crate::linux::container::{Machine, Scratch};
 use crate::linux::disk::Disk;
 use crate::linux::net::{MAX_NODES, Net, address};
+use crate::linux::sandbox;
 use crate::system::{self, System};
 use crate::tasks::join_all;
 use attachment::Attachments;
@@ -58,7 +59,7 @@ pub use error::{ClusterError, HostError};
 use formation::PlannedNode;
 pub use last_words::LastWords;
 pub use maelstrom::MessageEffect;
-use maelstrom::Router;
+use maelstrom::{ReservedPorts, Router};
 pub use node::{Crash, Node};
 pub use observer::NodeObserver;
 use process::{Crashes, NodeProcess};
@@ -92,7 +93,7 @@ impl MembershipControl {
 
 /// The parts of a cluster that only one task at a time may change.
 pub(crate) struct ClusterState {
-    /// The network between the nodes; none on remote hosts.
+    /// The network between the nodes; none on remote hosts, and without namespaces.
     pub net: Option<Net>,
     pub processes: Vec<NodeProcess>,
     /// The records that higher layers keep about this cluster.
@@ -101,6 +102,8 @@ pub(crate) struct ClusterState {
     pub members: Option<MembershipControl>,
     /// The nodes' machines, which are removed when it is dropped.
     _scratch: Scratch,
+    /// The nodes' ports, if they have no network of their own.
+    _ports: ReservedPorts,
     /// The client processes, if the clients run as such.
     pub clients: Option<ClientPool>,
     /// The crashes of the nodes, which the observer shares.
@@ -123,7 +126,12 @@ impl Cluster {
             return Err(ClusterError::Size(spec.nodes));
         }
 
-        let starts = starts(&spec, &node_locations(&spec)?)?;
+        let mut starts = starts(&spec, &node_locations(&spec)?)?;
+        let mut ports = ReservedPorts::default();
+        for NodeStart { node, .. } in starts.iter_mut().filter(|_| sandbox::is_bare()) {
+            ports.assign(node).map_err(|cause| ClusterError::Container { node: node.name.clone(), cause })?;
+        }
+
         starts.iter().try_for_each(NodeStart::make_folders)?;
         let observer = observer_of(&starts, spec.system.replica.is_some(), &spec.connect);
         let system = Some(Arc::new(spec.system.clone()));
@@ -131,8 +139,11 @@ impl Cluster {
             NodeObserver { system, roles: spec.system.named_roles(spec.nodes), router: Router::of(&spec), ..observer };
 
         let switch_seed = spec.prepare.contains(&Preparation::PacketSwitch).then_some(spec.seed);
-        let net = Net::up(spec.nodes, switch_seed).await?;
-        tracing::info!("firewall: {}", net.firewall_name().unwrap_or_else(|why| why));
+        let net = if sandbox::is_bare() { None } else { Some(Net::up(spec.nodes, switch_seed).await?) };
+        if let Some(net) = &net {
+            tracing::info!("firewall: {}", net.firewall_name().unwrap_or_else(|why| why));
+        }
+
         let mut scratch = scratch(&folder(&spec.dir)?)?;
         let addresses: Vec<_> = observer.nodes().iter().map(|node| (node.name.clone(), node.address)).collect();
         let hosts = scratch.publish_names(&addresses);
@@ -146,14 +157,14 @@ impl Cluster {
         }
 
         let mut processes = Vec::new();
-        if let Err(error) = formation::form(&spec, nodes, &net, &observer, &mut processes).await {
+        if let Err(error) = formation::form(&spec, nodes, net.as_ref(), &observer, &mut processes).await {
             kill_all(&processes).await;
             return Err(error);
         }
 
         let members = MembershipControl::of(&spec.system);
         let state = ClusterState::new(processes, scratch, &observer, spec.patience);
-        let state = ClusterState { net: Some(net), members, ..state };
+        let state = ClusterState { net, members, _ports: ports, ..state };
         Ok(Cluster { observer, state: Arc::new(Mutex::new(state)) })
     }
 
@@ -175,7 +186,8 @@ impl Cluster {
         let namespace = File::open(&network).map_err(|cause| ClusterError::Folder { path: network, cause })?;
 
         let observer = observer_of(std::slice::from_ref(&start), true, &connect);
-        let process = NodeProcess::start(start, namespace.into(), machine, disk, start_timeout, &observer).await?;
+        let process =
+            NodeProcess::start(start, Some(namespace.into()), machine, disk, start_timeout, &observer).await?;
         let state = Arc::new(Mutex::new(ClusterState::new(vec![process], scratch, &observer, start_timeout)));
         Ok(Cluster { observer, state })
     }
@@ -276,6 +288,7 @@ impl ClusterState {
             attachments: Attachments::default(),
             members: None,
             _scratch: scratch,
+            _ports: ReservedPorts::default(),
             clients: None,
             crashes: Arc::clone(&observer.crashes),
             start_timeout,

@@ -167,10 +167,10 @@ impl SignalHandle {
 }
 
 impl NodeProcess {
-    /// Starts the node for the first time, in this network namespace.
+    /// Starts the node for the first time, in this network namespace if it has one.
     pub(crate) async fn start(
         start: NodeStart,
-        network: OwnedFd,
+        network: Option<OwnedFd>,
         machine: Machine,
         disk: Option<Disk>,
         start_timeout: Duration,

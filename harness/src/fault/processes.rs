@@ -17,6 +17,7 @@ use crate::cluster::ClusterState;
 use crate::cluster::process::{IncarnationHandle, NodeProcess};
 use crate::linux::container::{describe_exit, threads};
 use crate::linux::net::inside;
+use crate::linux::sandbox;
 use crate::tasks::join_all;
 
 /// Time limit for a signal to show its effect; a thread inside fsync dies only after it, which takes long on a busy
@@ -264,6 +265,10 @@ async fn connectable(process: &IncarnationHandle) {
     let pid = process.pid();
     let address = process.client_address;
     let connect = move || {
+        if sandbox::is_bare() {
+            return TcpStream::connect(address);
+        }
+
         let namespace = File::open(format!("/proc/{pid}/ns/net"))?;
         inside(namespace.as_fd(), || TcpStream::connect(address))
     };

@@ -27,7 +27,7 @@ const fn family(checks: &'static [&'static str], anomalies: &'static [&'static s
 pub(super) const FAMILIES: &[Family] = &[
     family(&["processes"], &["crashed"]),
     family(&["logs"], &["fatal log line"]),
-    family(&["messages"], &["not a message"]),
+    family(&["messages"], &["not a message", "too many messages", "too slow"]),
     family(&["faults", "completeness", "assertions-reached", "workload", "last phase"], &[]),
 
     family(&["linearizable register", "linearizable cas-register"],
@@ -75,18 +75,24 @@ pub(super) const FAMILIES: &[Family] = &[
     family(&["watch guarantees"], &["not truthful", "not ordered", "not unique", "not reliable", "not atomic",
         "not resumable", "not bookmarkable", "silent"]),
     family(&["persistent watches"], &["version that went back", "missed event", "extra event"]),
+    family(&["change counts"], &["extra change", "missing change"]),
     family(&["sweeping"], &["phantom node", "resurrected node", "node that is never swept", "lost child",
         "node swept with a child", "container swept early", "node expired early"]),
 
     family(&["configurations"], &["forked configuration"]),
     family(&["failure detection"], &["undetected death"]),
     family(&["all alive in the end"], &["living member that is not seen alive"]),
+    family(&["known members"], &["phantom member"]),
     family(&["one group in the end"], &["members that disagree"]),
     family(&["joins and leaves last"], &["join or leave that is undone"]),
 
     family(&["echo"], &["wrong echo", "no echo"]),
     family(&["availability"], &["unavailable"]),
-    family(&["each kind of operation", "all nodes are read"], &[]),
+    family(&["replies"], &["malformed reply"]),
+    family(&["refusals"], &["wrong refusal"]),
+    family(&["final polls"], &["lost"]),
+    family(&["committed offsets"], &["offset ahead", "lost commit"]),
+    family(&["each kind of operation", "all nodes are read", "final reads"], &[]),
 ];
 
 impl Finding {

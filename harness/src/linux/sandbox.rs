@@ -18,7 +18,8 @@
 //! reaps exactly its own children, and because signals without a handler do not reach a pid 1.
 //!
 //! A harness whose nodes are on other machines has no namespaces, only a process in the place of init that kills all
-//! remaining processes ([`keep`]).
+//! remaining processes ([`keep`]). So has a *bare* one, whose nodes do without namespaces because the kernel refuses
+//! them.
 
 use std::fs;
 use std::io;
@@ -33,6 +34,7 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::prctl;
 use nix::sys::signal::{SigHandler, SigSet, SigmaskHow, Signal, kill, signal, sigprocmask};
+use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, fork, getegid, geteuid, pipe2, read, setpgid};
 use procfs::process::{Process, all_processes};
 use rustix::process::{WaitOptions, wait};
@@ -44,6 +46,7 @@ use crate::linux::container::describe_exit;
 const HARNESS_FAILED: i32 = 255;
 
 static ENTERED: AtomicBool = AtomicBool::new(false);
+static BARE: AtomicBool = AtomicBool::new(false);
 
 /// The network in which the sandbox lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -188,6 +191,40 @@ pub(crate) fn is_entered() -> bool {
     ENTERED.load(Ordering::SeqCst)
 }
 
+/// Does what [`enter`] does with a network of its own if the kernel allows that, and what [`keep`] does otherwise.
+///
+/// # Errors
+/// No process can be started.
+pub(crate) fn enter_if_possible() -> Result<(), SandboxError> {
+    refuse_threads()?;
+    if is_possible()? {
+        return enter(Network::Own).map(drop);
+    }
+
+    BARE.store(true, Ordering::SeqCst);
+    keep()
+}
+
+/// Tries a sandbox in another process, since a kernel may refuse only a later step, which cannot be undone.
+fn is_possible() -> Result<bool, SandboxError> {
+    let WaitSignals { before, .. } = block_signals()?;
+
+    // SAFETY: this process has one thread, so the child may do whatever its parent could.
+    let child = match unsafe { fork() }.map_err(SandboxError::at("fork"))? {
+        ForkResult::Parent { child } => child,
+        ForkResult::Child => std::process::exit(i32::from(enter(Network::Own).is_err())),
+    };
+
+    let status = waitpid(child, None).map_err(SandboxError::at("wait for a process"))?;
+    restore_signals(&before)?;
+    Ok(status == WaitStatus::Exited(child, 0))
+}
+
+/// Returns true if the nodes of this process are plain processes of the machine, without any namespace.
+pub(crate) fn is_bare() -> bool {
+    BARE.load(Ordering::SeqCst)
+}
+
 /// Returns true if this process is the machine's root, and not only that of a user namespace.
 pub(crate) fn has_all_users() -> bool {
     let has_all = |map: String| map.contains(&u32::MAX.to_string());
@@ -255,7 +292,7 @@ fn refuse_threads() -> Result<(), SandboxError> {
 }
 
 /// Kills all descendants of this process, generation after generation.
-fn kill_descendants() {
+pub(crate) fn kill_descendants() {
     let is_killed = |process: &Process| {
         process.stat().is_ok_and(|stat| stat.ppid == Pid::this().as_raw())
             && kill(Pid::from_raw(process.pid), Signal::SIGKILL).is_ok()

@@ -100,7 +100,7 @@ impl FaultGenerator {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(super::PLAN_STREAM);
 
-        let roles = KnownRoles { leader: leaders == LeaderDiscovery::Known, lock_holder: false };
+        let roles = KnownRoles { leader: leaders == LeaderDiscovery::Known, lock_holder: false, nodes: usize::MAX };
         FaultGenerator {
             faults,
             roles,
@@ -121,6 +121,11 @@ impl FaultGenerator {
     /// Sets whether clients take locks. Only then is the holder of one drawn as a target.
     pub(crate) fn with_locks(self, takes_locks: bool) -> FaultGenerator {
         FaultGenerator { roles: KnownRoles { lock_holder: takes_locks, ..self.roles }, ..self }
+    }
+
+    /// Sets the size of the cluster. Only targets that fit it are drawn.
+    pub(crate) fn with_nodes(self, nodes: usize) -> FaultGenerator {
+        FaultGenerator { roles: KnownRoles { nodes, ..self.roles }, ..self }
     }
 
     /// Sets the pause between two steps and the duration of a fault, where they are given.

@@ -31,6 +31,7 @@ mod headline;
 pub(crate) mod html;
 pub(crate) mod junit;
 mod lead_up;
+mod maelstrom;
 pub(crate) mod plot;
 mod receipt;
 pub mod summary;
@@ -224,6 +225,7 @@ impl Results {
             folder: folder.path(),
         };
 
+        maelstrom::pages::write(self, folder.path())?;
         store::write(&folder.html(), html::page(&run).as_bytes())?;
         store::write(&folder.junit(), junit::render(self)?.as_bytes())
     }

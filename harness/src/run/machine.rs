@@ -5,6 +5,7 @@ use anyhow::{Context, anyhow};
 use crate::cluster::doctor::{self, CapabilityState};
 use crate::console::exit::Failure;
 use crate::fault::FaultKind;
+use crate::linux::sandbox;
 use crate::spec::TestSpec;
 use crate::tasks::join_all;
 
@@ -30,9 +31,11 @@ pub(super) async fn fit(mut spec: TestSpec, unsupported: Unsupported) -> Result<
     }
 
     // Without a network, it would mislead to blame single faults.
-    let network = tokio::task::spawn_blocking(doctor::network).await.context("cannot check the network")?;
-    if let CapabilityState::Missing { why, remedy } = network {
-        return Err(anyhow!("no cluster can run on this machine: {why}; {remedy}").into());
+    if !sandbox::is_bare() {
+        let network = tokio::task::spawn_blocking(doctor::network).await.context("cannot check the network")?;
+        if let CapabilityState::Missing { why, remedy } = network {
+            return Err(anyhow!("no cluster can run on this machine: {why}; {remedy}").into());
+        }
     }
 
     for (kind, problem) in problems {
@@ -52,6 +55,17 @@ pub(super) async fn fit(mut spec: TestSpec, unsupported: Unsupported) -> Result<
 
 /// Returns the kind with its problem and the remedy, if it has one.
 async fn problem_of(kind: FaultKind) -> Option<(FaultKind, String)> {
+    use FaultKind::{Clock, Cpu, Kill, Memory, Messages, Partition, Pause, Restart, Stop, Thread};
+
+    if sandbox::is_bare() {
+        match kind {
+            // The router of Maelstrom's messages makes these.
+            Partition | Messages => return None,
+            Pause | Kill | Stop | Restart | Clock | Cpu | Memory | Thread => {}
+            _ => return Some((kind, "it needs namespaces; `grudge doctor` says how to allow them".to_owned())),
+        }
+    }
+
     let tried = tokio::task::spawn_blocking(kind.about().missing).await;
     tried.unwrap_or_else(|error| Some(error.to_string())).map(|problem| (kind, problem))
 }

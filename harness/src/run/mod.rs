@@ -74,8 +74,8 @@ pub(crate) fn test_with(
     deployment: Deployment,
     store: &Path,
 ) -> Result<FinishedRun, Failure> {
-    PreparedRun::check(&spec, &deployment)?;
-    session::in_sandbox(deployment.network(), |stop| async move {
+    let (system, _) = PreparedRun::check(&spec, &deployment)?;
+    session::in_sandbox_for(&system, deployment.network(), |stop| async move {
         // Hosts try their faults themselves.
         let wanted = spec.kinds();
         let spec = if deployment.is_local() { machine::fit(spec, unsupported).await? } else { spec };
@@ -91,8 +91,8 @@ pub(crate) fn repeat(spec: &TestSpec, count: usize, store: &Path) -> Result<Vec<
     let prepare = || PreparedRun::new(spec.clone(), Deployment::Namespaces, store);
 
     // An invalid test is refused before the sandbox is entered.
-    PreparedRun::check(spec, &Deployment::Namespaces)?;
-    session::in_sandbox(Deployment::Namespaces.network(), |stop| async move {
+    let (system, _) = PreparedRun::check(spec, &Deployment::Namespaces)?;
+    session::in_sandbox_for(&system, Deployment::Namespaces.network(), |stop| async move {
         machine::fit(spec.clone(), Unsupported::Refuse).await?;
 
         let mut runs = vec![prepare()?.run(stop.clone()).await?];

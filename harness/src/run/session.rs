@@ -49,7 +49,27 @@ pub(crate) fn in_sandbox<T, F: Future<Output = Result<T, Failure>>>(
         Network::Callers => sandbox::keep(),
     };
     entered.map_err(|error| Failure::Harness(error.into()))?;
+    on_runtime(work)
+}
 
+/// Does the same for a test of this system, which goes without a sandbox if it can and the kernel refuses one.
+pub(crate) fn in_sandbox_for<T, F: Future<Output = Result<T, Failure>>>(
+    system: &System,
+    network: Network,
+    work: impl FnOnce(Stop) -> F,
+) -> Result<T, Failure> {
+    if network != Network::Own || !system.can_run_bare() {
+        return in_sandbox(network, work);
+    }
+
+    sandbox::enter_if_possible().map_err(|error| Failure::Harness(error.into()))?;
+    if sandbox::is_bare() {
+        tracing::warn!("no namespaces can be created here, so the nodes are plain processes that share all files");
+    }
+    on_runtime(work)
+}
+
+fn on_runtime<T, F: Future<Output = Result<T, Failure>>>(work: impl FnOnce(Stop) -> F) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()

@@ -113,6 +113,7 @@ impl TestSpec {
             nodes: system
                 .as_ref()
                 .map(|system| (1..=self.nodes as u64).filter(|id| system.serves_clients(*id)).count()),
+            cluster_size: Some(self.nodes),
             recovery: Some(to_std(self.recovery)),
             max_loss: self.max_loss,
             versions: system.as_ref().and_then(|system| system.versions),
@@ -439,7 +440,7 @@ impl TestSpec {
             let outline = Outline { nodes: self.nodes, is_built_in: protocol.is_some(), ttl: to_std(self.ttl) };
 
             let generator = FaultGenerator::new(self.seed, &self.menu(), protocol, leaders).with_locks(takes_locks);
-            let generator = generator.with_episodes(self.seed, outline);
+            let generator = generator.with_nodes(self.nodes).with_episodes(self.seed, outline);
             FaultScheduler::planned(generator.with_times(self.fault_gap, self.fault_hold).with_detection(detection))
         } else {
             FaultScheduler::scripted(&self.script)

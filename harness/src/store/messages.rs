@@ -1,11 +1,15 @@
 //! `messages.jsonl`: the messages of Maelstrom's nodes, a line each, in the order in which their fates were decided.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead, BufReader, BufWriter, Write};
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use serde::{Deserialize, Serialize};
+use serde::de::{MapAccess, Visitor};
+use serde::{Deserialize, Deserializer as _, Serialize};
+use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::console::names::shortened;
 
@@ -13,6 +17,10 @@ pub(crate) const FILE_NAME: &str = "messages.jsonl";
 
 /// The number of characters to which a body is shortened. Gossip may repeat a whole state many times a second.
 const MAX_BODY_CHARS: usize = 400;
+
+/// The most keys that are kept beside a shortened body, and the most bytes of each with its value.
+const MAX_REST_KEYS: usize = 16;
+const MAX_REST_BYTES: usize = 60;
 
 /// The size at which the file ends.
 const MAX_FILE_BYTES: usize = 1 << 30;
@@ -47,6 +55,61 @@ pub(crate) struct MessageRecord {
     pub kind: String,
     /// The beginning of its body.
     pub body: String,
+    /// The keys with plain values that are missing in that beginning, such as `msg_id` or `term` after a long list.
+    #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
+    pub rest: serde_json::Map<String, Value>,
+}
+
+impl MessageRecord {
+    /// Returns its body, unless that was shortened.
+    pub(crate) fn whole_body(&self) -> Option<Value> {
+        serde_json::from_slice(self.body.as_bytes()).ok()
+    }
+
+    /// Returns the keys of its body that were recorded, with their values.
+    pub(crate) fn fields(&self) -> Vec<(String, Value)> {
+        let mut fields = leading_fields(&self.body);
+        fields.retain(|(key, _)| !self.rest.contains_key(key));
+        fields.extend(self.rest.clone());
+        fields
+    }
+
+    pub(crate) fn msg_id(&self) -> Option<u64> {
+        self.number("msg_id")
+    }
+
+    pub(crate) fn in_reply_to(&self) -> Option<u64> {
+        self.number("in_reply_to")
+    }
+
+    fn number(&self, name: &str) -> Option<u64> {
+        self.fields().into_iter().find(|(key, _)| key == name)?.1.as_u64()
+    }
+}
+
+/// Reads the keys and values of an object up to the place where it is cut off.
+fn leading_fields(body: &str) -> Vec<(String, Value)> {
+    struct Fields<'f>(&'f mut Vec<(String, Value)>);
+
+    impl<'de> Visitor<'de> for Fields<'_> {
+        type Value = ();
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("an object")
+        }
+
+        fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+            while let Some(field) = map.next_entry()? {
+                self.0.push(field);
+            }
+            Ok(())
+        }
+    }
+
+    let mut fields = Vec::new();
+    // The error at the cut is expected.
+    let _ = serde_json::Deserializer::from_slice(body.as_bytes()).deserialize_map(Fields(&mut fields));
+    fields
 }
 
 /// The numbers of messages of a run, as Maelstrom counts them.
@@ -58,6 +121,33 @@ pub struct MessageCounts {
     pub clients: MessageCount,
     /// All others.
     pub servers: MessageCount,
+    /// The time that the elements of `broadcast` or `g-set` took to reach all nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stable_latency: Option<StableLatency>,
+}
+
+/// The milliseconds from when an element was known to the last read that missed it, as Maelstrom measures them.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct StableLatency {
+    /// The number of elements that were measured: all that were not lost.
+    pub elements: usize,
+    /// The median.
+    pub median: f64,
+    /// The 95th percentile.
+    pub p95: f64,
+    /// The 99th percentile.
+    pub p99: f64,
+    /// The longest.
+    pub max: f64,
+}
+
+impl StableLatency {
+    /// Summarises latencies that are in ascending order. Returns none if there are none.
+    pub(crate) fn of(sorted: &[Duration]) -> Option<StableLatency> {
+        let last = sorted.len().checked_sub(1)?;
+        let at = |percent: usize| sorted[last.min(sorted.len() * percent / 100)].as_micros() as f64 / 1e3;
+        Some(StableLatency { elements: sorted.len(), median: at(50), p95: at(95), p99: at(99), max: at(100) })
+    }
 }
 
 /// The number of some messages.
@@ -119,6 +209,23 @@ impl Journal {
 
     pub(crate) fn shorten(body: &str) -> String {
         shortened(body, MAX_BODY_CHARS)
+    }
+
+    /// Returns the keys with plain values that the shortened form of a body lacks.
+    pub(crate) fn rest(body: &str) -> serde_json::Map<String, Value> {
+        if body.len() <= MAX_BODY_CHARS {
+            return serde_json::Map::new();
+        }
+
+        let kept = leading_fields(&Journal::shorten(body));
+        let all: BTreeMap<String, &RawValue> = serde_json::from_slice(body.as_bytes()).unwrap_or_default();
+        let plain = all.into_iter().filter(|(key, value)| {
+            key.len() + value.get().len() <= MAX_REST_BYTES && !value.get().starts_with(['[', '{'])
+        });
+
+        // A number at the cut may have lost digits.
+        let parsed = plain.filter_map(|(key, value)| Some((key, serde_json::from_slice(value.get().as_bytes()).ok()?)));
+        parsed.filter(|field| !kept.contains(field)).take(MAX_REST_KEYS).collect()
     }
 
     pub(crate) fn write(&mut self, record: MessageRecord) {

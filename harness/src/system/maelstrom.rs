@@ -1,7 +1,7 @@
 //! Systems whose nodes speak Maelstrom's protocol on their standard input and output.
 
 use clap::ValueEnum;
-use grudge_workloads::maelstrom::{LoadOptions, WORKLOADS};
+use grudge_workloads::maelstrom::{LoadOptions, WORKLOADS, has_stable_latency};
 use grudge_workloads::registry::Protocol;
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +21,52 @@ pub struct MaelstromOptions {
     pub from_zero: bool,
     /// The choices about the workload.
     pub load: LoadOptions,
+    /// The limits that a run must keep to.
+    #[serde(skip_serializing_if = "Limits::are_absent")]
+    pub limits: Limits,
+}
+
+/// The highest figures that a test allows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
+pub struct Limits {
+    /// The messages between servers for each operation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub msgs_per_op: Option<Limit>,
+    /// The median stable latency of the elements of a set, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub median_latency: Option<Limit>,
+    /// The longest of those latencies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latency: Option<Limit>,
+}
+
+impl Limits {
+    fn are_absent(&self) -> bool {
+        *self == Limits::default()
+    }
+}
+
+/// A finite number that is not negative.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(try_from = "f64")]
+pub struct Limit(f64);
+
+// It is never NaN.
+impl Eq for Limit {}
+
+impl TryFrom<f64> for Limit {
+    type Error = &'static str;
+
+    fn try_from(limit: f64) -> Result<Limit, Self::Error> {
+        if limit.is_finite() && limit >= 0.0 { Ok(Limit(limit)) } else { Err("expected a number that is not negative") }
+    }
+}
+
+impl From<Limit> for f64 {
+    fn from(Limit(limit): Limit) -> f64 {
+        limit
+    }
 }
 
 /// The distribution of the latency of messages.
@@ -92,6 +138,8 @@ impl System {
     pub(super) fn check_maelstrom(&self) -> Result<(), String> {
         let names: Vec<&str> = WORKLOADS.iter().map(|workload| workload.name).collect();
         let has_workload = self.workload.as_deref().is_some_and(|name| names.contains(&name));
+        let limits = self.maelstrom.as_ref().map(|options| options.limits).unwrap_or_default();
+        let limits_latency = limits.median_latency.or(limits.latency).is_some();
 
         match self.is_maelstrom() {
             false if self.maelstrom.is_some() => Err("`[maelstrom]` needs `protocol = \"maelstrom\"`".to_owned()),
@@ -99,8 +147,16 @@ impl System {
             true if !(self.beside.is_empty() && self.logs.is_empty() && self.client.is_empty()) => {
                 Err("a Maelstrom node can have none of `beside`, `logs` and `client`".to_owned())
             }
+            true if limits_latency && !self.workload.as_deref().is_some_and(has_stable_latency) => {
+                Err("only `broadcast` and `g-set` have a latency that can be limited".to_owned())
+            }
             _ => Ok(()),
         }
+    }
+
+    /// Returns true if its nodes can run as plain processes: they talk through pipes, and need no machine of their own.
+    pub(crate) fn can_run_bare(&self) -> bool {
+        self.is_maelstrom() && self.image.is_none() && self.user.is_none() && self.files.is_empty()
     }
 
     /// Checks that its nodes talk over their network, which a fault is about to disturb.

@@ -80,7 +80,7 @@ pub use fatal_lines::LinePattern;
 pub(crate) use fatal_lines::{is_runtime_report, shows_undefined_behaviour};
 pub(crate) use like::Origin;
 pub(crate) use load::read;
-pub use maelstrom::{LatencyDistribution, MaelstromOptions, Topology};
+pub use maelstrom::{LatencyDistribution, Limit, Limits, MaelstromOptions, Topology};
 pub use need::Need;
 pub use node_context::NodeContext;
 pub use parameter::{Parameter, ParameterValue, ParameterValues};

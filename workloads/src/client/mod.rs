@@ -10,7 +10,7 @@ pub mod etcd;
 pub mod http;
 mod leader;
 pub(crate) mod log;
-pub(crate) mod maelstrom;
+pub mod maelstrom;
 mod membership;
 mod names;
 mod nats;

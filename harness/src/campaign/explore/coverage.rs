@@ -49,6 +49,8 @@ pub(crate) struct Coverage {
     pub(super) runs_with_failover: u64,
     /// Tests that could not be run, in the same way.
     pub(super) errors: BTreeMap<String, Setback>,
+    /// Runs that did not recover, in a test that does not count that.
+    pub(super) not_recovered: BTreeMap<String, Setback>,
     #[serde(skip)]
     reached: BTreeSet<Cue>,
     /// For each of the last runs, whether it has shown a new feature.
@@ -101,6 +103,9 @@ impl Coverage {
         for warning in &trial.warnings {
             let first = || Setback { runs: 0, example: warning.sentence.clone() };
             self.warnings.entry(warning.topic.clone()).or_insert_with(first).runs += 1;
+        }
+        if let Some(outage) = &trial.excused_outage {
+            Setback::count(&mut self.not_recovered, outage);
         }
 
         // Faults count only in a run that could have shown their effect.

@@ -195,7 +195,7 @@ impl Planner {
         let palette = Palette {
             faults: &faults,
             nodes: spec.nodes,
-            roles: KnownRoles { leader: self.space.has_leader(), lock_holder },
+            roles: KnownRoles { leader: self.space.has_leader(), lock_holder, nodes: spec.nodes },
             backend: self.space.backend,
             scale: self.scale,
             tempo,

@@ -87,7 +87,11 @@ impl SearchReport {
         );
         lines.extend(outlook.left_out.iter().map(|it| format!("left out: {}: {}", names(&it.what), it.why)));
 
-        for (title, setbacks) in [("inconclusive", &coverage.inconclusive), ("could not be run", &coverage.errors)] {
+        for (title, setbacks) in [
+            ("did not recover, which this test does not count", &coverage.not_recovered),
+            ("inconclusive", &coverage.inconclusive),
+            ("could not be run", &coverage.errors),
+        ] {
             lines.extend(
                 setbacks
                     .values()

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use grudge_checkers::history::{History, Kind, Process};
+use grudge_workloads::check::FailureClass;
 
 use super::behaviour::Behaviour;
 use super::occasions::{self, Sample};
@@ -41,6 +42,8 @@ pub(super) struct Trial {
     pub(super) doubt: Option<String>,
     pub(super) warnings: Vec<Warning>,
     pub(super) leader_changes: u64,
+    /// The reason why it did not recover, if its test does not count that.
+    pub(super) excused_outage: Option<String>,
     pub(super) behaviour: Behaviour,
     pub(super) samples: Vec<Sample>,
     pub(super) acknowledged: u64,
@@ -98,7 +101,9 @@ impl Recording {
 
     pub(super) fn into_trial(self, scale: TimeScale, cues: &Cues) -> Trial {
         let symptoms = self.symptoms();
+        let outage = self.judgements.iter().find(|it| it.finding && it.class == Some(FailureClass::Liveness));
         Trial {
+            excused_outage: outage.and_then(|record| record.verdict.reason()).map(str::to_owned),
             doubt: symptom::doubt(&self.judgements, &symptoms),
             warnings: Warning::all(&self.judgements),
             leader_changes: self.leader_changes,

@@ -42,14 +42,16 @@ pub(in crate::cluster) struct NodePipes {
 
 impl NodePipes {
     /// Connects the standard input and output of a command.
-    pub(in crate::cluster) fn connect(command: &mut Command, network: BorrowedFd<'_>) -> io::Result<NodePipes> {
+    pub(in crate::cluster) fn connect(command: &mut Command, network: Option<BorrowedFd<'_>>) -> io::Result<NodePipes> {
         let (stdin, input) = io::pipe()?;
         let (output, stdout) = io::pipe()?;
         command.stdin(stdin).stdout(stdout);
 
         // A socket stays in the namespace in which it was made.
-        let create =
-            || setns(network, CloneFlags::CLONE_NEWNET).map_err(io::Error::from).and_then(|()| TcpSocket::new_v4());
+        let create = || {
+            network.map_or(Ok(()), |network| setns(network, CloneFlags::CLONE_NEWNET))?;
+            TcpSocket::new_v4()
+        };
         let socket = std::thread::scope(|scope| scope.spawn(create).join()).expect("making a socket does not panic")?;
         socket.set_reuseaddr(true)?;
         Ok(NodePipes { input, output, socket })

@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+use grudge_checkers::paired::PairedHistory;
+use grudge_checkers::set;
+use grudge_workloads::maelstrom::has_stable_latency;
 use rand::seq::IteratorRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -16,8 +19,8 @@ use super::services::{self, Services};
 use crate::cluster::ClusterSpec;
 use crate::console::names::shortened;
 use crate::linux::net::Links;
-use crate::store::messages::{Fate, Journal, MessageCount, MessageCounts, MessageRecord};
-use crate::system::{LatencyDistribution, MaelstromOptions};
+use crate::store::messages::{Fate, Journal, MessageCount, MessageCounts, MessageRecord, StableLatency};
+use crate::system::{LatencyDistribution, Limits, MaelstromOptions};
 use crate::tasks;
 
 /// The most bytes of all messages that wait for their time, or for a node that does not read.
@@ -60,6 +63,7 @@ pub(crate) struct Router(Arc<Mutex<Network>>);
 /// What the network has seen in a run.
 pub(crate) struct NetworkReport {
     pub counts: MessageCounts,
+    pub limits: Limits,
     /// The number of messages that partitions have dropped.
     pub partitioned: u64,
     /// The first line of a node that was no message, in a sentence.
@@ -73,8 +77,7 @@ struct Network {
     options: MaelstromOptions,
     /// The ids by which the program knows the nodes, by their index.
     ids: Vec<String>,
-    /// Set if the nodes are told a topology.
-    has_topology: bool,
+    workload: String,
     /// The inboxes of nodes and clients by their ids.
     inboxes: HashMap<String, Inbox>,
     /// The other ends of the inboxes of nodes that have not started yet, where messages wait for them.
@@ -119,7 +122,7 @@ impl Router {
         let network = Arc::new(Mutex::new(Network {
             options,
             ids,
-            has_topology: spec.system.workload.as_deref() == Some("broadcast"),
+            workload: spec.system.workload.clone().unwrap_or_default(),
             inboxes,
             unstarted,
             services: Services::default(),
@@ -158,6 +161,14 @@ impl Router {
         self.lock().cut = links;
     }
 
+    /// Returns the links between nodes on which it drops all messages.
+    pub(crate) fn silent_links(&self) -> Links {
+        let network = self.lock();
+        let nodes = 0..network.ids.len();
+        let links = nodes.clone().flat_map(|from| nodes.clone().map(move |to| (from, to)));
+        links.filter(|link| network.cut.contains(link)).collect()
+    }
+
     /// Applies a rule until it is removed by its number.
     pub(crate) fn add_rule(&self, number: u64, rule: MessageRule) {
         self.lock().rules.insert(number, rule);
@@ -178,12 +189,15 @@ impl Router {
         types.into_iter().choose(rng).cloned()
     }
 
-    /// Completes the journal, and reports on a run with so many operations.
-    pub(crate) fn report(&self, operations: usize) -> NetworkReport {
+    /// Completes the journal, and reports on the run with this history.
+    pub(crate) fn report(&self, history: &PairedHistory<'_>) -> NetworkReport {
         let mut network = self.lock();
         let mut counts = network.counts;
         for count in [&mut counts.all, &mut counts.clients, &mut counts.servers] {
-            count.per_operation = count.sent as f64 / operations.max(1) as f64;
+            count.per_operation = count.sent as f64 / history.operations().len().max(1) as f64;
+        }
+        if has_stable_latency(&network.workload) {
+            counts.stable_latency = StableLatency::of(&set::stable_latencies(history));
         }
 
         let notes = [
@@ -194,6 +208,7 @@ impl Router {
         ];
         NetworkReport {
             counts,
+            limits: network.options.limits,
             partitioned: network.partitioned,
             violation: network.violation.clone(),
             has_overflowed: network.has_overflowed,
@@ -218,7 +233,7 @@ impl Router {
 
         let init = json!({ "type": "init", "msg_id": 1, "node_id": network.ids[node], "node_ids": ids });
         let topology = json!({ "type": "topology", "msg_id": 2, "topology": topology });
-        [init].into_iter().chain(network.has_topology.then_some(topology)).collect()
+        [init].into_iter().chain((network.workload == "broadcast").then_some(topology)).collect()
     }
 
     pub(super) fn has_started(&self, node: usize) -> bool {
@@ -270,7 +285,7 @@ impl Network {
     }
 
     fn counts_of(&mut self, message: &Message) -> [&mut MessageCount; 2] {
-        let MessageCounts { all, clients, servers } = &mut self.counts;
+        let MessageCounts { all, clients, servers, .. } = &mut self.counts;
         [all, if message.involves_client() { clients } else { servers }]
     }
 
@@ -381,6 +396,7 @@ impl Network {
             to: shortened(&message.dest, MAX_NAME_CHARS),
             kind: kind.clone(),
             body: Journal::shorten(message.body.get()),
+            rest: Journal::rest(message.body.get()),
         });
     }
 }

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::maelstrom::Router;
 use crate::cluster::{Cluster, ClusterState, doctor};
 use crate::fault::about::{About, BackendKind};
 use crate::fault::active::ActiveFault;
@@ -77,7 +78,7 @@ impl Definition for PartitionFault {
     async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {
         let links = hit.links().cloned().unwrap_or_default();
         let cut = async {
-            let receipt = Partitions::of(site.state)?.cut(&links).await?;
+            let receipt = Partitions::of(site.cluster, site.state)?.cut(&links).await?;
             cut_messages(site.cluster, &site.state.faults().cut_links() | &links);
             Ok((CutLinks(links.clone()), receipt))
         };
@@ -102,8 +103,10 @@ struct CutLinks(Links);
 #[async_trait]
 impl ActiveFault for CutLinks {
     async fn recover(self: Box<Self>, cluster: &Cluster, state: &mut ClusterState) -> Result<Recovery, FaultError> {
+        // The links are measured before they are healed, and the router may be all there is to measure.
+        let healed = Partitions::of(cluster, state)?.heal(&self.0).await;
         cut_messages(cluster, state.faults().cut_links());
-        Partitions::of(state)?.heal(&self.0).await.map(Recovery::from)
+        healed.map(Recovery::from)
     }
 }
 
@@ -129,6 +132,19 @@ impl LinkControl for Net {
     }
 }
 
+/// Without namespaces, the router is all the network that Maelstrom's nodes have. It cannot cut clients off.
+#[async_trait]
+impl LinkControl for Router {
+    async fn cut(&self, links: &Links) -> Result<(), String> {
+        self.set_cut(links.clone());
+        Ok(())
+    }
+
+    async fn silent(&self, _: &Links) -> Result<Links, String> {
+        Ok(self.silent_links())
+    }
+}
+
 /// The partitions of one cluster, which may overlap.
 pub(crate) struct Partitions<'a> {
     pub links: &'a dyn LinkControl,
@@ -139,8 +155,12 @@ pub(crate) struct Partitions<'a> {
 }
 
 impl Partitions<'_> {
-    fn of(state: &ClusterState) -> Result<Partitions<'_>, FaultError> {
-        Ok(Partitions { links: state.net()?, names: state.names(), cut: state.faults().cut_links() })
+    fn of<'a>(cluster: &'a Cluster, state: &'a ClusterState) -> Result<Partitions<'a>, FaultError> {
+        let links: &dyn LinkControl = match &cluster.observer.router {
+            Some(router) if state.net.is_none() => router,
+            _ => state.net()?,
+        };
+        Ok(Partitions { links, names: state.names(), cut: state.faults().cut_links() })
     }
 
     /// Cuts these links beside those already cut, and measures.

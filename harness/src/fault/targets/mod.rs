@@ -59,6 +59,11 @@ pub(crate) trait Selector: Sized + Clone {
         false
     }
 
+    /// Returns true if a cluster of so many nodes is too small for it, although other targets of its kind would fit.
+    fn needs_more_nodes_than(&self, _nodes: usize) -> bool {
+        false
+    }
+
     /// Returns true if it is the node at which a trigger fires.
     fn is_at_trigger(&self) -> bool;
 
@@ -191,16 +196,18 @@ pub(crate) fn ends(links: &Links, names: &[String]) -> Vec<String> {
     touched.into_iter().filter_map(|node| names.get(node).cloned()).collect()
 }
 
-/// The roles that a test has, and that drawn faults can therefore target.
+/// The roles and nodes that a test has, and that drawn faults can therefore target.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KnownRoles {
     pub leader: bool,
     pub lock_holder: bool,
+    pub nodes: usize,
 }
 
 impl KnownRoles {
     pub(crate) fn can_resolve(self, target: &impl Selector) -> bool {
-        (self.leader || !target.needs_leader()) && (self.lock_holder || !target.needs_lock_holder())
+        let has_roles = (self.leader || !target.needs_leader()) && (self.lock_holder || !target.needs_lock_holder());
+        has_roles && !target.needs_more_nodes_than(self.nodes)
     }
 }
 

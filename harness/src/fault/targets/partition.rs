@@ -76,12 +76,11 @@ impl PartitionShape {
         let mut order: Vec<usize> = (0..count).collect();
         order.shuffle(rng);
 
-        let tolerated = (count - 1) / 2;
-        let at_least_three = |shape: &str| match count {
-            0..3 => Err(format!("partition `{shape}` needs at least 3 nodes")),
-            _ => Ok(()),
-        };
+        if self.needs_more_nodes_than(count) {
+            return Err(format!("partition `{self}` needs at least 3 nodes"));
+        }
 
+        let tolerated = (count - 1) / 2;
         Ok(match self {
             PartitionShape::Halves => between(&order, count / 2),
             PartitionShape::One => between(&order, 1),
@@ -98,16 +97,11 @@ impl PartitionShape {
                 from_to(senders, receivers).collect()
             }
             PartitionShape::Bridge => {
-                at_least_three("bridge")?;
-
                 // The first node is the bridge, and keeps all its links.
                 let halves = &order[1..];
                 between(halves, halves.len() / 2)
             }
-            PartitionShape::MajoritiesRing => {
-                at_least_three("majorities-ring")?;
-                ring(&order)
-            }
+            PartitionShape::MajoritiesRing => ring(&order),
             PartitionShape::AtTrigger => return Err(NO_TRIGGER.to_owned()),
             PartitionShape::LeaderFromClients => {
                 let leader = view.leader()?;
@@ -168,6 +162,10 @@ impl Selector for PartitionShape {
                 matches!(self, PartitionShape::Leader | PartitionShape::LeaderMute | PartitionShape::LeaderFromClients)
             }
         }
+    }
+
+    fn needs_more_nodes_than(&self, nodes: usize) -> bool {
+        nodes < 3 && matches!(self, PartitionShape::Bridge | PartitionShape::MajoritiesRing)
     }
 
     fn role(&self) -> Option<&str> {

@@ -10,13 +10,14 @@ use std::process::Command;
 
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::sched::{CloneFlags, setns, unshare};
-use nix::unistd::sethostname;
+use nix::sys::prctl;
+use nix::unistd::{getpid, sethostname};
 use rustix::process::{Pid, WaitOptions, WaitStatus, wait};
 
 use super::logs::LogFiles;
 use super::user::User;
-use super::{Ended, GivenFile, InitReport, Launch, files, is_crash_signal};
-use crate::linux::sandbox::mount_proc;
+use super::{Container, Ended, GivenFile, InitReport, Launch, files, is_crash_signal};
+use crate::linux::sandbox::{kill_descendants, mount_proc};
 
 /// The distance between the first process ids of two successive containers of a node.
 const PID_STRIDE: usize = 1_000;
@@ -41,9 +42,13 @@ pub fn run(launch: &Launch, mut reports: File) -> io::Result<()> {
             if let Some(folder) = &launch.synced {
                 rustix::fs::syncfs(File::open(folder)?)?;
             }
-            InitReport::Ended(Ended { command, status, left: count_others()? })
+            InitReport::Ended(Ended { command, status, left: count_others(launch)? })
         }
     };
+
+    if launch.is_bare {
+        kill_descendants();
+    }
     write(&mut reports, &last)
 }
 
@@ -51,6 +56,7 @@ pub fn run(launch: &Launch, mut reports: File) -> io::Result<()> {
 fn start_all(launch: &Launch) -> io::Result<Result<(Vec<i32>, LogFiles), InitReport>> {
     let folder = std::env::current_dir()?;
     match launch.inside {
+        _ if launch.is_bare => prctl::set_child_subreaper(true)?,
         Some(init) => join(init)?,
         None => create_container(launch)?,
     }
@@ -144,7 +150,11 @@ fn wait_for_first(commands: &[i32]) -> io::Result<(usize, i32)> {
 }
 
 /// Counts the other processes in the container.
-fn count_others() -> io::Result<usize> {
+fn count_others(launch: &Launch) -> io::Result<usize> {
+    if launch.is_bare {
+        return Ok(Container { init: getpid(), main: getpid() }.processes().map_err(io::Error::other)?.len());
+    }
+
     let all = procfs::process::all_processes().map_err(io::Error::other)?;
     Ok(all.flatten().filter(|process| process.pid != 1 && process.stat().is_ok()).count())
 }

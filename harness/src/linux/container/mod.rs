@@ -10,6 +10,9 @@
 //! A process stays in the PID namespace of its node (pid_namespaces(7)), whatever session, process group or user it
 //! changes to: supervisors, daemons, `su` and PostgreSQL's backends cannot escape a fault. When init ends, the kernel
 //! kills all others, and waiting for init succeeds only when none of them is left.
+//!
+//! The containers of a [bare](sandbox::is_bare) harness have no namespaces. Their init adopts all orphans, so that it
+//! stays the ancestor of all processes of its node, which are killed one by one.
 
 mod files;
 mod given_files;
@@ -23,7 +26,7 @@ mod scratch;
 mod status;
 pub(crate) mod user;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, PipeReader};
 use std::os::fd::{AsRawFd, BorrowedFd};
@@ -43,6 +46,7 @@ use serde::{Deserialize, Serialize};
 use tokio::process::{Child, Command};
 use tokio::runtime::Handle;
 
+use crate::linux::sandbox;
 pub(crate) use files::{bind, detach};
 pub use given_files::GivenFile;
 pub use image::Image;
@@ -78,6 +82,8 @@ pub struct Launch {
     pub synced: Option<PathBuf>,
     /// The number of containers that the node has had before this one.
     pub predecessors: usize,
+    /// Set if it has no namespaces, and so shares everything with the machine.
+    pub is_bare: bool,
 }
 
 /// Files and names that make a container look like a separate machine.
@@ -155,8 +161,9 @@ pub(crate) struct Container {
 /// Creates the command that starts a container. Its environment, folder and standard streams are those of the
 /// container's commands.
 pub(crate) fn command(launch: &Launch) -> io::Result<Command> {
+    let launch = Launch { is_bare: sandbox::is_bare(), ..launch.clone() };
     let mut command = Command::new(std::env::current_exe()?);
-    command.arg("container").arg(serde_json::to_string(launch)?).process_group(0);
+    command.arg("container").arg(serde_json::to_string(&launch)?).process_group(0);
     Ok(command)
 }
 
@@ -183,7 +190,7 @@ pub(crate) fn start_with(
         });
     }
 
-    let init = spawn_in_pid_namespace(&mut command, inside)?;
+    let init = if sandbox::is_bare() { command.spawn() } else { spawn_in_pid_namespace(&mut command, inside) }?;
     // With our end closed, reading the reports ends when init does.
     drop(writer);
 
@@ -267,7 +274,29 @@ impl Container {
 
     /// Kills all of its processes.
     pub(crate) fn kill(self) -> nix::Result<()> {
+        if sandbox::is_bare() {
+            self.kill_one_by_one()?;
+        }
         kill(self.init, Signal::SIGKILL)
+    }
+
+    /// Kills each process but init, which is stopped first, so that it lives to adopt those that are started meanwhile.
+    fn kill_one_by_one(self) -> nix::Result<()> {
+        kill(self.init, Signal::SIGSTOP)?;
+
+        let mut killed = HashSet::new();
+        loop {
+            let mut processes = self.processes().unwrap_or_default();
+            processes.retain(|pid| killed.insert(*pid));
+            if processes.is_empty() {
+                return Ok(());
+            }
+
+            // A process that has ended meanwhile needs no signal.
+            for pid in processes {
+                let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
+            }
+        }
     }
 
     /// Kills all of its processes, also if it has no PID namespace of its own. They may have ended already.

@@ -20,10 +20,13 @@ pub(crate) struct Scratch {
 }
 
 impl Scratch {
-    /// Creates the folder and mounts a tmpfs there, which is visible in the sandbox only.
+    /// Creates the folder and mounts a tmpfs there, which is visible in the sandbox only. A bare harness has the
+    /// folder itself.
     pub(crate) fn new(folder: PathBuf) -> io::Result<Scratch> {
         fs::create_dir_all(&folder)?;
-        mount(Some("tmpfs"), &folder, Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, Some("mode=755"))?;
+        if !sandbox::is_bare() {
+            mount(Some("tmpfs"), &folder, Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, Some("mode=755"))?;
+        }
         Ok(Scratch { folder, covers_hosts: false })
     }
 
@@ -59,7 +62,8 @@ impl Drop for Scratch {
         }
 
         detach(&self.folder);
-        if let Err(error) = fs::remove_dir(&self.folder) {
+        let removed = if sandbox::is_bare() { fs::remove_dir_all(&self.folder) } else { fs::remove_dir(&self.folder) };
+        if let Err(error) = removed {
             tracing::debug!("cannot remove {}: {error}", self.folder.display());
         }
     }

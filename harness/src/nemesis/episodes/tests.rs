@@ -20,7 +20,7 @@ fn palette<'a>(faults: &'a [FaultSelector], nodes: usize, backend: BackendKind, 
     Palette {
         faults,
         nodes,
-        roles: KnownRoles { leader: true, lock_holder: false },
+        roles: KnownRoles { leader: true, lock_holder: false, nodes: 5 },
         backend,
         scale: SCALE,
         tempo: Tempo::Fast,
@@ -129,7 +129,7 @@ fn an_episode_has_only_the_faults_of_its_palette() {
 fn a_system_without_a_leader_gets_no_fault_that_needs_one() {
     let faults = FaultSelector::all(BackendKind::Processes, None);
     let cues = Cues::default();
-    let roles = KnownRoles { leader: false, lock_holder: false };
+    let roles = KnownRoles { leader: false, lock_holder: false, nodes: 5 };
     for (seed, episode) in drawn(Palette { roles, ..palette(&faults, 3, BackendKind::Processes, &cues) }) {
         assert!(!episode.iter().any(Step::needs_leader), "seed {seed}: {episode:?}");
     }

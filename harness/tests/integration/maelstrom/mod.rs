@@ -1,7 +1,10 @@
 //! Programs for Maelstrom, here the one in `node.py`.
 
+mod bare;
+
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 
 use serde_json::Value;
 
@@ -11,6 +14,8 @@ const NODE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/integration/maels
 
 struct MaelstromRun {
     results: Value,
+    /// All that it has printed.
+    printed: String,
     folder: PathBuf,
     _store: tempfile::TempDir,
 }
@@ -18,18 +23,31 @@ struct MaelstromRun {
 impl MaelstromRun {
     /// Runs the node in a mode, and expects an exit code. Returns none if no cluster runs here.
     fn of(workload: &str, mode: &str, options: &str, code: i32) -> Option<MaelstromRun> {
+        MaelstromRun::prepared(workload, mode, options, code, |_| {})
+    }
+
+    /// Does the same with a command that `prepare` has changed.
+    fn prepared(
+        workload: &str,
+        mode: &str,
+        options: &str,
+        code: i32,
+        prepare: fn(&mut Command),
+    ) -> Option<MaelstromRun> {
         let _turn = turn("a Maelstrom node")?;
         let store = tempfile::tempdir().expect("a temporary folder");
         let line =
             format!("maelstrom test -w {workload} --node-count 2 --time-limit 1 --rate 100 --recovery 3s --seed 1");
 
         let mut test = command(store.path(), format!("{line} --json {options}").trim_end());
+        prepare(&mut test);
         let output = test.args(["--bin", NODE, mode, workload]).output().expect("the binary was built");
         assert_eq!(output.status.code(), Some(code), "{line} {options}\n{}", printed(&output));
 
         let results = serde_json::from_slice(&output.stdout).expect("it prints its results");
         Some(MaelstromRun {
             results,
+            printed: printed(&output),
             folder: store.path().join(format!("store/maelstrom-{workload}/latest")),
             _store: store,
         })
@@ -86,7 +104,9 @@ fn a_partition_loses_messages_for_good() {
     let Some(run) = MaelstromRun::of("broadcast", "gossip", "--nemesis partition:halves --time-limit 2", 1) else {
         return;
     };
-    assert!(run.file("report.html").contains("lost in a partition"), "the diagram shows the message");
+    let report = run.file("report.html");
+    assert!(report.contains("lost in a partition"), "the diagram shows the message");
+    assert!(report.contains("fault 1 begins"), "the diagram marks the partition");
 }
 
 #[test]
@@ -112,4 +132,62 @@ fn output_that_is_no_message_is_quoted() {
     let Some(run) = MaelstromRun::of("echo", "noisy", "", 1) else { return };
     assert_eq!(run.failed_check(), "messages");
     assert!(run.results.to_string().contains("wrote `debugging` to its standard output"));
+}
+
+#[test]
+fn the_diagram_follows_the_operations_of_the_counterexample() {
+    let Some(run) = MaelstromRun::of("unique-ids", "local", "--concurrency 4n --rate 1000", 1) else { return };
+    let id = &run.results["witness"]["events"].as_array().and_then(|events| events.last()).expect("an event")["value"];
+
+    let report = run.file("report.html");
+    let bold: Vec<&str> =
+        report.split(r#"<g class="delivered own">"#).skip(1).flat_map(|it| it.split("</g>").next()).collect();
+    let replies = bold.iter().filter(|message| message.contains(&format!("generate_ok id={id} "))).count();
+    assert_eq!((bold.len(), replies), (4, 2), "two requests, and their replies with the id {id}: {bold:#?}");
+}
+
+#[test]
+fn a_valid_run_draws_all_its_messages() {
+    let Some(run) = MaelstromRun::of("echo", "shared", "", 0) else { return };
+    assert!(run.file("report.html").contains(r#"href="messages/1.html""#));
+    assert_eq!(run.file("messages/1.html").matches("<circle").count(), run.results["messages"]["all"]["received"]);
+}
+
+#[test]
+fn a_store_that_stops_for_good_counts_if_the_test_says_so() {
+    let Some(run) = MaelstromRun::of("lin-kv", "stuck", "--recovery 1s --require-recovery", 1) else { return };
+    assert_eq!(run.failed_check(), "liveness");
+}
+
+#[test]
+fn figures_beyond_their_limits_are_violations() {
+    let options = "--latency 200 --max-msgs-per-op 0.1 --max-median-latency 60000 --max-latency 10";
+    let Some(run) = MaelstromRun::of("broadcast", "gossip", options, 1) else { return };
+    assert!(run.results["messages"]["stable_latency"]["max"].as_f64() > Some(10.0));
+
+    let reason = run.results["witness"]["reason"].as_str().expect("a reason");
+    assert!(
+        reason.contains("allows 0.1;") && reason.ends_with("allows 10 ms") && !reason.contains("median"),
+        "{reason}"
+    );
+}
+
+#[test]
+fn arguments_without_an_effect_are_named() {
+    let options = "--node-count 1 --nemesis partition --no-ssh --consistency-models prefix";
+    let dashed = |test: &mut Command| {
+        test.args(["shared", "txn", "\u{2013}-latency"]);
+    };
+    let Some(run) = MaelstromRun::prepared("txn-rw-register", "shared", options, 0, dashed) else { return };
+    for warning in ["cannot be partitioned", "`prefix` is checked as `read-atomic`", "type `--latency`"] {
+        assert!(run.printed.contains(warning), "{warning}: {}", run.printed);
+    }
+}
+
+#[test]
+fn two_nodes_get_only_partitions_that_fit() {
+    let options = "--nemesis partition --nemesis-interval 0.05 --time-limit 3 --seed 8";
+    let Some(run) = MaelstromRun::of("unique-ids", "shared", options, 0) else { return };
+    let faults = run.results["faults"].as_array().expect("a list");
+    assert!(faults.iter().all(|fault| fault["error"].is_null()), "seed 8: {faults:#?}");
 }

@@ -5,6 +5,7 @@ shared  in the service lin-kv, which is correct
 local   at each node alone, which no workload allows
 gossip  at each node, which tells the others of a broadcast once, and so needs a network that loses nothing
 noisy   as shared, and it also prints what is no message
+stuck   as shared, but it refuses all requests after its first 10
 """
 
 import collections
@@ -15,6 +16,7 @@ import sys
 
 MODE = sys.argv[1]
 ids = itertools.count(1)
+requests = itertools.count()
 backlog = collections.deque()
 me, peers = None, []
 local = {}
@@ -74,8 +76,10 @@ def perform(state, request):
             return {"offset": len(state[key]) - 1}
         case {"type": "poll", "offsets": offsets}:
             return {"msgs": {k: list(enumerate(state.get(k, [])))[first:] for k, first in offsets.items()}}
-        case {"type": "list_committed_offsets"}:
-            return {"offsets": {}}
+        case {"type": "commit_offsets", "offsets": offsets}:
+            state.setdefault("committed", {}).update(offsets)
+        case {"type": "list_committed_offsets", "keys": keys}:
+            return {"offsets": {k: offset for k, offset in state.get("committed", {}).items() if k in keys}}
     return {}
 
 
@@ -101,6 +105,10 @@ while line := (backlog.popleft() if backlog else sys.stdin.readline()):
     elif MODE == "gossip" and request["type"] == "broadcast":
         for peer in peers:
             send(peer, {"type": "gossip", "message": request["message"]})
+
+    if MODE == "stuck" and next(requests) > 10:
+        send(message["src"], {"type": "error", "code": 11, "in_reply_to": request["msg_id"]})
+        continue
 
     reply = perform(local, request) if MODE in ("local", "gossip") else perform_shared(request)
     if "msg_id" in request:

@@ -2,7 +2,10 @@
 //!
 //! The options become a system and the arguments of `grudge test` or `grudge explore`, which do the rest.
 
-use std::fs::File;
+mod ignored;
+mod models;
+
+use std::fs::{self, File};
 use std::io::Read;
 use std::num::{NonZeroU16, NonZeroU32};
 use std::path::PathBuf;
@@ -10,17 +13,19 @@ use std::time::Duration;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Command, FromArgMatches, Subcommand};
-use grudge_checkers::transactions::Isolation;
 use grudge_workloads::maelstrom::{self, LoadOptions, Share};
 use serde_json::json;
 
+use self::ignored::IgnoredArgs;
+use self::models::ConsistencyModel;
 use super::explore::{self, ExploreArgs};
 use super::serve::{self, ServeArgs};
 use super::test::{self, TestArgs};
 use crate::console::exit::{Exit, Failure};
 use crate::linux::net::MAX_NODES;
+use crate::nemesis::FaultSelector;
 use crate::spec::fresh_seed;
-use crate::system::{LatencyDistribution, MaelstromOptions, System, Topology};
+use crate::system::{LatencyDistribution, Limit, Limits, MaelstromOptions, System, Topology};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -30,6 +35,9 @@ Examples:
 
 /// The number of nodes if no option gives one.
 const DEFAULT_NODES: usize = 5;
+
+/// The characters that typesetting puts in the place of hyphens.
+const DASHES: [char; 6] = ['\u{2010}', '\u{2011}', '\u{2012}', '\u{2013}', '\u{2014}', '\u{2212}'];
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -50,20 +58,18 @@ enum MaelstromCommand {
 
 #[derive(Debug, Args)]
 struct MaelstromTest {
-    #[command(flatten)]
-    program: ProgramArgs,
     /// Mean seconds for which a fault lasts, and between two faults
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_seconds)]
     nemesis_interval: Duration,
     /// Number of runs, each with another seed
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     test_count: u32,
+    #[command(flatten)]
+    program: ProgramArgs,
 }
 
 #[derive(Debug, Args)]
 struct MaelstromSearch {
-    #[command(flatten)]
-    program: ProgramArgs,
     /// Time limit of the search
     #[arg(long, value_name = "T", default_value = "10m")]
     budget: String,
@@ -73,6 +79,8 @@ struct MaelstromSearch {
     /// Number of runs at a time [default: as many as the machine carries]
     #[arg(long, value_name = "N")]
     jobs: Option<u16>,
+    #[command(flatten)]
+    program: ProgramArgs,
 }
 
 /// The options of both commands. A search varies the size and the load unless they are given.
@@ -95,6 +103,9 @@ struct ProgramArgs {
     /// The ids of the nodes, which must count from n0 or n1
     #[arg(short = 'n', long, alias = "node", value_name = "ID,…", value_delimiter = ',')]
     nodes: Vec<String>,
+    /// A file with the ids of further nodes, one a line
+    #[arg(long, value_name = "FILE", value_parser = read_nodes)]
+    nodes_file: Option<NodeIds>,
     /// Number of clients; 2n means two for each node [default: 1n]
     #[arg(long, value_name = "N")]
     concurrency: Option<String>,
@@ -121,8 +132,8 @@ struct ProgramArgs {
     #[arg(long, value_name = "SHARE", value_parser = parse_availability)]
     availability: Option<Share>,
     /// The levels that transactions have to satisfy, separated by commas [default: strict-serializable]
-    #[arg(long, value_name = "MODEL,…", value_delimiter = ',', value_parser = |text: &str| text.trim().parse::<Isolation>())]
-    consistency_models: Vec<Isolation>,
+    #[arg(long, value_name = "MODEL,…", value_delimiter = ',')]
+    consistency_models: Vec<ConsistencyModel>,
     /// Number of keys in use at a time
     #[arg(long, value_name = "N")]
     key_count: Option<usize>,
@@ -132,27 +143,43 @@ struct ProgramArgs {
     /// Number of writes to a key of transactions or logs, after which a fresh one is taken [default: 16]
     #[arg(long, value_name = "N")]
     max_writes_per_key: Option<NonZeroU32>,
-    /// Time limit of the last phase, after all faults; the final reads begin when half of it has passed
+    /// The most messages between servers for each operation
+    #[arg(long, value_name = "N", value_parser = parse_limit)]
+    max_msgs_per_op: Option<Limit>,
+    /// The most milliseconds until all reads of `broadcast` or `g-set` show an element, at the median
+    #[arg(long, value_name = "MS", value_parser = parse_limit)]
+    max_median_latency: Option<Limit>,
+    /// The same for the slowest element
+    #[arg(long, value_name = "MS", value_parser = parse_limit)]
+    max_latency: Option<Limit>,
+    /// Count it as a violation if a node does not serve in the end, also in workloads where Maelstrom does not
+    #[arg(long)]
+    require_recovery: bool,
+    /// Time limit of the last phase, after all faults; sets and counters are read when half of it has passed
     #[arg(long, value_name = "T", default_value = "20s")]
     recovery: String,
     /// Seed of the operations, faults and latencies [default: random, printed with the result]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
-    /// Accepted as by Maelstrom; the run's folder always has each node's standard error in nodes/NAME/log
-    #[arg(long)]
-    log_stderr: bool,
-    /// Accepted as by Maelstrom; the run's folder always has all messages in messages.jsonl
-    #[arg(long)]
-    log_net_send: bool,
-    /// The same as --log-net-send
-    #[arg(long)]
-    log_net_recv: bool,
     /// Write the run's folder below this directory
     #[arg(long, value_name = "DIR", default_value = "store")]
     store: String,
     /// Print JSON instead of the summary
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    _ignored: IgnoredArgs,
+}
+
+#[derive(Clone, Debug)]
+struct NodeIds(Vec<String>);
+
+fn read_nodes(path: &str) -> std::io::Result<NodeIds> {
+    Ok(NodeIds(fs::read_to_string(path)?.split_whitespace().map(str::to_owned).collect()))
+}
+
+fn parse_limit(text: &str) -> Result<Limit, &'static str> {
+    Limit::try_from(text.parse().unwrap_or(f64::NAN))
 }
 
 fn parse_seconds(text: &str) -> Result<Duration, &'static str> {
@@ -201,7 +228,7 @@ fn run_test(MaelstromTest { program, nemesis_interval, test_count }: &MaelstromT
     line.option("time", program.time_limit.is_none().then(|| milliseconds(time)));
     line.option("rate", program.rate.is_none().then_some(5));
     line.option("concurrency", program.concurrency.is_none().then(|| program.node_count().unwrap_or(DEFAULT_NODES)));
-    line.option("faults", program.nemesis.is_none().then_some("none"));
+    line.option("faults", Some(program.possible_faults()));
 
     // A short test must not end before its first fault.
     let range = |mean: Duration| format!("{}..{}", milliseconds(mean / 2), milliseconds(mean * 3 / 2));
@@ -221,6 +248,7 @@ fn run_test(MaelstromTest { program, nemesis_interval, test_count }: &MaelstromT
 
 fn run_search(MaelstromSearch { program, budget, until_failure, jobs }: &MaelstromSearch) -> Result<Exit, Failure> {
     let mut line = program.line()?;
+    line.option("faults", program.nemesis.as_ref());
     line.option("budget", Some(budget));
     line.option("jobs", *jobs);
     line.option("seed", program.seed);
@@ -236,8 +264,46 @@ fn milliseconds(time: Duration) -> String {
 }
 
 impl ProgramArgs {
+    fn node_ids(&self) -> impl Iterator<Item = &String> {
+        self.nodes_file.iter().flat_map(|NodeIds(ids)| ids).chain(&self.nodes)
+    }
+
     fn node_count(&self) -> Option<usize> {
-        self.node_count.map(usize::from).or(Some(self.nodes.len()).filter(|count| *count > 0))
+        self.node_count.map(usize::from).or(Some(self.node_ids().count()).filter(|count| *count > 0))
+    }
+
+    /// Returns the faults of a test. Maelstrom lets a single node pass with partitions, so these are left out for one.
+    fn possible_faults(&self) -> String {
+        let is_impossible = |entry: &&str| {
+            self.node_count() == Some(1) && entry.trim().parse().is_ok_and(|it: FaultSelector| it.needs_two_nodes())
+        };
+        let (impossible, possible): (Vec<&str>, Vec<&str>) =
+            self.nemesis.iter().flat_map(|faults| faults.split(',')).partition(is_impossible);
+
+        if !impossible.is_empty() {
+            tracing::warn!("a single node cannot be partitioned, so this test has no `{}`", impossible.join(","));
+        }
+        if possible.is_empty() { "none".to_owned() } else { possible.join(",") }
+    }
+
+    /// Warns of arguments that do less than they seem to.
+    fn warn(&self) {
+        let is_dash = |character: char| character == '-' || DASHES.contains(&character);
+        for argument in &self.arguments {
+            let name = argument.trim_start_matches(is_dash);
+            if argument[..argument.len() - name.len()].contains(DASHES) {
+                tracing::warn!(
+                    "`{argument}` begins with a dash that is no hyphen, so it is passed to the program and has no \
+                     effect on the test: type `--{name}`"
+                );
+            }
+        }
+
+        for ConsistencyModel { level, replaced } in &self.consistency_models {
+            if let Some(model) = replaced {
+                tracing::warn!("`{model}` is checked as `{level}`, the strongest of Grudge's levels that it implies");
+            }
+        }
     }
 
     fn is_idle(&self) -> bool {
@@ -246,7 +312,7 @@ impl ProgramArgs {
 
     /// Returns true if the ids of the nodes begin with `n0`.
     fn counts_from_zero(&self) -> Result<bool, Failure> {
-        let counts_from = |first: usize| self.nodes.iter().zip(first..).all(|(id, number)| *id == format!("n{number}"));
+        let counts_from = |first: usize| self.node_ids().zip(first..).all(|(id, number)| *id == format!("n{number}"));
         match self.node_count {
             Some(_) => Ok(true),
             None if counts_from(1) => Ok(false),
@@ -266,13 +332,14 @@ impl ProgramArgs {
 
     /// Returns the arguments that `test` and `explore` share.
     fn line(&self) -> Result<Line, Failure> {
+        self.warn();
+
         let mut line = Line(vec!["maelstrom".to_owned()]);
         line.option("workload", Some(&self.workload));
         line.option("nodes", self.node_count());
         line.option("concurrency", self.workers()?);
         line.option("time", self.time_limit.map(milliseconds));
         line.option("rate", self.rate.as_ref().filter(|_| !self.is_idle()));
-        line.option("faults", self.nemesis.as_ref());
         line.option("keys", self.key_count);
         line.option("recovery", Some(&self.recovery));
         line.option("require", Some("ok=1"));
@@ -282,7 +349,9 @@ impl ProgramArgs {
         // These are the timeouts of Maelstrom's clients.
         let timeout = if self.workload == "lin-kv" { (10 * self.latency).max(1000) } else { 5000 };
         line.option("timeout", Some(format!("{timeout}ms")));
-        line.option("known", (!maelstrom::has_final_reads(&self.workload)).then_some("liveness"));
+
+        let must_recover = self.require_recovery || maelstrom::has_final_reads(&self.workload);
+        line.option("known", (!must_recover).then_some("liveness"));
         Ok(line)
     }
 
@@ -307,9 +376,14 @@ impl ProgramArgs {
             latency_dist: self.latency_dist,
             topology: self.topology,
             from_zero: self.counts_from_zero()?,
+            limits: Limits {
+                msgs_per_op: self.max_msgs_per_op,
+                median_latency: self.max_median_latency,
+                latency: self.max_latency,
+            },
             load: LoadOptions {
                 availability: self.availability,
-                consistency_models: self.consistency_models.clone(),
+                consistency_models: self.consistency_models.iter().map(|model| model.level).collect(),
                 max_txn_length: self.max_txn_length,
                 max_writes_per_key: self.max_writes_per_key,
                 idle: self.is_idle(),
