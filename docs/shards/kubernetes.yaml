@@ -1,4 +1,5 @@
 # A suite in four shards as an Indexed Job (Kubernetes 1.29 or later), and a Job that merges them.
+# kubernetes.sh runs both.
 # Replace the image by one of yours, with `grudge`, the tested systems and /chaos/nightly.toml.
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -18,6 +19,7 @@ spec:
   completions: 4
   parallelism: 4
   backoffLimitPerIndex: 1
+  activeDeadlineSeconds: 9000
   template:
     spec:
       restartPolicy: Never
@@ -48,6 +50,8 @@ spec:
   # A Job cannot wait for another: this one is resumed when the shards have ended.
   suspend: true
   backoffLimit: 0
+  # This counts from the moment at which it is resumed.
+  activeDeadlineSeconds: 900
   template:
     spec:
       restartPolicy: Never

@@ -120,8 +120,9 @@ def is_expected(row: str, sign: dict[str, Any]) -> bool:
         anomalies += [check.get("detail"), f"{check.get('anomaly')}: {check.get('detail')}"]
         names |= {check["checker"], *(f"{check['checker']}: {anomaly}" for anomaly in anomalies)}
 
-    logs = (log.read_text(errors="replace") for log in run.glob("nodes/*/log"))
-    has_evidence = "evidence" not in described or any(re.search(described["evidence"], log) for log in logs)
+    logs = [log.read_text(errors="replace") for log in run.glob("nodes/*/log")]
+    required = (described[key] for key in ("evidence", "precondition") if key in described)
+    has_evidence = all(any(re.search(text, log) for log in logs) for text in required)
     return not names.isdisjoint(expected) and has_evidence
 
 

@@ -30,6 +30,8 @@ const THIRD_PARTY: &[&str] = &[
     "nats",
     "nats-kv",
     "rabbitmq",
+    "pysyncobj",
+    "antietcd",
 ];
 
 /// Returns the names of all systems, in the order in which they are listed.

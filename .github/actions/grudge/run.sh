@@ -18,16 +18,22 @@ run() {
   ((status != 0)) || status=$code
 }
 
-compare=(--against store --summary "$GITHUB_STEP_SUMMARY")
-
 if [[ -n $SUITE && -n $SHARD ]]; then
   run suite "$SUITE" --seed "$GITHUB_RUN_NUMBER" --shard "$SHARD"
 elif [[ -n $SUITE ]]; then
-  run suite "$SUITE" --seed "$GITHUB_RUN_NUMBER" "${compare[@]}"
+  run suite "$SUITE" --seed "$GITHUB_RUN_NUMBER" --against store --summary "$GITHUB_STEP_SUMMARY"
 fi
 
 if [[ $MERGE == true ]]; then
-  run suite merge shards "${compare[@]}"
+  scratch=$(mktemp --directory)
+  run suite merge shards --against store --summary "$scratch/summary.md"
+
+  # The runs are not in this job's artifact. Each download is in a folder with its name, unless it is the only one.
+  [[ ! -f $scratch/summary.md ]] || sed --regexp-extended \
+    --expression 's#^    (\.\./)+shards/(grudge-shard-[^/]*)/(.*)#    \3 in the artifact \2#' \
+    --expression 's#^    (\.\./)+shards/(.*)#    \2 in the artifact of the shard#' \
+    "$scratch/summary.md" >>"$GITHUB_STEP_SUMMARY"
+  rm --recursive --force "$scratch"
 fi
 
 if [[ -n $EXPLORE ]]; then

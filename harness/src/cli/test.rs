@@ -1,7 +1,7 @@
 //! `grudge test`: runs a cluster with faults under load and checks the history.
 
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::Args;
@@ -17,9 +17,12 @@ use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::names::counted;
 use crate::console::status::StatusLine;
-use crate::report::terminal;
+use crate::report::{Results, terminal};
 use crate::run::{self, Deployment, FinishedRun};
+use crate::spec::exhibit::ExhibitFiles;
 use crate::spec::{self, TestSpec};
+use crate::store::RunFolder;
+use crate::system::Version;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -63,6 +66,19 @@ impl TestArgs {
         let spec = self.spec.resolve(deployment.backend(), deployment.hosts())?;
         Ok((spec, deployment))
     }
+
+    /// Returns the row of the museum that a test comes from, unless another system has replaced that of the row.
+    fn row_of(&self, spec: &TestSpec) -> Option<ExhibitFiles> {
+        let word = &self.spec.system;
+        let without_release = if Path::new(word).is_file() { word } else { Version::split_off(word).0 };
+
+        // The test itself can be run without its description.
+        let named = ExhibitFiles::named(Path::new(without_release)).unwrap_or_else(|error| {
+            tracing::warn!("the run is not judged as a row of the museum: {error}");
+            None
+        });
+        named.or_else(|| ExhibitFiles::with_test(spec)).filter(|row| row.exhibit.system == spec.system.name())
+    }
 }
 
 pub(super) fn run(args: &TestArgs) -> Result<Exit, Failure> {
@@ -75,7 +91,8 @@ pub(super) fn run(args: &TestArgs) -> Result<Exit, Failure> {
         return Err(Failure::BadArguments("--jobs needs --seeds or --until-failure".to_owned()));
     }
 
-    let FinishedRun { results, folder } = run::test_with(spec, args.spec.unsupported(), deployment, &args.store)?;
+    let row = args.row_of(&spec);
+    let FinishedRun { results, folder } = run::test_with(spec, args.spec.unsupported(), row, deployment, &args.store)?;
 
     terminal::print(&if args.json { results.to_json()? } else { terminal::summary(&results, Some(folder.path())) });
     Ok(Exit::from(&results.verdict))
@@ -131,8 +148,11 @@ fn run_series(args: &TestArgs, spec: &TestSpec, deployment: &Deployment) -> Resu
 }
 
 fn result_line(SeriesRun { seed, verdict, triage, run }: &SeriesRun) -> String {
-    match triage.as_ref().zip(run.as_ref()) {
-        Some((triage, run)) => format!("seed {seed}: {}: {}; run: {run}\n", verdict.name(), triage.shape),
-        None => format!("seed {seed}: {}\n", verdict.name()),
-    }
+    let Some((triage, run)) = triage.as_ref().zip(run.as_ref()) else {
+        return format!("seed {seed}: {}\n", verdict.name());
+    };
+
+    let results = RunFolder::open(Path::new(run)).and_then(|folder| Results::read(&folder));
+    let row = results.ok().and_then(|results| results.museum).map(|row| format!("  {}\n", row.sentence()));
+    format!("seed {seed}: {}: {}; run: {run}\n{}", verdict.name(), triage.shape, row.unwrap_or_default())
 }

@@ -1,33 +1,27 @@
 //! An archive with its checksum, from an address or a file.
 
 use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
-use sha2::{Digest, Sha256};
+use anyhow::{Context, Result};
 
+use super::checksum::Checksum;
 use super::{Installation, cache};
-
-/// The number of hexadecimal digits of a SHA-256.
-const CHECKSUM_DIGITS: usize = 64;
 
 /// An archive of tar, with any compression that tar knows, or of zip.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Archive {
     /// Its URL or path.
     pub(super) location: String,
-    /// Its checksum, in lower case.
-    pub(super) sha256: String,
+    pub(super) sha256: Checksum,
 }
 
 impl Archive {
-    pub(super) fn new(location: String, sha256: Option<String>) -> Result<Archive, &'static str> {
-        let is_checksum = |text: &String| text.len() == CHECKSUM_DIGITS && text.chars().all(|c| c.is_ascii_hexdigit());
-        let sha256 =
-            sha256.filter(is_checksum).ok_or("`archive` needs `sha256`, the 64 digits that sha256sum prints")?;
-        Ok(Archive { location, sha256: sha256.to_ascii_lowercase() })
+    pub(super) fn new(location: String, sha256: Option<Checksum>) -> Result<Archive, &'static str> {
+        let sha256 = sha256.ok_or("`archive` needs `sha256`, the 64 digits that sha256sum prints")?;
+        Ok(Archive { location, sha256 })
     }
 
     pub(super) fn is_remote(&self) -> bool {
@@ -41,9 +35,7 @@ impl Archive {
 
     pub(super) fn install(&self, installation: &Installation<'_>) -> Result<()> {
         let file = if self.is_remote() { self.download(installation)? } else { PathBuf::from(&self.location) };
-
-        let found = checksum(&file).with_context(|| format!("cannot read {}", file.display()))?;
-        ensure!(found == self.sha256, "its checksum is {found}, not {}; nothing was unpacked", self.sha256);
+        self.sha256.verify(&file)?;
 
         let folder = installation.folder;
         fs::create_dir_all(folder).with_context(|| cache::unwritable(folder))?;
@@ -73,19 +65,4 @@ impl Archive {
 fn is_zip(file: &Path) -> bool {
     let mut signature = [0; 4];
     File::open(file).and_then(|mut file| file.read_exact(&mut signature)).is_ok() && signature == *b"PK\x03\x04"
-}
-
-fn checksum(file: &Path) -> io::Result<String> {
-    let mut reader = BufReader::new(File::open(file)?);
-    let mut hasher = Sha256::new();
-    loop {
-        let piece = reader.fill_buf()?;
-        if piece.is_empty() {
-            return Ok(cache::hexadecimal(&hasher.finalize()));
-        }
-
-        hasher.update(piece);
-        let length = piece.len();
-        reader.consume(length);
-    }
 }

@@ -2,12 +2,17 @@
 //!
 //! A package has a folder whose name follows from its description, so releases and systems share it. The folder counts
 //! only once it has a mark, which is written last: an installation that was killed is begun again.
+//!
+//! A package with [pins](pin) is made of exactly those files. Without any, its registry chooses them.
 
 mod archive;
 pub(crate) mod cache;
+mod checksum;
 mod conda;
 mod debian;
 mod image;
+mod npm;
+mod pin;
 mod pypi;
 mod table;
 mod tool;
@@ -23,6 +28,7 @@ use archive::Archive;
 use debian::DebianPackages;
 pub use image::ImageName;
 pub(crate) use image::UnpackedImage;
+use pin::Pin;
 use table::PackageTable;
 use tool::Installation;
 
@@ -39,6 +45,8 @@ pub struct Package {
     source: Source,
     /// The folders in it that come first on `PATH`; the usual ones if empty.
     path: Vec<String>,
+    /// The files that its description pins.
+    pins: Vec<Pin>,
 }
 
 /// The origin of a package.
@@ -48,6 +56,8 @@ enum Source {
     Conda(Vec<String>),
     /// Packages of PyPI, with their dependencies.
     Pypi(Vec<String>),
+    /// Packages of npm, with their dependencies.
+    Npm(Vec<String>),
     Debian(DebianPackages),
     Archive(Archive),
     /// A folder of the user, which is used where it is.
@@ -58,7 +68,8 @@ impl Package {
     /// Returns the texts that may have placeholders.
     pub(crate) fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
         let of_source = match &mut self.source {
-            Source::Conda(names) | Source::Pypi(names) | Source::Debian(DebianPackages { names, .. }) => names,
+            Source::Conda(names) | Source::Pypi(names) | Source::Npm(names) => names,
+            Source::Debian(debian) => &mut debian.names,
             Source::Archive(Archive { location: text, .. }) | Source::Folder(text) => std::slice::from_mut(text),
         };
         of_source.iter_mut().chain(&mut self.path)
@@ -69,7 +80,7 @@ impl Package {
         let paths = match &mut self.source {
             Source::Archive(archive) if !archive.is_remote() => vec![&mut archive.location],
             Source::Folder(path) => vec![path],
-            Source::Pypi(names) => names.iter_mut().filter(|name| name.starts_with('.')).collect(),
+            Source::Pypi(names) | Source::Npm(names) => names.iter_mut().filter(|name| name.starts_with('.')).collect(),
             _ => return,
         };
 
@@ -81,17 +92,40 @@ impl Package {
     /// Returns the folder in which it is, or will be.
     pub(crate) fn folder(&self) -> PathBuf {
         let name = match &self.source {
-            Source::Conda(names) | Source::Pypi(names) | Source::Debian(DebianPackages { names, .. }) => &names[0],
+            Source::Conda(names) | Source::Pypi(names) | Source::Npm(names) => &names[0],
+            Source::Debian(debian) => &debian.names[0],
             Source::Archive(archive) => &archive.file_name(),
             Source::Folder(path) => return path.into(),
         };
 
         let beyond_description = match &self.source {
-            Source::Archive(archive) => archive.sha256.as_str(),
-            Source::Debian(debian) => debian.mirror.as_deref().unwrap_or_default(),
-            _ => "",
+            Source::Archive(archive) => archive.sha256.to_string(),
+            Source::Debian(debian) => debian.mirror.clone().unwrap_or_default(),
+            _ => String::new(),
         };
-        cache::folder("packages", name, format!("{self}{beyond_description}").as_bytes())
+        let pins: Vec<String> = self.pins.iter().map(|pin| pin.sha256.to_string()).collect();
+        cache::folder("packages", name, format!("{self}{beyond_description}{}", pins.concat()).as_bytes())
+    }
+
+    /// Returns true if its description has pins.
+    pub(crate) fn has_own_pins(&self) -> bool {
+        !self.pins.is_empty()
+    }
+
+    /// Returns true if checksums decide which files it is made of.
+    pub(crate) fn is_pinned(&self) -> bool {
+        matches!(self.source, Source::Archive(_)) || !self.pins_in_force().is_empty()
+    }
+
+    /// Returns its own pins, or else those that come with grudge.
+    fn pins_in_force(&self) -> &[Pin] {
+        // The bundled files of conda-forge and Debian are for one architecture, and another mirror has other files.
+        let bundled_fit = match &self.source {
+            Source::Pypi(_) | Source::Npm(_) => true,
+            Source::Conda(_) | Source::Debian(DebianPackages { mirror: None, .. }) => cfg!(target_arch = "x86_64"),
+            Source::Debian(_) | Source::Archive(_) | Source::Folder(_) => false,
+        };
+        if bundled_fit && !self.has_own_pins() { Pin::bundled(&self.to_string()) } else { &self.pins }
     }
 
     /// Returns the folders with its programs.
@@ -101,6 +135,7 @@ impl Package {
 
         // The interpreter of a package of PyPI is in `bin`, whatever other folders it names.
         let usual = match self.source {
+            Source::Npm(_) if self.path.is_empty() => &[npm::PROGRAMS][..],
             _ if self.path.is_empty() => &PROGRAM_FOLDERS[..],
             Source::Pypi(_) => &PROGRAM_FOLDERS[..1],
             _ => &[],
@@ -111,6 +146,11 @@ impl Package {
     /// Returns the folder with its Python modules, if it has one that Python does not find by itself.
     pub(crate) fn python_folder(&self) -> Option<PathBuf> {
         matches!(self.source, Source::Pypi(_)).then(|| self.folder())
+    }
+
+    /// Returns the folder with its modules for Node.js, if it has one.
+    pub(crate) fn node_folder(&self) -> Option<PathBuf> {
+        matches!(self.source, Source::Npm(_)).then(|| self.folder().join(npm::MODULES))
     }
 
     pub(crate) fn is_installed(&self) -> bool {
@@ -140,7 +180,8 @@ impl Package {
         }
 
         cache::remove(&folder)?;
-        let installed = self.fill(&Installation::begin(&self.to_string(), &folder));
+        let title = if self.is_pinned() { format!("{self}, pinned by checksum") } else { self.to_string() };
+        let installed = self.fill(&Installation::begin(&title, &folder));
         if installed.is_err() {
             cache::remove(&folder)?;
         }
@@ -150,10 +191,12 @@ impl Package {
     }
 
     fn fill(&self, installation: &Installation<'_>) -> Result<()> {
+        let pins = self.pins_in_force();
         match &self.source {
-            Source::Conda(names) => conda::install(names, installation),
-            Source::Pypi(names) => pypi::install(names, installation),
-            Source::Debian(debian) => debian.install(installation),
+            Source::Conda(names) => conda::install(names, pins, installation),
+            Source::Pypi(names) => pypi::install(names, pins, installation),
+            Source::Npm(names) => npm::install(names, pins, installation),
+            Source::Debian(debian) => debian.install(pins, installation),
             Source::Archive(archive) => archive.install(installation),
             Source::Folder(_) => Ok(()),
         }
@@ -165,6 +208,7 @@ impl fmt::Display for Package {
         match &self.source {
             Source::Conda(names) => write!(f, "{} from conda-forge", names.join(", ")),
             Source::Pypi(names) => write!(f, "{} from PyPI", names.join(", ")),
+            Source::Npm(names) => write!(f, "{} from npm", names.join(", ")),
             Source::Debian(debian) => write!(f, "{} from Debian {}", debian.names.join(", "), debian.suite),
             Source::Archive(archive) => write!(f, "the archive {}", archive.location),
             Source::Folder(path) => write!(f, "the folder {path}"),

@@ -17,6 +17,14 @@ impl LinePattern {
     pub(crate) fn is_match(&self, line: &str) -> bool {
         self.0.is_match(line)
     }
+
+    /// Returns the line of a text in which its first match ends.
+    pub(crate) fn last_matched_line<'a>(&self, text: &'a str) -> Option<&'a str> {
+        let found = self.0.find(text)?;
+        let end = found.start() + found.as_str().trim_end().len();
+        let start = text[..end].rfind('\n').map_or(0, |before| before + 1);
+        text[start..].lines().next()
+    }
 }
 
 impl PartialEq for LinePattern {

@@ -42,6 +42,17 @@ impl ReleaseSource {
     fn permits(&self, version: &Version) -> bool {
         self.versions.iter().flat_map(|text| Pattern::new(text)).any(|pattern| pattern.matches(version.as_str()))
     }
+
+    /// Checks that no pins stand for several releases, which would all be the same program.
+    fn check_pins(&self) -> Result<(), String> {
+        let is_single = matches!(&self.versions[..], [version] if !version.contains('*'));
+        let varies = |package: &&Package| package.to_string().contains("{release}");
+
+        match self.from.iter().filter(varies).find(|package| package.has_own_pins() && !is_single) {
+            Some(package) => Err(format!("the `pins` of {package} fit one release: give each its own `[[releases]]`")),
+            None => Ok(()),
+        }
+    }
 }
 
 impl System {
@@ -82,6 +93,7 @@ impl System {
             for text in &source.versions {
                 text.replace('*', "0").parse::<Version>()?;
             }
+            source.check_pins()?;
         }
 
         let lacks_source = |version: &&Version| self.image.is_none() && self.source_of(version).is_none();
@@ -115,9 +127,10 @@ impl System {
 
         let packages = self.packages_of(version);
         let programs: Vec<PathBuf> = packages.iter().flat_map(Package::program_folders).collect();
-        let modules: Vec<PathBuf> = packages.iter().filter_map(Package::python_folder).collect();
+        let python: Vec<PathBuf> = packages.iter().filter_map(Package::python_folder).collect();
+        let node: Vec<PathBuf> = packages.iter().filter_map(Package::node_folder).collect();
 
-        for (name, folders) in [("PATH", programs), ("PYTHONPATH", modules)] {
+        for (name, folders) in [("PATH", programs), ("PYTHONPATH", python), ("NODE_PATH", node)] {
             if folders.is_empty() {
                 continue;
             }

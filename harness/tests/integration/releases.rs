@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
@@ -64,6 +65,16 @@ impl Project {
 
     fn json(&self, line: &str, code: i32) -> Value {
         serde_json::from_str(&self.run(&format!("{line} --json --quiet"), code)).expect("it prints JSON")
+    }
+
+    /// Adds a row of a museum that runs release 1.0, with these further keys.
+    fn add_row(&self, name: &str, keys: &str) {
+        let row = "kind = 'defect'\nreport = { name = 'kv 1', url = '' }\nwrong = ''\ncontrol = { release = '1.2' }";
+        self.write(&format!("rows/{name}/row.toml"), &format!("{row}\n{keys}"));
+        self.write(
+            &format!("rows/{name}/test.toml"),
+            &TEST.replace("systems/kv.toml@1.2", "../../systems/kv.toml@1.0"),
+        );
     }
 
     /// Packs release 1.2, and describes it as the archive of the system `packed`.
@@ -148,19 +159,140 @@ fn a_row_whose_evidence_is_in_no_log_has_no_hit() {
     let project = Project::new();
     project.write("suite.toml", "museum = { rows = 'rows', runs = 1, hits = 1, controls = 1 }");
 
-    for (name, evidence) in [("shown", "Ready to accept"), ("unshown", "no such line")] {
-        let row = format!(
-            "kind = 'defect'\nreport = {{ name = 'kv 1', url = '' }}\nwrong = ''\nexpect = 'set-full: lost'
-             evidence = '{evidence}'\ncontrol = {{ release = '1.2' }}"
-        );
-        project.write(&format!("rows/{name}/row.toml"), &row);
-        project.write(
-            &format!("rows/{name}/test.toml"),
-            &TEST.replace("systems/kv.toml@1.2", "../../systems/kv.toml@1.0"),
-        );
-    }
+    project.add_row("shown", "expect = 'set-full: lost'\nevidence = 'Ready to accept'");
+    project.add_row("unshown", "expect = 'set-full: lost'\nevidence = 'no such line'");
 
     let output = project.run("suite suite.toml --only run-new1", 1);
     assert!(output.contains("] shown-run-new1: invalid, as expected"), "{output}");
     assert!(output.contains("\nunshown-run-new1: invalid, but no log has the row's `evidence`"), "{output}");
+}
+
+#[test]
+fn a_control_that_has_the_evidence_of_its_row_is_pointed_out() {
+    let Some(_turn) = is_installed("redis").then(|| turn("releases")).flatten() else { return };
+    let project = Project::new();
+    project.write("suite.toml", "museum = { rows = 'rows', runs = 1, hits = 1, controls = 1 }");
+    project.add_row("one", "expect = 'set-full: lost'\nevidence = 'Ready to accept'");
+
+    let output = project.run("suite suite.toml --only control", 0);
+    assert!(output.contains("valid, but a log has the row's `evidence`"), "{output}");
+}
+
+/// Runs a row with these keys and options, expects its exit code, and returns its summary.
+fn run_row(keys: &str, options: &str, code: i32) -> String {
+    let project = Project::new();
+    project.add_row("one", keys);
+    project.run(format!("test rows/one/test.toml {options}").trim(), code)
+}
+
+#[test]
+fn a_run_of_a_row_names_its_defect_also_in_a_later_report() {
+    let Some(_turn) = is_installed("redis").then(|| turn("releases")).flatten() else { return };
+    let project = Project::new();
+    project.add_row("one", "expect = 'set-full: lost'\nevidence = 'Ready to accept'");
+    project.run("test rows/one/test.toml", 1);
+    fs::remove_dir_all(project.0.path().join("rows")).expect("it was written");
+
+    let summary = project.run("report store/kv@1.0-set/latest", 1);
+    for text in ["museum: This is kv 1.", "evidence: n1 logged: ", "grudge test rows/one/test.toml --release 1.2"] {
+        assert!(summary.contains(text), "{summary}");
+    }
+}
+
+#[test]
+fn a_run_of_a_row_claims_no_more_than_it_has_shown() {
+    let Some(_turn) = is_installed("redis").then(|| turn("releases")).flatten() else { return };
+    let lost = "expect = 'set-full: lost'";
+    let table = [
+        ("expect = 'set-full: lost'\nevidence = 'no such line'", "", 1, "its logs do not confirm that cause"),
+        ("expect = 'processes'", "", 1, "This is not the finding of kv 1"),
+        (lost, "--release 1.1", 1, "This looks like kv 1"),
+        (lost, "--release 1.2", 0, "This is the control, and kv 1 did not show"),
+    ];
+
+    for (keys, options, code, sentence) in table {
+        let summary = run_row(keys, options, code);
+        assert!(summary.contains(sentence), "{summary}");
+    }
+}
+
+#[test]
+fn a_valid_run_of_a_row_is_called_a_miss() {
+    let Some(_turn) = is_installed("redis").then(|| turn("releases")).flatten() else { return };
+    let project = Project::new();
+    project.add_row("one", "expect = 'set-full: lost'");
+    project
+        .write("systems/kv-1.0/bin/kv", "#!/bin/sh\n[ $1 = --version ] && exec echo kv 1.0\nexec redis-server \"$@\"");
+
+    let museum = &project.json("test rows/one/test.toml", 0)["museum"];
+    assert_eq!([&museum["role"], &museum["outcome"]], ["test", "not-shown"]);
+}
+
+/// Describes the system `pinned`, whose release 1.2 is a package of Debian in a mirror on this machine.
+fn pin_package(project: &Project, checksum: Option<&str>) {
+    project.write("deb/DEBIAN/control", "Package: kv\nVersion: 1.2\nArchitecture: all\n");
+    project.write("deb/usr/bin/kv", "");
+    let script = "chmod 755 deb/DEBIAN && dpkg-deb --build deb kv.deb >&2 && sha256sum kv.deb";
+    let built = Command::new("sh").args(["-c", script]).current_dir(&project.0).output().expect("there is a shell");
+    let real = printed(&built);
+
+    let pins = format!("[{{ name = 'kv.deb', sha256 = '{}' }}]", checksum.unwrap_or(&real[..64]));
+    let mirror = project.0.path().display();
+    let from = format!("{{ debian = ['kv={{release}}'], suite = 'gone', mirror = 'copy:{mirror}', pins = {pins} }}");
+    let file = format!("like = 'systems/kv.toml'\nreleases = [{{ versions = ['1.2'], from = [{from}] }}]");
+    project.write("pinned.toml", &file);
+}
+
+#[test]
+fn a_pinned_package_of_debian_needs_no_suite() {
+    let project = Project::new();
+    pin_package(&project, None);
+
+    let output = project.run("install pinned.toml@1.2", 0);
+    let folder = output.lines().find_map(|line| line.strip_prefix("kv@1.2: ")).expect("it prints the folder");
+    assert!(Path::new(folder).join("usr/bin/kv").is_file(), "{output}");
+}
+
+#[test]
+fn a_pinned_package_with_another_checksum_is_not_unpacked() {
+    let project = Project::new();
+    pin_package(&project, Some(&"0".repeat(64)));
+
+    assert!(project.run("install pinned.toml@1.2", 255).contains("its checksum is"));
+    let entries = fs::read_dir(project.0.path().join("cache/packages")).expect("it has the lock");
+    assert!(entries.flatten().all(|entry| entry.path().is_file()));
+}
+
+#[test]
+fn pins_for_several_releases_are_refused() {
+    let project = Project::new();
+    pin_package(&project, None);
+    let file = fs::read_to_string(project.0.path().join("pinned.toml")).expect("it was written");
+    project.write("pinned.toml", &file.replace("['1.2']", "['1.2', '*']"));
+
+    assert!(project.run("install pinned.toml@1.3", 254).contains("fit one release"));
+}
+
+#[test]
+#[ignore = "it needs npm, pip and micromamba, and their registries"]
+fn each_registry_refuses_a_file_with_another_checksum() {
+    let table = [
+        ("npm = ['tinyraft']", "tinyraft@1.0.1", "its checksum is"),
+        ("pypi = ['pysyncobj']", "pysyncobj==0.3.17", "DO NOT MATCH THE HASHES"),
+        ("conda = ['etcd']", "linux-64/etcd-3.4.16-ha8f183a_0.tar.bz2", "incorrect SHA256"),
+    ];
+
+    for (source, name, refusal) in table {
+        let project = Project::new();
+        let from = format!("{{ {source}, pins = [{{ name = '{name}', sha256 = '{}' }}] }}", "1".repeat(64));
+        let file = format!("like = 'systems/kv.toml'\nreleases = [{{ versions = ['1.2'], from = [{from}] }}]");
+        project.write("pinned.toml", &file);
+
+        let output = project.run("install pinned.toml@1.2", 255);
+        if output.contains("is installed") || output.contains("cannot start") {
+            grudge_testing::skip("registries", output);
+        } else {
+            assert!(output.contains(refusal), "{output}");
+        }
+    }
 }

@@ -43,14 +43,21 @@ impl ExploredRows {
     }
 
     /// Returns the paragraph that explains its column.
-    pub(super) fn method(&self) -> String {
+    pub(super) fn method(&self, rows: &[&Exhibit]) -> String {
+        let found = rows.iter().filter(|row| self.found.contains_key(&row.name)).count();
+        let missed = rows.iter().filter(|row| self.missed.contains(&row.name)).count();
+
+        // A row that needs no fault leaves nothing to search for.
+        let is_unsearched = |row: &Exhibit| !self.found.contains_key(&row.name) && !self.missed.contains(&row.name);
+        let unsearched = rows.iter().filter(|row| row.steps > 0 && is_unsearched(row)).count();
+
         format!(
             "*Without script* is the time in which the latest search by `grudge explore ROW` showed the same finding. It\n\
-             keeps the row's workload and settings, and chooses the faults. It found {} of {} rows within {} minutes each; \
-             a dash\nmarks the rows that had no search of that length.",
-            self.found.len(),
-            self.found.len() + self.missed.len(),
+             keeps the row's workload and settings, and chooses the faults. Within {} minutes each, it found {found} of the \
+             {} rows\nthat have a script; {missed} were missed, and {unsearched} were not searched for that long. This column is\n\
+             copied from the suite's file, since its searches take hours.",
             self.minutes,
+            found + missed + unsearched,
         )
     }
 }

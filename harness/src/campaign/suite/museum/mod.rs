@@ -1,9 +1,8 @@
 //! The museum: published defects of released systems, each found again by a test, and absent from its control.
 //!
-//! A [row](exhibit) is a folder with a description and a test. A suite with a table `[museum]` runs each test and each
+//! A [row](Exhibit) is a folder with a description and a test. A suite with a table `[museum]` runs each test and each
 //! control several times. The runs are [counted](tally) by row, and [written](page) as a page.
 
-mod exhibit;
 mod explored;
 mod page;
 mod tally;
@@ -17,15 +16,15 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 
-use super::outcome::{TestOutcome, TestStatus};
+use super::outcome::{Expect, TestOutcome, TestStatus};
 use super::report::SuiteReport;
 use super::{Suite, SuiteTest};
 use crate::linux::disk::DATA;
+pub(super) use crate::spec::exhibit::ExhibitFiles;
+pub use crate::spec::exhibit::{Exhibit, ExhibitKind, PublicReport, RunRole};
 use crate::store::{self, RunFolder};
-pub(super) use exhibit::ExhibitFiles;
-pub use exhibit::{Exhibit, ExhibitKind, PublicReport};
 pub use explored::ExploredRows;
-pub use tally::{MuseumRun, RunRole};
+pub use tally::MuseumRun;
 
 /// The table `[museum]` of a suite file.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -89,6 +88,13 @@ impl MuseumSettings {
         let out_of_reach = self.out_of_reach.clone();
         let explored = self.explored.clone();
         Ok(Museum { allowed_misses: self.runs - self.hits, rows, out_of_reach, explored, machine: String::new() })
+    }
+}
+
+impl Exhibit {
+    pub(super) fn expectation(&self) -> Expect {
+        let names: Vec<String> = self.expect.iter().map(ToString::to_string).collect();
+        Expect::Invalid(Some(names.join(Expect::OR)))
     }
 }
 

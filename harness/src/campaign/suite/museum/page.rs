@@ -25,13 +25,11 @@ pub(super) fn markdown(museum: &Museum, report: &SuiteReport) -> String {
     let was_run =
         |exhibit: &&Exhibit| report.tests.iter().flat_map(|test| &test.museum).any(|run| run.row == exhibit.name);
     let rows: Vec<&Exhibit> = museum.rows.iter().filter(was_run).collect();
-    let systems: BTreeSet<&String> = rows.iter().map(|exhibit| &exhibit.system).collect();
 
     let mut page = format!(
-        "# The museum\n\nDefects and trade-offs of released systems, each found by a test: {} over {}.\n\n{METHOD}\n\n\
+        "# The museum\n\n{}\n\n{METHOD}\n\n\
          Written by `grudge suite {} --seed {}` on {},\nwith {}.\n",
-        counted(rows.len(), "row"),
-        counted(systems.len(), "system"),
+        introduction(&rows),
         quoted(report.file.as_ref().unwrap_or(&report.suite)),
         report.seed,
         report.started.strftime("%Y-%m-%d"),
@@ -41,7 +39,7 @@ pub(super) fn markdown(museum: &Museum, report: &SuiteReport) -> String {
     let mut header = format!("{TITLES}\n{ALIGNMENTS}");
     if let Some(explored) = &museum.explored {
         header = format!("{TITLES} without script |\n{ALIGNMENTS}---:|");
-        let _ = write!(page, "\n{}\n", explored.method());
+        let _ = write!(page, "\n{}\n", explored.method(&rows));
     }
 
     let sections = [
@@ -65,6 +63,25 @@ pub(super) fn markdown(museum: &Museum, report: &SuiteReport) -> String {
     page
 }
 
+/// Returns the first paragraph.
+pub(super) fn introduction(rows: &[&Exhibit]) -> String {
+    let products: BTreeSet<&String> = rows.iter().map(|row| row.product.as_ref().unwrap_or(&row.system)).collect();
+    let size = format!("{} over {}", counted(rows.len(), "row"), counted(products.len(), "product"));
+    format!("Defects and trade-offs of released systems, each found by a test: {size}.")
+}
+
+/// Renders the cells of a row that do not depend on its runs.
+pub(super) fn description(exhibit: &Exhibit) -> String {
+    let cells = [
+        text(&exhibit.system),
+        exhibit.release.as_ref().map_or("installed", |release| release.as_str()).to_owned(),
+        exhibit.report.as_ref().map_or_else(|| "none known".to_owned(), link),
+        text(&exhibit.wrong),
+        code(&exhibit.command),
+    ];
+    cells.join(" | ")
+}
+
 /// Renders the line of a row.
 fn line(exhibit: &Exhibit, tests: &[TestRow], explored: Option<&ExploredRows>) -> String {
     let hits = Tally::of(exhibit, RunRole::Test, tests);
@@ -73,11 +90,7 @@ fn line(exhibit: &Exhibit, tests: &[TestRow], explored: Option<&ExploredRows>) -
     let median = hits.successes.get(hits.successes.len() / 2);
 
     let mut cells = vec![
-        text(&exhibit.system),
-        exhibit.release.as_ref().map_or("installed", |release| release.as_str()).to_owned(),
-        link(&exhibit.report),
-        text(&exhibit.wrong),
-        code(&exhibit.command),
+        description(exhibit),
         share(&hits),
         median.map_or("–".to_owned(), |seconds| format!("{seconds:.0} s")),
         code(&exhibit.control),
@@ -99,10 +112,9 @@ fn code(command: &str) -> String {
 }
 
 /// Links to a report, if it is on the web.
-fn link(PublicReport { name, url }: &PublicReport) -> String {
-    let is_plain = !url.contains(|c: char| c.is_whitespace() || "<>()|\\".contains(c));
-    match is_plain && (url.starts_with("https://") || url.starts_with("http://")) {
-        true => format!("[{}]({url})", text(name)),
-        false => text(name),
+fn link(report: &PublicReport) -> String {
+    match report.link() {
+        Some(url) => format!("[{}]({url})", text(&report.name)),
+        None => text(&report.name),
     }
 }

@@ -1,13 +1,13 @@
 //! The runs of a row, taken together. A defect need not show every time.
 
-use std::fs;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Exhibit, Museum};
+use super::{Exhibit, Museum, RunRole};
 use crate::campaign::suite::outcome::{TestOutcome, TestStatus};
 use crate::campaign::suite::row::TestRow;
+use crate::report::row_result::LoggedLine;
 use crate::store::RunFolder;
 use crate::system::LinePattern;
 
@@ -22,24 +22,23 @@ pub struct MuseumRun {
     /// Set if no log has the text that the row requires.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_evidence: bool,
+    /// Set if it is a control whose logs have the row's evidence, which then does not tell the defect.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_evidence_as_control: bool,
     /// Set if it lacks the finding, which the other runs of its row make up for.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_allowed_miss: bool,
 }
 
-/// The two tests of a row.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum RunRole {
-    /// It should show the finding.
-    Test,
-    /// It should be valid.
-    Control,
-}
-
 impl MuseumRun {
     pub(in crate::campaign::suite) fn new(row: &str, role: RunRole) -> MuseumRun {
-        MuseumRun { row: row.to_owned(), role, lacks_evidence: false, is_allowed_miss: false }
+        MuseumRun {
+            row: row.to_owned(),
+            role,
+            lacks_evidence: false,
+            has_evidence_as_control: false,
+            is_allowed_miss: false,
+        }
     }
 
     /// Returns the status of its test, which has this one by its outcome alone.
@@ -53,11 +52,12 @@ impl MuseumRun {
 
     /// Returns the end of a verdict that needs an explanation.
     pub(in crate::campaign::suite) fn remark(&self) -> Option<&'static str> {
-        match (self.is_allowed_miss, self.lacks_evidence) {
-            (true, _) => Some("a miss that its row allows"),
-            (false, true) => Some("but no log has the row's `evidence`"),
-            (false, false) => None,
-        }
+        let remarks = [
+            (self.is_allowed_miss, "a miss that its row allows"),
+            (self.lacks_evidence, "but no log has the row's `evidence` or its `precondition`"),
+            (self.has_evidence_as_control, "but a log has the row's `evidence`, which is thus only a `precondition`"),
+        ];
+        remarks.into_iter().find_map(|(applies, remark)| applies.then_some(remark))
     }
 }
 
@@ -101,12 +101,20 @@ fn has_other_finding(test: &TestRow) -> bool {
 impl Museum {
     /// Looks for the evidence of each row in the logs of its runs, whose folders begin at that of the suite.
     pub(crate) fn check_evidence(&self, tests: &mut [TestRow], suite: &Path) {
-        for exhibit in &self.rows {
-            let Some(evidence) = &exhibit.evidence else { continue };
+        let is_logged = |text: &LinePattern, test: &TestRow| {
+            let run = test.run.as_ref().and_then(|run| RunFolder::open(&suite.join(run)).ok());
+            run.is_some_and(|run| LoggedLine::find(text, &run).is_some())
+        };
 
+        for exhibit in &self.rows {
             for test in tests.iter_mut().filter(|test| is_run_of(test, exhibit, RunRole::Test) && is_success(test)) {
-                let is_shown = test.run.as_ref().is_some_and(|run| is_logged(evidence, &suite.join(run)));
+                let is_shown = exhibit.required_texts().all(|text| is_logged(text, test));
                 test.museum.iter_mut().for_each(|run| run.lacks_evidence = !is_shown);
+            }
+
+            for test in tests.iter_mut().filter(|test| is_run_of(test, exhibit, RunRole::Control)) {
+                let is_shown = exhibit.evidence.as_ref().is_some_and(|text| is_logged(text, test));
+                test.museum.iter_mut().for_each(|run| run.has_evidence_as_control = is_shown);
             }
         }
     }
@@ -123,13 +131,4 @@ impl Museum {
             }
         }
     }
-}
-
-/// Returns true if the log of a node of a run matches. The pattern may span lines, as a stack trace does.
-fn is_logged(evidence: &LinePattern, run: &Path) -> bool {
-    let Ok(run) = RunFolder::open(run) else { return false };
-    let nodes = fs::read_dir(run.nodes()).into_iter().flatten().flatten();
-
-    let mut logs = nodes.flat_map(|node| fs::read(node.path().join("log")));
-    logs.any(|log| evidence.is_match(&String::from_utf8_lossy(&log)))
 }
