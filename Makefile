@@ -213,11 +213,11 @@ ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
-	  harness/tests/integration/processes.py .ci/stock-clients/features_test.py
+	  harness/pins harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 
 # The programs that are part of the binary.
 mypy: python
-	target/python/bin/mypy --strict --untyped-calls-exclude=redis --cache-dir=/dev/null nodes/systems/programs
+	target/python/bin/mypy --strict --untyped-calls-exclude=redis --cache-dir=/dev/null nodes/systems/programs harness/pins
 
 fmt: cargo
 	cargo fmt --all --check

@@ -34,6 +34,7 @@ mod lead_up;
 mod maelstrom;
 pub(crate) mod plot;
 mod receipt;
+pub(crate) mod row_result;
 pub mod summary;
 mod suspects;
 pub mod terminal;
@@ -45,6 +46,7 @@ pub use environment::Environment;
 pub(crate) use environment::version;
 pub(crate) use headline::first_line;
 pub use receipt::RecordedReceipt;
+pub use row_result::RowResult;
 pub use summary::{Counts, FaultSpan, Latency, Operations};
 pub(crate) use test_text::test_text;
 pub use triage::Triage;
@@ -81,6 +83,9 @@ pub struct Results {
     /// The kind of failure, unless it is valid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub triage: Option<Triage>,
+    /// What the run says about its row of the museum, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub museum: Option<RowResult>,
 }
 
 impl Results {
@@ -109,6 +114,7 @@ impl Results {
             faults: summary::faults(history.history()),
             leader_changes: None,
             messages: None,
+            museum: None,
             judgements,
             started,
             seconds: history.events().last().map_or(0.0, |event| plot::seconds(event.time)),

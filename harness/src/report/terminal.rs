@@ -94,6 +94,7 @@ pub fn summary(results: &Results, folder: Option<&Path>) -> String {
     text.extend(folder.and_then(|folder| commonest_error(results, folder)));
     let _ = writeln!(text, "\n{}", judgements(&results.judgements));
     text.extend(results.triage.as_ref().map(|triage| escaped(&format!("triage: {triage}\n"))));
+    text.extend(results.museum.as_ref().map(|row| escaped(&row.summary())));
     text.extend(folder.map(|folder| format!("report: {}\n", store::relative(&folder.join("report.html")))));
     text.extend(folder.filter(|_| results.witness().is_some()).map(|folder| {
         escaped(&format!("to file a bug: {} report {} --markdown\n", program::name(), quoted(&store::relative(folder))))

@@ -35,6 +35,7 @@ use std::path::Path;
 use crate::console::exit::Failure;
 use crate::report::Results;
 use crate::spec::TestSpec;
+use crate::spec::exhibit::ExhibitFiles;
 use crate::store::RunFolder;
 pub use deployment::Deployment;
 pub(crate) use machine::Unsupported;
@@ -64,13 +65,15 @@ pub struct FinishedRun {
 /// the harness failed or this machine cannot inject one of the faults. A violation is no error: it is the verdict of
 /// the results.
 pub fn test(spec: TestSpec, deployment: Deployment, store: &Path) -> Result<FinishedRun, Failure> {
-    test_with(spec, Unsupported::Refuse, deployment, store)
+    test_with(spec, Unsupported::Refuse, None, deployment, store)
 }
 
-/// Runs a test as [`test()`] does, with a choice for the faults that this machine cannot inject.
+/// Runs a test as [`test()`] does, with a choice for the faults that this machine cannot inject, and for the row
+/// of the museum that its results speak of.
 pub(crate) fn test_with(
     spec: TestSpec,
     unsupported: Unsupported,
+    row: Option<ExhibitFiles>,
     deployment: Deployment,
     store: &Path,
 ) -> Result<FinishedRun, Failure> {
@@ -81,7 +84,7 @@ pub(crate) fn test_with(
         let spec = if deployment.is_local() { machine::fit(spec, unsupported).await? } else { spec };
 
         let left_out = wanted.difference(&spec.kinds()).copied().collect();
-        PreparedRun::new(spec, deployment, store)?.without(left_out).run(stop).await
+        PreparedRun::new(spec, deployment, store)?.without(left_out).of_row(row).run(stop).await
     })
 }
 

@@ -19,11 +19,12 @@ use crate::console::exit::Failure;
 use crate::console::logging;
 use crate::console::stop::Stop;
 use crate::fault::FaultKind;
-use crate::report::{Environment, Results};
+use crate::report::{Environment, Results, RowResult};
 use crate::run::deployment::{Deployment, RunningCluster};
 use crate::run::runner::caveats::Caveat;
 use crate::run::runner::{Run, RunResult, messages};
 use crate::run::{FinishedRun, client_programs, first_leader, known, session};
+use crate::spec::exhibit::ExhibitFiles;
 use crate::spec::{self, TestSpec};
 use crate::store::{self, RunFolder};
 use crate::system::{SecretMask, System};
@@ -38,6 +39,7 @@ pub(crate) struct PreparedRun {
     folder: RunFolder,
     /// The faults that this machine cannot inject.
     left_out: Vec<FaultKind>,
+    row: Option<ExhibitFiles>,
 }
 
 impl PreparedRun {
@@ -68,12 +70,17 @@ impl PreparedRun {
 
         // The programs of a bundled test have been written beside it.
         system.resolve_here(folder.path()).context("cannot find the run's folder")?;
-        Ok(PreparedRun { spec, system, workload, deployment, started, folder, left_out: Vec::new() })
+        Ok(PreparedRun { spec, system, workload, deployment, started, folder, left_out: Vec::new(), row: None })
     }
 
     /// Notes the faults that were left out of its test.
     pub(crate) fn without(self, left_out: Vec<FaultKind>) -> PreparedRun {
         PreparedRun { left_out, ..self }
+    }
+
+    /// Notes the row of the museum that its test comes from.
+    pub(crate) fn of_row(self, row: Option<ExhibitFiles>) -> PreparedRun {
+        PreparedRun { row, ..self }
     }
 
     /// Starts a cluster, runs the test, stops the cluster, and writes the results to the folder. Must be called in a
@@ -89,7 +96,7 @@ impl PreparedRun {
     }
 
     async fn perform(self, mut stop: Stop) -> Result<FinishedRun, Failure> {
-        let PreparedRun { spec, system, mut workload, deployment, started, folder, left_out } = self;
+        let PreparedRun { spec, system, mut workload, deployment, started, folder, left_out, row } = self;
         tracing::info!(seed = spec.seed, "running {}", spec.name());
         // On hosts the system is not installed here.
         let version = if deployment.is_local() { system.installed_version().await } else { None };
@@ -181,7 +188,8 @@ impl PreparedRun {
         let results = Results::of_paired(spec, started, &history, judgements)
             .in_environment(environment)
             .with_leader_changes(leader_changes);
-        let results = Results { messages: message_counts, ..results };
+        let museum = row.map(|row| RowResult::of(row, &results, &folder, &mask));
+        let results = Results { messages: message_counts, museum, ..results };
         results.write_paired(&folder, &history)?;
 
         Ok(FinishedRun { results, folder })

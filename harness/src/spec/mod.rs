@@ -5,6 +5,7 @@
 //! backend.
 
 mod assignments;
+pub mod exhibit;
 mod options;
 pub mod require;
 

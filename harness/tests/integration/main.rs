@@ -18,6 +18,7 @@ mod images;
 mod installed;
 mod maelstrom;
 mod museum;
+mod nights;
 mod own_code;
 mod own_system;
 mod protocols;
