@@ -26,6 +26,7 @@ use regex_lite::Regex;
 use super::headline::{from_first_word, named_anomaly};
 use super::html::RunView;
 use super::lead_up::LeadUp;
+use super::row_result::{RowOutcome, RowResult};
 use super::{CheckRecord, CrashReason, FailureClass, FaultSpan, Results, triage};
 use crate::console::names::{counted, listed, shortened};
 use crate::finding::CheckId;
@@ -108,7 +109,7 @@ pub(super) fn text(&RunView { results, calls, lanes, folder }: &RunView<'_>) -> 
     ];
     blocks.extend(run.remarks());
 
-    let built_in = None;
+    let built_in = results.museum.as_ref().and_then(RowResult::command);
     let sections = [
         ("What happened", [vec![run.method()], story.blocks()].concat()),
         ("Logs", logs::blocks(&run)),
@@ -198,6 +199,7 @@ impl FailedRun<'_> {
                 .push(format!("**Caution:** The machine stood still for up to {stall:.1} s, which may be the cause."));
         }
 
+        remarks.extend(results.museum.as_ref().and_then(known_defect));
         remarks
     }
 
@@ -225,4 +227,17 @@ impl FailedRun<'_> {
             if counts_from_zero { last.as_str() } else { "" },
         )
     }
+}
+
+/// Says what is known of the defect of a row of the museum, if the run has shown it.
+fn known_defect(result: &RowResult) -> Option<String> {
+    let title = match result.outcome {
+        RowOutcome::Shown if result.command().is_some() => "What is known",
+        RowOutcome::Shown | RowOutcome::Unconfirmed => "What it may be",
+        RowOutcome::OtherFailure | RowOutcome::NotShown | RowOutcome::Unknown => return None,
+    };
+
+    let link = result.link().map(|link| format!(": <{link}>")).unwrap_or_default();
+    let report = result.row.report.as_ref().map(|report| format!(" See {}{link}.", prose(&report.name)));
+    Some(format!("**{title}:** {}{}", prose(&result.row.wrong), report.unwrap_or_default()))
 }

@@ -52,6 +52,16 @@ fn header(RunView { results, .. }: &RunView<'_>) -> Markup {
     html! {
         h1 { (results.test) " " (layout::badge(results.verdict.name())) }
         p.headline { (sentence(&results.headline())) }
+        @if let Some(row) = &results.museum {
+            p {
+                (sentence(&row.sentence()))
+                @if let Some(link) = row.link() { " " a href=(link) rel="noreferrer" { "The public report" } }
+            }
+            details {
+                summary { "Its row of the museum" }
+                dl { @for (title, fact) in row.facts() { dt { (title) } dd { (sentence(&fact)) } } }
+            }
+        }
         p.quiet {
             (results.started.strftime("%Y-%m-%d %H:%M:%S UTC")) " · " (format!("{:.1} s", results.seconds))
             @if results.environment.simulated { " in simulation" }
