@@ -143,7 +143,7 @@ const ENTRIES: &[Entry] = &[
         "An acknowledged message stays at its offset in the log, and a consumer gets all messages in that order.",
     ),
     entry(
-        &["watch guarantees", "persistent watches"],
+        &["watch guarantees", "persistent watches", "change counts"],
         "wrong events of a watch",
         "A watch reports each change once and in order, without a gap.",
     ),
@@ -168,6 +168,11 @@ const ENTRIES: &[Entry] = &[
         &["failure detection", "all alive in the end", "one group in the end", "joins and leaves last"],
         "wrong view of the members",
         "Every node learns in time which members are alive, and which have died or left.",
+    ),
+    entry(
+        &["known members"],
+        "a member that does not exist",
+        "No node lists more living members than the cluster has.",
     ),
     entry(&["causal"], "causality is violated", "A client that sees a write also sees all writes that came before it."),
     entry(&["echo"], "wrong echo", "Each request is answered with its own text."),
