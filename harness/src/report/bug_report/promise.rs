@@ -143,7 +143,7 @@ const ENTRIES: &[Entry] = &[
         "An acknowledged message stays at its offset in the log, and a consumer gets all messages in that order.",
     ),
     entry(
-        &["watch guarantees", "persistent watches", "change counts"],
+        &["watch guarantees", "persistent watches"],
         "wrong events of a watch",
         "A watch reports each change once and in order, without a gap.",
     ),
@@ -175,6 +175,7 @@ const ENTRIES: &[Entry] = &[
         "No node lists more living members than the cluster has.",
     ),
     entry(&["causal"], "causality is violated", "A client that sees a write also sees all writes that came before it."),
+    entry(&["change counts"], "wrong version of a key", "The version of a key counts its writes, each once."),
     entry(&["echo"], "wrong echo", "Each request is answered with its own text."),
     entry(&["availability"], "too few requests succeed", "The required share of all requests succeeds."),
 ];
