@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use grudge_checkers::history::{Event, History, Kind, Operation, Outcome, Process};
+use grudge_workloads::client::maelstrom::without_quotation;
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -174,8 +175,8 @@ pub fn operations(calls: &[Operation<'_>]) -> BTreeMap<String, Operations> {
             Outcome::Info => operations.info += 1,
         }
 
-        if let Some(error) = call.completion.and_then(|end| end.error.clone()) {
-            *operations.errors.entry(error).or_default() += 1;
+        if let Some(error) = call.completion.and_then(|end| end.error.as_deref()) {
+            *operations.errors.entry(without_quotation(error).to_owned()).or_default() += 1;
         }
     }
 

@@ -8,7 +8,7 @@ use grudge_checkers::history::{Operation, Outcome, Process};
 use grudge_checkers::verdict::Witness;
 
 use crate::check::Check;
-use crate::client::maelstrom::{KEY_DOES_NOT_EXIST, MalformedReply, PRECONDITION_FAILED};
+use crate::client::maelstrom::{KEY_DOES_NOT_EXIST, MalformedReply, PRECONDITION_FAILED, without_quotation};
 
 /// The number of unsuccessful operations that a counterexample shows.
 const SHOWN: usize = 3;
@@ -86,7 +86,7 @@ pub(super) fn every_operation_succeeds() -> Check {
             Some((f, all)) => Diagnosis::unknown(format!(
                 "none of {} `{f}` has succeeded; the first ended with `{}`",
                 all.len(),
-                MalformedReply::parse(error(all[0])).map_or(error(all[0]), |reply| reply.token)
+                without_quotation(error(all[0]))
             )),
             None if history.operations().is_empty() => Diagnosis::unknown("there was no operation"),
             None => Diagnosis::valid(),

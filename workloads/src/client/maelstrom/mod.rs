@@ -13,9 +13,9 @@ use super::protocol_info::ProtocolInfo;
 use super::{ClientSession, Effect, Operations, RequestError};
 use crate::operation::{Invocation, Outcome};
 pub(crate) use kafka::highest_offsets;
-pub use reply::ReplyReader;
 use reply::ResultKey;
 pub(crate) use reply::{KEY_DOES_NOT_EXIST, MalformedReply, PRECONDITION_FAILED};
+pub use reply::{ReplyReader, without_quotation};
 use session::Session;
 
 pub(super) const PROTOCOL: ProtocolInfo = ProtocolInfo {

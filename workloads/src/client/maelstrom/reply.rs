@@ -209,6 +209,12 @@ impl MalformedReply<'_> {
     }
 }
 
+/// Returns an error of a history without the reply that it may quote, so that errors of one kind are equal.
+#[must_use]
+pub fn without_quotation(error: &str) -> &str {
+    MalformedReply::parse(error).map_or(error, |reply| reply.token)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

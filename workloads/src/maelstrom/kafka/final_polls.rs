@@ -1,6 +1,6 @@
 //! The last phase of `kafka`, in which each worker reads all logs once more, and the check that they are complete.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use grudge_checkers::diagnosis::Diagnosis;
@@ -27,6 +27,8 @@ pub(super) struct FinalPolls {
     deadline: Option<Duration>,
     paused_until: Duration,
     step: FinalStep,
+    /// The keys whose ends it has seen. A new client polls only the others, so that errors do not undo its progress.
+    finished: BTreeSet<String>,
     /// The first offset of each key that it has committed.
     committed: BTreeMap<String, i64>,
 }
@@ -49,7 +51,22 @@ enum FinalStep {
 impl FinalPolls {
     pub(super) fn new(ends: LogEnds, time: Duration) -> FinalPolls {
         let step = FinalStep::Leave;
-        FinalPolls { ends, time, deadline: None, paused_until: Duration::ZERO, step, committed: BTreeMap::new() }
+        FinalPolls {
+            ends,
+            time,
+            deadline: None,
+            paused_until: Duration::ZERO,
+            step,
+            finished: BTreeSet::new(),
+            committed: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the ends of the logs that it has not finished.
+    fn unseen(&self) -> BTreeMap<String, i64> {
+        let mut ends = self.ends.lock().clone();
+        ends.retain(|key, _| !self.finished.contains(key));
+        ends
     }
 
     fn assign_all(&self) -> Invocation {
@@ -62,7 +79,7 @@ impl Generator<Invocation> for FinalPolls {
         let deadline = *self.deadline.get_or_insert(now + self.time);
         match &self.step {
             FinalStep::Leave => Next::Op(Invocation::new("assign").with(json!([]))),
-            FinalStep::Assign => Next::Op(self.assign_all()),
+            FinalStep::Assign => Next::Op(Invocation::new("assign").with(Value::from_iter(self.unseen().into_keys()))),
             _ if now < self.paused_until => Next::At(self.paused_until),
             FinalStep::Poll { .. } if now < deadline => Next::Op(poll()),
             FinalStep::List { until } if now < *until => Next::Op(self.assign_all()),
@@ -73,14 +90,19 @@ impl Generator<Invocation> for FinalPolls {
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
         match (event.kind, &mut self.step) {
             _ if worker.is_none() => {}
+            (Kind::Info, FinalStep::List { .. }) => {}
             // A new client has no keys.
             (Kind::Info, _) => self.step = FinalStep::Leave,
             (Kind::Ok, FinalStep::Leave) if event.f == "assign" => self.step = FinalStep::Assign,
-            (Kind::Ok, FinalStep::Assign) => self.step = FinalStep::Poll { unseen: self.ends.lock().clone() },
+            (Kind::Ok, FinalStep::Assign) => self.step = FinalStep::Poll { unseen: self.unseen() },
 
             (Kind::Ok, FinalStep::Poll { unseen }) => {
                 let polled: BTreeMap<&str, i64> = highest_offsets(&event.value).collect();
-                unseen.retain(|key, end| polled.get(key.as_str()).copied().unwrap_or(-1) < *end);
+                let has_ended = |key: &str, end: i64| polled.get(key).copied().unwrap_or(-1) >= end;
+                let ended = unseen.iter().filter(|(key, end)| has_ended(key, **end));
+                self.finished.extend(ended.map(|(key, _)| key.clone()));
+                unseen.retain(|key, end| !has_ended(key, *end));
+
                 for (key, offset) in &polled {
                     self.committed.entry((*key).to_owned()).or_insert(*offset);
                 }

@@ -239,3 +239,18 @@ fn a_commit_of_unknown_outcome_may_be_listed() {
         if reply["type"] == "commit_offsets_ok" && turn.node == 0 && turn.now < TIME { error(0) } else { reply }
     }));
 }
+
+#[test]
+fn the_final_polls_go_on_where_an_unknown_outcome_has_ended_them() {
+    let mut requests = 0;
+    assert_valid(&run_with("kafka", Vec::new(), move |mut turn| {
+        let mut reply = turn.honest_reply();
+        if let Some(logs) = reply.get_mut("msgs").and_then(Value::as_object_mut) {
+            let first = logs.iter().find(|(_, records)| **records != json!([])).map(|(key, _)| key.clone());
+            logs.retain(|key, _| Some(key) == first.as_ref());
+        }
+
+        requests += 1;
+        if requests % 5 == 0 { error(13) } else { reply }
+    }));
+}
