@@ -96,19 +96,18 @@ fn logs<'h>(operations: &[Operation<'h>]) -> BTreeMap<&'h str, LogOffsets<'h>> {
 /// Finds a listed offset from which a consumer would skip messages that nobody has committed.
 fn ahead<'h>(assign: &Operation<'h>, logs: &BTreeMap<&str, LogOffsets<'h>>) -> Option<Witness> {
     let end = result(assign)?.index;
-    let unused = LogOffsets::default();
 
     listed(assign).find_map(|(key, offset)| {
         let offset = offset?;
-        let log = logs.get(key).unwrap_or(&unused);
+        let log = logs.get(key)?;
         let highest = log.rising[..log.rising.partition_point(|commit| commit.poll.invoke.index < end)].last();
 
         let may_be_any = log.unknown_commit.is_some_and(|index| index < end);
         let of_unknown = if log.has_unknown_send { Some(i64::MAX) } else { log.last }.filter(|_| may_be_any);
         let committed = highest.map(|commit| commit.offset).max(of_unknown);
 
-        // Without a commit, a node may name the beginning of the log, which is usually 0 or 1.
-        let limit = committed.map_or(log.first.unwrap_or(1).max(0), |committed| committed.saturating_add(1));
+        // Without a commit, a node may name the beginning of the log, which is unknown until a send succeeds.
+        let limit = committed.map(|committed| committed.saturating_add(1)).or(log.first.map(|first| first.max(0)))?;
         if offset <= limit {
             return None;
         }

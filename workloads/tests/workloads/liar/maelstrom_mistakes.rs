@@ -254,3 +254,18 @@ fn the_final_polls_go_on_where_an_unknown_outcome_has_ended_them() {
         if requests % 5 == 0 { error(13) } else { reply }
     }));
 }
+
+#[test]
+fn a_log_without_messages_may_begin_at_any_offset() {
+    assert_valid(&run_with("kafka", Vec::new(), |mut turn| {
+        if turn.request["key"] == "3" {
+            return error(11);
+        }
+
+        let mut reply = turn.honest_reply();
+        if reply["type"] == "list_committed_offsets_ok" {
+            reply["offsets"]["3"] = 1000.into();
+        }
+        reply
+    }));
+}
