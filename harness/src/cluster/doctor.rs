@@ -8,6 +8,7 @@ mod network;
 use std::borrow::Cow;
 use std::io;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::Context;
@@ -26,6 +27,7 @@ use crate::linux::disk::Disk;
 use crate::linux::net::find_restore;
 use crate::linux::sandbox::{self, Network, Privilege};
 use crate::linux::thread_stopper::ThreadStopper;
+use crate::linux::traceless;
 use crate::system::{System, SystemError};
 pub(crate) use network::{network, packets, partitions, resets};
 
@@ -308,20 +310,19 @@ pub(crate) fn clocks() -> CapabilityState {
 /// Checks that a FUSE filesystem can be mounted over a folder, as disk faults and power failures need it under each
 /// node's data.
 pub(crate) fn fuse() -> CapabilityState {
-    let attempt = || -> anyhow::Result<()> {
-        let folder = tempfile::tempdir()?;
-        let data = folder.path().join("data");
+    let attempt = |folder: &Path| -> anyhow::Result<()> {
+        let data = folder.join("data");
         std::fs::create_dir(&data)?;
 
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
-            let disk = Disk::mount(&std::env::current_exe()?, &data, folder.path().join("log")).await?;
+            let disk = Disk::mount(Path::new(traceless::OWN_PROGRAM), &data, folder.join("log")).await?;
             disk.unmount().await;
             Ok(())
         })
     };
 
-    match attempt() {
+    match traceless::with_folder(attempt) {
         Ok(()) => CapabilityState::ok("FUSE works: disk faults and power failures can be injected"),
         Err(error) => CapabilityState::degraded(
             error.to_string(),

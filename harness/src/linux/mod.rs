@@ -11,3 +11,4 @@ pub(crate) mod rooted;
 pub mod sandbox;
 pub(crate) mod seccomp;
 pub mod thread_stopper;
+pub(crate) mod traceless;
