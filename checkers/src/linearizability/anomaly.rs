@@ -107,7 +107,13 @@ fn written(event: &Event) -> Option<&Value> {
 
 /// Names the anomaly among the `shown` operations of a register.
 fn of_register(shown: &[Success<'_>], initial: &Value, calls: &KeyCalls<'_>) -> Option<&'static str> {
-    let wrong = shown.iter().filter(|call| call.seen().is_some()).max_by_key(|call| call.start)?;
+    // A value that is written only afterwards is wrong, whatever the later operations have seen.
+    let is_early = |call: &&Success<'_>| {
+        let mut sources = shown.iter().filter(|source| written(source.end) == call.seen());
+        sources.next().is_some_and(|first| first.start > call.end.index)
+    };
+    let observations = shown.iter().filter(|call| call.seen().is_some());
+    let wrong = observations.clone().find(is_early).or(observations.max_by_key(|call| call.start))?;
     let old = wrong.seen()?;
 
     // The operation which shows that the register had a newer value.
@@ -243,6 +249,12 @@ mod tests {
             |f| anomaly_in(Named::FencedMutex, &[["acquire", "1", "n1"], ["acquire", "2", "n1"], [f, "1", "n1"]]);
         assert_eq!(after("acquire").as_deref(), Some("token that did not grow"));
         assert_eq!(after("prove").as_deref(), Some("use of an outdated token"));
+    }
+
+    #[test]
+    fn a_value_that_is_written_only_later_is_no_stale_read() {
+        let found = anomaly(&[["write", "4", "n1"], ["read", "2", "n1"], ["cas", "[4,2]", "n1"]]);
+        assert_eq!(found.as_deref(), Some("phantom value"));
     }
 
     #[test]

@@ -125,11 +125,11 @@ impl<'t, M: Model> Explainer<'_, 't, M> {
         // A write that came too late or that failed shows the reader where the value came from.
         let later = later_source(self.model, self.history, call)
             .and_then(|later| Some((self.selected.operation(later)?, self.effect(later))));
-        let (rest, mentioned) = match (later, self.failed_write(&text)) {
-            (Some((later, effect)), _) => (format!("{} only after that", describe(&later, &effect)), Some(later)),
-            (None, Some(failed)) => {
+        let (rest, mentioned) = match (later, self.failed_write(&text, call.end)) {
+            (_, Some(failed)) => {
                 (format!("the {} of {text} by process {} had failed", failed.f(), failed.process()), Some(failed))
             }
+            (Some((later, effect)), None) => (format!("{} only after that", describe(&later, &effect)), Some(later)),
             (None, None) => (format!("no operation invoked before it returned can have produced {text}"), None),
         };
 
@@ -137,11 +137,12 @@ impl<'t, M: Model> Explainer<'_, 't, M> {
         Some(Explanation { reason, mentioned })
     }
 
-    /// Finds a failed write of this value.
-    fn failed_write(&self, text: &str) -> Option<Operation<'t>> {
-        let failed = self.history.failed_writes.iter().filter_map(|&(start, ret)| self.selected.at(start, ret));
+    /// Finds the last failed write of this value that was invoked before that position.
+    fn failed_write(&self, text: &str, before: u32) -> Option<Operation<'t>> {
+        let earlier = self.history.failed_writes.iter().filter(|(start, _)| *start < before);
+        let failed = earlier.filter_map(|&(start, ret)| self.selected.at(start, ret));
         let mut written = failed.map(|operation| (operation.invoke.value.to_string(), operation));
-        written.find(|(written, _)| written == text).map(|(_, operation)| operation)
+        written.rfind(|(written, _)| written == text).map(|(_, operation)| operation)
     }
 
     /// Finds the shortest cycle of operations that have to come before each other.
