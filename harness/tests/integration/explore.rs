@@ -89,8 +89,8 @@ fn a_search_goes_on_from_the_corpus_of_the_last() {
 #[test]
 fn a_failure_that_an_option_has_caused_does_not_reach_a_search_without_it() {
     let folder = folder();
-    let search = "explore raft --seed 3 --runs 2 --workload register --faults pause --time 8s --rate 10 --shrink 0s";
-    json(folder.path(), &format!("{search} --timeout 1ms"), 1);
+    let search = "explore raft --seed 2 --runs 4 --workload ids --faults pause --time 8s --rate 30 --shrink 0s";
+    json(folder.path(), &format!("{search} --misuse"), 1);
     json(folder.path(), search, 0);
 }
 
