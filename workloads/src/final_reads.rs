@@ -92,7 +92,13 @@ impl Generator<Invocation> for FinalReads {
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
-        let Some(worker) = worker.filter(|_| event.kind == Kind::Ok) else { return };
+        let Some(worker) = worker.filter(|_| event.kind != Kind::Invoke) else { return };
+
+        // The workers that wait for the end of the round may have the only connections that their node admits.
+        if event.kind != Kind::Ok {
+            return self.turns.take_back(worker);
+        }
+
         let Some(position) = self.turns.finish(now, worker) else { return };
         self.reads[position].results.push(event.value.clone());
         self.answers += 1;

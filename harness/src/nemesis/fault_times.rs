@@ -25,6 +25,11 @@ impl FaultTimes {
         FaultTimes(union)
     }
 
+    /// Returns the time at which the last fault has ended, or zero.
+    pub(crate) fn end(&self) -> Duration {
+        self.0.last().map_or(Duration::ZERO, |span| span.end)
+    }
+
     /// Returns true if a fault was in force at this time.
     pub(crate) fn contains(&self, time: Duration) -> bool {
         self.0.get(self.0.partition_point(|span| span.end <= time)).is_some_and(|span| span.start <= time)

@@ -57,6 +57,26 @@ impl<T> SharedReads<T> {
         Some(read)
     }
 
+    /// Takes the read of a worker back, so that the next worker of its node makes it.
+    pub(crate) fn take_back(&mut self, worker: Worker) {
+        if let Some(backlog) = self.backlogs.get_mut(&(worker.0 % self.nodes))
+            && let Some(read) = self.begun.remove(&worker)
+        {
+            backlog.reads.push_front(read);
+        }
+    }
+
+    /// Lets a worker go on with the first part of its read, if `split` returns two. The second is next at its node.
+    pub(crate) fn split(&mut self, worker: Worker, split: impl FnOnce(&T) -> Option<[T; 2]>) {
+        if let Some(read) = self.begun.get_mut(&worker)
+            && let Some(backlog) = self.backlogs.get_mut(&(worker.0 % self.nodes))
+            && let Some([first, second]) = split(read)
+        {
+            *read = first;
+            backlog.reads.push_front(second);
+        }
+    }
+
     /// Returns the read of a worker, and those that nobody has begun at its node.
     pub(crate) fn unfinished(&self, worker: Worker) -> impl Iterator<Item = &T> {
         let backlog = self.backlogs.get(&(worker.0 % self.nodes));

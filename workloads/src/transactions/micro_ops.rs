@@ -97,6 +97,12 @@ impl TxnSource for MicroOpSource {
         let batch = |nth| (nth * BATCH_SIZE..=self.max_key).take(BATCH_SIZE as usize).map(read).collect::<Value>();
         (0..=self.max_key / BATCH_SIZE).map(|nth| Invocation::new("txn").with(batch(nth))).collect()
     }
+
+    fn halves(read: &Invocation) -> Option<[Invocation; 2]> {
+        let steps = read.value.as_array().filter(|steps| steps.len() > 1)?;
+        let (first, second) = steps.split_at(steps.len() / 2);
+        Some([first, second].map(|steps| Invocation::new("txn").with(steps)))
+    }
 }
 
 struct MicroOps;

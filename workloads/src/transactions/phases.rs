@@ -29,6 +29,11 @@ pub(super) trait TxnSource: Send + 'static {
     /// Returns reads of all keys that were drawn, the most important last.
     fn final_reads(&self) -> Vec<Invocation>;
 
+    /// Returns the halves of a final read, if they show as much as the whole.
+    fn halves(_read: &Invocation) -> Option<[Invocation; 2]> {
+        None
+    }
+
     /// Learns that a fault has begun.
     fn note_fault(&mut self) {}
 }
@@ -125,9 +130,13 @@ impl<S: TxnSource> Generator<Invocation> for FinalSweep<S> {
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
-        if let (Some(worker), Kind::Ok) = (worker, event.kind) {
+        let Some(worker) = worker else { return };
+        if event.kind == Kind::Ok {
             self.recovered.insert(worker);
             self.reads.finish(now, worker);
+        } else if event.error.as_deref() == Some("timeout") {
+            // Each key is a request of its own, so a slow system may never read all of them in time.
+            self.reads.split(worker, S::halves);
         }
     }
 }

@@ -46,6 +46,8 @@ pub(crate) struct CheckOptions {
     pub(crate) any_of: Option<usize>,
     pub(crate) nodes: usize,
     pub(crate) workers: usize,
+    /// The time after which a client gives a call up.
+    pub(crate) timeout: Duration,
 }
 
 /// Returns the results of all checks, in the order in which they are reported.
@@ -58,10 +60,8 @@ pub(crate) fn harness(history: &PairedHistory<'_>, outcome: &RunOutcome, options
 
     let mut judgements = vec![crashes];
     if let Some(ended @ Recovery { unrecovered, .. }) = &outcome.recovery {
-        let recovery = match doubt_of_failure(history, ended, &outcome.nemesis, options) {
-            Some(doubt) => CheckOutcome::Inconclusive(doubt),
-            None => liveness(history.history(), unrecovered, options.faults, options.recovery),
-        };
+        let recovery = doubt_of_failure(history, ended, &outcome.nemesis, options)
+            .unwrap_or_else(|| liveness(history.history(), unrecovered, options.faults, options.recovery));
         let error = refusal::persisting_error(unrecovered).map(|error| refusal::signature(unrecovered, error));
         judgements.push(recovery.record_with(CheckId::Liveness, error));
     }
@@ -197,40 +197,45 @@ fn crash_anomaly(crash: &Crash) -> String {
     }
 }
 
-/// Returns the reason why workers that have not finished prove nothing against the system, if there is one.
+/// Returns the outcome for workers that have not finished, if that proves nothing against the system.
 fn doubt_of_failure(
     history: &PairedHistory<'_>,
     Recovery { unrecovered, was_progressing }: &Recovery,
     nemesis: &NemesisReport,
     options: CheckOptions,
-) -> Option<String> {
+) -> Option<CheckOutcome> {
     if unrecovered.is_empty() {
         return None;
     }
     if let Some(failure) = &nemesis.failure {
-        return Some(format!("the system did not recover, but a failure of grudge may be the cause: {failure}"));
+        let reason = format!("the system did not recover, but a failure of grudge may be the cause: {failure}");
+        return Some(CheckOutcome::Inconclusive(reason));
     }
 
     if *was_progressing {
-        return Some(format!(
+        return Some(CheckOutcome::TooLittle(format!(
             "operations still succeeded, but {} of {} workers had not finished their last ones after {} s: raise \
              --recovery, or lower --concurrency",
             unrecovered.len(),
             options.workers,
             recovery::limit(options.recovery).as_secs_f64()
-        ));
+        )));
     }
 
     // An answer that was already unreadable before the first fault is a habit of the server, and no damage.
     if let Some(error) = refusal::persisting_error(unrecovered).filter(|error| caveats::is_unreadable(error)) {
         let mut undisturbed = history.events().iter().take_while(|event| event.process != Process::Nemesis);
         if undisturbed.any(|event| event.error.as_deref() == Some(error)) {
-            return Some(format!("the client cannot read the system's answers ({error}), so recovery was not checked"));
+            let reason = format!("the client cannot read the system's answers ({error}), so recovery was not checked");
+            return Some(CheckOutcome::Inconclusive(reason));
         }
     }
 
     let faults = FaultTimes::of(&nemesis.periods);
-    Stall { operations: history.operations(), unrecovered, faults, workers: options.workers }.excuse()
+    let CheckOptions { workers, timeout, .. } = options;
+    Stall { operations: history.operations(), unrecovered, faults, workers, timeout }
+        .excuse()
+        .map(CheckOutcome::TooLittle)
 }
 
 /// Checks that every worker completed its operations after the final heal.
@@ -510,6 +515,7 @@ mod tests {
                 any_of: None,
                 nodes: 1,
                 workers: 1,
+                timeout: Duration::ZERO,
             };
             let history = History::default();
             let record = harness(&PairedHistory::new(&history).expect("it is empty"), &outcome, options).swap_remove(1);

@@ -235,6 +235,11 @@ impl<H: HistoryWriter> RunnerCore<H> {
         self.free.is_empty() && self.busy == 0
     }
 
+    /// Returns the workers for which the phase's generator has no more operations.
+    pub(crate) fn done(&self) -> impl Iterator<Item = Worker> {
+        self.slots.iter().enumerate().filter(|(_, slot)| slot.state == WorkerState::Done).map(|(i, _)| Worker(i))
+    }
+
     /// Returns the first violation that was detected during the run.
     pub(crate) fn violation(&self) -> Option<&DetectedViolation> {
         self.monitor.violation()

@@ -33,7 +33,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The task of a worker, and the channel for its operations.
 struct WorkerTask {
-    calls: mpsc::Sender<Invocation>,
+    /// None once the worker was told to close its client and to end.
+    calls: Option<mpsc::Sender<Invocation>>,
     task: JoinHandle<()>,
 }
 
@@ -72,7 +73,7 @@ impl Interpreter {
                 let target = targets[i % targets.len()].clone();
                 let (calls, inbox) = mpsc::channel(1);
                 let task = tasks::spawn(run_worker(Worker(i), target, clients.of(i), inbox, sender.clone()));
-                WorkerTask { calls, task }
+                WorkerTask { calls: Some(calls), task }
             })
             .collect();
 
@@ -124,10 +125,18 @@ impl Interpreter {
         self.progress.begin_recovery();
         self.core.begin_recovery(recovery);
 
+        let mut has_stalled = false;
         while !self.is_cut_short(stop)
             && let Some(end) = self.core.recovery_deadline()
         {
-            self.step(generator, end, stop).await?;
+            // A server may admit only so many connections, so idle workers must not keep the others out.
+            has_stalled |= end.saturating_sub(self.now()) <= recovery * 3 / 4;
+            if has_stalled {
+                self.core.done().for_each(|worker| self.workers[worker.0].calls = None);
+            }
+
+            // The stall has to be noticed well before the end, also if no event comes.
+            self.step(generator, end.min(self.now() + recovery / 4), stop).await?;
             if self.core.recovery_deadline().is_none() {
                 self.drain(generator).await?;
             }
@@ -246,7 +255,8 @@ impl Interpreter {
         self.core.history_mut().flush()?;
 
         for (worker, invocation) in round.calls {
-            if self.workers[worker.0].calls.send(invocation).await.is_err() {
+            let calls = self.workers[worker.0].calls.as_ref().expect("only a worker that is done is dismissed");
+            if calls.send(invocation).await.is_err() {
                 self.check_workers()?;
             }
         }
@@ -272,7 +282,7 @@ impl Interpreter {
     }
 
     fn check_workers(&self) -> Result<()> {
-        match self.workers.iter().position(|worker| worker.task.is_finished()) {
+        match self.workers.iter().position(|worker| worker.calls.is_some() && worker.task.is_finished()) {
             None => Ok(()),
             Some(i) => Err(anyhow!("worker {i} panicked; this is a bug in its client, see grudge.log")),
         }

@@ -180,9 +180,10 @@ impl Run {
         let longest_stall = last.borrow().longest_stall;
 
         let nodes = self.nodes();
+        let timeout = self.targets.iter().map(|target| target.timeout).max().unwrap_or_default();
         let Run { workload, recovery, require, concurrency: workers, history, events, folders, .. } = self;
         let any_of = self.roaming.then_some(self.targets.len());
-        let options = CheckOptions { faults, recovery, require, any_of, nodes, workers };
+        let options = CheckOptions { faults, recovery, require, any_of, nodes, workers, timeout };
 
         Ok(RecordedRun { checks: workload.checks, history, events, folders, outcome, logs, options, longest_stall })
     }

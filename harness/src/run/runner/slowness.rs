@@ -1,8 +1,8 @@
 //! Tells timeouts that a correct but slow system can cause from those of a system that has stopped.
 //!
 //! A timeout only says that the client has stopped waiting. It counts against the system if the history shows that the
-//! system could have answered in time. Three kinds of correct servers never can: one whose calls take longer than
-//! `--timeout`, one that still works on calls which were given up, and one that has fewer connections than workers.
+//! system could have answered in time. Three kinds of correct servers never can: one whose calls take about as long
+//! as `--timeout`, one that still works on calls which were given up, and one that has fewer connections than workers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -16,6 +16,8 @@ use crate::nemesis::FaultTimes;
 
 /// Calls that were given up explain a silence if they take this share of it. The speed of a server is only estimated.
 const MIN_BUSY_SHARE: f64 = 0.75;
+/// A call that usually takes this share of its timeout may well exceed it.
+const NEAR_TIMEOUT: f64 = 0.8;
 
 /// Returns true if an error says that no answer came in time.
 pub(super) fn is_timeout(error: &str) -> bool {
@@ -30,17 +32,32 @@ pub(super) struct Stall<'a> {
     pub(super) faults: FaultTimes,
     /// The number of all workers.
     pub(super) workers: usize,
+    /// The time after which a client gives a call up.
+    pub(super) timeout: Duration,
 }
 
 impl Stall<'_> {
     /// Returns the reason why a correct system may have left these workers without an answer, if there is one.
     pub(super) fn excuse(&self) -> Option<String> {
         let nodes = self.silent_nodes()?;
+
+        let given_up =
+            self.calls(None).into_iter().rfind(|call| timed_out(call)).filter(|call| self.was_given_up(call))?;
+
         let at_each_node = || {
             let excuses = nodes.iter().map(|node| self.backlog(Some(node)).or_else(|| self.starvation(node)));
             excuses.collect::<Option<Vec<String>>>()?.into_iter().next()
         };
-        self.never_in_time().or_else(|| self.backlog(None)).or_else(at_each_node)
+        self.never_in_time()
+            .or_else(|| self.near_timeout(given_up))
+            .or_else(|| self.backlog(None))
+            .or_else(at_each_node)
+    }
+
+    /// Returns true if a client has stopped waiting for a call, which it may do somewhat earlier than it has to. A server
+    /// that reports a timeout at once has answered.
+    fn was_given_up(&self, call: &Operation<'_>) -> bool {
+        timed_out(call) && seconds(call) >= self.timeout.as_secs_f64() / 4.0
     }
 
     /// Returns the nodes at which workers have errors, if most errors at each of them are timeouts.
@@ -76,6 +93,25 @@ impl Stall<'_> {
         ))
     }
 
+    /// Excuses calls that take about as long as their timeout even if all is well. A transaction takes longer with each
+    /// of its steps.
+    fn near_timeout(&self, given_up: &Operation<'_>) -> Option<String> {
+        let steps = |call: &Operation<'_>| call.invoke.value.as_array().map_or(1, |steps| steps.len().max(1)) as f64;
+
+        let alike = self.operations.iter().filter(|call| succeeded(call) && call.f() == given_up.f());
+        let mut per_step: Vec<f64> = alike.map(|call| seconds(call) / steps(call)).collect();
+        per_step.sort_by(f64::total_cmp);
+
+        let usual = per_step.get(per_step.len() / 2)? * steps(given_up);
+        (usual >= NEAR_TIMEOUT * seconds(given_up)).then(|| {
+            format!(
+                "a `{}` like that of {} usually takes {usual:.1} s, so the system may only be slower than --timeout: raise that",
+                given_up.f(),
+                given_up.events()
+            )
+        })
+    }
+
     /// Excuses a server that has got calls as fast as it was ever seen to answer them, since its last answer.
     fn backlog(&self, node: Option<&str>) -> Option<String> {
         let calls = self.calls(node);
@@ -83,7 +119,7 @@ impl Stall<'_> {
         let last_answer = answered.iter().map(|span| span.end).max()?;
         let per_call = self.time_per_call(answered);
 
-        let given_up = calls.iter().filter(|call| timed_out(call)).map(|call| span(call).end);
+        let given_up = calls.iter().filter(|call| self.was_given_up(call)).map(|call| span(call).end);
         let given_up: Vec<Duration> = given_up.filter(|end| *end > last_answer).collect();
         let silence = last_answer..*given_up.iter().max()?;
         let working_time = (silence.end - silence.start).saturating_sub(self.faults.within(&silence));
@@ -118,7 +154,7 @@ impl Stall<'_> {
         busy.as_secs_f64() / answered.len() as f64
     }
 
-    /// Excuses a node that has never served one of its workers, although it went on to serve others.
+    /// Excuses a node that has never served one of its workers, although it served others after the last fault.
     fn starvation(&self, node: &str) -> Option<String> {
         let calls = self.calls(Some(node));
         let worker_of = |call: &Operation<'_>| match call.process() {
@@ -133,8 +169,10 @@ impl Stall<'_> {
             last_successes.insert(call.f(), span(call).start);
         }
 
+        // A call that a fault has kept waiting says nothing about connections.
+        let calls = calls.iter().filter(|call| span(call).start >= self.faults.end());
         let was_overtaken = |call: &Operation<'_>| last_successes.get(call.f()).is_some_and(|at| *at > span(call).end);
-        let overtaken = calls.iter().filter(|call| timed_out(call) && was_overtaken(call));
+        let overtaken = calls.filter(|call| self.was_given_up(call) && was_overtaken(call));
         let starved = overtaken.filter_map(|call| worker_of(call)).find(|worker| !served.contains(worker))?;
         Some(format!(
             "{node} has never answered worker {starved}, but has answered others, so it may serve only a few \
@@ -149,6 +187,10 @@ fn succeeded(call: &Operation<'_>) -> bool {
 
 fn timed_out(call: &Operation<'_>) -> bool {
     call.completion.and_then(|end| end.error.as_deref()).is_some_and(is_timeout)
+}
+
+fn seconds(call: &Operation<'_>) -> f64 {
+    span(call).end.saturating_sub(span(call).start).as_secs_f64()
 }
 
 /// Returns the time from the invocation of a call to its completion.

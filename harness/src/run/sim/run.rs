@@ -458,6 +458,7 @@ impl<P: SimReplica> SimRun<P> {
             any_of: None,
             nodes: spec.nodes,
             workers: spec.concurrency,
+            timeout: spec::to_std(spec.timeout),
         };
 
         let paired = PairedHistory::new(&history)?;

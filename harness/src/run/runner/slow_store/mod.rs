@@ -32,6 +32,8 @@ enum Damage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Service {
     AllAtOnce,
+    /// All calls at once, but each step of a transaction takes the time of a call.
+    StepByStep,
     /// One call after the other, also those that their clients have given up.
     OneCallAtATime,
     /// Only the first client that has connected.
@@ -140,7 +142,8 @@ impl SlowClient {
         }
 
         let queued_until = state.busy_until.filter(|_| self.store.service == Service::OneCallAtATime);
-        let done = queued_until.into_iter().fold(Instant::now(), Instant::max) + self.store.latency;
+        let steps = call.value.as_array().filter(|_| self.store.service == Service::StepByStep).map_or(1, Vec::len);
+        let done = queued_until.into_iter().fold(Instant::now(), Instant::max) + self.store.latency * steps as u32;
         state.busy_until = Some(done);
         if state.fault.is_some() { Fate::Hangs } else { Fate::AnsweredAt(done) }
     }
@@ -156,7 +159,8 @@ impl Client for SlowClient {
             }
             Fate::Refused => {
                 sleep(Duration::from_millis(200)).await;
-                Outcome::fail("refused")
+                // The name of an error does not make it a timeout.
+                Outcome::fail("lock-timeout")
             }
             Fate::AnsweredAt(_) | Fate::Hangs => {
                 sleep(self.target.timeout).await;

@@ -138,6 +138,12 @@ async fn every_kind_of_last_reads_fits_a_slow_store() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_last_read_of_too_many_keys_is_split() {
+    let case = Case { workload: "list-append", service: Service::StepByStep, ..USUAL };
+    assert_eq!(overall(&case.run().await.judgements), Verdict::Valid, "seed {SEED}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_store_that_stays_damaged_is_invalid_however_slow_it_is() {
     use Damage::{AllHangs, OneKeyHangs, SecondNodeHangs, SecondNodeRefuses, WritesAreRefused, WritesHang};
 
@@ -156,6 +162,7 @@ async fn a_store_that_stays_damaged_is_invalid_however_slow_it_is() {
 async fn timeouts_that_a_correct_store_can_cause_are_explained() {
     let table = [
         (Case { millis: 2000, ..USUAL }, "slower than --timeout"),
+        (Case { millis: 1900, damage: Some(Damage::OneKeyHangs), steps: KILL, ..USUAL }, "usually takes 1.9 s"),
         (Case { service: Service::OneCallAtATime, workers: 50, ..USUAL }, "may still be busy"),
         (Case { service: Service::OneConnection, millis: 1, ..USUAL }, "only a few connections"),
     ];
