@@ -25,6 +25,8 @@ use crate::system::{System, SystemRef, SystemTemplate};
 
 /// The length of the load of the trial, and the time for which its recovery may make no progress.
 const TRIAL_TIME: SignedDuration = SignedDuration::from_secs(2);
+/// The timeout of a second trial, if calls of the first have timed out.
+const SLOW_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 /// The time in which the nodes must begin to serve. A file with a mistake should not keep its author waiting.
 const TRIAL_PATIENCE: Duration = Duration::from_secs(15);
 
@@ -76,13 +78,19 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
     super::spec_args::refuse_wrong_names(&system)?;
 
     let store = args.store.join("init");
-    let (exit, findings) = match try_out(&system, &store) {
+    let trial = try_out(&system, &store);
+    let is_slow = trial.as_ref().is_ok_and(|results| results.spec.timeout == SLOW_TIMEOUT);
+    let (exit, findings) = match trial {
         Ok(results) => judge(&system, &results, &store.join(results.spec.name()).join("latest")),
         Err(Failure::Harness(error)) => (Exit::Unknown, advice::on_start(&system, &format!("{error:#}"))),
         Err(refusal) => return Err(refusal),
     };
 
     let next = match exit {
+        Exit::Valid if is_slow => format!(
+            "Its calls can take longer than the usual timeout. Next, test it under faults: grudge test {name} --timeout \
+             {SLOW_TIMEOUT:#}"
+        ),
         Exit::Valid => format!("Next, test it under faults: grudge test {name}"),
         _ => format!("Change the file or the server, and try it again: grudge init {name}"),
     };
@@ -127,7 +135,15 @@ fn try_out(system: &System, store: &Path) -> Result<Results, Failure> {
     let system = SystemRef::Described(Box::new(System { patience, ..system.clone() }));
 
     let usual = TestSpec::usual(system, None, fresh_seed(), BackendKind::Processes);
-    subprocess::run(&TestSpec { faults: Vec::new(), time: TRIAL_TIME, recovery: TRIAL_TIME, ..usual }, store)
+    let trial = TestSpec { faults: Vec::new(), time: TRIAL_TIME, recovery: TRIAL_TIME, ..usual };
+    let results = subprocess::run(&trial, store)?;
+
+    // A server that is only slow passes with a longer timeout.
+    let has_timeouts = results.operations.values().any(|calls| calls.errors.contains_key("timeout"));
+    match has_timeouts {
+        true => subprocess::run(&TestSpec { timeout: SLOW_TIMEOUT, ..trial }, store),
+        false => Ok(results),
+    }
 }
 
 /// Says whether the system works, and otherwise what is most likely wrong.

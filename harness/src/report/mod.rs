@@ -175,8 +175,9 @@ impl Results {
     /// Returns a sentence if a run without faults has reached less than half of its rate.
     #[must_use]
     pub fn shortfall(&self) -> Option<String> {
-        // Workers also wait for nodes that are down or cut off, which more of them would not change.
-        if self.faults.iter().any(FaultSpan::was_in_force) {
+        // Workers also wait for nodes that are down or cut off, which more of them would not change. Nor do they help a
+        // system that leaves calls without an answer.
+        if self.faults.iter().any(FaultSpan::was_in_force) || self.total().info > 0 {
             return None;
         }
 

@@ -17,6 +17,8 @@ pub(super) struct Refusal<'h> {
     last: &'h Event,
     /// For each node, its first such error after its last success.
     first: BTreeMap<&'h str, &'h Event>,
+    /// The key of the last refused call, if other keys are served. Only calls on this key count then.
+    key: Option<&'h str>,
 }
 
 /// Returns the most frequent of the workers' last errors. A timeout says least, so it counts only alone.
@@ -63,8 +65,9 @@ impl<'h> Refusal<'h> {
         let has_error = |event: &Event| event.error.as_deref() == Some(error);
         let last = calls.clone().rfind(|event| has_error(event))?;
 
+        let key = only_refused_key(history, last);
         let mut first = BTreeMap::new();
-        for event in calls.filter(|event| event.f == last.f) {
+        for event in calls.filter(|event| event.f == last.f && (key.is_none() || event.key == last.key)) {
             let Some(node) = event.node.as_deref() else { continue };
             if event.kind == Kind::Ok {
                 first.remove(node);
@@ -73,7 +76,7 @@ impl<'h> Refusal<'h> {
             }
         }
 
-        (!first.is_empty()).then_some(Refusal { last, first })
+        (!first.is_empty()).then_some(Refusal { last, first, key })
     }
 
     /// Says it in one sentence. `said` are the words with which a node has answered, if its error does not have them.
@@ -91,15 +94,19 @@ impl<'h> Refusal<'h> {
             (false, _) => "refuse every",
         };
         let said = said.map(|words| format!(" {words}")).unwrap_or_default();
-        format!("since {}, {} {verb} {f}: {error}{said}", self.beginning(history), listed(&nodes))
+        let key = self.key.map(|key| format!(" of key {key}")).unwrap_or_default();
+        format!("since {}, {} {verb} {f}{key}: {error}{said}", self.beginning(history), listed(&nodes))
     }
 
     /// Returns the last success of the operation at the first of the nodes, its first refusal there, and the last of all, with
     /// their calls.
     pub(super) fn events(&self, history: &History) -> Vec<Event> {
         let refused = self.first.values().next().copied();
-        let ends =
-            refused.and_then(|refused| last_success(history, refused)).into_iter().chain(refused).chain([self.last]);
+        let ends = refused
+            .and_then(|refused| last_success(history, refused, self.key))
+            .into_iter()
+            .chain(refused)
+            .chain([self.last]);
 
         let call = |end: &Event| history.events.iter().rfind(|it| it.index < end.index && it.process == end.process);
         ends.flat_map(|end| call(end).into_iter().chain([end]).cloned().collect::<Vec<_>>()).collect()
@@ -108,7 +115,7 @@ impl<'h> Refusal<'h> {
     /// Names the moment from which all of the nodes have refused: a restart, if the only one has not served since.
     fn beginning(&self, history: &History) -> String {
         let latest = self.first.values().copied().max_by_key(|event| event.time).unwrap_or(self.last);
-        let served = last_success(history, latest).map_or(0.0, |event| seconds(event.time));
+        let served = last_success(history, latest, self.key).map_or(0.0, |event| seconds(event.time));
 
         let crashes = summary::faults(history).into_iter().filter(|span| span.is_crash() && self.first.len() == 1);
         let own = crashes.filter(|span| latest.node.as_ref().is_some_and(|node| span.targets().contains(node)));
@@ -121,8 +128,28 @@ impl<'h> Refusal<'h> {
     }
 }
 
-fn last_success<'h>(history: &'h History, refused: &Event) -> Option<&'h Event> {
-    history.events.iter().rfind(|event| event.kind == Kind::Ok && event.f == refused.f && event.node == refused.node)
+/// Returns the last success of an operation at the node that has refused it, on this key or on any.
+fn last_success<'h>(history: &'h History, refused: &Event, key: Option<&str>) -> Option<&'h Event> {
+    let is_alike = |event: &Event| event.f == refused.f && event.node == refused.node;
+    let has_key = |event: &Event| key.is_none() || event.key.as_deref() == key;
+    history.events.iter().rfind(|event| event.kind == Kind::Ok && is_alike(event) && has_key(event))
+}
+
+/// Returns the key of a refused call, if its node has done the same with other keys since the last fault.
+fn only_refused_key<'h>(history: &'h History, refused: &'h Event) -> Option<&'h str> {
+    let key = refused.key.as_deref()?;
+    let healed = history.events.iter().rfind(|event| event.process == Process::Nemesis).map_or(0, |event| event.index);
+    let served =
+        last_success(history, refused, None).filter(|event| event.index > healed && event.key != refused.key)?;
+    let since = last_success(history, refused, Some(key)).map_or(healed, |event| event.index.max(healed));
+
+    let is_alike = |event: &&Event| event.f == refused.f && event.node == refused.node && event.error == refused.error;
+    let mut refusals = history.events.iter().filter(is_alike).filter(|event| event.index > since);
+    let was_refused_meanwhile = refusals.clone().any(|event| event.key == refused.key && event.index < served.index);
+
+    // A timeout comes only after the other keys have been served.
+    let is_alone = refusals.all(|event| event.key == refused.key || event.index < served.index);
+    (was_refused_meanwhile || is_alone).then_some(key)
 }
 
 #[cfg(test)]
@@ -150,6 +177,17 @@ mod tests {
     #[test]
     fn a_refusal_is_dated_from_the_restart_of_its_node() {
         assert_eq!(sentence(HISTORY), "since its restart at 6.4 s, n1 refuses every write: http-423 stale lock file");
+    }
+
+    #[test]
+    fn a_key_is_named_if_others_are_served() {
+        let history = "index,time,process,type,f,key,value,node,error
+0,1000000000,0,ok,read,0,1,n1,
+1,2000000000,0,fail,read,0,,n1,http-423
+2,3000000000,1,ok,read,7,2,n1,
+3,4000000000,0,fail,read,0,,n1,http-423
+";
+        assert_eq!(sentence(history), "since 2.0 s, n1 refuses every read of key 0: http-423 stale lock file");
     }
 
     #[test]

@@ -115,9 +115,15 @@ impl Stall<'_> {
     /// Excuses a server that has got calls as fast as it was ever seen to answer them, since its last answer.
     fn backlog(&self, node: Option<&str>) -> Option<String> {
         let calls = self.calls(node);
-        let answered: Vec<Range<Duration>> = calls.iter().filter(|call| succeeded(call)).map(|it| span(it)).collect();
-        let last_answer = answered.iter().map(|span| span.end).max()?;
-        let per_call = self.time_per_call(answered);
+        let successes = || calls.iter().filter(|call| succeeded(call));
+        let last_answer = successes().map(|call| span(call).end).max()?;
+
+        // A failure that has taken as long as a success, such as that of a compare-and-set, was the same work.
+        let fastest = successes().map(|call| seconds(call)).fold(f64::MAX, f64::min);
+        let was_work =
+            |call: &Operation<'_>| call.outcome() == Outcome::Fail && !timed_out(call) && seconds(call) >= fastest;
+        let answered = calls.iter().filter(|call| succeeded(call) || was_work(call));
+        let per_call = self.time_per_call(answered.map(|call| span(call)).collect());
 
         let given_up = calls.iter().filter(|call| self.was_given_up(call)).map(|call| span(call).end);
         let given_up: Vec<Duration> = given_up.filter(|end| *end > last_answer).collect();

@@ -167,6 +167,7 @@ class Handler(BaseHTTPRequestHandler):
         return f"key-{self.path[1:]}"
 
     def answer(self, status, body=b""):
+        time.sleep(2.1 if "very-slow" in habits else 0.5 if "slow" in habits else 0)
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
@@ -176,7 +177,10 @@ class Handler(BaseHTTPRequestHandler):
         pass
 
 
-class Server(socketserver.ForkingTCPServer if "fork" in habits else socketserver.ThreadingTCPServer):
+Concurrent = socketserver.ForkingTCPServer if "fork" in habits else socketserver.ThreadingTCPServer
+
+
+class Server(socketserver.TCPServer if "one-connection" in habits else Concurrent):
     address_family = socket.AF_INET6 if "ipv6" in habits else socket.AF_INET
     allow_reuse_address = True
     daemon_threads = True

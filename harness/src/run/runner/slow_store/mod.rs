@@ -2,7 +2,7 @@
 
 mod tests;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ enum Service {
     StepByStep,
     /// One call after the other, also those that their clients have given up.
     OneCallAtATime,
-    /// Only the first client that has connected.
+    /// Only the first client that has connected to a node.
     OneConnection,
 }
 
@@ -52,7 +52,8 @@ struct SlowStore {
 struct StoreState {
     fault: Option<FaultKind>,
     was_hit: bool,
-    connections: u64,
+    /// The nodes to which a client has connected.
+    connected: BTreeSet<String>,
     busy_until: Option<Instant>,
     registers: BTreeMap<String, Value>,
     lists: BTreeMap<String, Vec<Value>>,
@@ -179,10 +180,7 @@ impl Client for SlowClient {
 #[async_trait]
 impl Connect for SlowClients {
     async fn connect(&self, target: &Target) -> Result<Box<dyn Client>, String> {
-        let mut state = self.store.state();
-        state.connections += 1;
-
-        let is_first = state.connections == 1;
+        let is_first = self.store.state().connected.insert(target.node.clone());
         Ok(Box::new(SlowClient {
             store: self.store.clone(),
             has_sets: self.has_sets,

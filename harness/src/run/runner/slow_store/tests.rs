@@ -106,9 +106,12 @@ fn length(ran: &RunResult) -> Duration {
 
 #[tokio::test(start_paused = true)]
 async fn a_correct_store_is_never_invalid() {
+    let latencies = grudge_testing::scaled(vec![250, 2000], vec![1, 30, 250, 900, 1900, 2000]);
+    let workers = grudge_testing::scaled(vec![1, 12], vec![1, 6, 200]);
+
     for service in [Service::AllAtOnce, Service::OneCallAtATime] {
-        for millis in [1, 30, 250, 900, 1900, 2000] {
-            for (workers, steps) in [1, 6, 200].into_iter().flat_map(|it| [(it, ""), (it, KILL), (it, PAUSE)]) {
+        for &millis in &latencies {
+            for (workers, steps) in workers.iter().flat_map(|&it| [(it, ""), (it, KILL), (it, PAUSE)]) {
                 let case = Case { millis, workers, service, steps, ..USUAL };
                 let verdict = overall(&case.run().await.judgements);
                 assert!(!matches!(verdict, Verdict::Invalid { .. }), "{case:?}, seed {SEED}: {verdict}");
