@@ -81,13 +81,14 @@ pub(super) fn judge(history: &History, pool: &ClientPool, mask: &SecretMask, jud
 
     let last_line = tail::last_lines(&pool.log(worker), mask).into_iter().rfind(|line| !line.trim().is_empty());
     let log = match last_line {
-        Some(line) => format!("ends with: {}", shortened(line.trim(), MAX_LINE_CHARS)),
-        None => "is empty".to_owned(),
+        _ if event.error.as_deref() == Some(defect::GARBAGE) => "grudge.log has the line that it wrote".to_owned(),
+        Some(line) => format!("clients/{worker}.log ends with: {}", shortened(line.trim(), MAX_LINE_CHARS)),
+        None => format!("clients/{worker}.log is empty"),
     };
 
     let reason = format!(
         "the client program has failed in {} that no fault explains, so wrong answers may be missing from the history; \
-         the first is the `{}` of event {} ({}), and clients/{worker}.log {log}",
+         the first is the `{}` of event {} ({}), and {log}",
         counted(unexplained.len(), "operation"),
         event.f,
         event.index,

@@ -8,7 +8,7 @@ pub(super) const DIED: &str = "client-died";
 /// The process had ended before the request.
 pub(super) const GONE: &str = "client-gone";
 /// The answer of the process is not a message of the protocol.
-pub(super) const GARBAGE: &str = "client-garbage";
+pub(crate) const GARBAGE: &str = "client-garbage";
 /// The program itself says that it has met an error that it does not know.
 pub(super) const EXCEPTION: &str = "client-exception";
 

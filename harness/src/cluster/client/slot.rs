@@ -329,8 +329,10 @@ impl Client for SlotSession {
 
     async fn close(&mut self) {
         self.over = true;
+
+        // The operations are over, so a program that exits in place of an answer has lost nothing.
         if let Err(error) = self.ask(&ClientRequest::Close).await {
-            self.slot.report(&self.process, &error);
+            tracing::info!("client {}, on `close`: {error}", self.slot.0.worker);
         }
     }
 }

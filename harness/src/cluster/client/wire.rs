@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use grudge_workloads::client::{Access, ClientOptions, Exchange, Peer, Target};
 use grudge_workloads::operation::{Invocation, Outcome};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
 
@@ -102,11 +102,34 @@ pub(crate) struct ClientAnswer {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// In the answer to `start`: the options of that request on which the program acts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "option_names", skip_serializing_if = "Option::is_none")]
     pub honours: Option<Vec<String>>,
     /// What the program has sent to the system for this request, and what came back.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, deserialize_with = "exchanges", skip_serializing_if = "Vec::is_empty")]
     pub exchanges: Vec<Exchange>,
+}
+
+/// Reads `honours`. A program may use that key for something of its own, so another form counts as absent.
+fn option_names<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<String>>, D::Error> {
+    let names = Value::deserialize(deserializer)?;
+    Ok(names.as_array().map(|names| names.iter().map(as_text).collect()))
+}
+
+/// Reads `exchanges`. They only illustrate an answer, so whatever has another form is left out, and the answer counts.
+fn exchanges<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Exchange>, D::Error> {
+    let exchange = |fields: &Value| {
+        let request = as_text(fields.get("request")?);
+        let answer = fields.get("answer").filter(|answer| !answer.is_null()).map(as_text);
+        Some(Exchange { request, answer })
+    };
+
+    let listed = Value::deserialize(deserializer)?;
+    Ok(listed.as_array().into_iter().flatten().filter_map(exchange).collect())
+}
+
+/// Returns a string as it is, and any other value as JSON.
+fn as_text(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
 impl From<ClientResponse> for ClientAnswer {
@@ -205,6 +228,17 @@ mod tests {
         for (line, outcome) in table {
             assert_eq!(read::<ClientResponse>(&line).into_outcome(&write), outcome, "{line}");
         }
+    }
+
+    #[test]
+    fn optional_fields_of_another_form_do_not_lose_the_answer() {
+        let foreign: ClientAnswer = read(&json!({ "type": "ok", "honours": "all", "exchanges": 2 }));
+        assert_eq!(foreign, ClientAnswer::from(ClientResponse::DONE));
+
+        let exchanges = json!([{ "request": { "f": "read" }, "answer": 200 }, "GET /0"]);
+        let answer: ClientAnswer = read(&json!({ "type": "ok", "exchanges": exchanges }));
+        let as_json = Exchange { request: r#"{"f":"read"}"#.to_owned(), answer: Some("200".to_owned()) };
+        assert_eq!(answer.exchanges, [as_json]);
     }
 
     #[tokio::test]

@@ -80,7 +80,10 @@ impl Run {
         }
 
         let line = format!("test liar.toml --workload {workload} --faults none --seed {SEED} --rate 150 {options}");
-        let output = command(folder.path(), &line).output().expect("the binary was built");
+
+        // Each worker would otherwise compile its library anew, which takes longer than the run.
+        let output = command(folder.path(), &line).env_remove("PYTHONDONTWRITEBYTECODE").output();
+        let output = output.expect("the binary was built");
         Run { output, folder, workload: workload.to_owned() }
     }
 
