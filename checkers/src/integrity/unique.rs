@@ -232,6 +232,12 @@ impl<'h> KeyAudit<'_, 'h> {
             (Update::Adds, _) => "lacks it".to_owned(),
             (_, Some(value)) => format!("found the older {value}"),
         };
-        format!("{} was written to key {} ({}), and {read} {found}", write.value, self.key, write.operation.events())
+        let key = Some(self.key.to_string()).filter(|key| !key.is_empty()).map(|key| format!(" to key {key}"));
+        format!(
+            "{} was written{} ({}), and {read} {found}",
+            write.value,
+            key.unwrap_or_default(),
+            write.operation.events()
+        )
     }
 }

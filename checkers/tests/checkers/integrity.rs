@@ -17,7 +17,7 @@ fn expect_durable(durability: Durability, steps: &str, words: &str) {
 fn a_loss_is_shown_by_the_first_read_from_which_on_it_is_missing() {
     let of_set = "1 add 1; 2 read null [1]; 2 read null []; 2 read null []; 2 read null []";
     expect("set", of_set, "last shown by the read of events 2 and 3, and is missing from the read of events 4 and 5");
-    expect("durability", of_set, "the read (events 4 and 5) lacks it; no later read has it");
+    expect("durability", of_set, "the read (events 4 and 5) found nothing; no later read has it");
 
     let of_register = "1 write 1; 2 read null null; 2 read null 1; 2 read null null; 2 read null null";
     expect("durability", of_register, "the read (events 6 and 7) found nothing");
