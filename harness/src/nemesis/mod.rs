@@ -70,6 +70,8 @@ const EPISODE_STREAM: u64 = 3;
 const CRASH_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The time for which clients go on after a script that has ended late, so that they see what its last step has done.
 const AFTERMATH: Duration = Duration::from_secs(2);
+/// So long before the planned end it is decided whether the script needs overtime. The workers have to know by then.
+const REVIEW_AHEAD: Duration = Duration::from_secs(1);
 /// A shorter outage of the leader is not announced while the run goes on: few systems elect another so soon.
 const MIN_ANNOUNCED_OUTAGE: Duration = Duration::from_secs(2);
 
@@ -206,7 +208,8 @@ impl Nemesis {
     /// Gives up the overtime that the script does not need, and reports a failover that did not happen.
     fn review(&mut self, state: &mut NemesisState) {
         let scheduler = &state.executor.scheduler;
-        if state.awaits_script && !scheduler.has_steps_until(self.latest_end() - self.start) {
+        let is_near_end = Instant::now() + REVIEW_AHEAD >= self.end;
+        if state.awaits_script && is_near_end && !scheduler.has_steps_to_finish(self.end - self.start) {
             state.awaits_script = false;
             let needed =
                 Instant::now().checked_duration_since(self.end).map_or(Duration::ZERO, |late| late + AFTERMATH);

@@ -14,7 +14,6 @@ use grudge_workloads::client::Target;
 use grudge_workloads::workload::Workload;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 
 use crate::cluster::client::Clients;
 use crate::cluster::recorder::{self, LiveState};
@@ -218,7 +217,7 @@ impl Run {
             rows,
             acknowledged: history_file.acknowledged(),
             start: history_file.moment(Duration::ZERO),
-            end: Instant::now() + self.time,
+            end: history_file.moment(self.time),
             overtime: self.workload.overtime.clone(),
             on_missed_failover: (self.nodes() > 1).then_some(warn),
             stop: cut.clone(),

@@ -233,9 +233,19 @@ async fn a_script_goes_on_to_its_last_step_within_its_overtime() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_fault_without_an_end_in_reach_does_not_prolong_a_run() {
-    let steps = "{ fault = { partition = 'one' }, when = { at = '8s' }, hold = '1h' }";
-    assert!(length(&Case { steps, millis: 1, ..USUAL }.run().await) < TIME + Duration::from_secs(3));
+async fn a_fault_that_lasts_until_the_end_does_not_prolong_a_run() {
+    let scripts = [
+        "{ when = { at = '8s' }, fault = { partition = 'one' } }",
+        "{ when = { at = '8s' }, fault = { partition = 'one' }, hold = '10s' }",
+        "{ when = { at = '8s' }, fault = { partition = 'one' }, until = { leader = 1 } }",
+        "{ when = { at = '8s' }, fault = { partition = 'one' }, hold = '1m' }, { fault = { kill = 'one' }, hold = '1s' }, \
+         { when = { previous = '1s' }, fault = { pause = 'one' }, hold = '1s' }",
+    ];
+
+    for steps in scripts {
+        let length = length(&Case { steps, millis: 1, ..USUAL }.run().await);
+        assert!(length < TIME + Duration::from_secs(3), "{steps}: {length:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
