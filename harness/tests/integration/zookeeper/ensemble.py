@@ -10,6 +10,7 @@ import tempfile
 from pathlib import Path
 
 from kazoo.client import KazooClient
+from kazoo.handlers.threading import KazooTimeoutError
 
 sys.path.append(str(Path(__file__).parents[1]))
 from processes import PATIENCE, die_with_parent, until
@@ -139,7 +140,14 @@ class Ensemble:
         return until("one leads", lambda: next((it for it in self.processes if self.mode(it) == "leader"), None))
 
     def client(self, *numbers, **options):
-        client = KazooClient(**{"hosts": self.hosts(*numbers), "timeout": 20} | options)
-        self.clients.append(client)
-        client.start(PATIENCE)
-        return client
+        def connected():
+            client = KazooClient(**{"hosts": self.hosts(*numbers), "timeout": 20} | options)
+            self.clients.append(client)
+            try:
+                client.start(PATIENCE)
+            except KazooTimeoutError:
+                # kazoo also raises this at once if an election closes its first connection.
+                return None
+            return client
+
+        return until("a client is connected", connected)
