@@ -131,7 +131,7 @@ impl RowResult {
                 format!("The run has the finding of {name}, but its logs do not confirm that cause: it may be another.")
             }
             (_, RowOutcome::OtherFailure) => {
-                format!("This is not the finding of {name}; what has failed is: {others}.")
+                format!("Something else has failed ({others}), and {name} did not show.")
             }
             (_, RowOutcome::Unknown) => format!("The run has no verdict, so it says nothing about {name}."),
         }

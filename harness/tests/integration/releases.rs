@@ -205,7 +205,7 @@ fn a_run_of_a_row_claims_no_more_than_it_has_shown() {
     let lost = "expect = 'set-full: lost'";
     let table = [
         ("expect = 'set-full: lost'\nevidence = 'no such line'", "", 1, "its logs do not confirm that cause"),
-        ("expect = 'processes'", "", 1, "This is not the finding of kv 1"),
+        ("expect = 'processes'", "", 1, "Something else has failed (set-full"),
         (lost, "--release 1.1", 1, "This looks like kv 1"),
         (lost, "--release 1.2", 0, "This is the control, and kv 1 did not show"),
     ];
