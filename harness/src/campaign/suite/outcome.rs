@@ -150,6 +150,11 @@ impl Expect {
 
     /// Checks that it consists of names which `check` accepts.
     pub(super) fn check_names(&self, check: &dyn Fn(&Finding) -> Result<(), String>) -> Result<(), String> {
+        // This is the usual case, and a name that is refused takes long to check.
+        if self.parts().iter().all(|part| part.parse::<Finding>().is_ok_and(|name| check(&name).is_ok())) {
+            return Ok(());
+        }
+
         let mut starts = BTreeSet::from([0]);
         let mut refusal = "a name is missing".to_owned();
 

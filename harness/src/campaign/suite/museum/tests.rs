@@ -15,8 +15,9 @@ fn suite() -> Suite {
     Suite::read(Path::new("museum"), 1).expect("all rows that come with grudge are valid")
 }
 
-fn museum() -> Museum {
-    suite().museum.expect("it has a museum")
+/// Returns the rows, sooner than the whole suite can be read.
+fn rows() -> Vec<ExhibitFiles> {
+    ExhibitFiles::read_all(None).expect("all rows that come with grudge are valid")
 }
 
 /// Returns the report of one row, in which the tests with these endings are valid, and the others find its anomaly.
@@ -40,7 +41,7 @@ fn report(valid: &[&str]) -> SuiteReport {
 
 #[test]
 fn every_row_has_a_report_on_the_web_or_one_to_file() {
-    for row in museum().rows {
+    for ExhibitFiles { exhibit: row, .. } in rows() {
         let is_public = row.report.is_some_and(|report| report.link().is_some());
         assert!(is_public || bundled::row_file(&row.name, "report.md").is_some(), "{}", row.name);
     }
@@ -48,7 +49,7 @@ fn every_row_has_a_report_on_the_web_or_one_to_file() {
 
 #[test]
 fn every_row_says_what_identifies_its_defect() {
-    for row in museum().rows {
+    for ExhibitFiles { exhibit: row, .. } in rows() {
         assert!(row.evidence.is_some() != row.identified_by.is_some(), "{}", row.name);
     }
 }
@@ -56,30 +57,35 @@ fn every_row_says_what_identifies_its_defect() {
 #[test]
 #[cfg(target_arch = "x86_64")]
 fn every_test_and_control_runs_a_pinned_release() {
-    for test in suite().tests {
-        let system = test.spec.configured_system().expect("the suite has checked it");
+    for test in rows().into_iter().flat_map(|row| [row.test, row.control]) {
+        let system = test.configured_system().expect("it is a built-in system");
         let packages: Vec<_> = system.used_releases().flat_map(|version| system.packages_of(version)).collect();
 
         let are_pinned = !packages.is_empty() && packages.iter().all(Package::is_pinned);
-        assert!(are_pinned, "{}: run harness/pins/resolve.py", test.name);
+        assert!(are_pinned, "{}: run harness/pins/resolve.py", test.name());
     }
 }
 
 #[test]
-fn each_test_and_control_is_recognised_in_the_file_of_its_run() {
-    for test in suite().tests.iter().filter(|test| test.name.ends_with("-new1")) {
-        let text = toml::to_string_pretty(&test.spec).expect("it is TOML");
-        let spec = TestSpec::parse(Path::new("test.toml"), &text).expect("it was just written");
+fn a_test_and_its_control_are_recognised_in_the_file_of_a_run() {
+    // The second row describes its system itself.
+    for name in ["redis-11973", "rabbitmq-empty-feature-flags"] {
+        let row = ExhibitFiles::named(Path::new(name)).expect("it is valid").expect("it is a row");
 
-        let found = ExhibitFiles::with_test(&spec).and_then(|row| Some((row.role_of(&spec)?, row.exhibit.name)));
-        assert_eq!(found, test.museum.clone().map(|run| (run.role, run.row)));
+        for (role, test) in [(RunRole::Test, row.test), (RunRole::Control, row.control)] {
+            let text = toml::to_string_pretty(&test).expect("it is TOML");
+            let spec = TestSpec::parse(Path::new("test.toml"), &text).expect("it was just written");
+
+            let found = ExhibitFiles::with_test(&spec).expect("it is recognised");
+            assert_eq!((found.exhibit.name.as_str(), found.role_of(&spec)), (name, Some(role)));
+        }
     }
 }
 
 #[test]
 fn the_published_page_has_the_rows_and_figures_of_today() {
     let published = include_str!("../../../../../docs/museum.md");
-    let museum = museum();
+    let museum = suite().museum.expect("it has a museum");
     let rows: Vec<&Exhibit> = museum.rows.iter().collect();
 
     let figures = [page::introduction(&rows), museum.explored.as_ref().expect("it has searches").method(&rows)];
@@ -90,9 +96,10 @@ fn the_published_page_has_the_rows_and_figures_of_today() {
 
 #[test]
 fn rows_with_a_script_that_were_not_searched_count_against_the_search() {
-    let museum = museum();
+    let all = rows();
     let names = ["etcd-14370", "etcd-11613", "etcd-13494", "mysql-repeatable-read"];
-    let rows: Vec<&Exhibit> = museum.rows.iter().filter(|row| names.contains(&row.name.as_str())).collect();
+    let rows: Vec<&Exhibit> =
+        all.iter().map(|row| &row.exhibit).filter(|row| names.contains(&row.name.as_str())).collect();
 
     let found = BTreeMap::from([(names[0].to_owned(), 42)]);
     let method = ExploredRows { minutes: 15, found, missed: BTreeSet::from([names[1].to_owned()]) }.method(&rows);
