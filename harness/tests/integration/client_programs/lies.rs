@@ -41,10 +41,12 @@ fn cells(shipped: Shipped) -> Vec<Cell> {
 /// Runs the test of a cell. The lies come with the requests, so a busy machine needs longer until enough were told.
 fn run_cell(shipped: Shipped, cell: &Cell, seconds: u32) -> Run {
     let run = Run::of(&shipped.with_liar(&cell.lie), cell.workload, &format!("{OPTIONS} --time {seconds}s"));
-    let is_missed = cell.verdict == "invalid" && run.verdict() != "invalid";
+
+    // An accusation is never put down to a run that was too short.
+    let is_undecided = ![cell.verdict, "invalid"].contains(&run.verdict());
     let was_too_short = run.read("history.csv").matches(",ok,").count() < ENOUGH_OPERATIONS;
 
-    if is_missed && was_too_short && seconds < MAX_SECONDS { run_cell(shipped, cell, 4 * seconds) } else { run }
+    if is_undecided && was_too_short && seconds < MAX_SECONDS { run_cell(shipped, cell, 4 * seconds) } else { run }
 }
 
 /// Returns what is wrong with the result of a cell's test.
