@@ -183,8 +183,10 @@ fn judge(system: &System, results: &Results, run: &Path) -> (Exit, String) {
 /// Returns the errors that may show a mistake in the file, the likeliest first. In a valid trial, a definite failure such as that of a
 /// compare-and-set is ordinary, unless the operation has never succeeded.
 fn errors_to_show(results: &Results, run: &Path) -> Vec<ErrorSample> {
-    let is_suspect =
-        |sample: &ErrorSample| results.operations.get(&sample.f).is_some_and(|calls| calls.ok == 0 || calls.info > 0);
+    let is_suspect = |sample: &ErrorSample| {
+        let calls = results.operations.get(&sample.f);
+        advice::is_refused_read(sample) || calls.is_some_and(|calls| calls.ok == 0 || calls.info > 0)
+    };
 
     let mut samples = exchanges::errors(run);
     samples.retain(|sample| is_suspect(sample) || results.verdict != Verdict::Valid);

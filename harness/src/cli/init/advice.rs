@@ -60,12 +60,26 @@ fn on_leader(leader: &Leader) -> String {
 /// Shows the first of these errors with their requests and answers, and what the file expects instead.
 pub(super) fn on_errors(system: &System, samples: &[ErrorSample]) -> Vec<String> {
     let mut lines = Vec::new();
-    for ErrorSample { f, error, count, exchanges, .. } in samples.iter().take(MAX_SAMPLES) {
+    for sample in samples.iter().take(MAX_SAMPLES) {
+        let ErrorSample { f, error, count, exchanges, .. } = sample;
         lines.push(format!("{} of `{f}` ended with {error}, first this one:", counted(*count, "call")));
         lines.extend(exchanges::transcript(exchanges).lines().map(|line| format!("  {line}")));
         lines.extend(system.http.as_ref().and_then(|http| expected_answers(http, f)));
+
+        if is_refused_read(sample) && system.http.as_ref().is_some_and(|http| http.read.absent.is_empty()) {
+            lines.push(
+                "  If this means that the key does not exist, list it in `read`, as in `absent = [{ status = 404 }]`. \
+                 Otherwise a lost value is taken for a failed read."
+                    .to_owned(),
+            );
+        }
     }
     lines
+}
+
+/// Returns true for a read that an HTTP server has refused. Without faults, it has most likely found no key.
+pub(super) fn is_refused_read(sample: &ErrorSample) -> bool {
+    sample.f == "read" && sample.error.starts_with("http-")
 }
 
 /// Names the answers that the file lists as a success of this operation, if it lists any.

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::Value;
 
 use super::{Checkout, TEST};
-use crate::binary::{is_installed, turn};
+use crate::binary::{command, is_installed, printed, turn};
 
 const SYSTEM: &str = r#"
 name = "mine"
@@ -154,4 +154,15 @@ fn the_statements_of_both_dialects_of_sql_are_recorded() {
     for system in ["postgres", "mariadb"] {
         assert_recorded(system, &[["BEGIN", "OK"], ["INSERT INTO grudge VALUES (", "OK"], ["COMMIT", "OK"]]);
     }
+}
+
+#[test]
+fn init_suggests_absent_for_reads_of_missing_keys() {
+    let Some(_turn) = turn("exchanges") else { return };
+    let checkout = Checkout::new("");
+    checkout.write("mine.toml", &super::SYSTEM.replace(", absent = [{ status = 404 }]", ""));
+
+    let output = command(checkout.folder.path(), "init mine.toml").output().expect("the binary was built");
+    let output = printed(&output);
+    assert!(output.contains("< 404 Not Found\n  If this means that the key does not exist"), "{output}");
 }
