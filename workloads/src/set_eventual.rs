@@ -215,7 +215,9 @@ mod tests {
     fn late_elements_are_valid_and_lost_ones_are_not() {
         assert_eq!(run(u64::MAX), Verdict::Valid);
         match run(97) {
-            Verdict::Invalid { witness } => assert!(witness.reason.contains("from all that followed there"), "{witness}"),
+            Verdict::Invalid { witness } => {
+                assert!(witness.reason.contains("from all that followed there"), "{witness}")
+            }
             other => panic!("{other:?}"),
         }
     }
