@@ -57,7 +57,15 @@ pub(super) fn explain<'t, M: Model>(
         let in_turn = if holds_text { explainer.only_order() } else { None };
         let by_cycle = || explainer.cycle().map(|cycle| explainer.explain_cycle(&cycle));
         let reason = in_turn.or_else(by_cycle).unwrap_or_else(|| explainer.no_legal_order());
-        Explanation { reason, mentioned: None }
+
+        match explainer.failed_source() {
+            Some(failed) => {
+                let write = format!("the failed write of {} by process {}", failed.invoke.value, failed.process());
+                let reason = format!("{reason}; or else {write} ({}) has taken effect", failed.events());
+                Explanation { reason, mentioned: Some(failed) }
+            }
+            None => Explanation { reason, mentioned: None },
+        }
     })
 }
 
@@ -135,6 +143,17 @@ impl<'t, M: Model> Explainer<'_, 't, M> {
 
         let reason = format!("{}, but {rest}", self.describe(at));
         Some(Explanation { reason, mentioned })
+    }
+
+    /// Finds a failed write that would explain the value which the last call has read: it was not over before any other
+    /// call of the counterexample began.
+    fn failed_source(&self) -> Option<Operation<'t>> {
+        let read = self.calls.iter().max_by_key(|call| call.start)?;
+        let text = self.history.data.text(self.model.observes(&read.op)?);
+        let failed = self.failed_write(&text, read.end).filter(|failed| failed.f() == "write")?;
+
+        let mut others = self.calls.iter().filter(|call| call.start != read.start);
+        others.all(|call| failed.ret.is_some_and(|ret| ret > call.start as usize)).then_some(failed)
     }
 
     /// Finds the last failed write of this value that was invoked before that position.

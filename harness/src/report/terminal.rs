@@ -260,10 +260,10 @@ fn colored(verdict: &Verdict) -> String {
     }
 }
 
-/// Renders a JSON value in one line, shortened; a string without its quotes.
+/// Renders a JSON value in one line, shortened; a string without its quotes, unless it would look like another value.
 pub(super) fn short(value: &Value) -> String {
     let text = match value {
-        Value::String(text) => text.clone(),
+        Value::String(text) if serde_json::from_slice::<Value>(text.as_bytes()).is_err() => text.clone(),
         other => other.to_string(),
     };
     shortened(&text, RECEIPT_WIDTH)
