@@ -9,6 +9,7 @@ use crate::workload::WorkloadInfo;
 
 /// The way in which clients reach a system.
 #[derive(Clone)]
+#[allow(clippy::large_enum_variant, reason = "a run has one, and a box would change the public type")]
 pub enum ClientBinding {
     /// In a protocol that is known here.
     Protocol(Protocol),

@@ -54,7 +54,6 @@ fn mistake(shipped: Shipped, cell: &Cell) -> Option<String> {
     let Cell { workload, lie, verdict } = cell;
     let run = run_cell(shipped, cell, SECONDS);
     let checks = run.checks();
-    eprintln!("`{workload}` against `{lie}`: {}, and the manual says {verdict}", run.verdict());
 
     let is_invalid = |check: &&serde_json::Value| check["verdict"] == "invalid" && check["finding"] != true;
     let is_about_data = |check: &serde_json::Value| check["checker"] != "liveness" && check["checker"] != "processes";

@@ -153,7 +153,8 @@ fn nodes_that_can_only_be_read_have_not_recovered() {
 
 #[test]
 fn malformed_replies_are_found() {
-    let table: [(&str, &str, fn(&mut Value)); 9] = [
+    type Mistake = fn(&mut Value);
+    let table: [(&str, &str, Mistake); 9] = [
         ("echo", "echo_ok", |reply| reply["type"] = "echo".into()),
         ("unique-ids", "generate_ok", |reply| remove(reply, "id")),
         ("broadcast", "read_ok", |reply| reply["messages"] = json!({})),
