@@ -39,6 +39,8 @@ use story::Story;
 
 /// The most kinds of faults that the title names.
 const MAX_TITLE_FAULTS: usize = 3;
+/// A fault may be dated so many seconds after the first error that it has caused.
+const FAULT_DELAY: f64 = 0.5;
 /// The most characters of a node's last words in the title.
 const MAX_TITLE_CHARS: usize = 140;
 
@@ -161,6 +163,15 @@ impl FailedRun<'_> {
     }
 
     fn circumstances(&self) -> String {
+        // The faults between the first and the last refusal have not caused what began before them.
+        let is_before_faults = |second: f64| self.results.faults_until(second + FAULT_DELAY).next().is_none();
+        if self.check == CheckId::Liveness
+            && !self.suspects.is_empty()
+            && self.lead_up.moment.is_some_and(is_before_faults)
+        {
+            return "from errors that began before any fault".to_owned();
+        }
+
         let is_during = |span: &&FaultSpan| span.unproven || span.overlaps(*self.period.start(), *self.period.end());
         let during: Vec<_> = self.suspects.iter().copied().filter(is_during).collect();
 
@@ -199,6 +210,13 @@ impl FailedRun<'_> {
                 .push(format!("**Caution:** The machine stood still for up to {stall:.1} s, which may be the cause."));
         }
 
+        if results.spec.misuse {
+            remarks.push(
+                "**Caution:** The clients made a mistake on purpose (`--misuse`), so this shows no defect of the server."
+                    .to_owned(),
+            );
+        }
+
         remarks.extend(results.museum.as_ref().and_then(known_defect));
         remarks
     }
@@ -218,9 +236,20 @@ impl FailedRun<'_> {
         let last = format!(" The program knows n{} as n0.", results.spec.nodes);
         let names: Vec<_> = results.operations.keys().take(8).map(|f| code(f)).collect();
 
+        let mut notes = String::new();
+        if !self.witness.events.is_empty() && self.check != CheckId::Liveness {
+            notes.push_str(" All requests were checked, and none that is not listed can explain these answers.");
+        }
+
+        let time = results.spec.time;
+        if !self.witness.events.is_empty() && *self.period.end() > time.as_secs_f64() {
+            notes
+                .push_str(&format!(" After the test's {time:#}, the clients made last requests to see what was left."));
+        }
+
         format!(
             "This was found with Grudge, a fault-injection tester in the style of Jepsen. {} sent {} ({}) to {nodes}. \
-             The steps below are those around the failure; times count from the start of the test.{}",
+             The steps below are those around the failure; times count from the start of the test.{notes}{}",
             counted(results.spec.concurrency, "client"),
             counted(results.total().sum(), "request"),
             names.join(", "),

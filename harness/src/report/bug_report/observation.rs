@@ -19,6 +19,8 @@ const MAX_CHARS: usize = 1_500;
 static TRANSACTION: LazyLock<Regex> = LazyLock::new(|| pattern(r"\b(T\d+) is \[.*?\] of client \d+ \((step \d+)\)"));
 /// A read of a transaction, whose key could be taken for a value.
 static READ: LazyLock<Regex> = LazyLock::new(|| pattern(r"\b(T\d+ read) (\S+) = "));
+/// The size of a set, as its check counts it.
+static KNOWN: LazyLock<Regex> = LazyLock::new(|| pattern(r"\bof (\d+) known\)"));
 /// A list of workers, whose numbers are not those of the clients in the steps.
 static WORKERS: LazyLock<Regex> = LazyLock::new(|| pattern(r"worker \d+ at \w+(, worker \d+ at \w+)*"));
 
@@ -33,6 +35,7 @@ pub(super) fn of(run: &FailedRun<'_>, story: &Story) -> String {
     }
 
     let reason = story.cited_in(&run.public(&run.witness.reason));
+    let reason = KNOWN.replace_all(&reason, "of $1 elements that were acknowledged or read)").into_owned();
     let reason = match run.check {
         CheckId::Liveness => {
             let reason = reason.replace("these workers had", "these had").replace("\n  ", ". ");
