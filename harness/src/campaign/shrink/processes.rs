@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use jiff::SignedDuration;
 
+use super::shrunk_test::RELIABLE;
 use super::{CandidateRunner, Reliability, ShrunkTest, missed_steps};
 use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
@@ -15,8 +16,6 @@ use crate::report::{CheckRecord, Results};
 use crate::run::subprocess;
 use crate::spec::{self, TestSpec};
 
-/// The runs by which a chosen test is measured, and those of them that must fail for it to be reliable.
-const RELIABLE: Tries = Tries { failed: 4, runs: 5 };
 /// At most one in so many parts of the budget is kept back for measuring.
 const MEASURING_PART: u32 = 2;
 

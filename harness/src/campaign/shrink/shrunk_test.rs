@@ -9,6 +9,9 @@ use crate::report::CheckRecord;
 use crate::report::explanation::Tries;
 use crate::spec::TestSpec;
 
+/// The runs by which a chosen test is measured, and those of them that must fail for it to be reliable.
+pub(super) const RELIABLE: Tries = Tries { failed: 4, runs: 5 };
+
 /// A test that has been run, and has failed as the original did.
 pub(crate) struct ShrunkTest {
     pub(crate) spec: TestSpec,
@@ -65,6 +68,9 @@ impl fmt::Display for Reliability {
             }
             Reliability::Measured(Tries { failed: 0, .. }) => {
                 write!(f, " after the one failure for which it was chosen, so it fails rarely")
+            }
+            Reliability::Measured(tries) if tries.runs < RELIABLE.runs => {
+                write!(f, " after it was chosen; the budget allowed no more, so its true rate may be lower")
             }
             Reliability::Measured(_) => write!(f, " after it was chosen"),
             Reliability::WhileChosen(_) => write!(f, ", by which it was chosen; its true rate may be lower"),

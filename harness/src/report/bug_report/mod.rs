@@ -210,6 +210,13 @@ impl FailedRun<'_> {
                 .push(format!("**Caution:** The machine stood still for up to {stall:.1} s, which may be the cause."));
         }
 
+        if let Some(level) = results.spec.consistency {
+            remarks.push(format!(
+                "**Caution:** The test chose to demand `{level}`. This is a defect only if the system promises that \
+                 level for the isolation that the clients asked for."
+            ));
+        }
+
         if results.spec.misuse {
             remarks.push(
                 "**Caution:** The clients made a mistake on purpose (`--misuse`), so this shows no defect of the server."
@@ -242,9 +249,9 @@ impl FailedRun<'_> {
         }
 
         let time = results.spec.time;
-        if !self.witness.events.is_empty() && *self.period.end() > time.as_secs_f64() {
-            notes
-                .push_str(&format!(" After the test's {time:#}, the clients made last requests to see what was left."));
+        if !self.witness.events.is_empty() && results.spec.script.is_empty() && *self.period.end() > time.as_secs_f64()
+        {
+            notes.push_str(&format!(" The load lasted {time:#}, and the clients then made some last requests."));
         }
 
         format!(
