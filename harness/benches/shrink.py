@@ -98,8 +98,9 @@ def real_failure(grudge: str, row: str, folder: Path) -> Path | None:
 def drawn_faults(run: Path) -> list[Any]:
     """Returns the faults of a run that its report draws in a counterexample, or else lists before the violation."""
     page = (run / "report.html").read_text()
-    labels = re.findall(r'<g class="band">.*?<text[^>]*>(.*?)</text>', page.split("<h2>What led up to it")[0])
-    if '<g class="operation"' not in page:
+    counterexample = page.split("<h2>What led up to it")[0]
+    labels = re.findall(r'<g class="band">.*?<text[^>]*>(.*?)</text>', counterexample)
+    if '<g class="operation"' not in counterexample:
         labels = re.findall(r"<b>Fault: </b>(.*?)</td>", page)
 
     def is_drawn(fault: Any) -> bool:
@@ -151,14 +152,16 @@ def measure(options: argparse.Namespace, name: str) -> Outcome | str:
             failed.append(newest_run(store))
 
     shown = failed[0] if failed else None
-    needed = faults_before_violation(shown) if shown else []
+    # Of a script that is repeated, only the last round is needed.
+    steps = len(tomllib.loads(text).get("script", []))
+    needed = faults_before_violation(shown)[-steps:] if shown and steps else []
     return Outcome(
         finding=results_of(original)["triage"]["shape"],
-        faults=len(tomllib.loads(text).get("script", [])),
+        faults=steps,
         claim="".join(re.findall(r"^# failed in (\d+ of \d+)", text, re.MULTILINE)),
         failed=len(failed),
         runs=runs,
-        is_drawn_in_small=shown is not None and all(fault in drawn_faults(shown) for fault in needed),
+        is_drawn_in_small=all(fault in drawn_faults(shown) for fault in needed) if shown else not steps,
         is_drawn_in_original={it["kind"] for it in needed} <= {it["kind"] for it in drawn_faults(original)},
     )
 
