@@ -162,6 +162,9 @@ class RabbitClient(Client):
         # The element counts as taken whatever becomes of the acknowledgement. Without that it comes again.
         try:
             channel.basic_ack(message.tag)
+
+            # From here on, a timeout would answer `fail` although the element is gone.
+            signal.setitimer(signal.ITIMER_REAL, 0)
         except TROUBLES:
             self._drop()
         return Done(stored_value(message.body), is_connection_over=self._channel is None)
