@@ -1,5 +1,5 @@
 """A client of locks that are held by `etcdctl lock`, and trusted for as long as that runs. See docs/clients.md."""
-import json, os, select, subprocess, sys, time
+import json, os, re, select, subprocess, sys, time
 
 os.environ["ETCDCTL_API"] = "3"
 held = {}
@@ -8,14 +8,18 @@ def call(f, key, token):
     holder = held.get(key)
     if f == "acquire":
         command = ["etcdctl", "--endpoints", start["address"], "lock", "--ttl", str(start["ttl-ms"] // 1000), key]
-        holder = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
+        holder = subprocess.Popen(command, stdout=subprocess.PIPE)
         ready, _, _ = select.select([holder.stdout], [], [], start["timeout-ms"] / 1000)
-        name = holder.stdout.readline() if ready else ""  # <key>/<its lease>, once it holds
-        if not name:
+        name = holder.stdout.read1() if ready else b""  # <key>/<its lease>, once it holds
+        lease = re.match(rb".*/([0-9a-f]{1,16})\n", name)
+        if not lease:
             end(holder)
+            if name:
+                print(f"etcdctl has printed {name}", file=sys.stderr)
+                return {"type": "info", "error": "client-exception"}
             return {"type": "fail", "error": "taken"}
         held[key] = holder
-        return {"type": "ok", "value": int(name.rsplit("/", 1)[1], 16)}
+        return {"type": "ok", "value": int(lease[1], 16)}
     if holder is None or holder.poll() is not None:
         return {"type": "fail", "error": "lost"}
     if f == "work":

@@ -1,6 +1,7 @@
 """Registers as instances in Eureka, through the package py-eureka-client. See docs/clients.md."""
 import asyncio, json, re, sys, time
 from urllib.error import HTTPError
+from xml.etree.ElementTree import ParseError
 
 from py_eureka_client import eureka_basic as eureka
 
@@ -21,6 +22,8 @@ async def call(server, f, key, value):
         await eureka.send_heartbeat(server, "GRUDGE", key, 0)  # Renewals are how peers repair each other.
         instance = await eureka.get_app_instance(server, "GRUDGE", key)
         return {"type": "ok", "value": decode(instance.metadata.get("value"))}
+    except ParseError as error:
+        return {"type": "ok", "value": f"no XML: {error}"}
     except HTTPError as error:
         if error.code != 404:
             raise

@@ -1,6 +1,7 @@
 //! Tests of client programs: those of the built-in systems against a server that lies, and the failures and ignored
 //! options of any program.
 
+mod examples;
 mod failures;
 mod lies;
 
