@@ -5,6 +5,7 @@ mod exits;
 mod files;
 mod matrix;
 mod roles;
+mod search;
 mod surroundings;
 mod timing;
 
