@@ -206,3 +206,35 @@ fn only_reads_and_deletions_can_find_nothing() {
     assert_says(&with("DELETE"), "invalid", "");
     assert_says(&with("PUT"), "unknown", "outcome of its own");
 }
+
+#[test]
+fn files_with_the_same_header_agree_on_their_column_result() {
+    let header = "process,f,value,result,start,end,type\n";
+    let later = format!("{header}0,write,1,true,3,4,ok\n0,read,1,true,5,6,ok\n");
+    let earlier = format!("{header}1,read,,true,1,2,ok\n");
+    assert_says(&mapped(&[&later, &earlier], json!({}), 0), "valid", "not used: result");
+}
+
+#[test]
+fn a_row_that_names_itself_excuses_no_other_row() {
+    let with = |id: &str| {
+        let rows = format!("1,,0,write,1,1,2,ok\n2,1,1,read,,3,4,ok\n{id},{id},1,read,1,5,6,ok\n");
+        mapped(&[&format!("id,after,process,f,value,start,end,type\n{rows}")], json!({}), 100)
+    };
+    assert_says(&with("c"), "invalid", "warning: rows that name themselves, such as `c`");
+    assert_says(&with("3"), "unknown", "line 4");
+}
+
+#[test]
+fn all_rows_decide_whether_a_column_expected_counts() {
+    let with = |rows: &str| {
+        let file = format!("process,f,expected,value,start,end,type\n{rows}");
+        said(&judge(&[&file], &request(Some("cas-register"), 0)))
+    };
+
+    let of_pairs = with("0,cas,,\"[1,2]\",1,2,ok\n1,read,,\"[1,2]\",3,4,ok\n");
+    assert!(of_pairs.starts_with("valid") && !of_pairs.contains("not used"), "{of_pairs}");
+
+    let of_numbers = with("0,write,,1,1,2,ok\n0,cas,yes,\"[1,2]\",3,4,ok\n1,read,,2,5,6,ok\n");
+    assert_says(&of_numbers, "valid", "not used: expected");
+}

@@ -566,6 +566,20 @@ fn a_column_result_has_the_answers_that_value_lacks() {
 }
 
 #[test]
+fn a_placeholder_in_the_value_of_a_read_does_not_discard_its_result() {
+    let assert_code = |rows: &[_], expected| assert_code_with_column("result", rows, expected);
+    assert_code(&[("write", "1", ""), ("read", "None", "1")], 0);
+    assert_code(&[("write", "1", ""), ("read", "0", "1")], 0);
+    assert_code(&[("write", "0", "0"), ("read", "0", "7")], 1);
+    assert_code(&[("write", "1", ""), ("read", "-1", "1"), ("write", "2", ""), ("read", "-1", "2")], 0);
+    assert_code(&[("write", "1", ""), ("cas", "[2,3]", "false"), ("read", "1", "1")], 0);
+
+    // These reads have their answers in `value`, although that is constant.
+    assert_code(&[("write", "0", "stored"), ("read", "0", "found")], 0);
+    assert_code(&[("write", "1", "12"), ("read", "1", "15"), ("read", "1", "11")], 0);
+}
+
+#[test]
 fn a_column_expected_counts_only_where_a_cas_lacks_its_old_value() {
     let assert_code = |rows: &[_], expected| assert_code_with_column("expected", rows, expected);
     assert_code(&[("write", "1", "yes"), ("cas", "[1,2]", "yes"), ("read", "2", "yes")], 0);
@@ -580,6 +594,18 @@ fn a_column_after_that_cannot_have_causes_changes_no_verdict() {
     assert_code(&[("write", "1", "1"), ("write", "2", "2"), ("read", "2", "2")], 0);
     assert_code(&[("write", "3", "3"), ("write", "7", "7"), ("read", "7", "7")], 0);
     assert_code(&[("write", "3", "3"), ("write", "7", "7"), ("read", "3", "7")], 1);
+}
+
+#[test]
+fn causes_against_the_times_are_not_forgotten_silently() {
+    let folder = folder();
+    for (id, expected, words) in [("1", 0, "since it contradicts the times"), ("w", 2, "--clock-skew")] {
+        let rows =
+            format!("id,after,process,type,f,value,start,end\n{id},,0,ok,write,1,10,20\n2,{id},1,ok,read,,3,4\n");
+        let output = check(&[path(&write_file(&folder, "log.csv", &rows))]);
+        let said = text(&output.stdout) + &text(&output.stderr);
+        assert!(code(&output) == expected && said.contains(words), "{said}");
+    }
 }
 
 #[test]

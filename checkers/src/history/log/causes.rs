@@ -1,5 +1,7 @@
 //! Rows that name other rows as their causes: a message, a parent span.
 
+use rustc_hash::FxHashSet;
+
 use super::store::{NONE, Names, renumbered};
 use crate::graph::{Edge, OpId, Relation};
 
@@ -71,9 +73,22 @@ impl Causes {
         self.rows.iter_mut().for_each(|row| row.op = renumbered(row.op, new));
     }
 
-    /// Returns true if a row names itself as a cause.
-    pub(super) fn has_own_cause(&self) -> bool {
-        self.references.iter().any(|reference| self.rows[reference.row as usize].id == reference.cause)
+    /// Returns true if all causes that are the id of a row are numbers, which a column of anything else may have, too.
+    pub(super) fn may_be_chance(&self) -> bool {
+        let causes = self.references.iter().map(|reference| reference.cause);
+        let texts: FxHashSet<u32> = causes.filter(|cause| self.ids.name(*cause).parse::<f64>().is_err()).collect();
+        !self.rows.iter().any(|row| texts.contains(&row.id))
+    }
+
+    /// Returns the id of the first row that names itself as a cause.
+    pub(super) fn own_cause(&self) -> Option<&str> {
+        let own = self.references.iter().find(|reference| self.rows[reference.row as usize].id == reference.cause)?;
+        Some(self.ids.name(own.cause))
+    }
+
+    /// Removes the references of rows to themselves.
+    pub(super) fn remove_own_causes(&mut self) {
+        self.references.retain(|reference| self.rows[reference.row as usize].id != reference.cause);
     }
 
     /// Returns the edges. Rows without an operation get the numbers from `first_free` on.

@@ -25,9 +25,11 @@ pub(super) enum Detail {
     EndLine,
     /// The id that pairs a call with its completion.
     Bond,
+    /// The value that a `cas` has if its column `expected` counts. It follows the value that it has otherwise.
+    WithExpected,
 }
 
-const DETAILS: [Detail; 11] = [
+const DETAILS: [Detail; 12] = [
     Detail::Argument,
     Detail::Result,
     Detail::Value,
@@ -39,6 +41,7 @@ const DETAILS: [Detail; 11] = [
     Detail::ExtraText,
     Detail::EndLine,
     Detail::Bond,
+    Detail::WithExpected,
 ];
 
 /// Appends a text behind its kind and its length.
@@ -60,6 +63,17 @@ pub(super) fn unpack(mut bytes: &[u8]) -> impl Iterator<Item = (Detail, &str)> {
         bytes = rest;
         Some((DETAILS[usize::from(*detail)], std::str::from_utf8(text).ok()?))
     })
+}
+
+/// Gives all texts of one kind another kind.
+pub(super) fn relabel(mut bytes: &mut [u8], old: Detail, new: Detail) {
+    while let Some((head, rest)) = std::mem::take(&mut bytes).split_first_chunk_mut::<5>() {
+        let [detail, length @ ..] = head;
+        if *detail == old as u8 {
+            *detail = new as u8;
+        }
+        bytes = &mut rest[u32::from_le_bytes(*length) as usize..];
+    }
 }
 
 /// Sets the packed fields of an event whose type is set, and reuses its memory.

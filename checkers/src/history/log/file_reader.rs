@@ -32,6 +32,10 @@ pub(super) struct FileContents {
     /// True if the rows are events, and their times were adjusted to their order.
     pub(super) is_in_order_of_rows: bool,
     pub(super) unused_columns: BTreeSet<String>,
+    /// The column `expected`, unless the mapping names it.
+    pub(super) expected_column: Option<String>,
+    /// True if a `cas` has its old value only there.
+    pub(super) needs_expected: bool,
     /// The number of rows that the mapping leaves out, by the names of their operations.
     pub(super) ignored: BTreeMap<String, usize>,
     /// The keys of the mapping's operations that a row has had.
@@ -118,6 +122,9 @@ impl FileContents {
         self.columns.clone_from(row.columns);
         self.has_keys |= binding.get(Field::Key).is_some() || row.kind == TableKind::Events;
         self.unused_columns = binding.unused.iter().map(|at| row.columns[*at].clone()).collect();
+
+        let is_named = reading.mapping.columns.contains_key(&Field::Expected);
+        self.expected_column = binding.get(Field::Expected).filter(|_| !is_named).map(|at| row.columns[at].clone());
 
         let extras = binding.extras.iter().map(|at| (row.columns[*at].clone(), row.text(*at).into_owned()));
         self.declarations
@@ -239,10 +246,12 @@ impl Collector {
             _ => mapped.pack_values(&mut self.details, name).map(|()| name)?,
         };
         mapped.pack_others(&mut self.details)?;
+        self.contents.needs_expected = self.contents.needs_expected || mapped.needs_expected(name);
 
+        let is_refused = status == Status::Ok && mapped.is_refused_cas(name);
         let op = LoggedOp {
             end: end.unwrap_or(start),
-            outcome: status.kind(),
+            outcome: if is_refused { Kind::Fail } else { status.kind() },
             ..self.contents.call(mapped, name, client, start)
         };
         let id = self.contents.add_causes(mapped);

@@ -1,31 +1,29 @@
 //! A column `result` beside `value`, which no mapping names.
 //!
-//! Either `value` has only the arguments and `result` the answers, or `value` has both and `result` is a further column,
-//! such as a status. Only the rows can tell. Some sources can be read only once, so they are read in both ways until
-//! they have told.
+//! Either `value` has only the arguments and `result` the answers, or `value` has both and `result` is a further
+//! column, such as a status. Only the rows can tell. Some sources can be read only once, so they are read in both ways
+//! until they have told.
 
-use serde_json::Value;
+use std::collections::BTreeMap;
 
 use super::LogReading;
 use super::file_reader::{FileContents, FileReader};
-use super::mapping::{Field, Status};
-use super::row::MappedRow;
-use super::table::TableRow;
+use super::mapping::Field;
+use super::result_evidence::Evidence;
+use super::table::{TableKind, TableRow};
 use crate::history::ReadError;
 
-/// The number of answers in `result` after which no answer in `value` is expected any more.
-const ENOUGH_ANSWERS: usize = 1000;
-/// The operations that have no argument, so that their `value` can only be an answer.
-const WITHOUT_ARGUMENT: [&str; 10] =
-    ["read", "get", "read-local", "read-init", "dequeue", "pop", "poll", "drain", "generate", "check"];
-/// The words with which logs say that a call has succeeded.
-const SUCCESSES: [&str; 10] =
-    ["ok", "success", "successful", "succeeded", "done", "passed", "completed", "committed", "acked", "yes"];
+/// The number of the first records whose arguments are remembered, in case that a later one has a `result`.
+const EARLY_RECORDS: u64 = 1000;
 
 /// Reads a file, and finds out whether its `result` counts.
 pub(super) struct ResultReader<'r> {
     reader: FileReader<'r>,
     state: State<'r>,
+    /// What the records before the first `result` have shown.
+    earlier: Evidence,
+    /// What the rows have shown, if there was a doubt.
+    evidence: Option<Evidence>,
 }
 
 enum State<'r> {
@@ -43,31 +41,32 @@ struct Doubt<'r> {
     evidence: Evidence,
 }
 
-/// What the successful operations have shown.
-#[derive(Default)]
-struct Evidence {
-    has_column_value: bool,
-    has_answer_in_value: bool,
-    /// True if a `value` looks like a status, so that such a `result` may be an answer.
-    has_status_in_value: bool,
-    empty_results: usize,
-    statuses: usize,
-    answers: usize,
+/// What one file has shown about its `result`.
+pub(super) struct ResultVote {
+    /// The sorted columns of a table. Records have none, since each may leave out members.
+    header: Vec<String>,
+    evidence: Evidence,
 }
 
 impl<'r> ResultReader<'r> {
-    pub(super) fn new(reading: &'r LogReading) -> ResultReader<'r> {
+    /// Creates a reader. `needs_result` is the decision, if the rows of all files have been seen before.
+    pub(super) fn new(reading: &'r LogReading, needs_result: Option<bool>) -> ResultReader<'r> {
         let is_named = [Field::Argument, Field::Result].iter().any(|field| reading.mapping.columns.contains_key(field));
-        ResultReader { reader: FileReader::new(reading), state: if is_named { State::Decided } else { State::NoDoubt } }
+        let state = if is_named || needs_result.is_some() { State::Decided } else { State::NoDoubt };
+
+        let reader = FileReader::new(reading);
+        let reader = if needs_result == Some(false) { reader.without_result() } else { reader };
+        ResultReader { reader, state, earlier: Evidence::default(), evidence: None }
     }
 
     pub(super) fn push(&mut self, row: &TableRow<'_>) -> Result<(), ReadError> {
         if matches!(self.state, State::NoDoubt) && self.reader.gains_result(row) {
             let without = self.reader.without_result();
-            let doubt = Doubt { without, error_with: None, error_without: None, evidence: Evidence::default() };
+            let evidence = std::mem::take(&mut self.earlier);
+            let doubt = Doubt { without, error_with: None, error_without: None, evidence };
             self.state = State::Doubt(Box::new(doubt));
         }
-        let State::Doubt(doubt) = &mut self.state else { return self.reader.push(row) };
+        let State::Doubt(doubt) = &mut self.state else { return self.push_once(row) };
 
         doubt.error_with = doubt.error_with.take().or_else(|| self.reader.push(row).err());
         doubt.error_without = doubt.error_without.take().or_else(|| doubt.without.push(row).err());
@@ -77,17 +76,40 @@ impl<'r> ResultReader<'r> {
         if have_both_failed || doubt.evidence.is_enough() { self.decide() } else { Ok(()) }
     }
 
+    /// Reads a row in only one way.
+    fn push_once(&mut self, row: &TableRow<'_>) -> Result<(), ReadError> {
+        self.reader.push(row)?;
+        if matches!(self.state, State::NoDoubt) && row.kind != TableKind::Csv && row.line <= EARLY_RECORDS {
+            self.earlier.add_argument(&self.reader.mapped(row));
+        }
+        Ok(())
+    }
+
     /// Returns what was read, and the error at which the reading has stopped, given that of the source.
-    pub(super) fn finish(mut self, read: Result<(), ReadError>) -> (FileContents, Option<ReadError>) {
+    pub(super) fn finish(
+        mut self,
+        read: Result<(), ReadError>,
+    ) -> (FileContents, Option<ReadError>, Option<ResultVote>) {
         let error = self.decide().and(read).err();
-        (self.reader.finish(), error)
+        let contents = self.reader.finish();
+
+        let mut header: Vec<String> =
+            contents.columns.iter().filter(|_| contents.kind == TableKind::Csv).cloned().collect();
+        header.sort_unstable();
+
+        let vote = self.evidence.map(|evidence| ResultVote { header, evidence });
+        (contents, error, vote)
     }
 
     /// Keeps one reading, and returns its error.
     fn decide(&mut self) -> Result<(), ReadError> {
         let State::Doubt(doubt) = std::mem::replace(&mut self.state, State::Decided) else { return Ok(()) };
-        let Doubt { without, error_with, error_without, evidence } = *doubt;
-        if evidence.needs_result() {
+        let Doubt { without, error_with, error_without, mut evidence } = *doubt;
+        evidence.has_unreadable_result = error_with.is_some() && error_without.is_none();
+
+        let needs_result = evidence.needs_result();
+        self.evidence = Some(evidence);
+        if needs_result {
             return error_with.map_or(Ok(()), Err);
         }
 
@@ -96,62 +118,15 @@ impl<'r> ResultReader<'r> {
     }
 }
 
-impl Evidence {
-    fn add(&mut self, mapped: &MappedRow<'_>) {
-        self.has_column_value |= mapped.binding.get(Field::Value).is_some();
-        let written = mapped.text(Field::F);
-        if !matches!(mapped.status(&written), Ok(Status::Ok)) {
-            return;
-        }
-
-        let name = mapped.reading.mapping.operation(&written).map_or(&*written, |(_, name)| name.as_str());
-        self.has_answer_in_value |= is_answer(&name.trim_start_matches(':').to_lowercase(), &mapped.text(Field::Value));
-        self.has_status_in_value |= is_status(&mapped.text(Field::Value));
-
-        match &*mapped.text(Field::Result) {
-            "" => self.empty_results += 1,
-            result if is_status(result) => self.statuses += 1,
-            _ => self.answers += 1,
-        }
+/// Decides once for all files with the same header, and returns for each file whether its `result` counts. Returns
+/// nothing if each file has come to that decision by itself.
+pub(super) fn overrule(votes: &[Option<ResultVote>]) -> Option<Vec<Option<bool>>> {
+    let mut by_header: BTreeMap<&[String], Evidence> = BTreeMap::new();
+    for vote in votes.iter().flatten() {
+        by_header.entry(vote.header.as_slice()).or_default().merge(&vote.evidence);
     }
 
-    fn is_enough(&self) -> bool {
-        self.has_answer_in_value || self.answers >= ENOUGH_ANSWERS
-    }
-
-    fn needs_result(&self) -> bool {
-        let may_be_answers = self.statuses > 0 && (self.empty_results > 0 || self.has_status_in_value);
-        !self.has_column_value || !self.has_answer_in_value && (self.answers > 0 || may_be_answers)
-    }
-}
-
-/// Returns true if this `value` of a successful operation cannot be its argument.
-fn is_answer(operation: &str, written: &str) -> bool {
-    if ["", "-", "?", "nil"].contains(&written.trim()) {
-        return false;
-    }
-
-    let value = serde_json::from_str(written).unwrap_or_else(|_| Value::from(written));
-    match value.as_array().map(Vec::as_slice) {
-        Some(steps) if steps.iter().any(has_read) => true,
-
-        // These are the calls of a read of an independent key, and of a poll of Kafka's workload.
-        Some([_, Value::Null] | [Value::Array(_)]) => false,
-        _ if operation == "acquire" => value.is_number(),
-        _ => !value.is_null() && WITHOUT_ARGUMENT.contains(&operation),
-    }
-}
-
-/// Returns true if this is a step of a transaction with what it has read, or a key with such steps.
-fn has_read(step: &Value) -> bool {
-    match step.as_array().map(Vec::as_slice) {
-        Some([name, _, found]) if *name == "r" || *name == "read" => !found.is_null(),
-        Some([name, found]) if *name == "poll" => !found.is_null(),
-        Some(steps) => steps.iter().any(has_read),
-        None => false,
-    }
-}
-
-fn is_status(text: &str) -> bool {
-    SUCCESSES.iter().any(|word| word.eq_ignore_ascii_case(text)) || matches!(text.parse::<u16>(), Ok(200..=204))
+    let of_all = |vote: &ResultVote| by_header.get(vote.header.as_slice()).is_some_and(Evidence::needs_result);
+    let is_overruled = votes.iter().flatten().any(|vote| vote.evidence.needs_result() != of_all(vote));
+    is_overruled.then(|| votes.iter().map(|vote| vote.as_ref().map(of_all)).collect())
 }

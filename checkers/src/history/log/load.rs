@@ -10,7 +10,7 @@ use rustc_hash::FxHashMap;
 use super::binding::place;
 use super::causes::Causes;
 use super::file_reader::FileContents;
-use super::further_result::ResultReader;
+use super::further_result::{ResultReader, ResultVote, overrule};
 use super::mapping::{ANY, Field, Mapping, TimeUnit};
 use super::store::{NONE, Part};
 use super::table::{self, Columns, Extent, LogFile};
@@ -46,6 +46,7 @@ struct ReadFile {
     name: String,
     contents: FileContents,
     error: Option<ReadError>,
+    vote: Option<ResultVote>,
 }
 
 impl OperationLog {
@@ -55,10 +56,28 @@ impl OperationLog {
     /// # Errors
     /// A file is no log, or does not fit the mapping or the other files.
     pub fn read(files: &[&dyn LogFile], reading: &LogReading) -> Result<OperationLog, LogError> {
-        // Files are joined as they are read, so that the next ones use their memory again.
+        OperationLog::read_with(files, reading, &[])
+    }
+
+    /// Reads files, given for each whether its `result` counts, as far as that is decided.
+    fn read_with(
+        files: &[&dyn LogFile],
+        reading: &LogReading,
+        needs_result: &[Option<bool>],
+    ) -> Result<OperationLog, LogError> {
+        let read_one =
+            |number: &usize| read_file(files[*number], reading, needs_result.get(*number).copied().flatten());
+        let numbers: Vec<usize> = (0..files.len()).collect();
+        let mut votes = Vec::new();
         let mut suggested_unit = None;
-        let batches = files.chunks(rayon::current_num_threads());
-        let read = batches.flat_map(|batch| batch.par_iter().map(|file| read_file(*file, reading)).collect::<Vec<_>>());
+
+        // Files are joined as they are read, so that the next ones use their memory again.
+        let batches = numbers.chunks(rayon::current_num_threads());
+        let read = batches.flat_map(|batch| batch.par_iter().map(read_one).collect::<Vec<_>>());
+        let read = read.map(|mut file| {
+            votes.push(file.vote.take());
+            file
+        });
         let read = read.take_while(|file| {
             suggested_unit = file.contents.times.suggested_unit;
             suggested_unit.is_none()
@@ -66,22 +85,28 @@ impl OperationLog {
         let joined = OperationLog::join(read, files.len(), reading);
 
         // A time with a fraction shows that the times before it were no nanoseconds either.
-        let Some(unit) = suggested_unit else { return joined };
-        drop(joined);
+        if let Some(unit) = suggested_unit {
+            drop(joined);
+            let mapping = Mapping { time_unit: Some(unit), ..reading.mapping.clone() };
+            let log = OperationLog::read(files, &LogReading { mapping, ..reading.clone() })?;
+            return Ok(OperationLog { assumed_unit: Some(unit), ..log });
+        }
 
-        let mapping = Mapping { time_unit: Some(unit), ..reading.mapping.clone() };
-        let log = OperationLog::read(files, &LogReading { mapping, ..reading.clone() })?;
-        Ok(OperationLog { assumed_unit: Some(unit), ..log })
+        // The rows of one file may be too few to tell what its `result` means.
+        let is_first_reading = needs_result.is_empty();
+        let Some(needs_result) = overrule(&votes).filter(|_| is_first_reading) else { return joined };
+        drop(joined);
+        OperationLog::read_with(files, reading, &needs_result)
     }
 
     /// Reads the rest of a table with a row for each operation, and returns its events up to the first error.
     pub(in crate::history) fn events_of_table<R: Read>(rows: &mut Rows<R>) -> (Vec<Event>, Option<ReadError>) {
         let reading = LogReading { keyed: Some(false), keeps_all_columns: true, ..LogReading::default() };
-        let mut reader = ResultReader::new(&reading);
+        let mut reader = ResultReader::new(&reading, None);
         let read = table::read_csv(rows, &mut |row| reader.push(row).map(ControlFlow::Continue));
-        let (contents, error) = reader.finish(read);
+        let (contents, error, vote) = reader.finish(read);
 
-        let file = ReadFile { name: String::new(), contents, error: None };
+        let file = ReadFile { name: String::new(), contents, error: None, vote };
         match OperationLog::join([file].into_iter(), 1, &reading) {
             Ok(mut log) => {
                 log.forget_false_causes();
@@ -109,7 +134,7 @@ impl OperationLog {
         let mut log = OperationLog::default();
         let mut totals = Totals::default();
 
-        for (number, ReadFile { name, contents, error }) in files.enumerate() {
+        for (number, ReadFile { name, contents, error, .. }) in files.enumerate() {
             // Files are mostly of similar lengths, and memory that is reserved and not used costs nothing.
             if number == 0 && count > 1 {
                 let _ = log.store.ops.try_reserve_exact(2 * count * contents.store.ops.len());
@@ -133,22 +158,44 @@ impl OperationLog {
             }
         }
 
-        let is_named = [Field::Id, Field::After].iter().any(|field| reading.mapping.columns.contains_key(field));
-        log.has_doubtful_causes = !is_named && !reading.orders_by_time;
-
-        // The numbers behind those of the operations are left for the writes of unknown initial values.
-        match totals.causes.resolve(u32::MAX / 2) {
-            Ok(causes) if is_named || !totals.causes.has_own_cause() => log.causes = causes,
-            Err(problem) if !log.has_doubtful_causes => return Err(LogError::Whole(problem)),
-            _ => totals.unused_columns.extend([Field::Id, Field::After].map(|field| field.to_string())),
+        if !totals.expected_columns.is_empty() && !log.store.settle_expected(totals.needs_expected) {
+            totals.unused_columns.append(&mut totals.expected_columns);
         }
 
         log.number_clients();
         log.is_keyed = !totals.has_keys && reading.keyed.unwrap_or_else(|| log.has_keyed_values());
         log.assumed_unit = totals.times.has_bare_numbers.then_some(TimeUnit::Nanoseconds);
-        log.notes = totals.notes(&reading.mapping, log.causes.dangling);
-        log.unused_columns = totals.unused_columns.into_iter().collect();
+        log.unused_columns = totals.unused_columns.iter().cloned().collect();
+
+        log.link_causes(&mut totals.causes, reading).map_err(LogError::Whole)?;
+        log.notes = [totals.notes(&reading.mapping, log.causes.dangling), std::mem::take(&mut log.notes)].concat();
         Ok(log)
+    }
+
+    /// Takes the causes of its rows, or warns that `after` seems to have none.
+    fn link_causes(&mut self, causes: &mut Causes, reading: &LogReading) -> Result<(), String> {
+        let is_named = [Field::Id, Field::After].iter().any(|field| reading.mapping.columns.contains_key(field));
+        let may_be_chance = causes.may_be_chance();
+        self.has_doubtful_causes = may_be_chance && !is_named && !reading.orders_by_time;
+
+        // Where `after` surely has ids, a row that names itself is one mistake, and says nothing against the others.
+        if !may_be_chance && let Some(id) = causes.own_cause() {
+            self.notes.push(format!(
+                "warning: rows that name themselves, such as `{id}`, were not taken for their own causes"
+            ));
+            causes.remove_own_causes();
+        }
+
+        // The numbers behind those of the operations are left for the writes of unknown initial values.
+        match (causes.resolve(u32::MAX / 2), causes.own_cause()) {
+            (Err(problem), _) if self.has_doubtful_causes => self.forget_causes(&problem),
+            (Err(problem), _) => return Err(problem),
+            (Ok(_), Some(id)) if self.has_doubtful_causes => {
+                self.forget_causes(&format!("the row `{id}` names itself"))
+            }
+            (Ok(resolved), _) => self.causes = resolved,
+        }
+        Ok(())
     }
 
     fn append(&mut self, name: String, contents: FileContents, mapping: &Mapping, totals: &mut Totals) {
@@ -185,6 +232,8 @@ impl OperationLog {
         totals.causes.append(contents.causes, first_op);
         totals.times.merge(contents.times);
         totals.has_keys |= contents.has_keys;
+        totals.needs_expected |= contents.needs_expected;
+        totals.expected_columns.extend(contents.expected_column);
         totals.columns.extend(contents.columns);
         totals.unused_columns.extend(contents.unused_columns);
         totals.used_operations.extend(contents.used_operations);
@@ -216,12 +265,12 @@ impl OperationLog {
     }
 }
 
-fn read_file(file: &dyn LogFile, reading: &LogReading) -> ReadFile {
-    let mut reader = ResultReader::new(reading);
+fn read_file(file: &dyn LogFile, reading: &LogReading, needs_result: Option<bool>) -> ReadFile {
+    let mut reader = ResultReader::new(reading, needs_result);
     let extent = Extent::Whole { keyed: reading.keyed };
     let read = table::read(file, &reading.mapping, extent, &mut |row| reader.push(row).map(ControlFlow::Continue));
-    let (contents, error) = reader.finish(read);
-    ReadFile { name: file.name().to_owned(), contents, error }
+    let (contents, error, vote) = reader.finish(read);
+    ReadFile { name: file.name().to_owned(), contents, error, vote }
 }
 
 /// What is known of all files together.
@@ -239,6 +288,9 @@ struct Totals {
     lacking: Vec<String>,
     columns: Columns,
     unused_columns: BTreeSet<String>,
+    /// The columns that only their name makes those of expected values, and whether a `cas` cannot do without.
+    expected_columns: BTreeSet<String>,
+    needs_expected: bool,
     used_operations: BTreeSet<String>,
     ignored: BTreeMap<String, usize>,
 }

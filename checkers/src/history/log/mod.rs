@@ -7,6 +7,7 @@ mod binding;
 mod causes;
 mod details;
 mod file_reader;
+mod further_expected;
 mod further_result;
 mod halves;
 mod load;
@@ -14,6 +15,7 @@ mod mapping;
 mod order;
 mod otlp;
 mod proposal;
+mod result_evidence;
 mod row;
 mod store;
 mod survey;
@@ -64,7 +66,7 @@ pub struct OperationLog {
     files: Vec<FileInfo>,
     clients: Vec<Client>,
     causes: ResolvedCauses,
-    /// True if nothing but the name of a column says that it has causes.
+    /// True if only the name of a column, and numbers that may be ids by chance, say that it has causes.
     has_doubtful_causes: bool,
     nemesis: Vec<Event>,
     /// The fields that are about the whole history.

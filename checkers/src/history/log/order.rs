@@ -15,9 +15,17 @@ impl OperationLog {
     /// Takes `after` for a further column if it cannot have causes, given that the clocks agree.
     pub(crate) fn forget_false_causes(&mut self) {
         if self.has_false_causes() {
-            self.causes = ResolvedCauses::default();
-            self.unused_columns.extend([Field::Id, Field::After].map(|field| field.to_string()));
+            self.forget_causes("it contradicts the times");
         }
+    }
+
+    /// Takes `after` for a further column, and warns of it.
+    pub(super) fn forget_causes(&mut self, reason: &str) {
+        self.causes = ResolvedCauses::default();
+        self.unused_columns.extend([Field::Id, Field::After].map(|field| field.to_string()));
+        self.notes.push(format!(
+            "warning: `after` was not taken for causes, since {reason}; if it has causes, `--map after=after` says so"
+        ));
     }
 
     pub(super) fn has_false_causes(&self) -> bool {

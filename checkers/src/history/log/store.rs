@@ -135,6 +135,11 @@ impl Store {
         details::unpack(self.details(op)).find(|(detail, _)| *detail == wanted).map(|(_, text)| text)
     }
 
+    /// Gives all details of one kind another kind.
+    pub(super) fn relabel(&mut self, old: Detail, new: Detail) {
+        details::relabel(&mut self.details, old, new);
+    }
+
     /// Makes an event the call or the completion of an operation, apart from its index and process.
     pub(super) fn fill(&self, op: OpId, is_completion: bool, event: &mut Event) {
         let LoggedOp { start, end, f, key, outcome, .. } = self.ops[op as usize];

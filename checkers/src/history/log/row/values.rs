@@ -6,23 +6,32 @@ use serde_json::Value;
 
 use super::MappedRow;
 use crate::history::log::details::{Detail, pack, pack_extra};
+use crate::history::log::further_expected::is_pair;
 use crate::history::log::mapping::{Field, ValueForm};
 use crate::history::log::table::ValueCell;
 use crate::history::{ReadError, csv, rules, spelling, text};
 
 impl MappedRow<'_> {
     pub(in crate::history::log) fn pack_values(&self, details: &mut Vec<u8>, name: &str) -> Result<(), ReadError> {
-        let argument = self.value_column(Field::Argument);
-        let result = self.value_column(Field::Result);
-
-        if let (Some(expected), Some(new), true) =
-            (self.binding.get(Field::Expected), argument, name.eq_ignore_ascii_case("cas"))
-            && !self.has_whole_cas(expected, new)
-        {
+        let Some((expected, new)) = self.columns_of_cas(name) else { return self.pack_own_values(details, name) };
+        if !self.may_be_whole_cas(expected, new) {
             let pair = Value::Array(vec![self.parsed(expected)?, self.parsed(new)?]);
             pack(details, Detail::Value, &pair.to_string());
             return Ok(());
         }
+
+        // A further column may have any text.
+        let old = self.parsed(expected).unwrap_or_else(|_| Value::String(self.row.text(expected).into_owned()));
+        let pair = Value::Array(vec![old, self.parsed(new)?]);
+        self.pack_own_values(details, name)?;
+        pack(details, Detail::WithExpected, &pair.to_string());
+        Ok(())
+    }
+
+    /// Packs the argument and the result as their columns have them.
+    fn pack_own_values(&self, details: &mut Vec<u8>, name: &str) -> Result<(), ReadError> {
+        let argument = self.value_column(Field::Argument);
+        let result = self.value_column(Field::Result);
 
         // What a service answers to a write is no value of the object.
         let is_write =
@@ -34,15 +43,34 @@ impl MappedRow<'_> {
         self.pack_value(details, result, Detail::Result)
     }
 
-    /// Returns true if the `value` of a `cas` is `[old, new]` already, so that `expected` is a further column.
-    fn has_whole_cas(&self, expected: usize, new: usize) -> bool {
+    /// Returns true for a `cas` whose old value can only be in `expected`.
+    pub(in crate::history::log) fn needs_expected(&self, name: &str) -> bool {
+        self.columns_of_cas(name).is_some_and(|(expected, new)| !self.may_be_whole_cas(expected, new))
+    }
+
+    /// Returns true for a `cas` whose `result` is `false`, unless that may be a value of its register.
+    pub(in crate::history::log) fn is_refused_cas(&self, name: &str) -> bool {
+        let has_false = |field: Field| self.text(field).to_lowercase().contains("false");
+        name.eq_ignore_ascii_case("cas")
+            && self.text(Field::Result).eq_ignore_ascii_case("false")
+            && ![Field::Value, Field::Argument, Field::Expected].into_iter().any(has_false)
+    }
+
+    /// Returns the column `expected` and that of the argument, if the row is a `cas` and has both.
+    fn columns_of_cas(&self, name: &str) -> Option<(usize, usize)> {
+        let expected = self.binding.get(Field::Expected).filter(|_| name.eq_ignore_ascii_case("cas"))?;
+        Some((expected, self.value_column(Field::Argument)?))
+    }
+
+    /// Returns true if the `value` of a `cas` may be `[old, new]` already, so that `expected` is a further column.
+    fn may_be_whole_cas(&self, expected: usize, new: usize) -> bool {
         let is_named = self.reading.mapping.columns.contains_key(&Field::Expected);
         if is_named || self.binding.get(Field::Value) != Some(new) {
             return false;
         }
 
         // Two different pairs are the old and the new value of a register that holds pairs.
-        let pair = |at| self.parsed(at).ok().filter(|value| value.as_array().is_some_and(|list| list.len() == 2));
+        let pair = |at| self.parsed(at).ok().filter(is_pair);
         pair(new).is_some_and(|new| pair(expected).is_none_or(|expected| expected == new))
     }
 
