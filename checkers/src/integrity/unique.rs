@@ -212,7 +212,16 @@ impl<'h> KeyAudit<'_, 'h> {
 
         let is_compared = |read: &&Operation<'h>| is_at_all_nodes || read.node() == loss.read.node();
         let reads = history.operations().iter().filter(is_compared).filter(|read| of_key(read).next().is_some());
-        let reads: Vec<_> = reads.copied().collect();
+
+        // A transaction that writes proves no loss, but it does prove that the write was still there.
+        let shows = |operation: &&Operation<'h>| {
+            let end = operation.completion.filter(|_| operation.outcome() == Outcome::Ok);
+            let found = end.map(|end| shape.reads(operation.f(), operation.key(), &end.value)).unwrap_or_default();
+            found.iter().any(|found| found.key == *self.key && found.values.contains(write.value))
+        };
+        let last_shown = history.operations().iter().filter(is_compared).rfind(shows);
+        let reads: Vec<_> =
+            reads.filter(|read| last_shown.is_none_or(|shown| shown.call < read.call)).copied().collect();
 
         let read = missed_since(history.events(), &reads, write.acknowledged()?, lacks)?;
         if read.call >= loss.read.call {

@@ -123,9 +123,9 @@ fn of_register(shown: &[Success<'_>], initial: &Value, calls: &KeyCalls<'_>) -> 
     let mut has_source = old.is_null() || old == initial;
     let mut has_failed_source = false;
     calls.for_each(|call| {
-        if written(call.invoke) == Some(old) {
+        if written(call.invoke) == Some(old) && call.invoke.index < wrong.end.index {
             has_failed_source |= call.outcome() == Outcome::Fail;
-            has_source |= call.outcome() != Outcome::Fail && call.invoke.index < wrong.end.index;
+            has_source |= call.outcome() != Outcome::Fail;
         }
         if let (Some(fate), Some(call)) = (&mut fate, Success::of(call)) {
             fate.follow(&call);
@@ -255,6 +255,20 @@ mod tests {
     fn a_value_that_is_written_only_later_is_no_stale_read() {
         let found = anomaly(&[["write", "4", "n1"], ["read", "2", "n1"], ["cas", "[4,2]", "n1"]]);
         assert_eq!(found.as_deref(), Some("phantom value"));
+    }
+
+    #[test]
+    fn a_failed_write_is_the_source_only_if_it_began_before_the_read_ended() {
+        let read = "1,invoke,read,\n1,ok,read,2\n";
+        let write = "0,invoke,write,2\n0,fail,write,2\n";
+
+        for (first, second, expected) in [(write, read, "read of a failed write"), (read, write, "phantom value")] {
+            let file = format!("process,type,f,value\n{first}{second}");
+            let (history, _) = csv::read(file.as_bytes());
+            let verdict = Named::CasRegister.check(&history, &Limits::default());
+            let Verdict::Invalid { witness } = verdict else { panic!("valid: {file}") };
+            assert_eq!(anomaly_name("cas-register", &Value::Null, &witness, &history), Some(expected));
+        }
     }
 
     #[test]

@@ -24,6 +24,14 @@ fn a_loss_is_shown_by_the_first_read_from_which_on_it_is_missing() {
 }
 
 #[test]
+fn a_loss_is_shown_after_a_writing_transaction_that_has_read_the_write() {
+    let missing = r#"2 txn [["r",1,null]] [["r",1,[]]]"#;
+    let showing = r#"1 txn [["r",1,null],["append",2,1]] [["r",1,[5]],["append",2,1]]"#;
+    let steps = format!(r#"1 txn [["append",1,5]]; {missing}; {showing}; {missing}; {missing}"#);
+    expect("durability", &steps, "the read (events 6 and 7) found nothing; no later read has it");
+}
+
+#[test]
 fn a_stale_element_is_shown_by_the_first_read_that_misses_it() {
     let steps = "1 add 1; 2 read null []; 2 read null [1]; 2 read null []; 2 read null [1]";
     expect("set", steps, "read of events 2 and 3, which began later; the read of events 4 and 5 shows it");
