@@ -54,7 +54,8 @@ pub(crate) fn phases(options: &Options) -> (SpreadGenerator, SpreadRecovery) {
         pool,
         known: known.clone(),
         put: LIVENESS_VALUES,
-        reads: options.shared_reads(),
+        // Waiting for a node to catch up would use up a deadline, and the sets that it has lost might not be read.
+        reads: SharedReads::without_deadline(options.nodes()),
         max_reads: MAX_FINAL_READS * options.workers_per_node(),
         open: BTreeMap::new(),
     };
@@ -209,6 +210,26 @@ mod tests {
         }
 
         check_all(checks(), &history).remove(0).verdict
+    }
+
+    #[test]
+    fn all_sets_are_read_however_long_the_first_ones_take() {
+        let mut sets: BTreeMap<Option<String>, Vec<u64>> = BTreeMap::new();
+        let mut answer = |invocation: &Invocation| {
+            let set = sets.entry(invocation.key.clone()).or_default();
+            set.extend(invocation.value.as_u64());
+            Outcome::ok(if invocation.f == "add" { invocation.value.clone() } else { json!(set) }, None)
+        };
+
+        let (main, mut liveness) = phases(&Options { seed: 5, workers: 1, ..Options::default() });
+        let early = simulate(&mut main.limit(800), 1, |_, _, call| (Duration::from_millis(2), answer(call)));
+        let late = simulate(&mut liveness, 1, |_, _, call| (Duration::from_secs(20), answer(call)));
+
+        let keys = |history: &History, f: &str| -> BTreeSet<String> {
+            history.events.iter().filter(|event| event.f == f).filter_map(|event| event.key.clone()).collect()
+        };
+        assert!(keys(&early, "add").len() > 3);
+        assert!(keys(&early, "add").is_subset(&keys(&late, "read-local")));
     }
 
     #[test]
