@@ -28,6 +28,11 @@ pub(super) fn is_refused_cas(operation: &Operation<'_>) -> bool {
     operation.f() == "cas" && REFUSALS.contains(&error(operation))
 }
 
+fn is_writing_transaction(operation: &Operation<'_>) -> bool {
+    let mut steps = operation.invoke.value.as_array().into_iter().flatten();
+    operation.f() == "txn" && steps.any(|step| step[0] != "r")
+}
+
 /// Creates the check that each reply has the form that the protocol gives it. It is reported only if one has not.
 pub(super) fn well_formed() -> Check {
     Check::optional("replies", |history| {
@@ -72,9 +77,13 @@ pub(super) fn echoes() -> Check {
 /// Creates the check that each kind of operation has succeeded once. Otherwise a part of the program was not tested.
 pub(super) fn every_operation_succeeds() -> Check {
     Check::paired("each kind of operation", |history| {
-        let mut kinds: BTreeMap<&str, Vec<&Operation<'_>>> = BTreeMap::new();
+        // A kind is the name of an operation, with the words that narrow it.
+        let mut kinds: BTreeMap<(&str, &str), Vec<&Operation<'_>>> = BTreeMap::new();
         for operation in history.operations().iter().filter(|operation| operation.f() != "crash") {
-            kinds.entry(operation.f()).or_default().push(operation);
+            kinds.entry((operation.f(), "")).or_default().push(operation);
+            if is_writing_transaction(operation) {
+                kinds.entry((operation.f(), " with a write")).or_default().push(operation);
+            }
         }
 
         // A few compare-and-sets may all find another value by chance.
@@ -83,8 +92,8 @@ pub(super) fn every_operation_succeeds() -> Check {
                 || (1..=MAX_REFUSALS).contains(&all.iter().filter(|it| is_refused_cas(it)).count())
         };
         match kinds.into_iter().find(|(_, operations)| !has_worked(operations)) {
-            Some((f, all)) => Diagnosis::unknown(format!(
-                "none of {} `{f}` has succeeded; the first ended with `{}`",
+            Some(((f, which), all)) => Diagnosis::unknown(format!(
+                "none of {} `{f}`{which} has succeeded; the first ended with `{}`",
                 all.len(),
                 without_quotation(error(all[0]))
             )),

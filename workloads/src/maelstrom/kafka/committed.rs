@@ -16,6 +16,10 @@ use super::{last_phase, result, sent_key, sent_offset};
 use crate::check::Check;
 use crate::client::maelstrom::highest_offsets;
 
+/// The reason why a run without a violation does not show that commits are kept.
+const NOT_TRIED: &str = "no listing of the last phase has shown an earlier commit, so commits may be forgotten; if the \
+                         nodes still answer, a longer --recovery helps";
+
 /// Creates the check. A node gets the time of `grace` to show a commit that it has acknowledged in the last phase.
 pub(super) fn check(grace: Duration) -> Check {
     Check::optional("committed offsets", move |history| {
@@ -26,7 +30,19 @@ pub(super) fn check(grace: Duration) -> Check {
         let ahead = operations.iter().find_map(|assign| ahead(assign, &logs));
         let ahead = ahead.map(|witness| Diagnosis::invalid(Some("offset ahead"), witness));
         let lost = || lost(last_phase(operations), &logs, grace).map(|it| Diagnosis::invalid(Some("lost commit"), it));
-        Some(ahead.or_else(lost).unwrap_or_else(Diagnosis::valid))
+
+        let is_tried = last_phase(operations).iter().any(|assign| shows_commit(assign, &logs));
+        let otherwise = if is_tried { Diagnosis::valid() } else { Diagnosis::unknown(NOT_TRIED) };
+        Some(ahead.or_else(lost).unwrap_or(otherwise))
+    })
+}
+
+/// Returns true if an operation has listed an offset that shows an earlier commit.
+fn shows_commit(assign: &Operation<'_>, logs: &BTreeMap<&str, LogOffsets<'_>>) -> bool {
+    listed(assign).any(|(key, offset)| {
+        let Some((log, offset)) = logs.get(key).zip(offset) else { return false };
+        let follows_commit = log.rising.first().is_some_and(|commit| commit.poll.ret < Some(assign.call));
+        follows_commit && log.least_listed().is_some_and(|least| offset >= least)
     })
 }
 
@@ -49,6 +65,14 @@ struct LogOffsets<'h> {
     lowest_commit: Option<i64>,
     /// The index of the first poll that did not succeed, and so may have committed any offset of the log.
     unknown_commit: Option<u64>,
+}
+
+impl LogOffsets<'_> {
+    /// Returns the lowest offset that a node may list once it has seen a commit. It may keep the last commit rather
+    /// than the highest, and that may be one of unknown outcome.
+    fn least_listed(&self) -> Option<i64> {
+        if self.unknown_commit.is_some() { Some(0) } else { self.lowest_commit }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -131,7 +155,12 @@ fn lost(last_phase: &[Operation<'_>], logs: &BTreeMap<&str, LogOffsets<'_>>, gra
     for operation in last_phase {
         let Some(end) = result(operation) else { continue };
         for (key, offset) in highest_offsets(&end.value) {
-            commits.entry((operation.process(), key)).or_insert(Commit { offset, poll: *operation });
+            // A commit of 0 cannot be told from none, so a later one takes its place.
+            let commit = Commit { offset, poll: *operation };
+            let first = commits.entry((operation.process(), key)).or_insert(commit);
+            if first.offset == 0 {
+                *first = commit;
+            }
         }
         if operation.f() == "assign" {
             last_assigns.insert(operation.process(), operation);
@@ -143,9 +172,7 @@ fn lost(last_phase: &[Operation<'_>], logs: &BTreeMap<&str, LogOffsets<'_>>, gra
             let Commit { offset: committed, poll } = commits.get(&(process, key))?;
             let waited = Duration::from_nanos(assign.invoke.time.checked_sub(result(poll)?.time)?);
 
-            // A node may keep the last commit rather than the highest, and that may be one of unknown outcome.
-            let log = logs.get(key)?;
-            let least = if log.unknown_commit.is_some() { 0 } else { log.lowest_commit? };
+            let least = logs.get(key)?.least_listed()?;
             let is_lost = offset.map_or(*committed > 0, |offset| offset < least);
 
             (is_lost && waited >= grace).then(|| {

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use grudge_checkers::checker::Checker;
 use grudge_checkers::diagnosis::Diagnosis;
-use grudge_checkers::history::{Event, Kind, Operation};
+use grudge_checkers::history::{Event, Kind, Operation, Process};
+use grudge_checkers::linearizability::Limits;
 use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::verdict::Witness;
 use serde_json::{Value, json};
@@ -18,18 +20,24 @@ use crate::operation::Invocation;
 /// The pause after an answer that has brought nothing new.
 const PAUSE: Duration = Duration::from_millis(200);
 
+/// The reason why messages that are missing at the end of a log prove nothing.
+const CUT_SHORT: &str = "some messages were not polled in the end, but the final polls ended before messages had \
+                         ceased to arrive; if the nodes still answer, a longer --recovery helps";
+
 /// The last phase of one worker. It polls all logs from their beginning until it has reached their ends, and then asks
 /// for the committed offsets until they show its commits. Each of the two steps has a time limit.
 pub(super) struct FinalPolls {
     ends: LogEnds,
-    /// The time limit of the polls. The questions for offsets get half as much.
+    /// The time for which it polls without getting a new offset. The questions for offsets get half as much.
     time: Duration,
     deadline: Option<Duration>,
     paused_until: Duration,
     step: FinalStep,
     /// The keys whose ends it has seen. A new client polls only the others, so that errors do not undo its progress.
     finished: BTreeSet<String>,
-    /// The first offset of each key that it has committed.
+    /// The highest offset of each key that it has polled.
+    highest: BTreeMap<String, i64>,
+    /// The first offset of each key that it has committed. A later one takes the place of 0, which proves nothing.
     committed: BTreeMap<String, i64>,
 }
 
@@ -58,6 +66,7 @@ impl FinalPolls {
             paused_until: Duration::ZERO,
             step,
             finished: BTreeSet::new(),
+            highest: BTreeMap::new(),
             committed: BTreeMap::new(),
         }
     }
@@ -76,12 +85,11 @@ impl FinalPolls {
 
 impl Generator<Invocation> for FinalPolls {
     fn next(&mut self, now: Duration, _: Worker) -> Next<Invocation> {
-        let deadline = *self.deadline.get_or_insert(now + self.time);
         match &self.step {
             FinalStep::Leave => Next::Op(Invocation::new("assign").with(json!([]))),
             FinalStep::Assign => Next::Op(Invocation::new("assign").with(Value::from_iter(self.unseen().into_keys()))),
             _ if now < self.paused_until => Next::At(self.paused_until),
-            FinalStep::Poll { .. } if now < deadline => Next::Op(poll()),
+            FinalStep::Poll { .. } if self.deadline.is_none_or(|deadline| now < deadline) => Next::Op(poll()),
             FinalStep::List { until } if now < *until => Next::Op(self.assign_all()),
             FinalStep::Poll { .. } | FinalStep::List { .. } | FinalStep::Done => Next::Done,
         }
@@ -94,7 +102,10 @@ impl Generator<Invocation> for FinalPolls {
             // A new client has no keys.
             (Kind::Info, _) => self.step = FinalStep::Leave,
             (Kind::Ok, FinalStep::Leave) if event.f == "assign" => self.step = FinalStep::Assign,
-            (Kind::Ok, FinalStep::Assign) => self.step = FinalStep::Poll { unseen: self.unseen() },
+            (Kind::Ok, FinalStep::Assign) => {
+                self.deadline = self.deadline.or(Some(now + self.time));
+                self.step = FinalStep::Poll { unseen: self.unseen() };
+            }
 
             (Kind::Ok, FinalStep::Poll { unseen }) => {
                 let polled: BTreeMap<&str, i64> = highest_offsets(&event.value).collect();
@@ -104,7 +115,13 @@ impl Generator<Invocation> for FinalPolls {
                 unseen.retain(|key, end| !has_ended(key, *end));
 
                 for (key, offset) in &polled {
-                    self.committed.entry((*key).to_owned()).or_insert(*offset);
+                    let first = self.committed.entry((*key).to_owned()).or_default();
+                    if *first == 0 {
+                        *first = *offset;
+                    }
+                    if raise(&mut self.highest, (*key).to_owned(), *offset) {
+                        self.deadline = Some(now + self.time);
+                    }
                 }
 
                 if unseen.is_empty() {
@@ -127,8 +144,52 @@ impl Generator<Invocation> for FinalPolls {
 
 /// Creates the check that no log has lost its end after that was polled, which the check of logs cannot tell from a
 /// consumer that has stopped early. It is reported only if one has.
-pub(super) fn check() -> Check {
-    Check::optional("final polls", |history| Some(Diagnosis::invalid(Some("lost"), lost_end(history)?)))
+pub(super) fn check(time: Duration) -> Check {
+    Check::optional("final polls", move |history| {
+        let lost = Diagnosis::invalid(Some("lost"), lost_end(history)?);
+        Some(if have_messages_ceased(history, time) { lost } else { Diagnosis::unknown(CUT_SHORT) })
+    })
+}
+
+/// Creates the check of logs. That takes one empty poll for the end of a log, although a node may always answer so.
+pub(super) fn check_of_logs(time: Duration) -> Check {
+    let checker: Checker = "kafka".parse().expect("the library has this checker");
+    Check::paired(&checker.title(), move |history| {
+        let diagnosis = checker.diagnose(history, &Limits::default());
+        let is_unproven = diagnosis.anomaly.as_deref() == Some("unseen") && !have_messages_ceased(history, time);
+        if is_unproven { Diagnosis::unknown(CUT_SHORT) } else { diagnosis }
+    })
+}
+
+/// Returns true if the final polls have gone on for long after the last one that brought its process a new offset. A
+/// worker gives up after `time`, of which a part passes between its last poll and its deadline.
+fn have_messages_ceased(history: &PairedHistory<'_>, time: Duration) -> bool {
+    let mut highest: BTreeMap<(Process, &str), i64> = BTreeMap::new();
+    let mut quiet_since: Option<u64> = None;
+    let mut last_call = 0;
+
+    for operation in last_phase(history.operations()).iter().filter(|it| it.f() == "poll") {
+        let Some(end) = result(operation) else { continue };
+        last_call = operation.invoke.time;
+
+        let since = quiet_since.get_or_insert(last_call);
+        for (key, offset) in highest_offsets(&end.value) {
+            if raise(&mut highest, (operation.process(), key), offset) {
+                *since = end.time.max(*since);
+            }
+        }
+    }
+
+    quiet_since.is_some_and(|since| Duration::from_nanos(last_call.saturating_sub(since)) >= time / 2)
+}
+
+/// Records an offset of a key. Returns true if it is higher than all before it.
+fn raise<K: Ord>(highest: &mut BTreeMap<K, i64>, key: K, offset: i64) -> bool {
+    let is_new = highest.get(&key).is_none_or(|known| *known < offset);
+    if is_new {
+        highest.insert(key, offset);
+    }
+    is_new
 }
 
 /// What the last phase has shown.
@@ -144,21 +205,21 @@ struct FinalState<'h> {
 
 impl<'h> FinalState<'h> {
     fn of(operations: &[Operation<'h>]) -> FinalState<'h> {
-        let raise = |offsets: &mut BTreeMap<&'h str, i64>, key: &'h str, offset: i64| {
-            offsets.entry(key).and_modify(|highest| *highest = offset.max(*highest)).or_insert(offset);
-        };
-
         let mut state = FinalState::default();
         for operation in operations {
             let Some(Event { value, .. }) = result(operation) else { continue };
             if operation.f() == "poll" {
-                highest_offsets(value).for_each(|(key, offset)| raise(&mut state.polled, key, offset));
+                for (key, offset) in highest_offsets(value) {
+                    raise(&mut state.polled, key, offset);
+                }
                 let is_empty = highest_offsets(value).next().is_none();
                 state.empty_polls.insert(operation.node(), is_empty.then_some(*operation));
             }
 
             let listed = value.as_object().into_iter().flatten().filter_map(|(key, it)| Some((key, it.as_i64()?)));
-            listed.for_each(|(key, offset)| raise(&mut state.listed, key, offset));
+            for (key, offset) in listed {
+                raise(&mut state.listed, key.as_str(), offset);
+            }
         }
         state
     }
@@ -181,7 +242,7 @@ fn lost_end(history: &PairedHistory<'_>) -> Option<Witness> {
     let mut polled: BTreeMap<&str, i64> = BTreeMap::new();
     let polls = operations.iter().filter(|it| it.f() == "poll").filter_map(result);
     for (key, offset) in polls.flat_map(|poll| highest_offsets(&poll.value)) {
-        polled.entry(key).and_modify(|highest| *highest = offset.max(*highest)).or_insert(offset);
+        raise(&mut polled, key, offset);
     }
 
     operations.iter().filter(|it| it.f() == "send").find_map(|send| {

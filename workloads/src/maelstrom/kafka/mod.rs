@@ -13,7 +13,6 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::{build, load};
-use crate::check::Check;
 use crate::generator::{Generator, Next, Worker};
 use crate::operation::Invocation;
 use crate::plan::{Gen, Plan};
@@ -50,7 +49,7 @@ pub(super) fn workload(setup: &Setup<'_>) -> Behaviour {
     });
     let last = Gen::custom(move |_| FinalPolls::new(ends.clone(), time));
 
-    let checks = [Check::named("kafka"), final_polls::check(), committed::check(time / 4)];
+    let checks = [final_polls::check_of_logs(time), final_polls::check(time), committed::check(time / 4)];
     build(checks.into_iter().fold(Plan::new(load(main, setup)).finally(last), Plan::check), setup)
 }
 

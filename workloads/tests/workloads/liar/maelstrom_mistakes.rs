@@ -270,3 +270,71 @@ fn a_log_without_messages_may_begin_at_any_offset() {
         reply
     }));
 }
+
+#[track_caller]
+fn assert_unknown(result: &RunResult, check: &str, words: &str) {
+    let verdict = &result.records.iter().find(|record| record.checker == check).expect(check).verdict;
+    assert!(matches!(verdict, Verdict::Unknown { reason } if reason.contains(words)), "seed {SEED}: {verdict}");
+}
+
+/// Runs logs of which each node hands out one message a second in the last phase, and answers other polls with nothing.
+fn with_trickling_polls(forgets_commits: bool) -> RunResult {
+    let mut due = [TIME; run::NODES];
+    run_with("kafka", Vec::new(), move |mut turn| {
+        let mut reply = turn.honest_reply();
+        if forgets_commits && reply["type"] == "list_committed_offsets_ok" {
+            reply["offsets"] = json!({});
+        }
+
+        if reply["type"] == "poll_ok" && turn.now >= TIME {
+            let logs = reply["msgs"].take();
+            let first = logs.as_object().into_iter().flatten().find_map(|(key, records)| Some((key, records.get(0)?)));
+
+            reply["msgs"] = json!({});
+            if let Some((key, record)) = first.filter(|_| turn.now >= due[turn.node]) {
+                reply["msgs"][key.as_str()] = json!([record]);
+                due[turn.node] = turn.now + Duration::from_secs(1);
+            }
+        }
+        reply
+    })
+}
+
+#[test]
+fn an_empty_poll_is_not_the_end_of_a_log_while_messages_arrive() {
+    let result = with_trickling_polls(false);
+    let verdict = overall(&result.records);
+    assert_ne!(verdict.name(), "invalid", "seed {SEED}: {verdict}");
+
+    let end = Duration::from_nanos(result.history.events.last().expect("an event").time);
+    assert!(end > TIME + Duration::from_secs(20), "seed {SEED}: the polls have ended after {end:?}");
+}
+
+#[test]
+fn commits_that_no_listing_has_shown_are_unknown() {
+    assert_unknown(&with_trickling_polls(true), "committed offsets", "no listing");
+}
+
+#[test]
+fn forgotten_commits_are_found_if_the_first_of_each_log_is_0() {
+    let result = run_with("kafka", Vec::new(), |mut turn| {
+        let mut reply = turn.honest_reply();
+        if reply["type"] == "list_committed_offsets_ok" {
+            reply["offsets"] = json!({});
+        }
+        if let Some(logs) = reply.get_mut("msgs").and_then(Value::as_object_mut) {
+            logs.values_mut().filter_map(Value::as_array_mut).for_each(|records| records.truncate(1));
+        }
+        reply
+    });
+    assert_found(&result, "lost commit");
+}
+
+#[test]
+fn nodes_that_abort_all_transactions_with_a_write_are_unknown() {
+    let result = run_with("txn-list-append", Vec::new(), |mut turn| {
+        let writes = turn.request["txn"].as_array().into_iter().flatten().any(|step| step[0] != "r");
+        if writes { error(14) } else { turn.honest_reply() }
+    });
+    assert_unknown(&result, "each kind of operation", "`txn` with a write");
+}
