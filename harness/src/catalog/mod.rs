@@ -133,7 +133,14 @@ impl Catalog {
 
 /// Names the choices of a test that change what its system does, or what it has to keep.
 fn variant(spec: &TestSpec) -> String {
-    let parameters = spec.parameters.iter().map(|(name, value)| format!("{name}={}", value.0));
+    let mut parameters = spec.parameters.clone();
+    if !parameters.is_empty()
+        && let Ok(system) = spec.configured_system()
+    {
+        system.hide_secrets_in(&mut parameters);
+    }
+
+    let parameters = parameters.iter().map(|(name, value)| format!("{name}={}", value.0));
     let bugs = spec.bugs.iter().map(|bug| format!("bug {}", value_name(bug)));
     let choices = [
         spec.upgrade_to.as_ref().map(|release| format!("upgrade to {release}")),

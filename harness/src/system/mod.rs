@@ -34,6 +34,7 @@ mod load;
 mod maelstrom;
 mod need;
 mod node_context;
+mod option_secrets;
 pub(crate) mod own_fault;
 mod parameter;
 mod placeholder;
@@ -93,6 +94,7 @@ pub use role::{NodeRange, NodeRole};
 pub(crate) use secret_mask::SecretMask;
 use secrets::Secrets;
 pub use source::SourceFile;
+pub(crate) use source::replace_folder;
 pub(crate) use template::SystemTemplate;
 pub use version::Version;
 

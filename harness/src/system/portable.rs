@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 
 use grudge_nodes::replica::bugs::Bug;
 
+use super::node_context::substitute_plain;
+use super::secrets::change_texts;
 use super::source::replace_folder;
 use super::texts::NodeTexts;
-use super::{NodeContext, SecretMask, System};
+use super::{NodeContext, Parameter, ParameterValues, SecretMask, System, option_secrets};
 
 /// Placeholders that stay in a command that is shown, each with a spelling that nothing replaces.
 const KEPT: [(&str, &str); 4] = [
@@ -18,19 +20,11 @@ const KEPT: [(&str, &str); 4] = [
     ("{seed}", "{SEED}"),
 ];
 
-/// The endings of the options whose values are secrets.
-const PASSWORD_OPTIONS: [&str; 3] = ["password", "passwd", "requirepass"];
-/// The endings of options that may also choose a method, as `--auth-token simple` does.
-const TOKEN_OPTIONS: [&str; 4] = ["secret", "token", "api-key", "apikey"];
-/// The beginnings of options that are switches.
-const SWITCHES: [&str; 6] = ["no-", "use-", "require-", "allow-", "enable-", "disable-"];
-/// Values that are no secrets. The last is the public password of the built-in systems.
-const PUBLIC_VALUES: [&str; 4] = ["true", "false", "none", "grudge"];
-/// A shorter word of small letters is taken for a method, and not for a token.
-const MIN_TOKEN_LETTERS: usize = 12;
+/// A program in one of these belongs to the machine, and not to the user.
+const INTERPRETER_FOLDERS: [&str; 3] = ["/bin/", "/usr/", "/opt/"];
 
 /// Variables to which the folders of a release are added.
-const SEARCH_PATHS: [&str; 2] = ["PATH", "PYTHONPATH"];
+const SEARCH_PATHS: [&str; 3] = ["NODE_PATH", "PATH", "PYTHONPATH"];
 
 /// How one node is started. Its folder has its name, and `.` is the folder of the system's file.
 pub(crate) struct NodeStart {
@@ -49,10 +43,18 @@ pub(crate) struct StartCommand {
 }
 
 impl System {
+    /// Returns the file of a program for Maelstrom: its script if an interpreter runs one, or else its binary.
+    pub(crate) fn maelstrom_program(&self) -> Option<PathBuf> {
+        let (binary, arguments) = self.command.split_first().filter(|_| self.is_maelstrom())?;
+        let is_installed = INTERPRETER_FOLDERS.iter().any(|folder| binary.starts_with(folder));
+
+        let script = arguments.iter().find(|argument| is_installed && argument.starts_with('/'));
+        Some(PathBuf::from(script.unwrap_or(binary)))
+    }
+
     /// Returns the folder that `{here}` has stood for. A program for Maelstrom has no file, so it is the program's.
     pub(crate) fn own_folder(&self) -> Option<PathBuf> {
-        let program = self.command.first().filter(|_| self.is_maelstrom()).map(PathBuf::from);
-        let file = self.source.as_ref().map(|source| source.path()).or(program)?;
+        let file = self.source.as_ref().map(|source| source.path()).or_else(|| self.maelstrom_program())?;
 
         // `/` is a part of every path, so it could not be replaced.
         file.parent().filter(|folder| folder.is_absolute() && folder.parent().is_some()).map(Path::to_owned)
@@ -73,14 +75,27 @@ impl System {
     /// Returns the same with variables in place of the secrets in its options.
     pub(crate) fn portable(&self) -> System {
         let mut portable = self.relocated();
+        let mask = self.with_option_secrets(SecretMask::default());
 
         // A program keeps its name, although a password may be the same word.
-        let mask = self.with_option_secrets(SecretMask::default());
         let NodeTexts { commands, others } = portable.texts_mut();
         for text in commands.into_iter().flat_map(|command| command.iter_mut().skip(1)).chain(others) {
             *text = mask.apply_to_template(text);
         }
+
+        portable.change_requests(|call| change_texts(call, |text| mask.apply_to_template(text)));
+        for value in portable.parameters.values_mut().flat_map(Parameter::values_mut) {
+            value.0 = mask.apply_to_template(&value.0);
+        }
         portable
+    }
+
+    /// Replaces the secrets of its options by variables in the values that a test has chosen for its parameters.
+    pub(crate) fn hide_secrets_in(&self, values: &mut ParameterValues) {
+        let mask = self.with_option_secrets(SecretMask::default());
+        for value in values.values_mut() {
+            value.0 = mask.apply_to_template(&value.0);
+        }
     }
 
     /// Returns the mask for what its nodes have said, in a text that is meant to be published.
@@ -90,15 +105,11 @@ impl System {
 
     /// Adds the values of options such as `--password`, which the files of a run have in the clear.
     fn with_option_secrets(&self, mut mask: SecretMask) -> SecretMask {
-        let arguments: Vec<&str> = self.arguments().chain(self.outside_arguments()).map(String::as_str).collect();
-        for (at, argument) in arguments.iter().enumerate() {
-            let Some(option) = argument.strip_prefix("--") else { continue };
-            let (name, value) = option.split_once('=').unwrap_or((option, arguments.get(at + 1).unwrap_or(&"")));
+        let arguments = self.arguments().chain(self.outside_arguments());
+        let arguments: Vec<String> = arguments.map(|text| self.fill_parameters(text, substitute_plain)).collect();
 
-            if is_secret_option(&name.replace('_', "-"), value) {
-                let variable = name.to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
-                mask.add(value, &format!("{{env:{variable}}}"));
-            }
+        for (variable, value) in option_secrets::find(&arguments) {
+            mask.add(&value, &format!("{{env:{variable}}}"));
         }
         mask
     }
@@ -156,39 +167,5 @@ impl System {
             files: files.collect(),
             commands: commands.collect(),
         })
-    }
-}
-
-/// Returns true if the value of an option is a secret that is written out. Masking another would hide from the reader
-/// what the test needs.
-fn is_secret_option(name: &str, value: &str) -> bool {
-    let is_switch = SWITCHES.iter().any(|beginning| name.starts_with(beginning));
-    let is_public = PUBLIC_VALUES.contains(&value.to_lowercase().as_str());
-    if is_switch || is_public || value.contains('{') || value.starts_with('-') {
-        return false;
-    }
-
-    let ends_with = |endings: &[&str]| endings.iter().any(|ending| name.ends_with(ending));
-    let is_method =
-        value.contains(',') || value.len() < MIN_TOKEN_LETTERS && value.chars().all(|c| c.is_ascii_lowercase());
-    ends_with(&PASSWORD_OPTIONS) || ends_with(&TOKEN_OPTIONS) && !is_method
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_switch_or_a_method_is_no_secret() {
-        for (name, value, is_secret) in [
-            ("password", "hunter", true),
-            ("api-token", "s3cr3t", true),
-            ("auth-token", "simple", false),
-            ("require-token", "1234", false),
-            ("hash-password", "True", false),
-            ("password", "{env:A}", false),
-        ] {
-            assert_eq!(is_secret_option(name, value), is_secret, "--{name} {value}");
-        }
     }
 }

@@ -104,7 +104,7 @@ fn is_written_out(value: &str) -> bool {
 }
 
 /// Returns the password of a URL in a value, such as `postgres://me:secret@host/`.
-fn url_password(value: &str) -> Option<&str> {
+pub(super) fn url_password(value: &str) -> Option<&str> {
     value.split("://").skip(1).find_map(|rest| {
         // The login ends at the last `@` of the authority, since a password may contain one.
         let (login, _) = rest.split(['/', '?', '#']).next()?.rsplit_once('@')?;
@@ -182,7 +182,7 @@ impl System {
     }
 
     /// Changes each of those requests.
-    fn change_requests(&mut self, mut change: impl FnMut(&mut Call)) {
+    pub(super) fn change_requests(&mut self, mut change: impl FnMut(&mut Call)) {
         self.http.iter_mut().flat_map(calls).for_each(&mut change);
         self.leader.iter_mut().for_each(|leader| leader.change_call(&mut change));
     }
@@ -262,7 +262,7 @@ pub(super) fn texts_of(call: &Call) -> impl Iterator<Item = String> {
 }
 
 /// Changes those texts. A request line that would become invalid stays as it is.
-fn change_texts(call: &mut Call, change: impl Fn(&str) -> String) {
+pub(super) fn change_texts(call: &mut Call, change: impl Fn(&str) -> String) {
     for text in call.headers.values_mut().chain(call.form.values_mut()).chain([&mut call.body]) {
         *text = change(text);
     }

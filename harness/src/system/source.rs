@@ -129,7 +129,7 @@ fn change_texts(value: &mut serde_json::Value, change: &dyn Fn(&str) -> String) 
 }
 
 /// Replaces a folder wherever a path begins with it: `/app` in `/app/bin`, but not in `/apple` or `/usr/app`.
-pub(super) fn replace_folder(text: &str, folder: &str, replacement: &str) -> String {
+pub(crate) fn replace_folder(text: &str, folder: &str, replacement: &str) -> String {
     let is_in_name = |c: char| c.is_alphanumeric() || "-_.".contains(c);
     let mut replaced = String::new();
     let mut copied = 0;
