@@ -35,6 +35,7 @@ mod maelstrom;
 pub(crate) mod plot;
 mod receipt;
 pub(crate) mod row_result;
+pub(crate) mod small_test;
 pub mod summary;
 mod suspects;
 pub mod terminal;

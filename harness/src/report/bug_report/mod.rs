@@ -31,7 +31,7 @@ use super::{CheckRecord, CrashReason, FailureClass, FaultSpan, Results, triage};
 use crate::console::names::{counted, listed, shortened};
 use crate::finding::CheckId;
 use crate::store::{RunFolder, lanes};
-use crate::system::{SecretMask, System};
+use crate::system::{SecretMask, System, replace_folder};
 use markdown::{code, prose};
 use promise::Promise;
 pub(crate) use reproducer::Reproducer;
@@ -113,7 +113,7 @@ pub(super) fn text(&RunView { results, calls, lanes, folder }: &RunView<'_>) -> 
 
     let built_in = results.museum.as_ref().and_then(RowResult::command);
     let sections = [
-        ("What happened", [vec![run.method()], story.blocks()].concat()),
+        ("What happened", [vec![run.method(&story)], story.blocks()].concat()),
         ("Logs", logs::blocks(&run)),
         ("Setup", setup::blocks(&run)),
         ("How to reproduce it", Reproducer::of(results, folder)?.blocks(results, built_in)),
@@ -137,7 +137,7 @@ impl FailedRun<'_> {
         let masked = self.mask.apply(text);
         let text = NODE_FOLDER.replace_all(&masked, "$1");
         match self.system.as_ref().and_then(System::own_folder) {
-            Some(folder) => text.replace(&format!("{}/", folder.display()), "./"),
+            Some(folder) => replace_folder(&text, &folder.display().to_string(), "."),
             None => text.into_owned(),
         }
     }
@@ -146,8 +146,8 @@ impl FailedRun<'_> {
         let system = &self.results.spec.system;
 
         // All programs for Maelstrom are one system to Grudge.
-        let program = self.system.as_ref().filter(|it| it.name == "maelstrom").and_then(|it| it.command.first());
-        let name = program.and_then(|path| path.rsplit('/').next()).unwrap_or(system.name());
+        let program = self.system.as_ref().filter(|it| it.name == "maelstrom").and_then(System::maelstrom_program);
+        let name = program.as_deref().and_then(|path| path.file_name()?.to_str()).unwrap_or(system.name());
         prose(&format!("{name} {}", system.release().unwrap_or_default()))
     }
 
@@ -229,7 +229,7 @@ impl FailedRun<'_> {
     }
 
     /// Says how the failure was found.
-    fn method(&self) -> String {
+    fn method(&self, story: &Story) -> String {
         let results = self.results;
         let nodes = match results.spec.nodes {
             1 => "one node, n1".to_owned(),
@@ -244,7 +244,8 @@ impl FailedRun<'_> {
         let names: Vec<_> = results.operations.keys().take(8).map(|f| code(f)).collect();
 
         let mut notes = String::new();
-        if !self.witness.events.is_empty() && self.check != CheckId::Liveness {
+        let is_proof = !self.witness.events.is_empty() && self.check != CheckId::Liveness && self.promise.is_built_in;
+        if is_proof && !story.leaves_out_requests {
             notes.push_str(" All requests were checked, and none that is not listed can explain these answers.");
         }
 

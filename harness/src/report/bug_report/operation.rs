@@ -21,7 +21,9 @@ pub(super) struct OperationWords<'w> {
 impl OperationWords<'_> {
     /// Says who has asked for what, and how that ended.
     pub(super) fn sentences(&self, call: &WitnessCall<'_>) -> String {
-        let node = call.first.node.as_deref().map_or_else(|| "the system".to_owned(), prose);
+        // A client with a session may have sent it to another node than the one that it began with.
+        let node = call.completion.and_then(|end| end.node.as_deref()).or(call.first.node.as_deref());
+        let node = node.map_or_else(|| "the system".to_owned(), prose);
         format!("Client {} asked {node} {}. {}", call.first.process, self.request(call), self.outcome(call))
     }
 

@@ -11,6 +11,8 @@ pub(super) struct Promise {
     pub breach: &'static str,
     /// Markdown.
     pub sentence: String,
+    /// Not set for the check of a user's own workload, which is known only by its name.
+    pub is_built_in: bool,
 }
 
 /// A promise of the checks whose names begin so.
@@ -180,28 +182,37 @@ const ENTRIES: &[Entry] = &[
     entry(&["availability"], "too few requests succeed", "The required share of all requests succeeds."),
 ];
 
+/// The promises of anomalies that are not those of their check.
+const OF_ANOMALIES: &[Entry] = &[
+    entry(&["too many messages"], "too many messages", "Nodes send no more messages than the test allows."),
+    entry(&["too slow"], "messages spread too slowly", "Messages reach all nodes as soon as the test demands."),
+];
+
 impl Promise {
     pub(super) fn of(record: &CheckRecord, spec: &TestSpec) -> Promise {
         let check = record.checker.as_str();
         if let Some(level) = check.strip_suffix(" transactions").or(check.strip_suffix(" predicates")) {
-            return Promise { breach: "isolation anomaly", sentence: isolation(level, spec) };
+            return Promise { breach: "isolation anomaly", sentence: isolation(level, spec), is_built_in: true };
         }
 
         let begins_with =
             |name: &&str| check.strip_prefix(name).is_some_and(|rest| !rest.starts_with(char::is_alphabetic));
-        match ENTRIES.iter().find(|entry| entry.checks.iter().any(begins_with)) {
-            Some(entry) => Promise { breach: entry.breach, sentence: entry.sentence.to_owned() },
-            // The check of a user's own workload is known only by its name.
-            None => Promise { breach: "wrong answer", sentence: format!("The answers satisfy {}.", code(check)) },
+        let anomaly = record.anomaly.as_deref().filter(|_| check == "messages");
+        let of_anomaly = OF_ANOMALIES.iter().find(|entry| anomaly.is_some_and(|name| entry.checks.contains(&name)));
+
+        match of_anomaly.or_else(|| ENTRIES.iter().find(|entry| entry.checks.iter().any(begins_with))) {
+            Some(entry) => Promise { breach: entry.breach, sentence: entry.sentence.to_owned(), is_built_in: true },
+            None => Promise {
+                breach: "wrong answer",
+                sentence: format!("The answers satisfy {}.", code(check)),
+                is_built_in: false,
+            },
         }
     }
 }
 
 fn isolation(level: &str, spec: &TestSpec) -> String {
     let meaning = match level {
-        _ if level.starts_with("strict") && level.ends_with("serializable") => {
-            ": their results are those of running them one after the other, in an order that agrees with real time"
-        }
         _ if level.ends_with("serializable") => ": their results are those of running them one after the other",
         _ if level.contains("snapshot") => {
             ": each reads one snapshot, and two concurrent ones do not both write the same key"
@@ -212,9 +223,19 @@ fn isolation(level: &str, spec: &TestSpec) -> String {
         _ => "",
     };
 
+    // A cycle through the order of a client, or through real time, breaks only this part of the promise.
+    let order = if level.starts_with("strong-session-") {
+        " Each is ordered after the earlier transactions of its client."
+    } else if level.starts_with("strict-") {
+        " Each is ordered after those that were acknowledged before it began."
+    } else {
+        ""
+    };
+
     let asked =
         spec.options().clients.isolation.map(|asked| format!(" The clients asked for {}.", code(&asked.to_string())));
-    format!("Committed transactions have the isolation level {}{meaning}.{}", prose(level), asked.unwrap_or_default())
+    let asked = asked.unwrap_or_default();
+    format!("Committed transactions have the isolation level {}{meaning}.{order}{asked}", prose(level))
 }
 
 #[cfg(test)]
@@ -242,8 +263,9 @@ mod tests {
                 let of_effort = ["last phase", "each kind of operation", "all nodes are read"];
                 for check in workload.checks.iter().filter(|check| !of_effort.contains(&check.name())) {
                     let promise = Promise::of(&CheckRecord::required(check.name(), Verdict::Valid), &spec);
-                    lacking
-                        .extend(promise.sentence.starts_with("The answers satisfy").then(|| check.name().to_owned()));
+                    if !promise.is_built_in {
+                        lacking.insert(check.name().to_owned());
+                    }
                     checked += 1;
                 }
             }
@@ -251,5 +273,23 @@ mod tests {
 
         assert!(checked > 100, "only {checked} checks were built");
         assert_eq!(lacking, BTreeSet::new());
+    }
+
+    fn usual() -> TestSpec {
+        TestSpec::usual("raft".into(), None, 1, BackendKind::Simulation)
+    }
+
+    #[test]
+    fn a_missed_limit_is_no_malformed_message() {
+        let anomaly = Some("too many messages".to_owned());
+        let record = CheckRecord { anomaly, ..CheckRecord::required("messages", Verdict::Valid) };
+        assert_eq!(Promise::of(&record, &usual()).breach, "too many messages");
+    }
+
+    #[test]
+    fn a_level_with_an_order_of_clients_promises_that_order() {
+        assert!(isolation("strong-session-serializable", &usual()).contains("earlier transactions of its client"));
+        assert!(isolation("strict-snapshot-isolation", &usual()).contains("acknowledged before it began"));
+        assert!(!isolation("serializable", &usual()).contains("ordered after"));
     }
 }

@@ -11,6 +11,7 @@ use crate::console::exit::Failure;
 use crate::console::names::{counted, listed, quoted};
 use crate::console::program;
 use crate::report::explanation::Tries;
+use crate::report::small_test::Evidence;
 use crate::report::{Results, test_text};
 use crate::spec::TestSpec;
 use crate::store;
@@ -51,26 +52,14 @@ struct CountedTries {
 /// `small.toml`, if it says that it was run.
 struct SmallTest {
     spec: TestSpec,
-    is_simulated: bool,
-    tries: Tries,
-    is_overstated: bool,
+    evidence: Evidence,
 }
 
 impl SmallTest {
     fn read(run: &Path) -> Option<SmallTest> {
         let file = run.join("small.toml");
         let text = fs::read_to_string(&file).ok()?;
-        let comment = |opening: &str| text.lines().find_map(|line| line.strip_prefix(opening));
-
-        let (failed, rest) = comment("# failed in ")?.split_once(" of ")?;
-        let tries = Tries { failed: failed.parse().ok()?, runs: rest.split(' ').next()?.parse().ok()? };
-        let is_simulated = comment("# run it: ")?.contains(" sim ");
-        Some(SmallTest {
-            spec: TestSpec::parse(&file, &text).ok()?,
-            is_simulated,
-            tries,
-            is_overstated: rest.contains("by which it was chosen"),
-        })
+        Some(SmallTest { evidence: Evidence::read(&text)?, spec: TestSpec::parse(&file, &text).ok()? })
     }
 }
 
@@ -81,6 +70,9 @@ impl Reproducer {
 
         let mut here = run.to_owned();
         let mut unmasked = spec.clone();
+        if let Ok(configured) = spec.configured_system() {
+            configured.hide_secrets_in(&mut spec.parameters);
+        }
         if let SystemRef::Described(system) = &mut spec.system {
             here = system.own_folder().unwrap_or(here);
             unmasked.system = SystemRef::Described(Box::new(system.relocated()));
@@ -93,9 +85,9 @@ impl Reproducer {
             spec,
             here,
             run: run.to_owned(),
-            is_simulated: small.as_ref().map_or(results.environment.simulated, |small| small.is_simulated),
-            is_overstated: small.as_ref().is_some_and(|small| small.is_overstated),
-            when_shrunk: small.map(|small| small.tries),
+            is_simulated: small.as_ref().map_or(results.environment.simulated, |small| small.evidence.is_simulated),
+            is_overstated: small.as_ref().is_some_and(|small| small.evidence.is_overstated),
+            when_shrunk: small.map(|small| small.evidence.tries),
         })
     }
 

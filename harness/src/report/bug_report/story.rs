@@ -29,6 +29,8 @@ const MAX_LEADERS: usize = 3;
 pub(super) struct Story {
     steps: Vec<Step>,
     notes: Vec<String>,
+    /// Set if the counterexample has more operations than are told.
+    pub(super) leaves_out_requests: bool,
 }
 
 struct Step {
@@ -47,7 +49,7 @@ impl Step {
 
 impl Story {
     pub(super) fn of(run: &FailedRun<'_>) -> Story {
-        let mut story = Story { steps: Vec::new(), notes: Vec::new() };
+        let mut story = Story { steps: Vec::new(), notes: Vec::new(), leaves_out_requests: false };
         story.add_faults(run);
         story.add_leaders(run);
         story.add_operations(run);
@@ -107,6 +109,7 @@ impl Story {
             let first_untold = MAX_OPERATIONS / 3;
             let untold = told.drain(first_untold..first_untold + all.len() - MAX_OPERATIONS).count();
             self.notes.push(format!("Left out: {} in the middle.", counted(untold, "further request")));
+            self.leaves_out_requests = true;
         }
 
         let transcripts = Transcripts::read(run.folder, &told);
