@@ -9,6 +9,13 @@ pub const LOCAL_OPERATIONS: &[&str] =
 /// The error of an operation on a lease that has ended.
 pub(crate) const LEASE_NOT_FOUND: &str = "requested-lease-not-found";
 
+/// Returns true if the error of an operation says that no answer came in time. Client programs choose their own words.
+#[must_use]
+pub fn is_timeout(error: &str) -> bool {
+    let error = error.to_lowercase();
+    ["timeout", "timed-out", "timed out", "deadline", "http-408", "http-504"].iter().any(|word| error.contains(word))
+}
+
 /// One call, not yet made.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Invocation {

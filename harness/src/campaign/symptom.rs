@@ -3,6 +3,7 @@
 use std::fmt;
 
 use grudge_checkers::verdict::Verdict;
+use grudge_workloads::operation::is_timeout;
 use serde::Serialize;
 
 use crate::console::names::shortened;
@@ -73,7 +74,7 @@ pub(crate) fn blame_crowding(judgements: &mut [CheckRecord]) {
         let Verdict::Invalid { witness } = &record.verdict else { continue };
 
         let mut errors = witness.events.iter().filter_map(|event| event.error.as_deref());
-        if errors.all(|error| error.to_lowercase().contains("timeout")) {
+        if errors.all(is_timeout) {
             record.verdict = Verdict::Unknown { reason: CROWDED.to_owned() };
             record.class = Some(FailureClass::Overload);
             record.anomaly = None;

@@ -11,12 +11,14 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::Args;
 use grudge_checkers::verdict::Verdict;
+use grudge_workloads::operation::is_timeout;
 use jiff::SignedDuration;
 
 use crate::console::exit::{Exit, Failure};
 use crate::console::names::quoted;
 use crate::console::status::StatusLine;
 use crate::fault::BackendKind;
+use crate::finding::{CheckId, Findings};
 use crate::report::{Results, terminal};
 use crate::run::subprocess;
 use crate::spec::{TestSpec, fresh_seed};
@@ -79,7 +81,7 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
 
     let store = args.store.join("init");
     let trial = try_out(&system, &store);
-    let is_slow = trial.as_ref().is_ok_and(|results| results.spec.timeout == SLOW_TIMEOUT);
+    let is_slow = trial.as_ref().is_ok_and(|results| results.spec.timeout == SLOW_TIMEOUT && !has_timeouts(results));
     let (exit, findings) = match trial {
         Ok(results) => judge(&system, &results, &store.join(results.spec.name()).join("latest")),
         Err(Failure::Harness(error)) => (Exit::Unknown, advice::on_start(&system, &format!("{error:#}"))),
@@ -138,12 +140,16 @@ fn try_out(system: &System, store: &Path) -> Result<Results, Failure> {
     let trial = TestSpec { faults: Vec::new(), time: TRIAL_TIME, recovery: TRIAL_TIME, ..usual };
     let results = subprocess::run(&trial, store)?;
 
-    // A server that is only slow passes with a longer timeout.
-    let has_timeouts = results.operations.values().any(|calls| calls.errors.contains_key("timeout"));
-    match has_timeouts {
-        true => subprocess::run(&TestSpec { timeout: SLOW_TIMEOUT, ..trial }, store),
-        false => Ok(results),
+    // A server that is only slow passes with a longer timeout. Slowness does not explain a wrong answer.
+    let has_wrong_answer = Findings::of(&results.judgements).iter().any(|found| *found.check() != CheckId::Liveness);
+    if has_timeouts(&results) && !has_wrong_answer {
+        return subprocess::run(&TestSpec { timeout: SLOW_TIMEOUT, ..trial }, store);
     }
+    Ok(results)
+}
+
+fn has_timeouts(results: &Results) -> bool {
+    results.operations.values().flat_map(|calls| calls.errors.keys()).any(|error| is_timeout(error))
 }
 
 /// Says whether the system works, and otherwise what is most likely wrong.

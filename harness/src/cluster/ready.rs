@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use grudge_workloads::client::{Asks, Connect, Role, transcript};
+use grudge_workloads::client::{Asks, Connect, Exchange, Role, transcript};
 use tokio::time::{Instant, sleep};
 
 use super::node::{Crash, Node};
@@ -87,8 +87,12 @@ pub(super) async fn first_serving(
 /// Asks one node for its role, and returns the lines of the last request and its answer, without secrets.
 async fn ask_once_more(observer: &NodeObserver, node: &Node, connect: &dyn Connect) -> Vec<String> {
     let (_, mut asked) = transcript::record(roles(&[node], connect)).await;
-    let last = exchanges::transcript(asked.pop().as_slice());
-    last.lines().map(|line| observer.mask.apply(line)).collect()
+    let Some(Exchange { request, answer }) = asked.pop() else { return Vec::new() };
+
+    // A secret may have several lines, so it is masked before they are marked.
+    let mask = |text: String| observer.mask.apply(&text);
+    let last = exchanges::transcript(&[Exchange { request: mask(request), answer: answer.map(mask) }]);
+    last.lines().map(str::to_owned).collect()
 }
 
 /// Returns true if exactly one of the first nodes leads, which have these roles; with groups, one of each group.

@@ -29,6 +29,12 @@ impl Findings {
         self.iter().all(|finding| other.show(finding))
     }
 
+    /// Returns whether a run with these check results has failed in the same way. Every stated rate of a test counts
+    /// these runs.
+    pub(crate) fn recur_in(&self, judgements: &[CheckRecord]) -> bool {
+        self.within(&Findings::of(judgements))
+    }
+
     /// Returns whether one of the checks that failed here failed in `other` in the same way.
     pub(crate) fn overlaps(&self, other: &Findings) -> bool {
         self.iter().any(|finding| other.show(finding))

@@ -1,10 +1,11 @@
 //! What a client program keeps a run from testing: the options that it ignores, and the answers that it may have lost.
 
-use grudge_checkers::history::{Event, History, Kind, Process};
+use grudge_checkers::history::{Event, History, Kind};
 use grudge_workloads::check::CheckRecord;
 
 use super::runner::caveats::Caveat;
 use super::runner::check_outcome::CheckOutcome;
+use super::runner::disturbance::Disturbance;
 use crate::cluster::client::{ClientPool, defect};
 use crate::cluster::tail;
 use crate::console::names::{counted, shortened};
@@ -13,8 +14,6 @@ use crate::system::SecretMask;
 
 /// The name of the check.
 const CHECK: &str = "clients";
-/// The kinds of faults that can change stored data. A program that fails under them may have met such data.
-const CHANGING_DATA: [&str; 2] = ["action", "file"];
 /// The number of characters to which a quoted line of a log is shortened.
 const MAX_LINE_CHARS: usize = 300;
 
@@ -106,37 +105,16 @@ struct LostAnswer<'a> {
 }
 
 /// Finds the operations in which a program has failed although no fault can have broken its connection.
-///
-/// A program may notice a broken connection long after the fault, so a worker counts as disturbed until one of its
-/// operations has succeeded with no fault in force.
 fn unexplained_failures(history: &History, workers: usize) -> Vec<LostAnswer<'_>> {
-    let mut faults_in_force = 0_usize;
-    let mut is_disturbed = vec![false; workers];
+    let mut disturbance = Disturbance::new(workers);
     let mut failures = Vec::new();
 
     for event in &history.events {
-        let Process::Client(process) = event.process else {
-            let step = event.f.split_once('-').filter(|(_, fault)| !CHANGING_DATA.contains(fault));
-            match (step.map(|(step, _)| step), event.kind) {
-                (Some("start"), Kind::Invoke) => {
-                    faults_in_force += 1;
-                    is_disturbed.fill(true);
-                }
-                (Some("start"), Kind::Fail) | (Some("stop"), Kind::Ok) => {
-                    faults_in_force = faults_in_force.saturating_sub(1);
-                }
-                _ => {}
-            }
-            continue;
-        };
+        disturbance.follow(event);
 
-        let worker = (process % workers as u64) as usize;
-        match event.kind {
-            Kind::Ok => is_disturbed[worker] = faults_in_force > 0,
-            Kind::Info if !is_disturbed[worker] && event.error.as_deref().is_some_and(defect::may_hide_answer) => {
-                failures.push(LostAnswer { worker, event });
-            }
-            _ => {}
+        let may_hide_answer = event.kind == Kind::Info && event.error.as_deref().is_some_and(defect::may_hide_answer);
+        if may_hide_answer && let Some(worker) = disturbance.undisturbed_worker(event) {
+            failures.push(LostAnswer { worker, event });
         }
     }
 
@@ -145,6 +123,8 @@ fn unexplained_failures(history: &History, workers: usize) -> Vec<LostAnswer<'_>
 
 #[cfg(test)]
 mod tests {
+    use grudge_checkers::history::Process;
+
     use super::*;
 
     /// Counts the unexplained failures in a history of one worker: `ok`, `died`, or the start or stop of a fault.

@@ -164,10 +164,6 @@ impl PreparedRun {
         let message_counts = network.as_ref().map(|network| network.counts);
         judgements.extend(network.map(messages::judge));
 
-        if judgements.iter().all(|judgement| judgement.verdict == Verdict::Valid) {
-            store::exchanges::discard_operations(folder.path());
-        }
-
         let mask = system.log_mask();
         ignored.into_iter().for_each(|caveat| caveat.add_to(&mut judgements));
         if let Some(pool) = &programs {
@@ -190,6 +186,9 @@ impl PreparedRun {
             .with_leader_changes(leader_changes);
         let museum = row.map(|row| RowResult::of(row, &results, &folder, &mask));
         let results = Results { messages: message_counts, museum, ..results };
+        if results.verdict == Verdict::Valid {
+            store::exchanges::discard_operations(folder.path());
+        }
         results.write_paired(&folder, &history)?;
 
         Ok(FinishedRun { results, folder })

@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::check::Check;
 
 use crate::generator::{Build, Generator, Next, SharedReads, Worker};
-use crate::operation::Invocation;
+use crate::operation::{Invocation, is_timeout};
 use crate::workload::{Behaviour, Options, RETRY_PAUSE};
 
 /// The most keys of a workload that reads all of them in one transaction. etcd compares at most 128.
@@ -134,7 +134,7 @@ impl<S: TxnSource> Generator<Invocation> for FinalSweep<S> {
         if event.kind == Kind::Ok {
             self.recovered.insert(worker);
             self.reads.finish(now, worker);
-        } else if event.error.as_deref() == Some("timeout") {
+        } else if event.error.as_deref().is_some_and(is_timeout) {
             // Each key is a request of its own, so a slow system may never read all of them in time.
             self.reads.split(worker, S::halves);
         }

@@ -77,7 +77,7 @@ pub(crate) fn harness(history: &PairedHistory<'_>, outcome: &RunOutcome, options
     }
 
     let no_failover = outcome.nemesis.outage_without_failover.filter(|_| options.nodes > 1).map(Caveat::no_failover);
-    for caveat in AnswerTally::caveats(history.events(), options.require).chain(no_failover) {
+    for caveat in AnswerTally::caveats(history.events(), options.workers, options.require).chain(no_failover) {
         caveat.add_to(&mut judgements);
     }
     judgements

@@ -173,7 +173,7 @@ impl<H: HistoryWriter> RunnerCore<H> {
 
     /// Lets it announce the caveats that the outcomes of operations show.
     pub(crate) fn announcing_caveats(self) -> RunnerCore<H> {
-        RunnerCore { answers: Some(AnswerTally::default()), ..self }
+        RunnerCore { answers: Some(AnswerTally::new(self.slots.len())), ..self }
     }
 
     pub(crate) fn history(&self) -> &H {

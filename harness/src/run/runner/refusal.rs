@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use grudge_checkers::history::{Event, History, Kind, Process};
+use grudge_workloads::operation::is_timeout;
 
 use super::core::UnrecoveredWorker;
 use super::{caveats, log_signature};
@@ -27,7 +28,7 @@ pub(super) fn persisting_error(unrecovered: &[UnrecoveredWorker]) -> Option<&str
     for (_, error) in unrecovered.iter().flat_map(|worker| &worker.errors).filter_map(|it| it.split_once(' ')) {
         *counts.entry(error).or_default() += 1;
     }
-    counts.into_iter().max_by_key(|(error, count)| (!error.contains("timeout"), *count)).map(|(error, _)| error)
+    counts.into_iter().max_by_key(|(error, count)| (!is_timeout(error), *count)).map(|(error, _)| error)
 }
 
 /// Returns the words with which each node has answered, if the error does not have them.
@@ -85,7 +86,7 @@ impl<'h> Refusal<'h> {
         let Event { f, error, .. } = self.last;
         let error = error.as_deref().unwrap_or_default();
 
-        let verb = match (error.contains("timeout"), nodes.len()) {
+        let verb = match (is_timeout(error), nodes.len()) {
             (_, 1) if caveats::is_unreadable(error) => "gives an unreadable answer to every",
             _ if caveats::is_unreadable(error) => "give an unreadable answer to every",
             (true, 1) => "completes no",

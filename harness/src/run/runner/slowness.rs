@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use grudge_checkers::history::{Operation, Outcome, Process};
-use grudge_workloads::operation::LOCAL_OPERATIONS;
+use grudge_workloads::operation::{LOCAL_OPERATIONS, is_timeout};
 
 use super::core::UnrecoveredWorker;
 use crate::nemesis::FaultTimes;
@@ -18,12 +18,10 @@ use crate::nemesis::FaultTimes;
 const MIN_BUSY_SHARE: f64 = 0.75;
 /// A call that usually takes this share of its timeout may well exceed it.
 const NEAR_TIMEOUT: f64 = 0.8;
-
-/// Returns true if an error says that no answer came in time.
-pub(super) fn is_timeout(error: &str) -> bool {
-    let error = error.to_lowercase();
-    ["timeout", "timed-out", "timed out", "deadline", "http-408", "http-504"].iter().any(|word| error.contains(word))
-}
+/// The number of last successes that tell how long a call takes now. Reads of a growing set take longer and longer.
+const RECENT_CALLS: usize = 3;
+/// A server with a backlog has answered a call that took this share of the timeout, before it answered none in time.
+const QUEUEING: f64 = 0.5;
 
 /// The calls of a run whose workers have not recovered.
 pub(super) struct Stall<'a> {
@@ -49,8 +47,8 @@ impl Stall<'_> {
             excuses.collect::<Option<Vec<String>>>()?.into_iter().next()
         };
         self.never_in_time()
-            .or_else(|| self.near_timeout(given_up))
             .or_else(|| self.backlog(None))
+            .or_else(|| self.near_timeout(given_up))
             .or_else(at_each_node)
     }
 
@@ -99,10 +97,13 @@ impl Stall<'_> {
         let steps = |call: &Operation<'_>| call.invoke.value.as_array().map_or(1, |steps| steps.len().max(1)) as f64;
 
         let alike = self.operations.iter().filter(|call| succeeded(call) && call.f() == given_up.f());
-        let mut per_step: Vec<f64> = alike.map(|call| seconds(call) / steps(call)).collect();
-        per_step.sort_by(f64::total_cmp);
+        let per_step = |call: &Operation<'_>| seconds(call) / steps(call);
+        let undisturbed = alike.clone().filter(|call| self.faults.within(&span(call)).is_zero());
 
-        let usual = per_step.get(per_step.len() / 2)? * steps(given_up);
+        let in_all = median(alike.map(per_step).collect())?;
+        let lately = median(undisturbed.rev().take(RECENT_CALLS).map(per_step).collect()).unwrap_or_default();
+
+        let usual = in_all.max(lately) * steps(given_up);
         (usual >= NEAR_TIMEOUT * seconds(given_up)).then(|| {
             format!(
                 "a `{}` like that of {} usually takes {usual:.1} s, so the system may only be slower than --timeout: raise that",
@@ -129,6 +130,15 @@ impl Stall<'_> {
         let given_up: Vec<Duration> = given_up.filter(|end| *end > last_answer).collect();
         let silence = last_answer..*given_up.iter().max()?;
         let working_time = (silence.end - silence.start).saturating_sub(self.faults.within(&silence));
+
+        // Without a sign of a queue, the rate that was seen is that of the clients, and no limit of the server. A queue
+        // that has grown during a fault leaves no such sign.
+        let is_recent = |call: &Operation<'_>| span(call).end + self.timeout >= last_answer;
+        let has_waited = |call: &Operation<'_>| seconds(call) >= QUEUEING * self.timeout.as_secs_f64();
+        let was_queueing = successes().any(|call| is_recent(call) && has_waited(call));
+        if !was_queueing && self.faults.within(&silence).is_zero() {
+            return None;
+        }
 
         let work = per_call * given_up.len() as f64;
         (work >= MIN_BUSY_SHARE * working_time.as_secs_f64()).then(|| {
@@ -185,6 +195,11 @@ impl Stall<'_> {
              connections at a time: lower --concurrency"
         ))
     }
+}
+
+fn median(mut values: Vec<f64>) -> Option<f64> {
+    values.sort_by(f64::total_cmp);
+    values.get(values.len() / 2).copied()
 }
 
 fn succeeded(call: &Operation<'_>) -> bool {

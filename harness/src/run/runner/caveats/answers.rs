@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use grudge_checkers::history::{Event, Kind, Process};
+use grudge_workloads::operation::is_timeout;
 
 use super::Caveat;
 use crate::console::names::{counted, shortened};
-use crate::run::runner::slowness::is_timeout;
+use crate::run::runner::disturbance::Disturbance;
 use crate::spec::require::{self, Require};
 
 const UNKNOWN_OUTCOMES: &str = "unknown outcomes";
@@ -28,7 +29,6 @@ pub(crate) fn is_unreadable(error: &str) -> bool {
 }
 
 /// The outcomes of a run until now.
-#[derive(Default)]
 pub(crate) struct AnswerTally {
     /// The number of updates that have ended, and of those among them that have succeeded or are indeterminate.
     updates: u64,
@@ -40,15 +40,28 @@ pub(crate) struct AnswerTally {
     first_unreadable: Option<Event>,
     /// Set if a read had an unreadable answer that no fault explains.
     has_hidden_read: bool,
-    /// The number of faults that have begun and not ended.
-    open_faults: usize,
+    disturbance: Disturbance,
     announced: BTreeSet<&'static str>,
 }
 
 impl AnswerTally {
+    pub(crate) fn new(workers: usize) -> AnswerTally {
+        AnswerTally {
+            updates: 0,
+            succeeded: 0,
+            unknown: 0,
+            errors: BTreeMap::new(),
+            unreadable: 0,
+            first_unreadable: None,
+            has_hidden_read: false,
+            disturbance: Disturbance::new(workers),
+            announced: BTreeSet::new(),
+        }
+    }
+
     /// Returns the caveats of a whole history.
-    pub(crate) fn caveats(events: &[Event], require: Require) -> impl Iterator<Item = Caveat> + use<> {
-        let mut tally = AnswerTally::default();
+    pub(crate) fn caveats(events: &[Event], workers: usize, require: Require) -> impl Iterator<Item = Caveat> + use<> {
+        let mut tally = AnswerTally::new(workers);
         events.iter().for_each(|event| tally.count(event));
         tally.unreadable_answers().into_iter().chain(tally.unknown_outcomes(MIN_UNKNOWN, require))
     }
@@ -71,12 +84,8 @@ impl AnswerTally {
     }
 
     fn count(&mut self, event: &Event) {
+        self.disturbance.follow(event);
         if event.process == Process::Nemesis {
-            match (event.kind, event.f.starts_with("start-")) {
-                (Kind::Invoke, true) => self.open_faults += 1,
-                (Kind::Fail, _) | (Kind::Ok, false) => self.open_faults = self.open_faults.saturating_sub(1),
-                _ => {}
-            }
             return;
         }
 
@@ -86,8 +95,8 @@ impl AnswerTally {
             self.first_unreadable.get_or_insert_with(|| event.clone());
 
             // An update with such an answer is indeterminate, which every checker allows for. A read is left out.
-            self.has_hidden_read |=
-                self.open_faults == 0 && (event.kind == Kind::Fail || !require::is_update(&event.f));
+            let is_left_out = event.kind == Kind::Fail || !require::is_update(&event.f);
+            self.has_hidden_read |= is_left_out && self.disturbance.undisturbed_worker(event).is_some();
         }
 
         if event.kind != Kind::Invoke && require::is_update(&event.f) {
@@ -131,7 +140,9 @@ impl AnswerTally {
             shortened(error, MAX_ERROR_LENGTH)
         );
 
-        let is_too_little = succeeded < require.ok || succeeded * HOPELESS_RATIO < unknown;
+        // A higher `--require ok` counts reads, too, and is checked elsewhere.
+        let fewest = require.ok.min(Require::default().ok);
+        let is_too_little = succeeded < fewest || succeeded * HOPELESS_RATIO < unknown;
         let caveat = if is_too_little { Caveat::too_little } else { Caveat::warning };
         Some(caveat(UNKNOWN_OUTCOMES, sentence))
     }
@@ -147,7 +158,7 @@ mod tests {
     }
 
     fn caveat(parts: &[Vec<Event>]) -> Option<Caveat> {
-        AnswerTally::caveats(&parts.concat(), Require::default()).next()
+        AnswerTally::caveats(&parts.concat(), 1, Require::default()).next()
     }
 
     #[test]
@@ -169,13 +180,22 @@ mod tests {
     }
 
     #[test]
-    fn an_unreadable_read_decides_unless_a_fault_is_in_force() {
+    fn a_higher_requirement_does_not_count_updates_alone() {
+        let writes = [events(100, Kind::Ok, "write", None), events(300, Kind::Info, "write", Some("timeout"))];
+        let mut caveats = AnswerTally::caveats(&writes.concat(), 1, Require { ok: 150, ..Require::default() });
+        assert_eq!(caveats.next().map(|caveat| caveat.leaves_too_little), Some(false));
+    }
+
+    #[test]
+    fn an_unreadable_read_decides_unless_a_fault_explains_it() {
         let read = || events(1, Kind::Fail, "read", Some("bad-reply"));
         let start = || events(1, Kind::Invoke, "start-kill", None);
+        let stop = || events(1, Kind::Ok, "stop-kill", None);
         let decides = |parts: &[Vec<Event>]| caveat(parts).map(|caveat| caveat.leaves_too_little);
 
         assert_eq!(decides(&[start(), read()]), Some(false));
-        assert_eq!(decides(&[start(), events(1, Kind::Ok, "stop-kill", None), read()]), Some(true));
+        assert_eq!(decides(&[start(), stop(), read()]), Some(false));
+        assert_eq!(decides(&[start(), stop(), events(1, Kind::Ok, "read", None), read()]), Some(true));
         assert_eq!(decides(&[events(1, Kind::Info, "write", Some("bad-reply"))]), Some(false));
     }
 }

@@ -26,6 +26,8 @@ enum Damage {
     WritesHang,
     WritesAreRefused,
     AllHangs,
+    /// All calls hang, once a hundred have been answered, and without any fault.
+    Deadlock,
 }
 
 /// The way in which the store serves calls.
@@ -36,6 +38,8 @@ enum Service {
     StepByStep,
     /// One call after the other, also those that their clients have given up.
     OneCallAtATime,
+    /// All calls at once, but a read takes the time of a call for each element of all sets.
+    SlowerWithSize,
     /// Only the first client that has connected to a node.
     OneConnection,
 }
@@ -52,6 +56,7 @@ struct SlowStore {
 struct StoreState {
     fault: Option<FaultKind>,
     was_hit: bool,
+    answered: usize,
     /// The nodes to which a client has connected.
     connected: BTreeSet<String>,
     busy_until: Option<Instant>,
@@ -79,6 +84,8 @@ impl SlowStore {
 
 impl StoreState {
     fn apply(&mut self, call: &Invocation, has_sets: bool) -> Outcome {
+        self.answered += 1;
+
         let key = call.key.clone().unwrap_or_default();
         let value = call.value.clone();
         let result = match call.f {
@@ -132,6 +139,7 @@ impl SlowClient {
 
         match self.store.damage.filter(|_| state.was_hit) {
             _ if state.fault == Some(FaultKind::Kill) => return Fate::Refused,
+            _ if self.store.damage == Some(Damage::Deadlock) && state.answered >= 100 => return Fate::Hangs,
             _ if self.store.service == Service::OneConnection && !self.is_first => return Fate::Hangs,
             Some(Damage::SecondNodeRefuses) if is_second_node => return Fate::Refused,
             Some(Damage::WritesAreRefused) if is_write => return Fate::Refused,
@@ -143,7 +151,11 @@ impl SlowClient {
         }
 
         let queued_until = state.busy_until.filter(|_| self.store.service == Service::OneCallAtATime);
-        let steps = call.value.as_array().filter(|_| self.store.service == Service::StepByStep).map_or(1, Vec::len);
+        let steps = match self.store.service {
+            Service::StepByStep => call.value.as_array().map_or(1, Vec::len),
+            Service::SlowerWithSize if !is_write => 1 + state.lists.values().map(Vec::len).sum::<usize>(),
+            _ => 1,
+        };
         let done = queued_until.into_iter().fold(Instant::now(), Instant::max) + self.store.latency * steps as u32;
         state.busy_until = Some(done);
         if state.fault.is_some() { Fate::Hangs } else { Fate::AnsweredAt(done) }

@@ -162,6 +162,19 @@ async fn a_store_that_stays_damaged_is_invalid_however_slow_it_is() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_store_whose_reads_grow_beyond_the_timeout_is_not_accused() {
+    let case = Case { workload: "set", millis: 20, service: Service::SlowerWithSize, workers: 40, ..USUAL };
+    let ran = case.run().await;
+    assert!(matches!(verdict(&ran, "liveness"), Verdict::Unknown { .. }), "seed {SEED}: {:?}", ran.judgements);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_rate_of_the_clients_does_not_excuse_a_deadlock() {
+    let ran = Case { millis: 30, workers: 200, damage: Some(Damage::Deadlock), ..USUAL }.run().await;
+    assert!(matches!(verdict(&ran, "liveness"), Verdict::Invalid { .. }), "seed {SEED}: {:?}", ran.judgements);
+}
+
+#[tokio::test(start_paused = true)]
 async fn timeouts_that_a_correct_store_can_cause_are_explained() {
     let table = [
         (Case { millis: 2000, ..USUAL }, "slower than --timeout"),
