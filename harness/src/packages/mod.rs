@@ -103,7 +103,7 @@ impl Package {
             Source::Debian(debian) => debian.mirror.clone().unwrap_or_default(),
             _ => String::new(),
         };
-        let pins: Vec<String> = self.pins.iter().map(|pin| pin.sha256.to_string()).collect();
+        let pins: Vec<String> = self.pins_in_force().iter().map(|pin| pin.sha256.to_string()).collect();
         cache::folder("packages", name, format!("{self}{beyond_description}{}", pins.concat()).as_bytes())
     }
 
