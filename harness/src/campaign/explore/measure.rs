@@ -59,6 +59,13 @@ pub(super) struct MissedElection {
     pub(super) is_expected: bool,
 }
 
+impl MissedElection {
+    /// Returns true if it was waited for in the longest run, which no usual election timeout explains.
+    pub(super) fn had_enough_time(self) -> bool {
+        self.seconds > ELECTION_RUNS[0].as_secs_f64()
+    }
+}
+
 impl fmt::Display for MissedElection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(

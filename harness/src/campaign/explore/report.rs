@@ -44,7 +44,7 @@ impl SearchReport {
         if self.interrupted {
             Some("the search was interrupted")
         } else if self.lacks_failover() {
-            Some("the leader was hit, and in most of those runs no other node took over, so failover was not tested")
+            Some("no node replaced a leader that was cut off, so failover was not tested in all runs")
         } else if drawn == 0 {
             Some("the budget was too short for any run beyond the measurements")
         } else if 2 * self.coverage.runs_with_faults <= drawn {
@@ -54,10 +54,14 @@ impl SearchReport {
         }
     }
 
-    /// Returns true if a cluster that should elect leaders has not when it was measured, and has only seldom since.
+    /// Returns true if a cluster that should elect leaders has not when it was measured. Failovers of later runs make
+    /// up for that only if the measurement may have been too short: otherwise the cluster is not whole when a run
+    /// begins, and the search knows no election time to fit its faults to.
     fn lacks_failover(&self) -> bool {
-        let without = self.coverage.warnings.get(NO_FAILOVER).map_or(0, |setback| setback.runs);
-        self.missed_election.is_some_and(|missed| missed.is_expected) && self.coverage.runs_with_failover <= without
+        let Some(missed) = self.missed_election.filter(|missed| missed.is_expected) else { return false };
+
+        let runs_without = self.coverage.warnings.get(NO_FAILOVER).map_or(0, |setback| setback.runs);
+        missed.had_enough_time() || self.coverage.runs_with_failover <= runs_without
     }
 
     pub(crate) fn exit(&self) -> Exit {
