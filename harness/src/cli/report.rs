@@ -6,10 +6,10 @@ use anyhow::Context;
 use clap::Args;
 use grudge_checkers::verdict::Verdict;
 
-use crate::campaign::replay::VerdictSignature;
 use crate::catalog::prune;
 use crate::console::exit::{Exit, Failure};
 use crate::console::names::listed;
+use crate::finding::Findings;
 use crate::report::bug_report::{self, Reproducer};
 use crate::report::explanation::Tries;
 use crate::report::{self, Results, first_line, terminal};
@@ -93,9 +93,9 @@ fn write_bug_report(args: &ReportArgs, folder: &RunFolder) -> Result<Exit, Failu
 fn measure(reproducer: &Reproducer, results: &Results, folder: &RunFolder, count: u32) -> Result<(), Failure> {
     let runs = run::repeat(&reproducer.test()?, count as usize, &folder.path().join("tries"))?;
 
-    let recorded = VerdictSignature::of(&results.judgements);
-    let failed = runs.iter().filter(|run| recorded.reproduced_by(&run.results.judgements)).count();
-    reproducer.count(Tries { failed: failed as u32, runs: runs.len() as u32 })?;
+    let recorded = Findings::of(&results.judgements);
+    let tries: Tries = runs.iter().map(|run| recorded.recur_in(&run.results.judgements)).collect();
+    reproducer.count(tries)?;
 
     // The data of the nodes is by far the largest part of a run, and says nothing about the count.
     for data in runs.iter().flat_map(|run| prune::data_folders(run.folder.path())) {

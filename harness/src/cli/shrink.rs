@@ -20,7 +20,7 @@ use crate::nemesis::Schedule;
 use crate::report::{self, terminal};
 use crate::run::sim;
 use crate::spec::{self, TestSpec};
-use crate::store::{self, RunFolder};
+use crate::store::RunFolder;
 
 /// Default number of other seeds per candidate in simulation.
 pub(super) const DEFAULT_SEEDS: u64 = 16;
@@ -77,15 +77,12 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
     let Some(small) = search(args, &run)? else {
         terminal::print_error(match interrupt::requested() {
             true => "interrupted before the failure was reproduced",
-            false => "the failure could not be reproduced from the run's recorded faults; try more --tries",
+            false => "the failure could not be reproduced from the run's recorded faults",
         });
         return Ok(Exit::Unknown);
     };
 
-    // This also lays the programs of a bundled test beside the file.
-    small.spec.write(&file)?;
-    let text = small.text_for(&file)?;
-    store::write(&file, text.as_bytes())?;
+    let text = small.write(&file)?;
 
     if args.json {
         let test = text.parse::<toml::Table>().ok();
@@ -101,8 +98,10 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
     }
 
     // The bug report of the run offers the small test in its folder.
-    if args.output.is_none() {
-        report::rewrite(&RunFolder::open(&args.run)?)?;
+    if args.output.is_none()
+        && let Err(error) = report::rewrite(&RunFolder::open(&args.run)?)
+    {
+        tracing::warn!("the report of the run does not offer the small test: {error:#}");
     }
 
     terminal::print_status(&format!("written to {}\n", file.display()));
@@ -159,8 +158,14 @@ fn smallest(tests: &[TestSpec], runner: &mut dyn CandidateRunner) -> Result<Opti
     drop(status);
 
     // Ctrl-C uses up the budget too, but then a longer one would not have helped.
-    let timed_out = small.is_some() && runner.out_of_time(SignedDuration::ZERO) && !interrupt::requested();
-    let more = if timed_out { "; the time is over, and a longer --budget may find a smaller test" } else { "" };
+    let length = small.as_ref().or(tests.first()).map_or(SignedDuration::ZERO, |test| test.time);
+    let more = match (&small, runner.out_of_time(length)) {
+        _ if interrupt::requested() => "",
+        (Some(_), true) => "; the time is over, and a longer --budget may find a smaller test",
+        (Some(_), false) => "",
+        (None, true) => "; the time is over, and a longer --budget may show the failure",
+        (None, false) => "; more --tries may show the failure",
+    };
     terminal::print_status(&format!("{tried}{more}\n"));
     Ok(small)
 }

@@ -205,11 +205,16 @@ impl TestSpec {
     /// # Errors
     /// They cannot be written.
     pub fn write(&self, file: &Path) -> anyhow::Result<()> {
-        if let SystemRef::Described(system) = &self.system {
-            bundled::lay_clients(&system.client, file.parent().unwrap_or(Path::new(".")))?;
-        }
+        self.lay_clients_beside(file)?;
+
         let text = toml::to_string_pretty(self).context("cannot write the test as TOML")?;
         store::write(file, text.as_bytes())
+    }
+
+    /// Writes the bundled programs of its clients into the folder of a file.
+    pub(crate) fn lay_clients_beside(&self, file: &Path) -> anyhow::Result<()> {
+        let SystemRef::Described(system) = &self.system else { return Ok(()) };
+        bundled::lay_clients(&system.client, file.parent().unwrap_or(Path::new(".")))
     }
 
     /// Checks that the backend supports its faults, for replicas of that kind (`None` for systems that are not built

@@ -9,6 +9,7 @@ use crate::console::exit::Failure;
 use crate::console::names::{counted, value_name};
 use crate::console::program;
 use crate::finding::Findings;
+use crate::report::small_test::RUN_IT;
 use crate::report::{CheckRecord, first_line, terminal, test_text};
 use crate::spec::TestSpec;
 
@@ -68,7 +69,7 @@ fn header(spec: &TestSpec, judgements: &[CheckRecord], command: &str, reliabilit
         comment(&mut text, &format!("{}. {step}", index + 1));
     }
 
-    let _ = writeln!(text, "# run it: {} {command} FILE\n# written by grudge shrink\n", program::name());
+    let _ = writeln!(text, "# {RUN_IT}{} {command} FILE\n# written by grudge shrink\n", program::name());
     text
 }
 
@@ -98,6 +99,8 @@ fn comment(text: &mut String, words: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::explanation::Tries;
+    use crate::report::small_test::Evidence;
     use crate::spec::tests::example;
 
     #[test]
@@ -106,6 +109,19 @@ mod tests {
         let spec = TestSpec { faults: Vec::new(), script: vec![toml::from_str(step).expect(step)], ..example() };
         let text = text(&spec, &[], "sim").expect("a test can be written");
         assert_eq!(toml::from_str::<TestSpec>(&text).expect("it is a test"), spec, "{text}");
+    }
+
+    #[test]
+    fn the_bug_report_reads_how_often_the_test_has_failed() {
+        let tries = Tries { failed: 2, runs: 3 };
+        let read = |reliability| {
+            let text = text_with(&example(), &[], "test", Some(reliability)).expect("a test can be written");
+            Evidence::read(&text)
+        };
+
+        let measured = Evidence { tries, is_simulated: false, is_overstated: false };
+        assert_eq!(read(Reliability::WhileChosen(tries)), Some(Evidence { is_overstated: true, ..measured }));
+        assert_eq!(read(Reliability::Measured(tries)), Some(measured));
     }
 
     #[test]

@@ -10,6 +10,12 @@ pub(super) fn without(spec: &TestSpec, faults: &[FaultSpan]) -> Option<TestSpec>
     Some(TestSpec { script: shorter_script(&spec.script, &missed)?, ..spec.clone() })
 }
 
+/// Returns a test without the steps that began after its time in a longer run with these faults, if there were any.
+pub(super) fn in_time(spec: &TestSpec, faults: &[FaultSpan]) -> Option<TestSpec> {
+    let late: Vec<bool> = faults.iter().map(|span| span.start >= spec.time.as_secs_f64()).collect();
+    Some(TestSpec { script: shorter_script(&spec.script, &late)?, ..spec.clone() })
+}
+
 /// `missed` has an entry for each step that the run has come to, with the repetitions written out.
 fn shorter_script(script: &[Step], missed: &[bool]) -> Option<Vec<Step>> {
     let length = |script: &[Step]| unrolled(script).map_or(0, |steps| steps.len());
@@ -64,6 +70,19 @@ mod tests {
     fn a_missed_repetition_lowers_the_number_of_rounds() {
         let shorter = shorter_script(&[kill("repeat = 4")], &[false, false, true, true]);
         assert_eq!(shorter, Some(vec![kill("repeat = 2")]));
+    }
+
+    #[test]
+    fn a_shorter_test_loses_the_rounds_that_would_begin_after_its_end() {
+        let at = |start: f64| {
+            let span = serde_json::json!({ "kind": "kill", "drawn": "kill one", "start": start });
+            serde_json::from_value(span).expect("a fault")
+        };
+
+        let time = jiff::SignedDuration::from_secs(5);
+        let spec = TestSpec { time, script: vec![kill("repeat = 4")], ..crate::spec::tests::example() };
+        let shorter = in_time(&spec, &[at(1.0), at(4.0), at(7.0), at(9.0)]);
+        assert_eq!(shorter.map(|spec| spec.script), Some(vec![kill("repeat = 2")]));
     }
 
     #[test]

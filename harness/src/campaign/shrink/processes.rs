@@ -12,7 +12,7 @@ use crate::console::exit::Failure;
 use crate::console::interrupt;
 use crate::finding::Findings;
 use crate::report::explanation::Tries;
-use crate::report::{CheckRecord, Results};
+use crate::report::{CheckRecord, FaultSpan, Results};
 use crate::run::subprocess;
 use crate::spec::{self, TestSpec};
 
@@ -35,6 +35,7 @@ pub struct ProcessRunner {
 struct FailedCandidate {
     spec: TestSpec,
     judgements: Vec<CheckRecord>,
+    faults: Vec<FaultSpan>,
     /// Its runs up to that one.
     tries: Tries,
     /// The duration of that run, with the start and the end of its cluster.
@@ -86,12 +87,21 @@ impl ProcessRunner {
         Some(ShrunkTest { spec: chosen.spec, judgements: chosen.judgements, reliability })
     }
 
+    /// Returns a candidate that is shorter than the last failure without the steps that would come after its end. With
+    /// them, it would go into overtime and last as long as before.
+    fn without_late_steps(&self, candidate: &TestSpec) -> TestSpec {
+        let is_longer =
+            |last: &&FailedCandidate| last.spec.time > candidate.time && last.spec.script == candidate.script;
+        let longer = self.failed.last().filter(is_longer);
+        longer.and_then(|last| missed_steps::in_time(candidate, &last.faults)).unwrap_or_else(|| candidate.clone())
+    }
+
     /// Runs a candidate again, as far as the time allows. A run that the harness cannot finish is no try.
     fn measure(&self, candidate: &FailedCandidate) -> Tries {
-        let in_time = (0..RELIABLE.runs).take_while(|_| self.budget.fits(candidate.took));
+        let in_time = (0..2 * RELIABLE.runs).take_while(|_| self.budget.fits(candidate.took));
         let results = in_time.filter_map(|_| subprocess::run(&candidate.spec, &self.store).ok());
-        let finished = results.take_while(|_| !interrupt::requested());
-        finished.map(|results| self.kind.within(&Findings::of(&results.judgements))).collect()
+        let finished = results.take_while(|_| !interrupt::requested()).take(RELIABLE.runs as usize);
+        finished.map(|results| self.kind.recur_in(&results.judgements)).collect()
     }
 }
 
@@ -102,21 +112,25 @@ fn steps_back(last: usize) -> impl Iterator<Item = usize> {
 
 impl CandidateRunner for ProcessRunner {
     fn still_fails(&mut self, candidate: &TestSpec) -> Result<Option<TestSpec>, Failure> {
+        let candidate = &self.without_late_steps(candidate);
+
         let mut tries = Tries::default();
         while u64::from(tries.runs) < self.tries && !self.out_of_time(candidate.time) {
             let began = Instant::now();
             self.runs += 1;
             let Results { judgements, faults, .. } = subprocess::run(candidate, &self.store)?;
 
-            tries.add(self.kind.within(&Findings::of(&judgements)));
+            tries.add(self.kind.recur_in(&judgements));
             if tries.failed == 0 {
                 continue;
             }
-            self.failed.push(FailedCandidate { spec: candidate.clone(), judgements, tries, took: began.elapsed() });
 
             // With steps that were not injected, the test would be `unknown` once the defect is mended. The test
             // without them is another candidate, which has to fail by itself.
             let shorter = missed_steps::without(candidate, &faults);
+            let took = began.elapsed();
+            self.failed.push(FailedCandidate { spec: candidate.clone(), judgements, faults, tries, took });
+
             let shorter = shorter.and_then(|shorter| self.still_fails(&shorter).ok().flatten());
             return Ok(Some(shorter.unwrap_or_else(|| candidate.clone())));
         }

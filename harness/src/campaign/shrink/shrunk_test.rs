@@ -7,7 +7,9 @@ use super::file;
 use crate::console::exit::Failure;
 use crate::report::CheckRecord;
 use crate::report::explanation::Tries;
+use crate::report::small_test::{CHOSEN_BY_THEM, FAILED_IN};
 use crate::spec::TestSpec;
+use crate::store;
 
 /// The runs by which a chosen test is measured, and those of them that must fail for it to be reliable.
 pub(super) const RELIABLE: Tries = Tries { failed: 4, runs: 5 };
@@ -32,10 +34,16 @@ pub(crate) enum Reliability {
 }
 
 impl ShrunkTest {
-    /// Returns the text of its file, which names the file of its system in a way that works in every checkout.
-    pub(crate) fn text_for(&self, file: &Path) -> Result<String, Failure> {
+    /// Writes its file, with the bundled programs of its clients beside it, and returns the text. The file names that
+    /// of its system in a way that works in every checkout.
+    pub(crate) fn write(&self, file: &Path) -> Result<String, Failure> {
         let system = self.spec.system.as_file_from(file.parent().unwrap_or(Path::new("")));
-        self.text_of(&TestSpec { system: system.unwrap_or_else(|| self.spec.system.clone()), ..self.spec.clone() })
+        let system = system.unwrap_or_else(|| self.spec.system.clone());
+        let text = self.text_of(&TestSpec { system, ..self.spec.clone() })?;
+
+        self.spec.lay_clients_beside(file)?;
+        store::write(file, text.as_bytes())?;
+        Ok(text)
     }
 
     /// Returns the text of its file, with its system as the original run has recorded it.
@@ -61,7 +69,7 @@ impl Reliability {
 
 impl fmt::Display for Reliability {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "failed in {} runs", self.tries())?;
+        write!(f, "{FAILED_IN}{} runs", self.tries())?;
         match self {
             Reliability::Simulated { other_seeds } => {
                 write!(f, " with its seed, which repeats exactly, and with {other_seeds} other seeds")
@@ -70,10 +78,10 @@ impl fmt::Display for Reliability {
                 write!(f, " after the one failure for which it was chosen, so it fails rarely")
             }
             Reliability::Measured(tries) if tries.runs < RELIABLE.runs => {
-                write!(f, " after it was chosen; the budget allowed no more, so its true rate may be lower")
+                write!(f, " after it was chosen; these are few, so its true rate may be lower")
             }
             Reliability::Measured(_) => write!(f, " after it was chosen"),
-            Reliability::WhileChosen(_) => write!(f, ", by which it was chosen; its true rate may be lower"),
+            Reliability::WhileChosen(_) => write!(f, ", {CHOSEN_BY_THEM}; its true rate may be lower"),
         }
     }
 }

@@ -51,7 +51,7 @@ impl SimulationRunner {
     /// Runs a test once more, and with other seeds. Returns `None` unless it fails as the original did.
     pub(crate) fn confirm(&self, spec: TestSpec) -> Result<Option<ShrunkTest>, Failure> {
         let judgements = simulate(&spec)?;
-        if !self.kind.within(&Findings::of(&judgements)) {
+        if !self.kind.recur_in(&judgements) {
             return Ok(None);
         }
 
@@ -105,7 +105,7 @@ pub fn simulate(spec: &TestSpec) -> Result<Vec<CheckRecord>, Failure> {
 pub(crate) fn with_other_seeds(spec: &TestSpec, wanted: &Findings, jobs: usize) -> Result<Tries, Failure> {
     let failures = trials::run(MEASURING_SEEDS, jobs, Budget::UNLIMITED, |seed| {
         let judgements = simulate(&TestSpec { seed, ..spec.clone() })?;
-        Ok(ControlFlow::Continue(wanted.within(&Findings::of(&judgements))))
+        Ok(ControlFlow::Continue(wanted.recur_in(&judgements)))
     })?;
     Ok(failures.into_iter().collect())
 }

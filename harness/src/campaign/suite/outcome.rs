@@ -135,7 +135,7 @@ impl Expect {
     fn expects(&self, found: &Finding) -> bool {
         match self {
             Expect::Invalid(None) => *found.check() != CheckId::Processes,
-            _ => (0..self.parts().len()).flat_map(|start| self.names_from(start)).any(|(name, _)| name.names(found)),
+            _ => (0..self.parts().len()).flat_map(|start| self.names_from(start)).any(|name| name.names(found)),
         }
     }
 
@@ -150,26 +150,28 @@ impl Expect {
 
     /// Checks that it consists of names which `check` accepts.
     pub(super) fn check_names(&self, check: &dyn Fn(&Finding) -> Result<(), String>) -> Result<(), String> {
-        // This is the usual case, and a name that is refused takes long to check.
-        if self.parts().iter().all(|part| part.parse::<Finding>().is_ok_and(|name| check(&name).is_ok())) {
+        let parts = self.parts();
+        if parts.is_empty() {
             return Ok(());
         }
 
-        let mut starts = BTreeSet::from([0]);
-        let mut refusal = "a name is missing".to_owned();
+        // Last words may contain ` or `, so every way to cut the text into names is tried, the shortest names first.
+        let mut pending = BTreeSet::from([Cut { length: 1, start: 0 }]);
+        let mut starts = BTreeSet::new();
+        let mut refusal = String::new();
 
-        // Last words may contain ` or `, so every way to cut the text into names is tried.
-        while let Some(start) = starts.pop_first() {
-            if start == self.parts().len() {
-                return Ok(());
+        while let Some(Cut { length, start }) = pending.pop_first() {
+            let end = start + length;
+            if end < parts.len() && length < Expect::MAX_JOINED {
+                pending.insert(Cut { length: length + 1, start });
             }
 
-            for (name, end) in self.names_from(start) {
-                match check(&name) {
-                    Ok(()) => starts.extend([end]),
-                    Err(why) if end == start + 1 => refusal = why,
-                    Err(_) => {}
-                }
+            let name = parts[start..end].join(Expect::OR).parse::<Finding>().map_err(str::to_owned);
+            match name.and_then(|name| check(&name)) {
+                Ok(()) if end == parts.len() => return Ok(()),
+                Ok(()) if starts.insert(end) => pending.extend([Cut { length: 1, start: end }]),
+                Err(why) if length == 1 => refusal = why,
+                _ => {}
             }
         }
         Err(refusal)
@@ -183,12 +185,19 @@ impl Expect {
         }
     }
 
-    /// Returns the names that may begin with that part, the shortest first, each with the part that follows it.
-    fn names_from(&self, start: usize) -> impl Iterator<Item = (Finding, usize)> {
+    /// Returns the names that may begin with that part.
+    fn names_from(&self, start: usize) -> impl Iterator<Item = Finding> {
         let parts = self.parts();
         let ends = (start + 1..=parts.len()).take(Expect::MAX_JOINED);
-        ends.filter_map(move |end| Some((parts[start..end].join(Expect::OR).parse().ok()?, end)))
+        ends.filter_map(move |end| parts[start..end].join(Expect::OR).parse().ok())
     }
+}
+
+/// The parts of an expectation that may be one name. Shorter ones come first in their order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Cut {
+    length: usize,
+    start: usize,
 }
 
 impl TryFrom<String> for Expect {

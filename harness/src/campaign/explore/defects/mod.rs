@@ -157,10 +157,8 @@ impl SmallTest {
             spec.require.ok = 1;
         }
 
-        // This also lays the programs of a bundled test beside the file.
-        spec.write(file)?;
         let judgements = Results::read(&folder)?.judgements;
-        store::write(file, ShrunkTest { spec: spec.clone(), judgements, reliability }.text_for(file)?.as_bytes())?;
+        ShrunkTest { spec: spec.clone(), judgements, reliability }.write(file)?;
 
         if let Some(explanation) = &explanation {
             explanation.attach_to(&folder)?;
