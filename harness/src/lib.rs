@@ -19,6 +19,7 @@ mod finding;
 pub mod fuzzing;
 #[doc(hidden)]
 pub mod host;
+mod lab;
 #[doc(hidden)]
 pub mod linux;
 #[doc(hidden)]

@@ -1,114 +1,227 @@
-//! A series: one test on real processes with many seeds.
+//! A series: one test with many seeds, and its failures grouped by their fingerprints.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
+use std::time::Duration;
 
 use grudge_checkers::verdict::Verdict;
-use serde::Serialize;
 
-use super::clusters::{self, Campaign, Clusters, Job};
-use super::trials::Budget;
 use crate::console::exit::Failure;
-use crate::report::Triage;
-use crate::run::FinishedRun;
+use crate::finding::Findings;
+use crate::lab::{Abilities, Budget, Campaign, Job, Lab, Trial};
+use crate::report::{CheckRecord, Triage};
 use crate::spec::TestSpec;
-use crate::store;
+use crate::store::RunFolder;
 
 /// A series ends when so many seeds in a row could not be run.
 const MAX_ERRORS_IN_A_ROW: usize = 3;
+/// Of runs that can be repeated exactly, so many failures are kept, and then only the first of each fingerprint.
+const MAX_KEPT: usize = 20;
 
-/// The settings of a series, and its results so far.
+/// The settings of a series.
 pub(crate) struct Series<'a> {
     /// The test; its own seed is not used.
     pub(crate) spec: &'a TestSpec,
-    /// The seeds that have not begun.
-    pub(crate) seeds: Range<u64>,
     /// Ends the series with the first run that is invalid.
     pub(crate) until_failure: bool,
     /// Further arguments of each `grudge test`.
     pub(crate) arguments: Vec<String>,
     /// The folder below which the runs that are not valid are kept.
     pub(crate) store: &'a Path,
-    pub(crate) on_result: &'a dyn Fn(&SeriesRun),
-    pub(crate) on_error: &'a dyn Fn(&SeriesError),
-    pub(crate) results: SeriesResults,
+    /// Called at once for each seed that has a verdict. It gets the results of the checks unless that is `valid`.
+    pub(crate) on_result: &'a dyn Fn(&SeedResult, &[CheckRecord]),
+    pub(crate) on_error: &'a dyn Fn(&SeedError),
 }
 
-/// The results of all seeds that have ended.
+/// The results of all seeds that have ended, in the order in which they were absorbed.
 #[derive(Default)]
 pub(crate) struct SeriesResults {
-    pub(crate) runs: Vec<SeriesRun>,
-    pub(crate) errors: Vec<SeriesError>,
-    errors_in_a_row: usize,
+    pub(crate) runs: Vec<SeedResult>,
+    pub(crate) errors: Vec<SeedError>,
 }
 
 /// A seed that has no verdict, since the harness has failed.
-#[derive(Serialize)]
-pub(crate) struct SeriesError {
+#[derive(serde::Serialize)]
+pub(crate) struct SeedError {
     pub(crate) seed: u64,
     pub(crate) error: String,
 }
 
 /// The result of one seed.
-#[derive(Serialize)]
-pub(crate) struct SeriesRun {
+pub(crate) struct SeedResult {
     pub(crate) seed: u64,
-    #[serde(flatten)]
     pub(crate) verdict: Verdict,
+    pub(crate) findings: Findings,
     pub(crate) triage: Option<Triage>,
-    /// Its folder, unless it is valid.
-    pub(crate) run: Option<String>,
+    /// The run folder, if it was kept.
+    pub(crate) folder: Option<RunFolder>,
+    pub(crate) operations: u64,
+    /// Its length by the clock of its world.
+    pub(crate) length: Duration,
+    digest: Option<u32>,
+}
+
+/// The seeds that fail alike.
+pub(crate) struct FailureGroup<'a> {
+    pub(crate) triage: &'a Triage,
+    /// Never empty.
+    pub(crate) seeds: Vec<&'a SeedResult>,
+}
+
+/// A series that is under way.
+struct Progress<'a> {
+    series: &'a Series<'a>,
+    abilities: Abilities,
+    /// The seeds that have not begun.
+    seeds: Range<u64>,
+    results: SeriesResults,
+    errors_in_a_row: usize,
+    /// The number of runs that were not valid, by fingerprint.
+    failures: BTreeMap<String, usize>,
+    has_violation: bool,
+}
+
+/// The result of a seed, with its run unless that is valid.
+struct Examined {
+    result: SeedResult,
+    failed: Option<Trial>,
 }
 
 impl Series<'_> {
-    /// Runs the seeds, so many at a time. Ctrl-C ends the series early.
-    pub(crate) fn run(mut self, jobs: usize) -> Result<SeriesResults, Failure> {
-        Clusters::new(self.store, Some(jobs))?.run(&mut self, Budget::UNLIMITED)?;
-        Ok(self.results)
+    /// Runs the seeds. Ctrl-C ends the series early.
+    pub(crate) fn run(&self, lab: &mut Lab, seeds: Range<u64>) -> Result<SeriesResults, Failure> {
+        let mut progress = Progress {
+            series: self,
+            abilities: lab.abilities(),
+            seeds,
+            results: SeriesResults::default(),
+            errors_in_a_row: 0,
+            failures: BTreeMap::new(),
+            has_violation: false,
+        };
+
+        lab.run(&mut progress, Budget::UNLIMITED)?;
+        Ok(progress.results)
     }
 }
 
-impl Campaign for Series<'_> {
-    fn next(&mut self) -> Option<Job> {
-        let seed = self.seeds.next()?;
-        let spec = TestSpec { seed, ..self.spec.clone() };
-        Some(Job { arguments: self.arguments.clone(), ..Job::new(spec, 0) })
+impl SeriesResults {
+    /// Groups the seeds that are not valid by their fingerprints.
+    pub(crate) fn groups(&self) -> Vec<FailureGroup<'_>> {
+        let mut groups = BTreeMap::new();
+        for result in &self.runs {
+            let Some(triage) = &result.triage else { continue };
+            let new = FailureGroup { triage, seeds: Vec::new() };
+            groups.entry((triage.class, &triage.shape)).or_insert(new).seeds.push(result);
+        }
+        groups.into_values().collect()
     }
 
-    fn absorb(&mut self, job: Job, outcome: Result<FinishedRun, Failure>) -> Result<(), Failure> {
-        let run = match outcome {
-            Ok(run) => run,
-            Err(failure @ Failure::BadArguments(_)) => return Err(failure),
-            Err(failure) => {
-                let error = SeriesError { seed: job.spec.seed, error: failure.to_string() };
-                (self.on_error)(&error);
-                self.results.errors.push(error);
+    /// Returns a checksum of all histories that can be repeated, by which two series can be compared.
+    pub(crate) fn checksum(&self) -> u32 {
+        let mut hasher = crc32fast::Hasher::new();
+        for digest in self.runs.iter().filter_map(|result| result.digest) {
+            hasher.update(&digest.to_be_bytes());
+        }
+        hasher.finalize()
+    }
 
-                self.results.errors_in_a_row += 1;
-                if self.results.errors_in_a_row == MAX_ERRORS_IN_A_ROW {
-                    self.seeds.start = self.seeds.end;
-                }
-                return Ok(());
-            }
+    /// Counts the verdicts in words.
+    pub(crate) fn verdicts(&self) -> String {
+        let count = |verdict: &str| self.runs.iter().filter(|run| run.verdict.name() == verdict).count();
+        let verdicts = format!("{} valid, {} invalid, {} unknown", count("valid"), count("invalid"), count("unknown"));
+        if self.errors.is_empty() { verdicts } else { format!("{verdicts}, {} not run", self.errors.len()) }
+    }
+
+    pub(crate) fn worst_verdict(&self) -> Verdict {
+        self.runs.iter().map(|run| run.verdict.clone()).fold(Verdict::Valid, Verdict::worst)
+    }
+}
+
+impl Progress<'_> {
+    /// Counts a seed that could not be run. That ends the series if the other seeds would fare no better.
+    fn count_error(&mut self, seed: u64, failure: Failure) -> Result<(), Failure> {
+        if self.abilities.repeats_exactly || matches!(failure, Failure::BadArguments(_)) {
+            return Err(failure);
+        }
+
+        let error = SeedError { seed, error: failure.to_string() };
+        (self.series.on_error)(&error);
+        self.results.errors.push(error);
+
+        self.errors_in_a_row += 1;
+        if self.errors_in_a_row == MAX_ERRORS_IN_A_ROW {
+            self.seeds.start = self.seeds.end;
+        }
+        Ok(())
+    }
+
+    /// Counts a run that is not valid, and returns true if it is to be kept.
+    fn count_failure(&mut self, triage: Option<&Triage>) -> bool {
+        let fingerprint = triage.map(|triage| triage.fingerprint.clone()).unwrap_or_default();
+        let alike = self.failures.entry(fingerprint).or_default();
+        *alike += 1;
+
+        *alike == 1 || !self.abilities.repeats_exactly || self.failures.values().sum::<usize>() <= MAX_KEPT
+    }
+}
+
+fn examine(trial: Trial) -> Result<Examined, Failure> {
+    let result = SeedResult {
+        seed: trial.spec.seed,
+        verdict: trial.verdict(),
+        findings: Findings::of(trial.judgements()),
+        triage: trial.triage(),
+        folder: None,
+        operations: trial.operations(),
+        length: trial.length(),
+        digest: trial.digest()?,
+    };
+
+    let failed = (result.verdict != Verdict::Valid).then_some(trial);
+    Ok(Examined { result, failed })
+}
+
+impl<'a> Campaign for Progress<'a> {
+    type Essence = Examined;
+
+    fn next(&mut self) -> Option<Job> {
+        let spec = TestSpec { seed: self.seeds.next()?, ..self.series.spec.clone() };
+        Some(Job { arguments: self.series.arguments.clone(), ..Job::from(spec) })
+    }
+
+    fn examiner(&self) -> impl FnOnce(Trial) -> Result<Examined, Failure> + Send + use<'a> {
+        examine
+    }
+
+    fn absorb(&mut self, job: Job, outcome: Result<Examined, Failure>) -> Result<(), Failure> {
+        let Examined { mut result, failed } = match outcome {
+            Ok(examined) => examined,
+            Err(failure) => return self.count_error(job.spec.seed, failure),
         };
-
-        self.results.errors_in_a_row = 0;
-        let verdict = run.results.verdict.clone();
+        self.errors_in_a_row = 0;
 
         // The first failure has cut the other runs short, so they are `unknown` for no reason of their own.
-        if self.is_over() && matches!(verdict, Verdict::Unknown { .. }) {
+        if self.is_over() && matches!(result.verdict, Verdict::Unknown { .. }) {
             return Ok(());
         }
 
-        let folder = (verdict != Verdict::Valid).then(|| clusters::keep(&run, self.store)).transpose()?;
-        let folder = folder.map(|folder| store::relative(folder.path()));
-        let result = SeriesRun { seed: job.spec.seed, verdict, triage: run.results.triage, run: folder };
-        (self.on_result)(&result);
+        let mut judgements = Vec::new();
+        if let Some(trial) = failed {
+            judgements = trial.judgements().to_vec();
+            if self.count_failure(result.triage.as_ref()) {
+                result.folder = Some(trial.keep(self.series.store)?.folder);
+            }
+        }
+
+        (self.series.on_result)(&result, &judgements);
+        self.has_violation |= matches!(result.verdict, Verdict::Invalid { .. });
         self.results.runs.push(result);
         Ok(())
     }
 
     fn is_over(&self) -> bool {
-        self.until_failure && self.results.runs.iter().any(|run| matches!(run.verdict, Verdict::Invalid { .. }))
+        self.series.until_failure && self.has_violation
     }
 }

@@ -3,17 +3,15 @@
 use std::fmt;
 
 use grudge_checkers::verdict::Verdict;
-use grudge_workloads::operation::is_timeout;
 use serde::Serialize;
 
 use crate::console::names::shortened;
 use crate::finding::{CheckId, Finding};
+use crate::lab::Trial;
 use crate::report::{CheckRecord, FailureClass, Triage, first_line};
 
 /// The most characters of a reason.
 const MAX_REASON: usize = 300;
-
-const CROWDED: &str = "no recovery in time, while other runs kept all processors busy; try fewer --jobs";
 
 /// A finding with the first line of its reason.
 #[derive(Clone, Debug, Serialize)]
@@ -46,6 +44,11 @@ impl Symptom {
         symptoms
     }
 
+    /// Returns the symptoms of a run of a lab.
+    pub(crate) fn of_trial(trial: &Trial) -> Vec<Symptom> {
+        Symptom::all(trial.judgements(), trial.longest_stall())
+    }
+
     fn of(record: &CheckRecord) -> Option<Symptom> {
         let Verdict::Invalid { witness } = &record.verdict else { return None };
         Some(Symptom { finding: Finding::of(record), reason: shortened(first_line(&witness.reason), MAX_REASON) })
@@ -68,20 +71,6 @@ pub(crate) fn doubt(judgements: &[CheckRecord], symptoms: &[Symptom]) -> Option<
     counted.find_map(|record| Some(format!("{}: {}", record.checker, record.verdict.reason()?)))
 }
 
-/// Makes a failure to recover inconclusive if its only errors are timeouts, for a run that shared saturated processors.
-pub(crate) fn blame_crowding(judgements: &mut [CheckRecord]) {
-    for record in judgements.iter_mut().filter(|record| CheckId::Liveness.made(record)) {
-        let Verdict::Invalid { witness } = &record.verdict else { continue };
-
-        let mut errors = witness.events.iter().filter_map(|event| event.error.as_deref());
-        if errors.all(is_timeout) {
-            record.verdict = Verdict::Unknown { reason: CROWDED.to_owned() };
-            record.class = Some(FailureClass::Overload);
-            record.anomaly = None;
-        }
-    }
-}
-
 impl From<Symptom> for SymptomRecord {
     fn from(Symptom { finding, reason }: Symptom) -> SymptomRecord {
         let anomaly = finding.kind().or_else(|| finding.anomaly().map(str::to_owned));
@@ -92,28 +81,5 @@ impl From<Symptom> for SymptomRecord {
 impl fmt::Display for Symptom {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.finding.fmt(f)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_crowded_run_is_inconclusive_unless_the_server_answers_with_an_error() {
-        let doubt_after = |error: &str| {
-            let event = serde_json::json!({
-                "index": 0, "time": 0, "process": 0, "type": "fail", "f": "add", "value": 1, "error": error,
-            });
-            let record = serde_json::json!({
-                "checker": "liveness", "verdict": "invalid", "finding": false, "class": "liveness",
-                "witness": { "key": null, "reason": "no recovery", "events": [event] },
-            });
-
-            let mut judgements = [serde_json::from_value(record).expect("a judgement")];
-            blame_crowding(&mut judgements);
-            doubt(&judgements, &Symptom::all(&judgements, 0.0))
-        };
-        assert_eq!(["timeout", "BucketNotFoundError"].map(doubt_after), [Some(format!("liveness: {CROWDED}")), None]);
     }
 }

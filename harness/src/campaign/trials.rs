@@ -1,52 +1,14 @@
-//! Many runs under one time budget: the seeds of `sim`, `hunt`, `replay` and `shrink`, and the tests of a suite.
+//! Numbered pieces of work on several threads under one time budget, such as the tests of a suite.
 
 use std::ops::{ControlFlow, Range};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Context;
 
 use crate::console::exit::Failure;
-use crate::console::interrupt;
-
-/// A time limit, counted from its creation. Ctrl-C uses it up.
-#[derive(Clone, Copy, Debug)]
-pub struct Budget {
-    end: Option<Instant>,
-}
-
-impl Budget {
-    /// A budget that only Ctrl-C ends.
-    pub const UNLIMITED: Budget = Budget { end: None };
-
-    /// Returns a budget that begins now. One beyond the range of the clock is unlimited.
-    #[must_use]
-    pub fn of(time: Duration) -> Budget {
-        Budget { end: Instant::now().checked_add(time) }
-    }
-
-    /// Returns the time that is left.
-    pub(crate) fn left(&self) -> Duration {
-        match self.end {
-            _ if interrupt::requested() => Duration::ZERO,
-            Some(end) => end.saturating_duration_since(Instant::now()),
-            None => Duration::MAX,
-        }
-    }
-
-    /// Returns whether something of that length, begun now, would end in time.
-    #[must_use]
-    pub fn fits(&self, length: Duration) -> bool {
-        !interrupt::requested() && self.end.is_none_or(|end| Instant::now() + length < end)
-    }
-}
-
-/// Returns the number of runs at a time that uses all cores.
-#[must_use]
-pub fn all_cores() -> usize {
-    thread::available_parallelism().map_or(1, usize::from)
-}
+pub use crate::lab::{Budget, all_cores};
 
 /// Runs one trial for each number, `jobs` at a time, until one breaks off or fails, or the budget is used up.
 ///

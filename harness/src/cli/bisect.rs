@@ -14,6 +14,7 @@ use crate::console::interrupt;
 use crate::console::names::{counted, shortened};
 use crate::fault::BackendKind;
 use crate::finding::Finding;
+use crate::lab::Lab;
 use crate::report::terminal;
 use crate::system::Version;
 
@@ -42,6 +43,9 @@ pub(super) struct BisectArgs {
     /// Give up if neither end shows the finding in so many runs each
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
     tries: u32,
+    /// Number of runs at a time
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: u16,
     #[command(flatten)]
     spec: SpecArgs,
     /// Write the runs' folders below this directory
@@ -68,7 +72,9 @@ pub(super) fn run(args: &BisectArgs) -> Result<Exit, Failure> {
         tries: args.tries,
         store: &args.store,
     };
-    let report = bisection.run(|release, result| terminal::print_status(&run_line(release, result)))?;
+
+    let mut lab = Lab::clusters(args.jobs.into(), &args.store);
+    let report = bisection.run(&mut lab, &|release, result| terminal::print_status(&run_line(release, result)))?;
 
     if args.json {
         terminal::print_json(&report)?;

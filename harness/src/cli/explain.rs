@@ -7,13 +7,13 @@ use clap::Args;
 use jiff::SignedDuration;
 
 use super::explore::parse_budget;
-use crate::campaign::clusters::Clusters;
 use crate::campaign::explain::{self, needs};
 use crate::campaign::symptom::Symptom;
-use crate::campaign::trials::{self, Budget};
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::status::StatusLine;
+use crate::fault::BackendKind;
+use crate::lab::{Budget, Folders, Lab};
 use crate::report::{Results, terminal};
 use crate::spec::TestSpec;
 use crate::store::{self, RunFolder};
@@ -68,15 +68,12 @@ pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
     let status = StatusLine::new(&terminal::escaped(&format!("explaining {symptom}")));
     let budget = Budget::of(args.budget.unsigned_abs());
 
-    let jobs = args.jobs.map(usize::from);
-    let explanation = if results.environment.simulated {
-        explain::in_simulation(&spec, symptom, jobs.unwrap_or_else(trials::all_cores), budget)?
-    } else {
-        let store = folder.path().join("tries");
-        let clusters = &mut Clusters::new(folder.path(), jobs)?;
-        let attempts = needs::Attempts { symptom, tries: args.tries, clusters, budget, store: &store };
-        needs::of_run(&spec, &results.faults_to_repeat(&folder)?, attempts)?
-    };
+    let backend = if results.environment.simulated { BackendKind::Simulation } else { BackendKind::Processes };
+    let lab = &mut Lab::new(backend, args.jobs.map(usize::from), Folders::Temporary(folder.path().to_owned()));
+
+    let store = folder.path().join("tries");
+    let attempts = needs::Attempts { symptom, tries: args.tries, lab, budget, store: &store };
+    let explanation = explain::of_run(&spec, &results.faults_to_repeat(&folder)?, attempts)?;
     drop(status);
 
     let Some(explanation) = explanation else {

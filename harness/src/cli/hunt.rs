@@ -18,6 +18,7 @@ use crate::console::names::value_name;
 use crate::console::status::StatusLine;
 use crate::fault::BackendKind;
 use crate::finding::Findings;
+use crate::lab::{self, Lab};
 use crate::report::terminal;
 use crate::run::sim;
 use crate::spec::{self, fresh_seed};
@@ -86,20 +87,23 @@ pub(super) fn run(args: &HuntArgs) -> Result<Exit, Failure> {
         seed: args.seed.unwrap_or_else(fresh_seed),
         rounds: args.rounds,
         budget: args.budget.unsigned_abs(),
-        jobs: args.jobs.map_or_else(crate::campaign::trials::all_cores, usize::from),
+        jobs: args.jobs.map_or_else(lab::all_cores, usize::from),
     };
 
     interrupt::install_handlers().context("cannot install signal handlers")?;
     let status = StatusLine::new("starting");
+    let mut simulator = Lab::simulator(Some(hunt.jobs));
+    let mut clusters = Lab::clusters(1, &args.store.join("real"));
+
     let mut bugs = Vec::new();
     for (bug, scenario) in &scenarios {
         let name = value_name(bug);
-        let mut row =
-            hunt.bug(*bug, scenario, &|round| status.set_step(format!("{name}: round {round} of {}", hunt.rounds)))?;
+        let mut row = hunt.bug_in(&mut simulator, *bug, scenario, &|round| {
+            status.set_step(format!("{name}: round {round} of {}", hunt.rounds))
+        })?;
         if args.real && !interrupt::requested() {
             status.set_step(format!("{name}: on real processes"));
-            let store = args.store.join("real");
-            row.real = real::hunt(*bug, scenario, hunt.seed, args.real_budget.unsigned_abs(), &store)?;
+            row.real = real::hunt_in(&mut clusters, *bug, scenario, hunt.seed, args.real_budget.unsigned_abs())?;
         }
 
         // An interrupted hunt does not count as a miss.
@@ -112,7 +116,7 @@ pub(super) fn run(args: &HuntArgs) -> Result<Exit, Failure> {
     }
 
     status.set_step("control: the same tests without bugs");
-    let control = hunt.control(&bugs, &scenarios)?;
+    let control = hunt.control_in(&mut simulator, &bugs, &scenarios)?;
     drop(status);
 
     let budget = hunt.budget.as_secs_f64();
@@ -160,7 +164,8 @@ fn save_reduced_test(
     let kind = Findings::of(&run.judgements);
     let name = value_name(&row.bug);
 
-    match shrink::in_simulation(&spec, &run.schedule, kind, shrink::DEFAULT_SEEDS, budget.unsigned_abs())? {
+    let lab = Lab::simulator(None);
+    match shrink::in_simulation(lab, &spec, &run.schedule, kind, shrink::DEFAULT_SEEDS, budget.unsigned_abs())? {
         Some(small) => store::write(&folder.join(format!("{name}.toml")), small.text()?.as_bytes())?,
         None => terminal::print_error(&format!(
             "{name}: the violation could not be reproduced from its recorded faults, so it was not shrunk"

@@ -19,8 +19,8 @@ use crate::console::names::quoted;
 use crate::console::status::StatusLine;
 use crate::fault::BackendKind;
 use crate::finding::{CheckId, Findings};
+use crate::lab::Lab;
 use crate::report::{Results, terminal};
-use crate::run::subprocess;
 use crate::spec::{TestSpec, fresh_seed};
 use crate::store::exchanges::{self, ErrorSample};
 use crate::system::{System, SystemRef, SystemTemplate};
@@ -138,12 +138,15 @@ fn try_out(system: &System, store: &Path) -> Result<Results, Failure> {
 
     let usual = TestSpec::usual(system, None, fresh_seed(), BackendKind::Processes);
     let trial = TestSpec { faults: Vec::new(), time: TRIAL_TIME, recovery: TRIAL_TIME, ..usual };
-    let results = subprocess::run(&trial, store)?;
+
+    let mut lab = Lab::clusters(1, store);
+    let mut run = |test: TestSpec| Ok(lab.run_one(test)?.keep(store)?.results);
+    let results = run(trial.clone())?;
 
     // A server that is only slow passes with a longer timeout. Slowness does not explain a wrong answer.
     let has_wrong_answer = Findings::of(&results.judgements).iter().any(|found| *found.check() != CheckId::Liveness);
     if has_timeouts(&results) && !has_wrong_answer {
-        return subprocess::run(&TestSpec { timeout: SLOW_TIMEOUT, ..trial }, store);
+        return run(TestSpec { timeout: SLOW_TIMEOUT, ..trial });
     }
     Ok(results)
 }

@@ -10,7 +10,10 @@ use grudge_checkers::verdict::Verdict;
 use super::recorded_system::RecordedSystemArgs;
 use crate::campaign::replay::{ReplayMode, ReplaySummary, ReplayTry, StoredRun};
 use crate::console::exit::{Exit, Failure};
+use crate::console::interrupt;
+use crate::console::status::StatusLine;
 use crate::fault::BackendKind;
+use crate::lab::{Folders, Lab};
 use crate::report::{first_line, terminal};
 use crate::store::{self, RunFolder};
 
@@ -78,11 +81,16 @@ pub(super) fn run(args: &ReplayArgs) -> Result<Exit, Failure> {
 /// it was, so that the next command still finds a failure there. A bisection never moves it.
 fn replay(args: &ReplayArgs, recorded: &StoredRun) -> Result<ReplaySummary, Failure> {
     let backend = if args.sim { BackendKind::Simulation } else { BackendKind::Processes };
-    let family = format!("{}{}", if args.sim { "sim-" } else { "" }, recorded.spec.name());
+    let mut lab = Lab::new(backend, Some(1), Folders::Lasting(args.store.clone())).with_log_of_replicas();
+
+    let family = format!("{}{}", lab.abilities().folder_prefix, recorded.spec.name());
     let latest = args.store.join(family).join("latest").canonicalize();
 
-    let mode = args.by.unwrap_or_else(|| recorded.best_mode(backend));
-    let replayed = recorded.replay(mode, backend, args.tries, &args.store);
+    interrupt::install_handlers().context("cannot install signal handlers")?;
+    let status = StatusLine::new("replaying");
+    let mode = args.by.unwrap_or_else(|| recorded.best_mode(lab.abilities()));
+    let replayed = recorded.replay(mode, &mut lab, args.tries, &args.store);
+    drop(status);
 
     let before = latest.ok().filter(|run| run.is_dir() && !run.ends_with("latest"));
     let wanted = match &replayed {

@@ -8,12 +8,14 @@ use grudge_checkers::verdict::Verdict;
 
 use crate::catalog::prune;
 use crate::console::exit::{Exit, Failure};
+use crate::console::interrupt;
 use crate::console::names::listed;
+use crate::console::status::StatusLine;
 use crate::finding::Findings;
+use crate::lab::{Budget, Lab};
 use crate::report::bug_report::{self, Reproducer};
 use crate::report::explanation::Tries;
 use crate::report::{self, Results, first_line, terminal};
-use crate::run;
 use crate::store::RunFolder;
 
 const EXAMPLES: &str = "\
@@ -91,11 +93,22 @@ fn write_bug_report(args: &ReportArgs, folder: &RunFolder) -> Result<Exit, Failu
 
 /// Runs the test of the report, and counts how often it fails as the run did.
 fn measure(reproducer: &Reproducer, results: &Results, folder: &RunFolder, count: u32) -> Result<(), Failure> {
-    let runs = run::repeat(&reproducer.test()?, count as usize, &folder.path().join("tries"))?;
+    interrupt::install_handlers().context("cannot install signal handlers")?;
+    let status = StatusLine::new("measuring how often it fails");
+
+    let store = folder.path().join("tries");
+    let tests = std::iter::repeat_n(reproducer.test()?, count as usize);
+    let mut runs = Lab::clusters(1, &store).collect(tests, Budget::UNLIMITED, |trial| trial.keep(&store))?;
+    drop(status);
+
+    // A run that was cut short is no try.
+    runs.pop_if(|run| interrupt::requested() && !matches!(run.results.verdict, Verdict::Invalid { .. }));
 
     let recorded = Findings::of(&results.judgements);
     let tries: Tries = runs.iter().map(|run| recorded.recur_in(&run.results.judgements)).collect();
-    reproducer.count(tries)?;
+    if tries.runs > 0 {
+        reproducer.count(tries)?;
+    }
 
     // The data of the nodes is by far the largest part of a run, and says nothing about the count.
     for data in runs.iter().flat_map(|run| prune::data_folders(run.folder.path())) {

@@ -9,13 +9,14 @@ use jiff::SignedDuration;
 
 use super::recorded_system::RecordedSystemArgs;
 use crate::campaign::shrink::{
-    self, CandidateRunner, FailedRun, ProcessRunner, ShrinkSearch, ShrunkTest, SimulationRunner,
+    self, CandidateRunner, ExactRunner, FailedRun, RepeatingRunner, ShrinkSearch, ShrunkTest,
 };
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::names::counted;
 use crate::console::status::StatusLine;
 use crate::finding::Findings;
+use crate::lab::Lab;
 use crate::nemesis::Schedule;
 use crate::report::{self, terminal};
 use crate::run::sim;
@@ -60,6 +61,9 @@ pub(super) struct ShrinkArgs {
     /// Time limit [default: 2m, on real processes 30m]
     #[arg(long, value_name = "T", value_parser = spec::parse_duration)]
     budget: Option<SignedDuration>,
+    /// Number of runs at a time [default: one simulation per core, or one cluster]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
     /// Write the smaller test to this file [default: small.toml in the run's folder]
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
@@ -112,10 +116,11 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
 fn search(args: &ShrinkArgs, run: &FailedRun) -> Result<Option<ShrunkTest>, Failure> {
     let FailedRun { spec, schedule, kind, simulated } = run;
     let budget = |default| args.budget.map_or(default, SignedDuration::unsigned_abs);
+    let jobs = args.jobs.map(usize::from);
 
     if !args.real && sim::can_simulate(spec) {
         let seeds = args.tries.unwrap_or(DEFAULT_SEEDS);
-        match in_simulation(spec, schedule, kind.clone(), seeds, budget(DEFAULT_BUDGET)) {
+        match in_simulation(Lab::simulator(jobs), spec, schedule, kind.clone(), seeds, budget(DEFAULT_BUDGET)) {
             Ok(Some(small)) => return Ok(Some(small)),
             missed if *simulated || interrupt::requested() => return missed,
             _ => terminal::print_status("the simulation does not show this failure, so real processes are used\n"),
@@ -123,8 +128,9 @@ fn search(args: &ShrinkArgs, run: &FailedRun) -> Result<Option<ShrunkTest>, Fail
     }
 
     let tries = args.tries.unwrap_or(DEFAULT_TRIES);
-    let mut runner = ProcessRunner::new(kind.clone(), tries, budget(DEFAULT_REAL_BUDGET), &args.run.join("tries"));
-    smallest(&shrink::scripted_for_processes(spec, schedule), &mut runner)?;
+    let lab = Lab::clusters(jobs.unwrap_or(1), &args.run.join("tries"));
+    let mut runner = RepeatingRunner::in_lab(lab, kind.clone(), tries, budget(DEFAULT_REAL_BUDGET));
+    smallest(&shrink::scripted_with_round_times(spec, schedule), &mut runner)?;
 
     let status = StatusLine::new("measuring");
     Ok(runner.most_reliable(&|spec| status.set_step(format!("measuring how often it fails: {}", size(spec)))))
@@ -132,13 +138,14 @@ fn search(args: &ShrinkArgs, run: &FailedRun) -> Result<Option<ShrunkTest>, Fail
 
 /// Returns a small test that fails like this in simulation; `None` if the failure is not reproduced.
 pub(super) fn in_simulation(
+    lab: Lab,
     spec: &TestSpec,
     schedule: &Schedule,
     kind: Findings,
     seeds: u64,
     budget: Duration,
 ) -> Result<Option<ShrunkTest>, Failure> {
-    let mut runner = SimulationRunner::new(kind, seeds, budget);
+    let mut runner = ExactRunner::in_lab(lab, kind, seeds, budget);
     let Some(small) = smallest(&shrink::scripted(spec, schedule), &mut runner)? else { return Ok(None) };
     runner.confirm(small)
 }

@@ -1,5 +1,6 @@
 //! `grudge sim`: runs a test in simulation, with one seed or many.
 
+use std::cell::Cell;
 use std::fmt::Write as _;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -14,8 +15,7 @@ use serde_json::{Value, json};
 
 use super::spec_args::SpecArgs;
 use super::{heading, shrink};
-use crate::campaign::sweep::{self, FailureGroup, SeedResult, Sweep};
-use crate::campaign::trials;
+use crate::campaign::series::{FailureGroup, SeedResult, Series, SeriesResults};
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::names::quoted;
@@ -23,6 +23,7 @@ use crate::console::program;
 use crate::console::status::StatusLine;
 use crate::fault::BackendKind;
 use crate::finding::Findings;
+use crate::lab::Lab;
 use crate::nemesis::Schedule;
 use crate::report::{CheckRecord, terminal};
 use crate::run::{FinishedRun, sim};
@@ -114,7 +115,7 @@ fn save_reduced_test(
     folder: &RunFolder,
     budget: Duration,
 ) -> Result<(), Failure> {
-    let small = shrink::in_simulation(spec, schedule, kind, shrink::DEFAULT_SEEDS, budget)?;
+    let small = shrink::in_simulation(Lab::simulator(None), spec, schedule, kind, shrink::DEFAULT_SEEDS, budget)?;
     let Some(small) = small else { return Ok(()) };
 
     let file = folder.path().join("small.toml");
@@ -131,32 +132,44 @@ fn run_sweep(args: &SimArgs, spec: &TestSpec, seeds: Range<u64>) -> Result<Exit,
 
     let wanted = seeds.end - seeds.start;
     let status = StatusLine::new("starting");
-    let sweep = Sweep {
+    let done = Cell::new(0);
+    let not_valid = Cell::new(0);
+
+    let series = Series {
         spec,
-        jobs: args.jobs.map_or_else(trials::all_cores, usize::from),
+        until_failure: false,
+        arguments: Vec::new(),
         store: &args.store,
-        on_progress: &|done, failed| status.set_step(format!("{done} of {wanted} seeds, {failed} not valid")),
-        on_failure: &|result, judgements| {
-            // With --json, standard output has nothing but the summary.
-            let text = failure_message(result, judgements);
-            status.above(|| if args.json { terminal::print_status(&text) } else { terminal::print(&text) });
+        on_result: &|result, judgements| {
+            done.set(done.get() + 1);
+            if result.verdict != Verdict::Valid {
+                not_valid.set(not_valid.get() + 1);
+
+                // With --json, standard output has nothing but the summary.
+                let text = failure_message(result, judgements);
+                status.above(|| if args.json { terminal::print_status(&text) } else { terminal::print(&text) });
+            }
+            status.set_step(format!("{} of {wanted} seeds, {} not valid", done.get(), not_valid.get()));
         },
+        on_error: &|_| {},
     };
-    let trials = sweep.run(seeds)?;
+
+    let mut lab = Lab::simulator(args.jobs.map(usize::from)).with_log_of_replicas();
+    let results = series.run(&mut lab, seeds)?;
     drop(status);
 
     match args.json {
-        true => terminal::print_json(&summary_as_json(spec, &trials))?,
-        false => terminal::print(&summary(spec, &trials, begun.elapsed())),
+        true => terminal::print_json(&summary_as_json(spec, &results))?,
+        false => terminal::print(&summary(spec, &results, begun.elapsed())),
     }
 
     if args.shrink {
-        shrink_each_kind(args, spec, &trials)?;
+        shrink_each_kind(args, spec, &results)?;
     }
 
-    let mut worst = trials.iter().map(|trial| trial.verdict.clone()).fold(Verdict::Valid, Verdict::worst);
-    if (trials.len() as u64) < wanted {
-        let reason = format!("interrupted: {} of {wanted} seeds were run", trials.len());
+    let mut worst = results.worst_verdict();
+    if done.get() < wanted {
+        let reason = format!("interrupted: {} of {wanted} seeds were run", done.get());
         terminal::print_error(&reason);
         worst = worst.worst(Verdict::Unknown { reason });
     }
@@ -165,9 +178,9 @@ fn run_sweep(args: &SimArgs, spec: &TestSpec, seeds: Range<u64>) -> Result<Exit,
 }
 
 /// Shrinks the first seed of each kind of failure; they share the time limit.
-fn shrink_each_kind(args: &SimArgs, spec: &TestSpec, trials: &[SeedResult]) -> Result<(), Failure> {
-    let groups = sweep::groups(trials);
-    let first: Vec<_> = groups.iter().map(|group| group.seeds[0]).filter(|trial| !trial.kind.is_valid()).collect();
+fn shrink_each_kind(args: &SimArgs, spec: &TestSpec, results: &SeriesResults) -> Result<(), Failure> {
+    let groups = results.groups();
+    let first: Vec<_> = groups.iter().map(|group| group.seeds[0]).filter(|trial| !trial.findings.is_valid()).collect();
     let deadline = Instant::now() + shrink::DEFAULT_BUDGET;
 
     for (index, trial) in first.iter().enumerate() {
@@ -178,7 +191,7 @@ fn shrink_each_kind(args: &SimArgs, spec: &TestSpec, trials: &[SeedResult]) -> R
         // Time that one seed does not need goes to the later ones.
         let remaining = u32::try_from(first.len() - index).unwrap_or(u32::MAX);
         let budget = deadline.saturating_duration_since(Instant::now()) / remaining;
-        terminal::print_status(&format!("seed {}: {}\n", trial.seed, trial.kind));
+        terminal::print_status(&format!("seed {}: {}\n", trial.seed, trial.findings));
 
         // A sweep keeps no schedules, so the seed is simulated again.
         let spec = TestSpec { seed: trial.seed, ..spec.clone() };
@@ -187,7 +200,7 @@ fn shrink_each_kind(args: &SimArgs, spec: &TestSpec, trials: &[SeedResult]) -> R
             Some(folder) => folder.clone(),
             None => simulated.save(&spec, Timestamp::now(), &args.store)?.folder,
         };
-        save_reduced_test(&spec, &simulated.schedule, trial.kind.clone(), &folder, budget)?;
+        save_reduced_test(&spec, &simulated.schedule, trial.findings.clone(), &folder, budget)?;
     }
 
     Ok(())
@@ -229,29 +242,27 @@ fn reproduce_command(seed: u64, args: impl IntoIterator<Item = String>) -> Strin
     format!("{} --seed {seed}", words.join(" "))
 }
 
-fn summary_as_json(spec: &TestSpec, trials: &[SeedResult]) -> Value {
-    let failures = sweep::groups(trials).into_iter().map(|FailureGroup { triage, seeds }| {
+fn summary_as_json(spec: &TestSpec, results: &SeriesResults) -> Value {
+    let failures = results.groups().into_iter().map(|FailureGroup { triage, seeds }| {
         let run = seeds.iter().find_map(|trial| trial.folder.as_ref()).map(|folder| store::relative(folder.path()));
         json!({ "triage": triage, "seeds": Value::from_iter(seeds.iter().map(|trial| trial.seed)), "run": run })
     });
-    json!({ "test": spec.name(), "seeds": trials.len(), "failures": Value::from_iter(failures) })
+    json!({ "test": spec.name(), "seeds": results.runs.len(), "failures": Value::from_iter(failures) })
 }
 
-fn summary(spec: &TestSpec, trials: &[SeedResult], wall: Duration) -> String {
+fn summary(spec: &TestSpec, results: &SeriesResults, wall: Duration) -> String {
     let mut text = String::new();
-    for FailureGroup { triage, seeds } in sweep::groups(trials) {
+    for FailureGroup { triage, seeds } in results.groups() {
         let _ = writeln!(text, "{} × {triage}, first with seed {}", seeds.len(), seeds[0].seed);
     }
 
     let test = format!("{}  {}", spec.name(), spec.nodes_and_workers());
-    let count = |verdict: &str| trials.iter().filter(|trial| trial.verdict.name() == verdict).count();
-    let verdicts = format!("{} valid, {} invalid, {} unknown", count("valid"), count("invalid"), count("unknown"));
-    let operations: u64 = trials.iter().map(|trial| trial.operations).sum();
-    let _ = writeln!(text, "{test}, {} seeds: {verdicts}; {operations} operations", trials.len());
+    let operations: u64 = results.runs.iter().map(|run| run.operations).sum();
+    let _ = writeln!(text, "{test}, {} seeds: {}; {operations} operations", results.runs.len(), results.verdicts());
 
-    let simulated: Duration = trials.iter().map(|trial| trial.simulated).sum();
+    let simulated: Duration = results.runs.iter().map(|run| run.length).sum();
     let _ = writeln!(text, "{}", speed(simulated, wall));
-    let _ = writeln!(text, "checksum of all histories: {:08x}", sweep::checksum(trials));
+    let _ = writeln!(text, "checksum of all histories: {:08x}", results.checksum());
     text
 }
 

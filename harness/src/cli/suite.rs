@@ -18,11 +18,12 @@ use crate::campaign::suite::report::{self, SuiteReport, TestRow};
 use crate::campaign::suite::run::SuiteRunner;
 use crate::campaign::suite::shard::Shard;
 use crate::campaign::suite::{Suite, SuiteTest, WhenMissing, child, museum, table};
-use crate::campaign::trials::Budget;
 use crate::console::exit::{Exit, Failure};
 use crate::console::names::counted;
 use crate::console::status::StatusLine;
 use crate::console::stop;
+use crate::fault::BackendKind;
+use crate::lab::{Abilities, Budget, Folders, Lab};
 use crate::report::terminal;
 use crate::spec::{self, fresh_seed};
 
@@ -53,6 +54,9 @@ pub(super) struct SuiteArgs {
     /// Run only share I of N, as in 2/8, with about equal times; give all shares the same --seed
     #[arg(long, value_name = "I/N")]
     shard: Option<Shard>,
+    /// Run the tests in simulation; all systems must be built-in replicas, or protocols of your own
+    #[arg(long)]
+    sim: bool,
     /// Number of tests to run in parallel
     #[arg(long, value_name = "N", default_value = "1")]
     jobs: NonZeroUsize,
@@ -75,13 +79,19 @@ enum SuiteCommand {
     Merge(MergeArgs),
 }
 
+impl SuiteArgs {
+    fn backend(&self) -> BackendKind {
+        if self.sim { BackendKind::Simulation } else { BackendKind::Processes }
+    }
+}
+
 pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
     if let Some(SuiteCommand::Merge(args)) = &args.command {
         return merge::run(args);
     }
 
     let file = args.file.as_ref().expect("it is required without a subcommand");
-    let suite = Suite::read(file, args.seed.unwrap_or_else(fresh_seed))?;
+    let suite = Suite::read_for(args.backend(), file, args.seed.unwrap_or_else(fresh_seed))?;
     let tests = selected_tests(args, &suite)?;
     if args.list {
         tests.iter().for_each(|test| terminal::print(&format!("{}: {}\n", test.name, test.again)));
@@ -120,7 +130,8 @@ pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
         // A suite that was interrupted ends at once.
         if !report.tests.iter().any(|row| matches!(row.outcome, TestOutcome::NotRun { .. })) {
             let left = args.budget.map(spec::to_std).or(suite.budget).map(|time| time.saturating_sub(begun.elapsed()));
-            atlas.simulate(settings, &tests, args.jobs.get(), left.map_or(Budget::UNLIMITED, Budget::of))?;
+            let mut simulator = Lab::simulator(Some(args.jobs.get()));
+            atlas.simulate(settings, &tests, &mut simulator, left.map_or(Budget::UNLIMITED, Budget::of))?;
         }
         report.atlas = Some(atlas);
         report.seconds = begun.elapsed().as_secs_f64();
@@ -187,12 +198,15 @@ fn perform(args: &SuiteArgs, suite: &Suite, tests: &[SuiteTest], folder: &Path) 
             show(running);
         }
         let store = folder.join(&test.name);
-        let outcome = runtime.block_on(child::run(test, suite.when_missing, &store, stop.clone()));
+        let mut lab = Lab::new(args.backend(), Some(1), Folders::Lasting(store.clone()));
+        let outcome = child::run_in(&mut lab, test, suite.when_missing, &store, &stop);
         museum::remove_data(test, &outcome, &store);
         outcome
     };
 
-    runner.run(tests, &stop, run_one, on_end)
+    let is_cheap = Abilities::of(args.backend()).is_cheap;
+    let length = |test: &SuiteTest| if is_cheap { Duration::ZERO } else { test.length() };
+    runner.run_by(tests, length, &stop, run_one, on_end)
 }
 
 #[cfg(test)]

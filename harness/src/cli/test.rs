@@ -7,21 +7,23 @@ use anyhow::Context;
 use clap::Args;
 use grudge_checkers::verdict::Verdict;
 use ipnet::Ipv4Net;
+use serde::Serialize;
 
 use super::firewall_args::FirewallArgs;
 use super::heading;
 use super::hosts_args::HostsArgs;
 use super::spec_args::SpecArgs;
-use crate::campaign::series::{Series, SeriesError, SeriesResults, SeriesRun};
+use crate::campaign::series::{SeedError, SeedResult, Series};
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::names::counted;
 use crate::console::status::StatusLine;
-use crate::report::{Results, terminal};
+use crate::lab::{Folders, Lab};
+use crate::report::{Results, Triage, terminal};
 use crate::run::{self, Deployment, FinishedRun};
 use crate::spec::exhibit::ExhibitFiles;
 use crate::spec::{self, TestSpec};
-use crate::store::RunFolder;
+use crate::store;
 use crate::system::Version;
 
 const EXAMPLES: &str = "\
@@ -112,47 +114,65 @@ fn run_series(args: &TestArgs, spec: &TestSpec, deployment: &Deployment) -> Resu
     let status = StatusLine::new("running seeds");
     let series = Series {
         spec,
-        seeds,
         until_failure: args.until_failure,
         arguments: [args.spec.unnamed_faults(), args.firewall.arguments()].concat(),
         store: &args.store,
-        on_result: &|run| {
+        on_result: &|run, _| {
             // With --json, standard output has nothing but the summary.
             let text = terminal::escaped(&result_line(run));
             status.above(|| if args.json { terminal::print_status(&text) } else { terminal::print(&text) });
         },
-        on_error: &|SeriesError { seed, error }| {
+        on_error: &|SeedError { seed, error }| {
             status.above(|| terminal::print_error(&format!("seed {seed} could not be run: {error}")));
         },
-        results: SeriesResults::default(),
     };
-    let SeriesResults { runs, errors, .. } = series.run(usize::from(args.jobs))?;
+
+    let mut lab = Lab::new(deployment.backend(), Some(args.jobs.into()), Folders::Temporary(args.store.clone()));
+    let results = series.run(&mut lab, seeds)?;
     drop(status);
 
-    let count = |verdict: &str| runs.iter().filter(|run| run.verdict.name() == verdict).count();
-    let verdicts = format!("{} valid, {} invalid, {} unknown", count("valid"), count("invalid"), count("unknown"));
-    let verdicts = if errors.is_empty() { verdicts } else { format!("{verdicts}, {} not run", errors.len()) };
-    let seeds = counted(runs.len() + errors.len(), "seed");
-    match args.json {
-        true => terminal::print_json(&serde_json::json!({ "test": spec.name(), "runs": runs, "errors": errors }))?,
-        false => terminal::print(&format!("{}, {seeds}: {verdicts}\n", spec.name())),
+    if args.json {
+        let runs: Vec<SeedRow> = results.runs.iter().map(SeedRow::of).collect();
+        terminal::print_json(&serde_json::json!({ "test": spec.name(), "runs": runs, "errors": results.errors }))?;
+    } else {
+        let seeds = counted(results.runs.len() + results.errors.len(), "seed");
+        terminal::print(&format!("{}, {seeds}: {}\n", spec.name(), results.verdicts()));
     }
 
-    let worst = runs.into_iter().map(|run| run.verdict).fold(Verdict::Valid, Verdict::worst);
+    let worst = results.worst_verdict();
     Ok(match worst {
         Verdict::Invalid { .. } => Exit::Invalid,
-        _ if !errors.is_empty() => Exit::HarnessFailed,
+        _ if !results.errors.is_empty() => Exit::HarnessFailed,
         _ if interrupt::requested() => Exit::Unknown,
         _ => Exit::from(&worst),
     })
 }
 
-fn result_line(SeriesRun { seed, verdict, triage, run }: &SeriesRun) -> String {
-    let Some((triage, run)) = triage.as_ref().zip(run.as_ref()) else {
+/// The result of a seed in JSON.
+#[derive(Serialize)]
+struct SeedRow<'r> {
+    seed: u64,
+    #[serde(flatten)]
+    verdict: &'r Verdict,
+    triage: Option<&'r Triage>,
+    /// Its folder, unless it is valid.
+    run: Option<String>,
+}
+
+impl SeedRow<'_> {
+    fn of(SeedResult { seed, verdict, triage, folder, .. }: &SeedResult) -> SeedRow<'_> {
+        let run = folder.as_ref().map(|folder| store::relative(folder.path()));
+        SeedRow { seed: *seed, verdict, triage: triage.as_ref(), run }
+    }
+}
+
+fn result_line(SeedResult { seed, verdict, triage, folder, .. }: &SeedResult) -> String {
+    let Some((triage, folder)) = triage.as_ref().zip(folder.as_ref()) else {
         return format!("seed {seed}: {}\n", verdict.name());
     };
 
-    let results = RunFolder::open(Path::new(run)).and_then(|folder| Results::read(&folder));
+    let run = store::relative(folder.path());
+    let results = Results::read(folder);
     let row = results.ok().and_then(|results| results.museum).map(|row| format!("  {}\n", row.sentence()));
     format!("seed {seed}: {}: {}; run: {run}\n{}", verdict.name(), triage.shape, row.unwrap_or_default())
 }

@@ -11,8 +11,7 @@
 //!
 //! **The sandbox must be entered before any thread starts.** Entering it forks the program, and the kernel gives a new
 //! user namespace only to a process with one thread. A program therefore calls [`test()`] once, from its main thread,
-//! before it starts a runtime or a status line. Commands that need many runs either stay in one sandbox, as `grudge
-//! replay` does, or start a [`subprocess`] for each run.
+//! before it starts a runtime or a status line. Commands that need many runs start a [`subprocess`] for each.
 //!
 //! A [simulated run](sim) needs no sandbox, and any number of them can run on the threads of one process.
 
@@ -85,24 +84,5 @@ pub(crate) fn test_with(
 
         let left_out = wanted.difference(&spec.kinds()).copied().collect();
         PreparedRun::new(spec, deployment, store)?.without(left_out).of_row(row).run(stop).await
-    })
-}
-
-/// Runs a test on this machine `count` times and at least once, one run after the other in one sandbox. Ctrl-C makes
-/// the current run the last. The conditions of [`test()`] apply.
-pub(crate) fn repeat(spec: &TestSpec, count: usize, store: &Path) -> Result<Vec<FinishedRun>, Failure> {
-    let prepare = || PreparedRun::new(spec.clone(), Deployment::Namespaces, store);
-
-    // An invalid test is refused before the sandbox is entered.
-    let (system, _) = PreparedRun::check(spec, &Deployment::Namespaces)?;
-    session::in_sandbox_for(&system, Deployment::Namespaces.network(), |stop| async move {
-        machine::fit(spec.clone(), Unsupported::Refuse).await?;
-
-        let mut runs = vec![prepare()?.run(stop.clone()).await?];
-        while runs.len() < count && !stop.requested() {
-            runs.push(prepare()?.run(stop.clone()).await?);
-        }
-
-        Ok(runs)
     })
 }

@@ -14,6 +14,14 @@ use crate::store::lanes::LaneWriter;
 use crate::store::{self, RunFolder};
 
 impl SimulatedRun {
+    /// Returns its results, as its folder has them.
+    pub(crate) fn results(&self, spec: &TestSpec, started: Timestamp) -> Results {
+        let history = self.positions.resolve(&self.history);
+        Results::of_paired(spec.clone(), started, &history, self.judgements.clone())
+            .in_environment(Environment { simulated: true, ..Environment::here() })
+            .with_leader_changes(self.leader_changes)
+    }
+
     /// Writes a run folder below `store`. A simulation writes no file itself, since most runs of a sweep are discarded.
     pub(crate) fn save(&self, spec: &TestSpec, started: Timestamp, store: &Path) -> Result<FinishedRun, Failure> {
         let folder = RunFolder::create(store, &format!("sim-{}", spec.name()), started)?;
@@ -23,14 +31,11 @@ impl SimulatedRun {
         store::write(&folder.history(), &csv)?;
         self.schedule.save(&folder.schedule())?;
 
-        let history = self.positions.resolve(&self.history);
-        let results = Results::of_paired(spec.clone(), started, &history, self.judgements.clone())
-            .in_environment(Environment { simulated: true, ..Environment::here() })
-            .with_leader_changes(self.leader_changes);
+        let results = self.results(spec, started);
 
         // The report reads the lanes from their file.
         LaneWriter::create(&folder.lanes())?.append(self.lanes.iter().cloned())?;
-        results.write_paired(&folder, &history)?;
+        results.write_paired(&folder, &self.positions.resolve(&self.history))?;
 
         Ok(FinishedRun { results, folder })
     }

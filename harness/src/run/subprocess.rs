@@ -1,5 +1,4 @@
-//! Complete runs on real processes, for commands that need many. Each is a `grudge test` process, because a sandbox
-//! contains a whole process and not a part of one.
+//! A complete run on real processes as a `grudge test` process: its command line, and its results.
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -26,8 +25,12 @@ pub fn run(spec: &TestSpec, store: &Path) -> Result<Results, Failure> {
 /// The test file cannot be written.
 pub fn command(spec: &TestSpec, store: &Path) -> Result<Command, Failure> {
     std::fs::create_dir_all(store).with_context(|| format!("cannot write {}: {}", store.display(), store::ADVICE))?;
-    let file = store.join("test.toml");
-    spec.write(&file)?;
+    command_with_file(spec, &store.join("test.toml"), store)
+}
+
+/// Builds the same command line, and writes the test to that file.
+pub(crate) fn command_with_file(spec: &TestSpec, file: &Path, store: &Path) -> Result<Command, Failure> {
+    spec.write(file)?;
 
     let mut command = Command::new(std::env::current_exe().context("cannot find grudge's own program file")?);
 
@@ -36,7 +39,7 @@ pub fn command(spec: &TestSpec, store: &Path) -> Result<Command, Failure> {
         command.envs(system.secrets.variables());
     }
 
-    command.arg("test").arg(&file).args(["--quiet", "--json", "--store"]).arg(store).stdin(Stdio::null());
+    command.arg("test").arg(file).args(["--quiet", "--json", "--store"]).arg(store).stdin(Stdio::null());
     Ok(command)
 }
 

@@ -36,6 +36,13 @@ impl RunFolder {
         Ok(folder)
     }
 
+    /// Returns the folders of the runs of a test that began in the same second as that time.
+    pub(crate) fn begun_at(store: &Path, test: &str, time: Timestamp) -> impl Iterator<Item = RunFolder> {
+        let family = store.join(test);
+        let existing = (1..).map_while(move |attempt| family.join(timestamped_name(time, attempt)).canonicalize().ok());
+        existing.map(|path| RunFolder { path })
+    }
+
     /// Opens the folder of an earlier run.
     ///
     /// # Errors
@@ -201,20 +208,22 @@ pub fn create_timestamped(family: &Path, now: Timestamp) -> Result<PathBuf> {
     fs::create_dir_all(family).with_context(advice)?;
     let family = family.canonicalize().with_context(advice)?;
 
-    let stem = now.strftime("%Y%m%dT%H%M%SZ").to_string();
-    let mut name = stem.clone();
-    let mut attempt = 1;
-
     // Creating a folder is atomic, so two runs that start in the same second cannot get the same one.
-    while let Err(error) = fs::create_dir(family.join(&name)) {
-        if error.kind() != std::io::ErrorKind::AlreadyExists {
-            return Err(error).with_context(advice);
+    let mut attempt = 1;
+    loop {
+        let path = family.join(timestamped_name(now, attempt));
+        match fs::create_dir(&path) {
+            Ok(()) => return Ok(path),
+            Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => attempt += 1,
+            Err(error) => return Err(error).with_context(advice),
         }
-        attempt += 1;
-        name = format!("{stem}-{attempt}");
     }
+}
 
-    Ok(family.join(name))
+/// Returns the name of a folder for that second. `attempt` counts those of one second, from 1.
+fn timestamped_name(time: Timestamp, attempt: u32) -> String {
+    let stem = time.strftime("%Y%m%dT%H%M%SZ");
+    if attempt == 1 { stem.to_string() } else { format!("{stem}-{attempt}") }
 }
 
 fn advice(place: &Path) -> String {

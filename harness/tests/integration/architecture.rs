@@ -137,7 +137,7 @@ fn is_separator(character: char) -> bool {
 #[test]
 fn a_layer_of_the_harness_uses_only_those_below_it() {
     let layers = "tasks linux console store finding packages system cluster fault nemesis host spec report run \
- campaign catalog cli api fuzzing";
+ lab campaign catalog cli api fuzzing";
     assert_layers("harness", &Vec::from_iter(layers.split(' ')));
 }
 
@@ -146,4 +146,27 @@ fn a_layer_of_the_replicas_uses_only_those_below_it() {
     let layers = "replica storage runtime service protocols stores frontends own_replicas kind event_loops systems \
  command fuzzing";
     assert_layers("nodes", &Vec::from_iter(layers.split(' ')));
+}
+
+#[test]
+fn no_campaign_names_a_world() {
+    let worlds =
+        ["BackendKind::", "sim::", "subprocess", "Lab::simulator", "Lab::clusters", "run::test", "Command::new"];
+    let mut naming = Vec::new();
+
+    // The functions of earlier releases each stand for one world.
+    let is_exempt = |file: &PathBuf| file.ends_with("tests.rs") || file.ends_with("campaign/released.rs");
+    for file in rust_files(&root().join("harness/src/campaign")).into_iter().filter(|file| !is_exempt(file)) {
+        let text = read(&file);
+        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+
+        // The types of the replicas' steps are those of every world that shows steps.
+        for line in code.lines().filter(|line| !line.starts_with("use grudge_nodes::runtime::sim::{Activity")) {
+            if worlds.iter().any(|world| line.contains(world)) {
+                naming.push(format!("{}: {}", file.display(), line.trim()));
+            }
+        }
+    }
+
+    assert!(naming.is_empty(), "these lines should ask their lab what it can do:\n{}", naming.join("\n"));
 }

@@ -10,10 +10,9 @@ use serde::Serialize;
 
 use crate::console::exit::Failure;
 use crate::console::interrupt;
-use crate::fault::BackendKind;
 use crate::finding::Finding;
-use crate::report::Results;
-use crate::run::subprocess;
+use crate::lab::{Budget, Campaign, Job, Lab, Trial};
+use crate::report::overall;
 use crate::spec::TestSpec;
 use crate::system::Version;
 pub(crate) use search::Counts;
@@ -46,7 +45,7 @@ pub(crate) struct Bisection<'a> {
     pub doubt: f64,
     /// The most runs of each end before one of them hits.
     pub tries: u32,
-    /// The folder for the runs.
+    /// The folder in which its lab keeps the runs.
     pub store: &'a Path,
 }
 
@@ -97,28 +96,64 @@ pub(crate) struct BisectionReport {
     pub releases: Vec<ReleaseRuns>,
 }
 
+/// A bisection that is under way.
+struct Progress<'a> {
+    bisection: &'a Bisection<'a>,
+    releases: &'a [Version],
+    search: Search,
+    /// The number of runs that have begun.
+    begun: u32,
+    on_run: &'a dyn Fn(&Version, &RunResult),
+}
+
+/// Runs side by side all try the release that is wanted when they begin. None is cut short when the answer seems known:
+/// hits may take longer than misses, and leaving them out would make a release look clean.
+impl<'a> Campaign for Progress<'a> {
+    type Essence = Trial;
+
+    fn next(&mut self) -> Option<Job> {
+        let Step::Run(index) = self.search.next() else { return None };
+        let test = self.bisection.test_of(&self.releases[index], self.begun);
+
+        self.begun += 1;
+        Some(Job { label: index, ..Job::from(test) })
+    }
+
+    fn examiner(&self) -> impl FnOnce(Trial) -> Result<Trial, Failure> + Send + use<'a> {
+        Ok
+    }
+
+    fn absorb(&mut self, job: Job, outcome: Result<Trial, Failure>) -> Result<(), Failure> {
+        if interrupt::requested() {
+            return Ok(());
+        }
+
+        // A release that cannot be installed or started has no verdict, and does not end the search.
+        let result = match outcome {
+            Ok(trial) => self.bisection.judge(&trial),
+            Err(failure) => RunResult::Undecided(failure.to_string()),
+        };
+        (self.on_run)(&self.releases[job.label], &result);
+
+        let counts = &mut self.search.counts[job.label];
+        match result {
+            RunResult::Hit(_) => counts.hits += 1,
+            RunResult::Miss => counts.misses += 1,
+            RunResult::Undecided(_) => counts.undecided += 1,
+        }
+        Ok(())
+    }
+}
+
 impl Bisection<'_> {
     /// Runs the test until the answer is known or Ctrl-C is pressed, and calls `on_run` after each run.
-    pub(crate) fn run(&self, on_run: impl Fn(&Version, &RunResult)) -> Result<BisectionReport, Failure> {
-        let releases = self.releases()?;
-        let mut search =
-            Search { counts: vec![Counts::default(); releases.len()], doubt: self.doubt, tries: self.tries };
+    pub(crate) fn run(&self, lab: &mut Lab, on_run: &dyn Fn(&Version, &RunResult)) -> Result<BisectionReport, Failure> {
+        let releases = self.releases(lab)?;
+        let search = Search { counts: vec![Counts::default(); releases.len()], doubt: self.doubt, tries: self.tries };
 
-        while let Step::Run(index) = search.next() {
-            let number = search.counts.iter().map(Counts::runs).sum();
-            let result = self.run_once(&releases[index], number)?;
-            if interrupt::requested() {
-                break;
-            }
-
-            on_run(&releases[index], &result);
-            let counts = &mut search.counts[index];
-            match result {
-                RunResult::Hit(_) => counts.hits += 1,
-                RunResult::Miss => counts.misses += 1,
-                RunResult::Undecided(_) => counts.undecided += 1,
-            }
-        }
+        let mut progress = Progress { bisection: self, releases: &releases, search, begun: 0, on_run };
+        lab.run(&mut progress, Budget::UNLIMITED)?;
+        let search = progress.search;
 
         let answer = self.answer(search.next(), &releases);
         let runs = |(release, counts)| ReleaseRuns { folder: self.folder(&release), release, counts };
@@ -126,11 +161,11 @@ impl Bisection<'_> {
     }
 
     /// Returns the two ends, and the releases that the system's file lists between them.
-    fn releases(&self) -> Result<Vec<Version>, Failure> {
+    fn releases(&self, lab: &Lab) -> Result<Vec<Version>, Failure> {
         let ReleaseRange { oldest, newest } = self.range.clone();
         for end in [&oldest, &newest] {
             let test = self.test_of(end, 0);
-            let (_, workload) = test.resolve(BackendKind::Processes)?;
+            let (_, workload) = test.resolve(lab.backend())?;
             for finding in self.findings {
                 test.check_finding(finding, &workload)
                     .map_err(|why| Failure::BadArguments(format!("--finding {why}")))?;
@@ -153,32 +188,21 @@ impl Bisection<'_> {
         self.store.join(self.test_of(release, 0).name())
     }
 
-    /// Runs the test once. A release that cannot be installed or started has no verdict, and does not end the search.
-    fn run_once(&self, release: &Version, number: u32) -> Result<RunResult, Failure> {
-        let test = self.test_of(release, number);
-        let installed = test.configured_system()?.install();
-
-        Ok(match installed.and_then(|()| subprocess::run(&test, self.store)) {
-            Ok(results) => self.judge(&results),
-            Err(failure) => RunResult::Undecided(failure.to_string()),
-        })
-    }
-
-    fn judge(&self, results: &Results) -> RunResult {
-        let shape = results.triage.as_ref().map(|triage| triage.shape.clone()).unwrap_or_default();
-        let is_found = |finding: &&Finding| results.judgements.iter().any(|record| finding.is_in(record));
+    fn judge(&self, trial: &Trial) -> RunResult {
+        let shape = trial.triage().map(|triage| triage.shape).unwrap_or_default();
+        let is_found = |finding: &&Finding| trial.judgements().iter().any(|record| finding.is_in(record));
         if let Some(finding) = self.findings.iter().find(is_found) {
             return RunResult::Hit(finding.to_string());
         }
 
         // Another violation may have ended the run, or its check, before the wanted one could show.
-        match &results.verdict {
+        match overall(trial.judgements()) {
             Verdict::Valid => RunResult::Miss,
             Verdict::Invalid { .. } if self.findings.is_empty() => RunResult::Hit(shape),
             Verdict::Invalid { .. } => {
                 RunResult::Undecided(format!("another finding, which --known sets aside: {shape}"))
             }
-            Verdict::Unknown { reason } => RunResult::Undecided(reason.clone()),
+            Verdict::Unknown { reason } => RunResult::Undecided(reason),
         }
     }
 

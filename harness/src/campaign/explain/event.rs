@@ -1,4 +1,4 @@
-//! Describes a moment of a simulated run in a sentence.
+//! Describes a moment of a run in a sentence.
 
 use std::time::Duration;
 
@@ -7,8 +7,14 @@ use grudge_nodes::runtime::sim::{Activity, ActivityKind};
 
 use crate::console::names::value_name;
 use crate::fault::{Fault, FaultKind};
+use crate::nemesis::Schedule;
 use crate::nemesis::schedule::RecordedFault;
-use crate::run::sim::SimulatedRun;
+
+/// All that has happened in a run.
+pub(super) struct Course {
+    pub(super) activity: Vec<Activity>,
+    pub(super) schedule: Schedule,
+}
 
 /// Converts a time of the schedule to the nanosecond at which it was recorded.
 pub(super) fn time(seconds: f64) -> Duration {
@@ -16,7 +22,7 @@ pub(super) fn time(seconds: f64) -> Duration {
 }
 
 /// Says what happened at this time: faults began or ended, or a node took a step.
-pub(super) fn describe(run: &SimulatedRun, at: Duration) -> String {
+pub(super) fn describe(run: &Course, at: Duration) -> String {
     let past = &run.activity[..run.activity.partition_point(|activity| activity.at <= at)];
     let injected = || run.schedule.faults.iter().filter_map(|recorded| Some((recorded, recorded.done.as_ref()?)));
 

@@ -1,17 +1,16 @@
-//! The faults that a violation on real processes needs, found by leaving out each in turn.
+//! The faults that a violation needs, found by leaving out each in turn.
 
+use std::ops::ControlFlow;
 use std::path::Path;
 
-use crate::campaign::clusters::{self, Campaign, Clusters, Job};
 use crate::campaign::shrink::passes;
 use crate::campaign::symptom::{self, Symptom};
-use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
 use crate::console::interrupt;
+use crate::lab::{Budget, Job, Lab, Trial};
 use crate::nemesis::schedule::RecordedFault;
 use crate::nemesis::{Repeat, Schedule, Step, Trigger};
 use crate::report::explanation::{Explanation, Need, Tries};
-use crate::run::FinishedRun;
 use crate::spec::TestSpec;
 use crate::store::RunFolder;
 
@@ -29,7 +28,7 @@ pub(crate) struct Attempts<'a> {
     pub(crate) symptom: &'a Symptom,
     /// The runs of each test.
     pub(crate) tries: u32,
-    pub(crate) clusters: &'a mut Clusters,
+    pub(crate) lab: &'a mut Lab,
     pub(crate) budget: Budget,
     /// The folder for runs that are kept.
     pub(crate) store: &'a Path,
@@ -102,7 +101,7 @@ fn take_over_wait(next: &mut Step, removed: Step) {
 }
 
 /// Explains a recorded run. Returns none if its faults do not show the symptom again.
-pub(crate) fn of_run(
+pub(super) fn of_run(
     spec: &TestSpec,
     schedule: &Schedule,
     mut attempts: Attempts<'_>,
@@ -142,54 +141,41 @@ pub(crate) fn explanation(whole: Tries, omissions: &[Omission]) -> Option<Explan
 impl Attempts<'_> {
     /// Runs each test, in turns, so that all get equally many tries if the time ends.
     pub(crate) fn run(&mut self, tests: Vec<TestSpec>) -> Result<Vec<Outcome>, Failure> {
-        let outcomes = vec![Outcome::default(); tests.len()];
-        let mut round =
-            Round { symptom: self.symptom, tries: self.tries, store: self.store, tests, outcomes, begun: 0 };
-        self.clusters.run(&mut round, self.budget)?;
-        Ok(round.outcomes)
-    }
-}
-
-struct Round<'a> {
-    symptom: &'a Symptom,
-    tries: u32,
-    store: &'a Path,
-    tests: Vec<TestSpec>,
-    outcomes: Vec<Outcome>,
-    begun: usize,
-}
-
-impl Campaign for Round<'_> {
-    fn next(&mut self) -> Option<Job> {
-        let turn = self.begun.checked_div(self.tests.len()).filter(|turn| *turn < self.tries as usize)?;
-        let index = self.begun % self.tests.len();
-        self.begun += 1;
-
         // The first try has the test's own seed, and so its targets.
-        let spec = &self.tests[index];
-        Some(Job::new(TestSpec { seed: spec.seed ^ turn as u64, ..spec.clone() }, index))
-    }
-
-    fn absorb(&mut self, job: Job, outcome: Result<FinishedRun, Failure>) -> Result<(), Failure> {
-        // A test that could not be run says nothing, and is no try.
-        let Ok(run) = outcome.inspect_err(|failure| tracing::warn!("a try could not be run: {failure}")) else {
-            return Ok(());
+        let job = |turn: u32, label: usize| {
+            let spec = TestSpec { seed: tests[label].seed ^ u64::from(turn), ..tests[label].clone() };
+            Job { label, ..Job::from(spec) }
         };
+        let jobs = (0..self.tries).flat_map(|turn| (0..tests.len()).map(move |label| job(turn, label)));
 
-        let judgements = &run.results.judgements;
-        let symptoms = Symptom::all(judgements, run.results.environment.longest_stall);
-        let has_failed = self.symptom.is_among(&symptoms);
+        let mut outcomes = vec![Outcome::default(); tests.len()];
+        self.lab.run_each(jobs, self.budget, Ok, |job, trial| {
+            match trial {
+                Ok(trial) => outcomes[job.label].count(trial, self.symptom, self.store)?,
+                // A test that could not be run says nothing, and is no try.
+                Err(failure) => tracing::warn!("a try could not be run: {failure}"),
+            }
+            Ok(ControlFlow::Continue(()))
+        })?;
+        Ok(outcomes)
+    }
+}
 
-        // Nor is a run that was not checked to its end: it would make the part that it lacks look needed.
-        let is_unchecked = symptom::doubt(judgements, &symptoms).is_some();
+impl Outcome {
+    /// Counts a run, and keeps it in `store` if it is the first that shows the symptom.
+    fn count(&mut self, trial: Trial, symptom: &Symptom, store: &Path) -> Result<(), Failure> {
+        let symptoms = Symptom::of_trial(&trial);
+        let has_failed = symptom.is_among(&symptoms);
+
+        // A run that was not checked to its end is no try: it would make the part that it lacks look needed.
+        let is_unchecked = symptom::doubt(trial.judgements(), &symptoms).is_some();
         if !has_failed && (is_unchecked || interrupt::requested()) {
             return Ok(());
         }
 
-        let outcome = &mut self.outcomes[job.label];
-        outcome.tries.add(has_failed);
-        if has_failed && outcome.folder.is_none() {
-            outcome.folder = Some(clusters::keep(&run, self.store)?);
+        self.tries.add(has_failed);
+        if has_failed && self.folder.is_none() {
+            self.folder = Some(trial.keep(store)?.folder);
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! The probability of a violation over the time of a simulated run, and the event at which it jumps.
+//! The probability of a violation over the time of a run that can branch, and the event at which it jumps.
 //!
 //! The run is repeated exactly up to a moment, a [`Remedy`] is applied, and it is continued many times with other
 //! delays, losses and effects of crashes. The share that still ends in the violation is its probability at that moment.
@@ -9,16 +9,14 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 use std::time::Duration;
 
-use super::event;
+use super::event::{self, Course};
 use crate::campaign::symptom::Symptom;
-use crate::campaign::trials::{self, Budget};
 use crate::console::exit::Failure;
+use crate::lab::{Branch, Budget, Job, Lab, Observations, Study};
 use crate::nemesis::schedule::RecordedFault;
 use crate::report::explanation::{Curve, Explanation, Jump, Odds, Remedy, Tries};
-use crate::run::sim::{self, Branch, SimulatedRun, Study};
 use crate::spec::{self, TestSpec};
 
 /// The continuations of each moment.
@@ -33,7 +31,7 @@ struct Sampler<'a> {
     spec: &'a TestSpec,
     symptom: &'a Symptom,
     remedy: Remedy,
-    jobs: usize,
+    lab: &'a mut Lab,
     budget: Budget,
     /// The times at which anything happens, in order.
     times: &'a [Duration],
@@ -41,17 +39,23 @@ struct Sampler<'a> {
     points: BTreeMap<usize, Tries>,
 }
 
-/// Explains the symptom of a simulated test. Returns none if the time ends first, or the test does not show it.
-pub(crate) fn in_simulation(
+/// Explains the symptom of a test. Returns none if the time ends first, or the test does not show it.
+pub(crate) fn of_test(
     spec: &TestSpec,
     symptom: &Symptom,
-    jobs: usize,
+    lab: &mut Lab,
     budget: Budget,
 ) -> Result<Option<Explanation>, Failure> {
-    let run = sim::study(spec, Study { keeps_activity: true, branch: None })?;
-    if !symptom.is_among(&Symptom::all(&run.judgements, 0.0)) {
+    let study = Study { keeps_activity: true, branch: None };
+    let mut trial = lab.run_one(Job { study, ..Job::from(spec.clone()) })?;
+    if !symptom.is_among(&Symptom::of_trial(&trial)) {
         return Ok(None);
     }
+
+    let Observations::Steps(activity) = trial.take_observations() else {
+        unreachable!("a world that can branch shows every step")
+    };
+    let run = Course { activity, schedule: trial.schedule()? };
 
     let of_faults = run.schedule.faults.iter().flat_map(|fault| [Some(fault.start), fault.stop]).flatten();
     let of_nodes = run.activity.iter().map(|activity| activity.at);
@@ -61,7 +65,7 @@ pub(crate) fn in_simulation(
 
     let mut curves = Vec::new();
     for remedy in [Remedy::Restart, Remedy::Heal] {
-        let sampler = Sampler { spec, symptom, remedy, jobs, budget, times: &times, points: BTreeMap::new() };
+        let sampler = Sampler { spec, symptom, remedy, lab, budget, times: &times, points: BTreeMap::new() };
         curves.extend(sampler.into_curve(&run)?);
     }
 
@@ -83,7 +87,7 @@ enum Significance {
 }
 
 impl Significance {
-    fn of(curve: &Curve, spec: &TestSpec, run: &SimulatedRun) -> Significance {
+    fn of(curve: &Curve, spec: &TestSpec, run: &Course) -> Significance {
         let Some(at) = curve.jump.as_ref().map(|jump| event::time(jump.seconds)) else { return Significance::None };
         let interrupts = |fault: &RecordedFault| fault.here.is_some() && event::time(fault.start) == at;
 
@@ -98,7 +102,7 @@ impl Significance {
 
 impl Sampler<'_> {
     /// Measures the curve. Returns none if the time ends first.
-    fn into_curve(mut self, run: &SimulatedRun) -> Result<Option<Curve>, Failure> {
+    fn into_curve(mut self, run: &Course) -> Result<Option<Curve>, Failure> {
         let Some(steepest) = self.steepest()? else { return Ok(None) };
         let at = self.times[steepest];
         let jump = self.rise(steepest).map(|(before, after)| Jump {
@@ -155,12 +159,15 @@ impl Sampler<'_> {
             return Ok(true);
         }
 
-        let failures = trials::run(0..CONTINUATIONS, self.jobs, self.budget, |seed| {
-            // Every moment has the same seeds, which steadies the curve.
+        // Every moment has the same seeds, which steadies the curve.
+        let continuations = (0..CONTINUATIONS).map(|seed| {
             let branch = Some(Branch { at: self.times[index], seed, restarts: self.remedy == Remedy::Restart });
-            let run = sim::study(self.spec, Study { keeps_activity: false, branch })?;
-            Ok(ControlFlow::Continue(self.symptom.is_among(&Symptom::all(&run.judgements, 0.0))))
-        })?;
+            Job { study: Study { keeps_activity: false, branch }, ..Job::from(self.spec.clone()) }
+        });
+
+        let symptom = self.symptom;
+        let shows_symptom = |trial| Ok(symptom.is_among(&Symptom::of_trial(&trial)));
+        let failures = self.lab.collect(continuations, self.budget, shows_symptom)?;
 
         let is_complete = failures.len() as u64 == CONTINUATIONS;
         self.points.insert(index, failures.into_iter().collect());

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use super::Mechanism;
 use super::behaviour::{Feature, Moment};
 use super::drawn_test::DrawnTest;
+use super::recording::Essence;
 use super::space::SearchSpace;
-use super::trial::Trial;
 use crate::nemesis::episodes::Approach;
 use crate::spec::TestSpec;
 use crate::store;
@@ -130,25 +130,25 @@ impl Corpus {
     }
 
     /// Counts the features of a run, and keeps the ways to its moments. Returns true if a feature is new.
-    pub(super) fn absorb(&mut self, trial: &Trial) -> bool {
+    pub(super) fn absorb(&mut self, essence: &Essence) -> bool {
         self.runs += 1;
         let known = self.features.len();
-        for feature in &trial.behaviour.features {
+        for feature in &essence.behaviour.features {
             *self.features.entry(*feature).or_default() += 1;
         }
 
         // Only scripts of episodes can be varied. Each of them opens after a calm, and ends with the main phase.
-        let is_drawn = trial.spec.script.first().is_some_and(|step| step.calm().is_some());
-        let is_in_reach = |moment: &&Moment| is_drawn && moment.at < trial.spec.time.unsigned_abs();
-        for moment in trial.behaviour.moments.iter().filter(is_in_reach) {
-            self.offer(trial, moment);
+        let is_drawn = essence.spec.script.first().is_some_and(|step| step.calm().is_some());
+        let is_in_reach = |moment: &&Moment| is_drawn && moment.at < essence.spec.time.unsigned_abs();
+        for moment in essence.behaviour.moments.iter().filter(is_in_reach) {
+            self.offer(essence, moment);
         }
         self.features.len() > known
     }
 
     /// Keeps the way to a moment if it is the first, or cheaper than the known one.
-    fn offer(&mut self, trial: &Trial, moment: &Moment) {
-        let cost = trial.cost_until(moment.at);
+    fn offer(&mut self, essence: &Essence, moment: &Moment) {
+        let cost = essence.cost_until(moment.at);
         let place = self.entries.binary_search_by_key(&moment.feature, |entry| entry.feature);
 
         // Two ways to a moment differ in what no feature tells, so one that was often taken yields to a dearer one.
@@ -156,7 +156,7 @@ impl Corpus {
             Ok(known) => 2 * cost < known.cost.saturating_mul(1 + known.uses_of_way),
             Err(_) => self.entries.len() < MAX_ENTRIES || self.features[&moment.feature] == 1,
         };
-        let Some(entry) = is_wanted.then(|| Entry::new(trial, moment, cost)).flatten() else { return };
+        let Some(entry) = is_wanted.then(|| Entry::new(essence, moment, cost)).flatten() else { return };
 
         match place {
             Ok(index) => self.entries[index] = Entry { uses: self.entries[index].uses, ..entry },
@@ -217,12 +217,12 @@ impl Corpus {
 }
 
 impl Entry {
-    fn new(trial: &Trial, moment: &Moment, cost: u64) -> Option<Entry> {
-        let times = &trial.behaviour.times[&moment.cue][..=moment.earlier];
+    fn new(essence: &Essence, moment: &Moment, cost: u64) -> Option<Entry> {
+        let times = &essence.behaviour.times[&moment.cue][..=moment.earlier];
         Some(Entry {
             feature: moment.feature,
-            test: DrawnTest::without_script(&trial.spec),
-            approach: Approach::to(&moment.cue, times, &trial.spec.script, &trial.schedule)?,
+            test: DrawnTest::without_script(&essence.spec),
+            approach: Approach::to(&moment.cue, times, &essence.spec.script, &essence.schedule)?,
             cost,
             uses: 0,
             uses_of_way: 0,

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use serde::Serialize;
 
 use super::planner::Planner;
+use super::recording::Essence;
 use super::space::LeftOut;
-use super::trial::Trial;
 use crate::console::exit::Failure;
 use crate::console::names::{shortened, value_name};
 use crate::finding::first_words;
@@ -88,41 +88,41 @@ pub(crate) struct Outlook {
 }
 
 impl Coverage {
-    pub(super) fn add(&mut self, trial: &Trial, is_new: bool) {
+    pub(super) fn add(&mut self, essence: &Essence, is_new: bool) {
         self.runs += 1;
-        self.operations += trial.acknowledged;
-        self.cluster_seconds += trial.spec.time.as_secs_f64();
+        self.operations += essence.acknowledged;
+        self.cluster_seconds += essence.spec.time.as_secs_f64();
 
         self.recent.push_front(is_new);
         self.recent.truncate(RECENT_RUNS);
-        for cue in trial.samples.iter().flat_map(|sample| &sample.cues).filter(|cue| matches!(cue, Cue::Point(_))) {
+        for cue in essence.samples.iter().flat_map(|sample| &sample.cues).filter(|cue| matches!(cue, Cue::Point(_))) {
             self.reached.insert(cue.clone());
         }
 
-        self.runs_with_failover += u64::from(trial.leader_changes > 0);
-        for warning in &trial.warnings {
+        self.runs_with_failover += u64::from(essence.leader_changes > 0);
+        for warning in &essence.warnings {
             let first = || Setback { runs: 0, example: warning.sentence.clone() };
             self.warnings.entry(warning.topic.clone()).or_insert_with(first).runs += 1;
         }
-        if let Some(outage) = &trial.excused_outage {
+        if let Some(outage) = &essence.excused_outage {
             Setback::count(&mut self.not_recovered, outage);
         }
 
         // Faults count only in a run that could have shown their effect.
-        if let Some(doubt) = &trial.doubt {
+        if let Some(doubt) = &essence.doubt {
             return Setback::count(&mut self.inconclusive, doubt);
         }
 
-        *self.workloads.entry(trial.spec.workload.clone()).or_default() += 1;
-        *self.nodes.entry(trial.spec.nodes).or_default() += 1;
-        for (name, value) in &trial.spec.parameters {
+        *self.workloads.entry(essence.spec.workload.clone()).or_default() += 1;
+        *self.nodes.entry(essence.spec.nodes).or_default() += 1;
+        for (name, value) in &essence.spec.parameters {
             *self.parameters.entry(format!("{name}={value}")).or_default() += 1;
         }
 
-        let has_fault = trial.schedule.faults.iter().any(|fault| fault.done.is_some());
+        let has_fault = essence.schedule.faults.iter().any(|fault| fault.done.is_some());
         self.runs_with_faults += u64::from(has_fault && self.runs > self.measuring_runs);
 
-        for fault in trial.schedule.faults.iter().filter(|fault| fault.done.is_some()) {
+        for fault in essence.schedule.faults.iter().filter(|fault| fault.done.is_some()) {
             *self.faults.entry(fault.drawn.kind().to_string()).or_default() += 1;
             if let Some(cue) = Cue::of(&fault.when) {
                 *self.cues.entry(cue.to_string()).or_default() += 1;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::trial::Trial;
+use super::recording::Essence;
 use crate::campaign::symptom::Symptom;
 use crate::nemesis::Schedule;
 use crate::spec::TestSpec;
@@ -28,12 +28,12 @@ pub(super) struct Discovery {
 impl Discovery {
     pub(super) fn new(
         symptoms: Vec<Symptom>,
-        trial: Trial,
+        essence: Essence,
         folder: RunFolder,
         number: u64,
         after: Duration,
     ) -> Discovery {
-        let Trial { spec, schedule, symptoms: all_symptoms, .. } = trial;
+        let Essence { spec, schedule, symptoms: all_symptoms, .. } = essence;
         Discovery { symptoms, all_symptoms, spec, schedule, folder, number, after, runs: 1 }
     }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use grudge_checkers::history::Kind;
@@ -13,30 +12,26 @@ use serde::Serialize;
 
 use super::Progress;
 use super::announcer::Announcer;
-use super::lab::Lab;
+use super::recording::Recording;
 use super::space::SearchSpace;
 use super::timeline::What;
-use super::trial::Recording;
-use crate::campaign::clusters::{self, Campaign, Job};
-use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
 use crate::console::interrupt;
 use crate::console::names::value_name;
-use crate::fault::{BackendKind, Fault, FaultKind, KillFault, PartitionFault, PartitionShape, Targets};
+use crate::fault::{Fault, FaultKind, KillFault, PartitionFault, PartitionShape, Targets};
+use crate::lab::{Budget, Campaign, Job, Lab, Trial};
 use crate::linux::disk::FileCall;
 use crate::nemesis::episodes::TimeScale;
 use crate::nemesis::episodes::cues::Cue;
 use crate::nemesis::{FaultSelector, Step, Trigger};
-use crate::run::FinishedRun;
 use crate::run::runner::caveats::{NO_FAILOVER, Warning};
 use crate::spec::{self, TestSpec};
-use crate::store::RunFolder;
 
 /// The lengths of the runs that wait for an election. The second is tried if the first sees none.
 const ELECTION_RUNS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(40)];
 /// How often an election and a restart are measured. A single one may take twice as long as most.
-const SIMULATED_TRIES: usize = 5;
-const REAL_TRIES: usize = 2;
+const CHEAP_TRIES: usize = 5;
+const DEAR_TRIES: usize = 2;
 /// The length of the other runs.
 const SHORT_RUN: Duration = Duration::from_secs(5);
 /// The time of a run at which its fault begins.
@@ -80,8 +75,6 @@ impl fmt::Display for MissedElection {
 /// A run that has measured the system.
 pub(super) struct MeasuringRun {
     pub(super) recording: Recording,
-    /// Its folder, if it has failed on real processes.
-    pub(super) folder: Option<RunFolder>,
     pub(super) ended: Instant,
 }
 
@@ -133,7 +126,6 @@ enum Probe {
 /// The measuring runs of a system, and their results.
 pub(super) struct Survey<'a> {
     space: &'a SearchSpace,
-    store: &'a Path,
     /// All probes, of which so many have begun.
     probes: Vec<Probe>,
     begun: usize,
@@ -149,17 +141,15 @@ pub(super) struct Survey<'a> {
 }
 
 impl<'a> Survey<'a> {
-    /// Measures a system. Runs on real processes that fail are kept in `store`.
+    /// Measures a system.
     pub(super) fn take(
         space: &'a SearchSpace,
         lab: &mut Lab,
-        store: &'a Path,
         on_progress: &'a dyn Fn(Progress<'_>),
     ) -> Result<Survey<'a>, Failure> {
         let probes = vec![Probe::Healthy];
         let mut survey = Survey {
             space,
-            store,
             probes,
             begun: 0,
             results: Vec::new(),
@@ -172,20 +162,11 @@ impl<'a> Survey<'a> {
 
         let restart = crash(space).map(|crash| Probe::Restart { crash });
         let election = deposition(space).map(|deposition| Probe::Election { deposition, attempt: 0 });
-        for _ in 0..if space.backend == BackendKind::Simulation { SIMULATED_TRIES } else { REAL_TRIES } {
+        for _ in 0..if space.abilities.is_cheap { CHEAP_TRIES } else { DEAR_TRIES } {
             survey.probes.extend(restart.iter().chain(&election).cloned());
         }
 
-        match lab {
-            Lab::Processes(clusters) => clusters.run(&mut survey, Budget::UNLIMITED)?,
-            Lab::Simulation { .. } => {
-                while let Some(probe) = survey.probes.get(survey.begun).cloned() {
-                    let run = Recording::simulate(survey.test(&probe))?;
-                    survey.read(probe, run, None);
-                    survey.begun += 1;
-                }
-            }
-        }
+        lab.run(&mut survey, Budget::UNLIMITED)?;
         Ok(survey)
     }
 
@@ -205,7 +186,7 @@ impl<'a> Survey<'a> {
         let plain = self.space.plain_test();
 
         // A few hundred operations would be over before the first snapshot.
-        let is_cheap = *probe == Probe::Healthy && self.space.backend == BackendKind::Simulation;
+        let is_cheap = *probe == Probe::Healthy && self.space.abilities.is_cheap;
         let seed = plain.seed.wrapping_add(self.begun as u64);
         TestSpec { time: if is_cheap { time * 6 } else { time }, script, seed, ..plain }
     }
@@ -246,8 +227,8 @@ impl<'a> Survey<'a> {
         }
     }
 
-    fn read(&mut self, probe: Probe, run: Recording, folder: Option<RunFolder>) {
-        self.announcer.announce(&run.symptoms(), &Warning::all(&run.judgements), &run.spec, self.on_progress);
+    fn read(&mut self, probe: Probe, run: Recording) {
+        self.announcer.announce(&run.symptoms, &Warning::all(&run.judgements), &run.spec, self.on_progress);
 
         let mut result = Measurements::default();
         match probe {
@@ -277,15 +258,21 @@ impl<'a> Survey<'a> {
         }
 
         self.results.push(result);
-        self.runs.push(MeasuringRun { recording: run, folder, ended: Instant::now() });
+        self.runs.push(MeasuringRun { recording: run, ended: Instant::now() });
     }
 }
 
-impl Campaign for Survey<'_> {
+impl<'a> Campaign for Survey<'a> {
+    type Essence = Trial;
+
     fn next(&mut self) -> Option<Job> {
         let probe = self.probes.get(self.begun)?.clone();
-        let job = Job::new(self.test(&probe), self.begun);
+        let job = Job { label: self.begun, ..Recording::job(self.test(&probe)) };
         self.begun += 1;
+
+        if !self.space.abilities.runs_programs {
+            return Some(job);
+        }
 
         // With `all`, the run names the faults that the machine lacks. None is due before it ends.
         Some(match probe {
@@ -298,10 +285,15 @@ impl Campaign for Survey<'_> {
         })
     }
 
-    fn absorb(&mut self, job: Job, outcome: Result<FinishedRun, Failure>) -> Result<(), Failure> {
+    fn examiner(&self) -> impl FnOnce(Trial) -> Result<Trial, Failure> + Send + use<'a> {
+        Ok
+    }
+
+    fn absorb(&mut self, job: Job, outcome: Result<Trial, Failure>) -> Result<(), Failure> {
         let probe = self.probes[job.label].clone();
-        let run = match outcome {
-            Ok(run) => run,
+        let trial = match outcome {
+            Ok(trial) => trial,
+            Err(failure) if self.space.abilities.repeats_exactly => return Err(failure),
             // One cluster in many fails to start, which must not cost a night's search.
             Err(failure @ Failure::Harness(_)) if job.label == 0 && !interrupt::requested() => {
                 tracing::warn!("the first cluster could not be run, and is tried again: {failure}");
@@ -316,11 +308,11 @@ impl Campaign for Survey<'_> {
             }
         };
 
-        self.lacking.extend(&run.results.environment.left_out);
-        let recording = Recording::read(TestSpec { record_files: false, ..job.spec }, &run)?;
-        let has_failed = !recording.symptoms().is_empty();
-        let folder = has_failed.then(|| clusters::keep(&run, self.store)).transpose()?;
-        self.read(probe, recording, folder);
+        self.lacking.extend(trial.left_out());
+        let mut recording = Recording::of(trial)?;
+        recording.spec.record_files = false;
+
+        self.read(probe, recording);
         Ok(())
     }
 }

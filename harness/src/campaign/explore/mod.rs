@@ -15,17 +15,16 @@ mod coverage;
 mod defects;
 mod discovery;
 mod drawn_test;
-mod lab;
 mod log_template;
 mod measure;
 mod occasions;
 mod planner;
+mod recording;
 mod report;
 mod search;
 mod space;
 mod summary;
 mod timeline;
-mod trial;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -33,15 +32,13 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 
-use super::clusters::Clusters;
 use super::symptom::Symptom;
-use super::trials::{self, Budget};
 use crate::console::exit::Failure;
 use crate::console::interrupt;
 use crate::fault::BackendKind;
+use crate::lab::{Budget, Folders, Lab};
 use crate::store;
 use corpus::Corpus;
-use lab::Lab;
 use measure::{MeasuringRun, Survey};
 pub(crate) use planner::Mechanism;
 use planner::Planner;
@@ -80,7 +77,7 @@ impl Exploration<'_> {
     pub(crate) fn run(&self, request: SearchRequest) -> Result<SearchReport, Failure> {
         let started = Timestamp::now();
         let mut space = SearchSpace::new(request, self.backend)?;
-        if self.backend == BackendKind::Processes {
+        if space.abilities.runs_programs {
             space.system.install()?;
             space.system.installed()?;
         }
@@ -93,12 +90,8 @@ impl Exploration<'_> {
         let corpus_file = (!self.fresh).then(|| Corpus::path(&family, &space, &without)).transpose()?;
         let corpus = corpus_file.as_deref().map(Corpus::read).transpose()?.unwrap_or_default();
 
-        let mut lab = match self.backend {
-            BackendKind::Simulation => Lab::Simulation { jobs: self.jobs.unwrap_or_else(trials::all_cores) },
-            _ => Lab::Processes(Box::new(Clusters::new(&family, self.jobs)?)),
-        };
-
-        let survey = Survey::take(&space, &mut lab, &folder, self.on_progress)?;
+        let mut lab = Lab::new(self.backend, self.jobs, Folders::Temporary(family.clone()));
+        let survey = Survey::take(&space, &mut lab, self.on_progress)?;
         let measurements = survey.measurements();
         let missed_election = survey.missed_election();
         let Survey { lacking, runs, announcer, .. } = survey;
@@ -110,9 +103,9 @@ impl Exploration<'_> {
         let planner = Planner::new(space, scale, corpus, &without, self.budget / 4);
         let mut search = Search::new(self, announcer, planner, &folder, corpus_file, began);
         search.coverage.measuring_runs = runs.len() as u64;
-        for MeasuringRun { recording, folder, ended } in runs {
-            let trial = recording.into_trial(scale, &search.planner.cues);
-            search.learn(trial, ended, || Ok(folder))?;
+        for MeasuringRun { recording, ended } in runs {
+            let essence = recording.into_essence(scale, &search.planner.cues);
+            search.learn(essence, ended)?;
         }
 
         search.run(&mut lab, budget)?;
@@ -126,7 +119,7 @@ impl Exploration<'_> {
 
         let report = SearchReport {
             system: planner.space.base().system.to_string(),
-            simulated: lab.backend() == BackendKind::Simulation,
+            simulated: !lab.abilities().runs_programs,
             started,
             seed,
             seconds: searched.as_secs_f64(),
@@ -159,7 +152,6 @@ impl Exploration<'_> {
 
     /// Returns the name of the folder with all searches of a system, and their corpus. Releases share it.
     fn name(&self, space: &SearchSpace) -> String {
-        let place = if self.backend == BackendKind::Simulation { "sim-" } else { "" };
-        format!("explore-{place}{}", space.system.name)
+        format!("explore-{}{}", space.abilities.folder_prefix, space.system.name)
     }
 }

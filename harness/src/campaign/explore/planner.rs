@@ -13,8 +13,9 @@ use super::corpus::{Corpus, Entry};
 use super::occasions::Sample;
 use super::space::SearchSpace;
 use crate::cluster::Observation;
+use crate::fault::FaultKind;
 use crate::fault::targets::KnownRoles;
-use crate::fault::{BackendKind, FaultKind};
+use crate::lab::Abilities;
 use crate::nemesis::episodes::cues::{Cue, Cues, Occasion};
 use crate::nemesis::episodes::{self, Palette, Tempo, TimeScale};
 use crate::nemesis::{FaultSelector, FaultSet, Step, TimeRange};
@@ -23,8 +24,8 @@ use crate::spec::TestSpec;
 /// The length of a run in recoveries, each an election and a restart.
 const RECOVERIES: u32 = 20;
 /// The limits of a run's length. A real cluster takes seconds to start, so its runs are longer.
-const SIMULATED_LENGTHS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(60)];
-const REAL_LENGTHS: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(60)];
+const CHEAP_LENGTHS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(60)];
+const DEAR_LENGTHS: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(60)];
 
 /// One of so many tests is a variation.
 const VARIATION_EVERY: u32 = 4;
@@ -72,13 +73,13 @@ impl Planner {
         without: &[Mechanism],
         longest: Duration,
     ) -> Planner {
-        let is_real = space.backend == BackendKind::Processes;
-        let [shortest, most] = if is_real { REAL_LENGTHS } else { SIMULATED_LENGTHS };
+        let Abilities { is_cheap, runs_programs, .. } = space.abilities;
+        let [shortest, most] = if is_cheap { CHEAP_LENGTHS } else { DEAR_LENGTHS };
         let length = (RECOVERIES * (scale.election + scale.restart)).clamp(shortest, most);
-        let longest = if is_real { Duration::from_secs(longest.as_secs().max(1)) } else { Duration::MAX };
+        let longest = if is_cheap { Duration::MAX } else { Duration::from_secs(longest.as_secs().max(1)) };
 
         let mut cues = Cues::default();
-        if is_real && space.fewest_nodes() > 1 && !without.contains(&Mechanism::Cues) {
+        if runs_programs && space.fewest_nodes() > 1 && !without.contains(&Mechanism::Cues) {
             // No run records connections, but a node that comes back has to make them.
             cues.learn(Occasion::Restart, [&Cue::Observed(Observation::Connection)]);
         }
@@ -210,7 +211,7 @@ impl Planner {
 
         let has_disks = self.space.has(FaultKind::Disk) || self.space.has(FaultKind::Power);
         let waits_for_files = self.cues.all().any(|cue| matches!(cue, Cue::File(..)));
-        let record_files = self.space.backend == BackendKind::Processes && (has_disks || waits_for_files);
+        let record_files = self.space.abilities.runs_programs && (has_disks || waits_for_files);
         TestSpec { script, record_files, ..spec }
     }
 
@@ -238,7 +239,7 @@ impl Planner {
     /// Returns one of the main workloads, one of the basic ones, or the next of all in turn.
     fn next_workload(&mut self) -> String {
         // A search on real processes has time for only a few dozen runs.
-        let main_percent = if self.space.backend == BackendKind::Simulation { 50 } else { 65 };
+        let main_percent = if self.space.abilities.is_cheap { 50 } else { 65 };
         let favourites = match self.rng.random_ratio(main_percent, 100) {
             true => self.space.main_workloads(),
             false if self.rng.random() => self.space.basic_workloads(),

@@ -1,30 +1,25 @@
 //! The search itself: draws tests, runs them, and learns from each.
 
-use std::collections::BTreeMap;
-use std::ops::ControlFlow;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-
-use jiff::Timestamp;
 
 use super::announcer::Announcer;
 use super::coverage::Coverage;
 use super::discovery::Discovery;
-use super::lab::Lab;
 use super::planner::Planner;
-use super::trial::{Recording, Trial};
+use super::recording::{Essence, Recording};
 use super::{Exploration, Progress};
-use crate::campaign::clusters::{self, Campaign, Job};
 use crate::campaign::symptom::Symptom;
-use crate::campaign::trials::{self, Budget};
 use crate::console::exit::Failure;
-use crate::run::{FinishedRun, sim};
+use crate::lab::{Budget, Campaign, Job, Lab, Trial};
 use crate::spec::TestSpec;
-use crate::store::RunFolder;
 
-/// The number of simulations that are drawn before any is learned from. It does not depend on the machine, and so
-/// neither does the search.
-const BATCH: u64 = 32;
+/// Where runs repeat exactly, so many tests are drawn before any is learned from. That number does not depend on the
+/// machine, and so neither does the search.
+const BATCH: usize = 32;
+/// The search ends when so many more tests have failed to start than have been run.
+const MAX_EXCESS_FAILURES: u64 = 32;
 /// So many tests with a number of nodes must fail to start, and none succeed, before that number is given up.
 const MAX_FAILED_STARTS: u32 = 2;
 /// The corpus is saved so often, and with each discovery. A search that is killed loses no more.
@@ -49,6 +44,22 @@ pub(super) struct Search<'a> {
     runs_left: u64,
     /// The tests whose clusters did not start, by their number of nodes.
     failed_starts: BTreeMap<usize, u32>,
+    batch: Batch,
+}
+
+/// Tests that were drawn together, and are learned from together.
+#[derive(Default)]
+struct Batch {
+    /// Those that have not begun.
+    waiting: VecDeque<TestSpec>,
+    /// The number of all.
+    size: usize,
+    ended: Vec<EndedTest>,
+}
+
+struct EndedTest {
+    spec: TestSpec,
+    outcome: Result<Essence, Failure>,
 }
 
 impl<'a> Search<'a> {
@@ -74,40 +85,31 @@ impl<'a> Search<'a> {
             with_findings: Budget::of(with_findings.saturating_sub(began.elapsed())),
             runs_left: settings.runs.unwrap_or(u64::MAX),
             failed_starts: BTreeMap::new(),
+            batch: Batch::default(),
         }
     }
 
     pub(super) fn run(&mut self, lab: &mut Lab, budget: Budget) -> Result<(), Failure> {
-        match lab {
-            Lab::Simulation { jobs } => self.simulate(*jobs, budget),
-            Lab::Processes(clusters) => clusters.run(self, budget),
-        }
+        lab.run(self, budget)?;
+        self.learn_from_batch()
     }
 
-    fn simulate(&mut self, jobs: usize, budget: Budget) -> Result<(), Failure> {
-        let scale = self.planner.scale;
-        while budget.fits(Duration::ZERO) {
-            let batch: Vec<TestSpec> = (0..BATCH).map_while(|_| self.next_test()).collect();
-            if batch.is_empty() {
-                break;
-            }
-
-            let cues = &self.planner.cues;
-            let until_failure = self.settings.until_failure;
-            let outcomes = trials::run(0..batch.len() as u64, jobs, budget, |index| {
-                let recording = Recording::simulate(batch[index as usize].clone());
-                let outcome = recording.map(|recording| recording.into_trial(scale, cues));
-
-                let is_last = until_failure && outcome.as_ref().is_ok_and(|trial| !trial.symptoms.is_empty());
-                Ok(if is_last { ControlFlow::Break(outcome) } else { ControlFlow::Continue(outcome) })
-            })?;
-
-            for (spec, outcome) in batch.iter().zip(outcomes) {
-                match outcome {
-                    Ok(trial) => self.learn(trial, Instant::now(), || Ok(None))?,
-                    Err(failure) => self.fail(spec, failure)?,
+    /// Learns from the tests of the batch that have ended, and gives up the others.
+    fn learn_from_batch(&mut self) -> Result<(), Failure> {
+        for EndedTest { spec, outcome } in std::mem::take(&mut self.batch).ended {
+            let essence = match outcome {
+                Ok(essence) => essence,
+                Err(failure) => {
+                    self.fail(&spec, failure)?;
+                    continue;
                 }
+            };
+
+            // With few runs, each cue has to get its crash in turn.
+            if !self.planner.space.abilities.is_cheap {
+                self.planner.cues.count_crashes(&essence.schedule, spec.time.unsigned_abs());
             }
+            self.learn(essence, Instant::now())?;
         }
         Ok(())
     }
@@ -117,34 +119,25 @@ impl<'a> Search<'a> {
         Some(self.planner.next())
     }
 
-    /// Learns from a run. `keep` is called if it is the first with a symptom, and returns its folder if it has one.
-    pub(super) fn learn(
-        &mut self,
-        trial: Trial,
-        ended: Instant,
-        keep: impl FnOnce() -> anyhow::Result<Option<RunFolder>>,
-    ) -> Result<(), Failure> {
-        self.planner.learn(&trial.samples);
+    /// Learns from a run, and keeps it if it is the first with a symptom.
+    pub(super) fn learn(&mut self, mut essence: Essence, ended: Instant) -> Result<(), Failure> {
+        self.planner.learn(&essence.samples);
 
         // Variations of a failing test would mostly fail again, and crowd out the search for other defects.
-        let is_new = trial.symptoms.is_empty() && self.planner.corpus.absorb(&trial);
-        self.announcer.announce(&trial.symptoms, &trial.warnings, &trial.spec, self.settings.on_progress);
-        self.coverage.add(&trial, is_new);
+        let is_new = essence.symptoms.is_empty() && self.planner.corpus.absorb(&essence);
+        self.announcer.announce(&essence.symptoms, &essence.warnings, &essence.spec, self.settings.on_progress);
+        self.coverage.add(&essence, is_new);
 
         let is_known = |symptom: &&Symptom| self.findings.iter().any(|discovery| symptom.is_among(&discovery.symptoms));
-        let new: Vec<_> = trial.symptoms.iter().filter(|symptom| !is_known(symptom)).cloned().collect();
+        let new: Vec<_> = essence.symptoms.iter().filter(|symptom| !is_known(symptom)).cloned().collect();
 
-        if !new.is_empty() {
-            // A simulated run is repeated, to write its folder.
-            let folder = match keep()? {
-                Some(folder) => folder,
-                None => sim::run(&trial.spec)?.save(&trial.spec, Timestamp::now(), self.store)?.folder,
-            };
+        if let Some(failed) = essence.failed.take().filter(|_| !new.is_empty()) {
+            let folder = failed.keep(self.store)?.folder;
 
-            self.planner.corpus.add_failure(&trial.spec);
+            self.planner.corpus.add_failure(&essence.spec);
             self.save_corpus()?;
-            self.findings.push(Discovery::new(new, trial, folder, self.coverage.runs, ended - self.began));
-        } else if let Some(symptom) = trial.symptoms.first() {
+            self.findings.push(Discovery::new(new, essence, folder, self.coverage.runs, ended - self.began));
+        } else if let Some(symptom) = essence.symptoms.first() {
             let same = self.findings.iter_mut().filter(|discovery| symptom.is_among(&discovery.symptoms));
             same.for_each(|discovery| discovery.runs += 1);
         }
@@ -183,29 +176,42 @@ impl<'a> Search<'a> {
             space.leave_out(vec![format!("{} nodes", spec.nodes)], "the system does not start with them");
         }
 
-        match self.coverage.failed_starts() > BATCH + self.coverage.runs {
+        match self.coverage.failed_starts() > MAX_EXCESS_FAILURES + self.coverage.runs {
             true => Err(failure),
             false => Ok(()),
         }
     }
 }
 
-impl Campaign for Search<'_> {
+impl<'a> Campaign for Search<'a> {
+    type Essence = Essence;
+
     fn next(&mut self) -> Option<Job> {
-        self.next_test().map(|spec| Job::new(spec, 0))
+        if !self.planner.space.abilities.repeats_exactly {
+            return self.next_test().map(Recording::job);
+        }
+
+        if self.batch.size == 0 {
+            self.batch.waiting = (0..BATCH).map_while(|_| self.next_test()).collect();
+            self.batch.size = self.batch.waiting.len();
+        }
+        self.batch.waiting.pop_front().map(Recording::job)
     }
 
-    fn absorb(&mut self, job: Job, outcome: Result<FinishedRun, Failure>) -> Result<(), Failure> {
-        let run = match outcome {
-            Ok(run) => run,
-            Err(failure) => return self.fail(&job.spec, failure),
-        };
+    fn examiner(&self) -> impl FnOnce(Trial) -> Result<Essence, Failure> + Send + use<'a> {
+        let scale = self.planner.scale;
+        let cues = self.planner.cues.clone();
+        move |run| Ok(Recording::of(run)?.into_essence(scale, &cues))
+    }
 
-        let trial = Recording::read(job.spec, &run)?.into_trial(self.planner.scale, &self.planner.cues);
-        self.planner.cues.count_crashes(&trial.schedule, trial.spec.time.unsigned_abs());
+    fn absorb(&mut self, job: Job, outcome: Result<Essence, Failure>) -> Result<(), Failure> {
+        let has_failed = outcome.as_ref().is_ok_and(|essence| !essence.symptoms.is_empty());
+        self.batch.ended.push(EndedTest { spec: job.spec, outcome });
 
-        let store = self.store;
-        self.learn(trial, Instant::now(), || clusters::keep(&run, store).map(Some))
+        if self.batch.ended.len() >= self.batch.size || has_failed && self.settings.until_failure {
+            self.learn_from_batch()?;
+        }
+        Ok(())
     }
 
     fn is_over(&self) -> bool {

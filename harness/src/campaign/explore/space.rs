@@ -14,6 +14,7 @@ use serde::Serialize;
 
 use crate::console::exit::Failure;
 use crate::fault::{BackendKind, Fault, FaultKind};
+use crate::lab::Abilities;
 use crate::nemesis::episodes::{TimeScale, log_uniform};
 use crate::nemesis::{FaultSelector, FaultSet};
 use crate::spec::{Overrides, TestSpec};
@@ -32,8 +33,8 @@ const FOUR_WITH_CHANGES: u32 = 24;
 
 /// Operations a second, with their weights. A simulation costs by its operations, so each of its ranges gets about
 /// the same processor time. A real run costs mostly by its length.
-const SIMULATED_RATES: &[(Range<u64>, u32)] = &[(5..15, 16), (15..45, 18), (45..135, 6), (135..400, 1)];
-const REAL_RATES: &[(Range<u64>, u32)] = &[(15..45, 12), (45..135, 4), (135..400, 1)];
+const CHEAP_RATES: &[(Range<u64>, u32)] = &[(5..15, 16), (15..45, 18), (45..135, 6), (135..400, 1)];
+const DEAR_RATES: &[(Range<u64>, u32)] = &[(15..45, 12), (45..135, 4), (135..400, 1)];
 /// A system whose elections take longer gets lower rates in simulation, so that a fault costs as many operations.
 const BRISK_ELECTION: Duration = Duration::from_millis(400);
 
@@ -62,6 +63,7 @@ pub(super) struct SearchSpace {
     request: SearchRequest,
     pub(super) system: System,
     pub(super) backend: BackendKind,
+    pub(super) abilities: Abilities,
     pub(super) workloads: Vec<String>,
     pub(super) faults: Vec<FaultSelector>,
     pub(super) nodes: Vec<(usize, u32)>,
@@ -84,6 +86,7 @@ impl SearchSpace {
             request,
             system,
             backend,
+            abilities: Abilities::of(backend),
             workloads: Vec::new(),
             faults: Vec::new(),
             left_out: Vec::new(),
@@ -309,12 +312,12 @@ impl SearchSpace {
     }
 
     fn draw_rate(&self, scale: TimeScale, rng: &mut ChaCha8Rng) -> f64 {
-        let is_simulated = self.backend == BackendKind::Simulation;
-        let ranges = if is_simulated { SIMULATED_RATES } else { REAL_RATES };
+        let is_cheap = self.abilities.is_cheap;
+        let ranges = if is_cheap { CHEAP_RATES } else { DEAR_RATES };
         let (range, _) = ranges.choose_weighted(rng, |(_, weight)| *weight).expect("there are rates");
         let rate = log_uniform(rng, range.start, range.end) as f64;
 
-        let slowness = if is_simulated { scale.election.div_duration_f64(BRISK_ELECTION) } else { 1.0 };
+        let slowness = if is_cheap { scale.election.div_duration_f64(BRISK_ELECTION) } else { 1.0 };
         (rate / slowness.clamp(1.0, 2.0)).ceil()
     }
 

@@ -1,4 +1,4 @@
-//! The timeline of a run: what happened at each node, in the same terms for simulation and for real processes.
+//! The timeline of a run: what happened at each node, in the same terms for every world.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,9 +11,9 @@ use grudge_nodes::runtime::sim::{Activity, ActivityKind};
 use super::log_template;
 use crate::cluster::{Observation, ObservedRole};
 use crate::fault::{Fault, FaultKind, PartitionFault, PartitionShape};
+use crate::lab::{Observations, role_after};
 use crate::nemesis::Schedule;
 use crate::nemesis::episodes::cues::Cue;
-use crate::run::sim;
 use crate::store::file_calls::FileCallRow;
 use crate::store::lanes::{LaneEvent, LaneKind};
 
@@ -37,8 +37,16 @@ pub(super) enum What {
     Epoch(u64),
 }
 
-/// Returns the timeline of a simulated run.
-pub(super) fn of_simulation(activity: Vec<Activity>, schedule: &Schedule) -> Vec<Happening> {
+/// Returns the timeline of a run.
+pub(super) fn of(observations: Observations, schedule: &Schedule) -> Vec<Happening> {
+    let of_nodes = match observations {
+        Observations::Steps(activity) => of_steps(activity),
+        Observations::Signs { lanes, calls } => of_signs(&lanes, calls),
+    };
+    with_faults(of_nodes, schedule)
+}
+
+fn of_steps(activity: Vec<Activity>) -> Vec<Happening> {
     let mut timeline = Vec::with_capacity(activity.len());
     for Activity { at, node, kind } in activity {
         let mut push = |what| timeline.push(Happening { at, node: node.0 as usize - 1, what });
@@ -53,23 +61,22 @@ pub(super) fn of_simulation(activity: Vec<Activity>, schedule: &Schedule) -> Vec
                 if let ReplicaEvent::Leading { epoch } | ReplicaEvent::Following { epoch, .. } = event {
                     push(What::Epoch(epoch));
                 }
-                sim::role(&event).into_iter().for_each(|role| push(What::Cue(role_cue(role))));
+                role_after(&event).into_iter().for_each(|role| push(What::Cue(role_cue(role))));
             }
             _ => {}
         }
     }
-    with_faults(timeline, schedule)
+    timeline
 }
 
-/// Returns the timeline of a run on real processes.
-pub(super) fn of_processes(lanes: &[LaneEvent], calls: Vec<FileCallRow>, schedule: &Schedule) -> Vec<Happening> {
+fn of_signs(lanes: &[LaneEvent], calls: Vec<FileCallRow>) -> Vec<Happening> {
     let happening = |time: u64, node: &str, cue: Cue| {
         Some(Happening { at: Duration::from_nanos(time), node: index(node)?, what: What::Cue(cue) })
     };
 
     let in_lanes = lanes.iter().filter_map(|event| happening(event.time, &event.node, lane_cue(event)?));
     let on_files = calls.into_iter().filter_map(|row| happening(row.time, &row.node, Cue::File(row.call, row.file)));
-    with_faults(in_lanes.chain(on_files).collect(), schedule)
+    in_lanes.chain(on_files).collect()
 }
 
 fn lane_cue(event: &LaneEvent) -> Option<Cue> {

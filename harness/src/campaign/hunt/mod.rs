@@ -22,16 +22,14 @@ use grudge_nodes::replica::bugs::Bug;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::campaign::shrink::{ShrinkSearch, SimulationRunner};
-use crate::campaign::trials::Budget;
+use crate::campaign::shrink::{ExactRunner, ShrinkSearch};
 use crate::console::exit::Failure;
 use crate::console::interrupt;
-use crate::fault::BackendKind;
 use crate::finding::Findings;
-use crate::run::sim;
+use crate::lab::{Budget, Lab};
 use crate::spec::TestSpec;
 use report::{BugRow, ControlRow, FalsePositive};
-use round::{Detection, HuntRound, SeedSweep};
+use round::HuntRound;
 use scenario::BugScenario;
 
 /// The random stream for the control row's seeds; that of a bug is its number.
@@ -60,17 +58,22 @@ pub struct Hunt {
 
 impl Hunt {
     /// Hunts one bug in all rounds, and calls `on_round` with the number of each round. Ctrl-C ends it early.
-    ///
-    /// # Errors
-    /// The harness failed, or the scenario is invalid.
-    pub fn bug(&self, bug: Bug, scenario: &BugScenario, on_round: &dyn Fn(u32)) -> Result<BugRow, Failure> {
+    pub(crate) fn bug_in(
+        &self,
+        lab: &mut Lab,
+        bug: Bug,
+        scenario: &BugScenario,
+        on_round: &dyn Fn(u32),
+    ) -> Result<BugRow, Failure> {
+        let backend = lab.backend();
+        let spec = |seed| scenario.sim.spec(Some(bug), bug, seed, backend);
+
         let mut rng = self.rng(Bug::value_variants().iter().take_while(|other| **other != bug).count() as u64);
         let mut rounds = Vec::new();
         for round in (1..=self.rounds).take_while(|_| !interrupt::requested()) {
             on_round(round);
-            let sweep = SeedSweep { first_seed: first_seed(&mut rng), jobs: self.jobs, limit: u64::MAX };
-            let spec = |seed| scenario.sim.spec(Some(bug), bug, seed, BackendKind::Simulation);
-            let round = sweep.until_invalid(spec, Budget::of(self.budget))?;
+            let tests = (first_seed(&mut rng)..).map(spec);
+            let round = round::until_invalid(lab, tests, Budget::of(self.budget))?;
 
             // An interrupted round does not count as a miss.
             if round.found.is_some() || !interrupt::requested() {
@@ -79,17 +82,19 @@ impl Hunt {
         }
 
         let find = rounds.iter().find_map(|round| round.found.as_ref());
-        let spec = |find: &Detection| scenario.sim.spec(Some(bug), bug, find.seed, BackendKind::Simulation);
-        let faults = find.map(|find| isolate_faults(&spec(find), self.budget.min(ISOLATION_BUDGET)));
+        let faults = find.map(|find| isolate_faults(lab, &spec(find.seed), self.budget.min(ISOLATION_BUDGET)));
         Ok(BugRow::new(bug, scenario, rounds, faults.transpose()?.unwrap_or_default()))
     }
 
     /// Runs the scenarios of these rows without bugs: in total ten times as many runs as the hardest bug needed, each
     /// scenario for no longer than a round.
-    ///
-    /// # Errors
-    /// The harness failed.
-    pub fn control(&self, rows: &[BugRow], scenarios: &[(Bug, BugScenario)]) -> Result<ControlRow, Failure> {
+    pub(crate) fn control_in(
+        &self,
+        lab: &mut Lab,
+        rows: &[BugRow],
+        scenarios: &[(Bug, BugScenario)],
+    ) -> Result<ControlRow, Failure> {
+        let backend = lab.backend();
         let begun = Instant::now();
 
         let successful_rounds = rows.iter().flat_map(|row| &row.rounds).filter(|round| round.found.is_some());
@@ -101,11 +106,9 @@ impl Hunt {
         let mut rng = self.rng(CONTROL_STREAM);
 
         for (bug, scenario) in scenarios {
-            let sweep = SeedSweep { first_seed: first_seed(&mut rng), jobs: self.jobs, limit: share };
-            let HuntRound { found, runs, unknown, .. } = sweep.until_invalid(
-                |seed| scenario.sim.spec(None, *bug, seed, BackendKind::Simulation),
-                Budget::of(self.budget),
-            )?;
+            let first = first_seed(&mut rng);
+            let tests = (first..first + share).map(|seed| scenario.sim.spec(None, *bug, seed, backend));
+            let HuntRound { found, runs, unknown, .. } = round::until_invalid(lab, tests, Budget::of(self.budget))?;
 
             control.runs += runs;
             control.unknown += unknown;
@@ -130,11 +133,11 @@ fn first_seed(rng: &mut ChaCha8Rng) -> u64 {
 }
 
 /// Returns the faults that a run needs in order to fail, in words.
-fn isolate_faults(spec: &TestSpec, budget: Duration) -> Result<Vec<String>, Failure> {
-    let run = sim::run(spec)?;
-    let mut runner = SimulationRunner::new(Findings::of(&run.judgements), ISOLATION_SEEDS, budget);
+fn isolate_faults(lab: &mut Lab, spec: &TestSpec, budget: Duration) -> Result<Vec<String>, Failure> {
+    let trial = lab.run_one(spec.clone())?;
+    let mut runner = ExactRunner::in_lab(lab.another(), Findings::of(trial.judgements()), ISOLATION_SEEDS, budget);
     let mut search = ShrinkSearch::new(&mut runner, &|_| {});
 
-    let Some(failing) = search.reproduce(spec, &run.schedule)? else { return Ok(Vec::new()) };
+    let Some(failing) = search.reproduce(spec, &trial.schedule()?)? else { return Ok(Vec::new()) };
     Ok(search.isolate(failing).script.iter().map(|step| step.fault.to_string()).collect())
 }

@@ -1,17 +1,21 @@
 //! The hunt on real processes: one run at a time, because clusters compete for the processors.
 
-use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use grudge_nodes::replica::bugs::Bug;
 use serde::{Deserialize, Serialize};
 
-use super::round::Detection;
+use super::round::{self, Detection, HuntRound};
 use super::scenario::BugScenario;
 use crate::console::exit::Failure;
 use crate::console::interrupt;
-use crate::fault::BackendKind;
-use crate::run::subprocess;
+use crate::lab::{Budget, Lab};
+
+#[doc(hidden)]
+pub use crate::campaign::released::hunt_on_processes as hunt;
+
+/// The first run starts even if it cannot end in time, so the budget is at least so much longer than that run.
+const TIME_TO_START: Duration = Duration::from_secs(1);
 
 /// The result of hunting one bug on real processes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -40,40 +44,30 @@ pub enum RealOutcome {
     },
 }
 
-/// Hunts a bug within this time limit; no run starts that could not end in time. Run folders are created in `store`.
-/// Returns `None` if Ctrl-C interrupted it.
-///
-/// # Errors
-/// The harness failed, which says nothing about the bug.
-pub fn hunt(
+/// Hunts a bug by the scenario for real processes, within this time limit. Returns `None` if Ctrl-C interrupted it.
+pub(crate) fn hunt_in(
+    lab: &mut Lab,
     bug: Bug,
     scenario: &BugScenario,
-    seed: u64,
+    first_seed: u64,
     budget: Duration,
-    store: &Path,
 ) -> Result<Option<RealOutcome>, Failure> {
     let test = match scenario.real() {
         Ok(test) => test,
         Err(because) => return Ok(Some(RealOutcome::Impossible { because: because.to_owned() })),
     };
 
-    let begun = Instant::now();
-    let mut runs = 0;
+    let backend = lab.backend();
+    let tests = (first_seed..).map(|seed| test.spec(Some(bug), bug, seed, backend));
+    let budget = Budget::of(budget.max(test.time() + TIME_TO_START));
+    let HuntRound { found, runs, seconds, .. } = round::until_invalid(lab, tests, budget)?;
 
-    // The first run starts even if it cannot end in time.
-    while runs == 0 || begun.elapsed() + test.time() <= budget {
-        let seed = seed + runs;
-        runs += 1;
-        let run = subprocess::run(&test.spec(Some(bug), bug, seed, BackendKind::Processes), store);
-
-        // Ctrl-C reaches the run too, so its result, or its failure, says nothing about the bug.
-        if interrupt::requested() {
-            return Ok(None);
-        }
-        if let Some(find) = Detection::of(seed, &run?.judgements) {
-            return Ok(Some(RealOutcome::Found { find, runs, seconds: begun.elapsed().as_secs_f64() }));
-        }
+    // Ctrl-C reaches the run too, so its result says nothing about the bug.
+    if interrupt::requested() {
+        return Ok(None);
     }
-
-    Ok(Some(RealOutcome::Missed { runs, seconds: begun.elapsed().as_secs_f64() }))
+    Ok(Some(match found {
+        Some(find) => RealOutcome::Found { find, runs, seconds },
+        None => RealOutcome::Missed { runs, seconds },
+    }))
 }

@@ -1,4 +1,4 @@
-//! A round of a hunt: simulated runs, one seed after the other, on all cores, until one is invalid.
+//! A round of a hunt: one seed after the other, until a run is invalid.
 
 use std::ops::ControlFlow;
 use std::time::Instant;
@@ -6,12 +6,14 @@ use std::time::Instant;
 use grudge_checkers::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::shrink::simulate;
-use crate::campaign::trials::{self, Budget};
 use crate::console::exit::Failure;
 use crate::finding::{CheckId, Findings};
+use crate::lab::{Budget, Lab, Trial};
 use crate::report::{CheckRecord, overall};
 use crate::spec::TestSpec;
+
+#[doc(hidden)]
+pub use crate::campaign::released::SeedSweep;
 
 /// The result of a round.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -52,47 +54,38 @@ impl Detection {
     }
 }
 
-/// A range of seeds to run.
-#[derive(Clone, Copy, Debug)]
-pub struct SeedSweep {
-    /// The first seed.
-    pub first_seed: u64,
-    /// Number of runs in parallel.
-    pub jobs: usize,
-    /// Maximum number of runs.
-    pub limit: u64,
-}
+/// Runs tests until one is invalid, the budget is used up, or Ctrl-C is pressed. Where runs repeat exactly, the seed
+/// that is found does not depend on how many run at a time.
+pub(crate) fn until_invalid(
+    lab: &mut Lab,
+    tests: impl Iterator<Item = TestSpec>,
+    budget: Budget,
+) -> Result<HuntRound, Failure> {
+    let begun = Instant::now();
+    let mut round = HuntRound { found: None, runs: 0, unknown: 0, seconds: 0.0 };
 
-impl SeedSweep {
-    /// Runs the tests of the seeds until one is invalid, the limit or the end is reached, or Ctrl-C is pressed. The
-    /// seed found does not depend on the number of threads.
-    ///
-    /// # Errors
-    /// The harness failed, or a test is invalid.
-    pub fn until_invalid(&self, spec: impl Fn(u64) -> TestSpec + Sync, budget: Budget) -> Result<HuntRound, Failure> {
-        let begun = Instant::now();
-        let mut runs = trials::run(0..self.limit, self.jobs, budget, |index| {
-            let seed = self.first_seed + index;
-            let mut judged = simulate(&spec(seed))?;
+    lab.run_each(tests, budget, examine, |_, outcome| {
+        let SeedOutcome { is_unknown, found } = outcome?;
+        round.runs += 1;
+        round.unknown += u64::from(is_unknown);
+        round.found = found;
+        Ok(if round.found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+    })?;
 
-            // Some faults of a scenario's script may not occur, with or without the bug: only what clients observed
-            // counts here.
-            judged.retain(|judged| !CheckId::Faults.made(judged));
-
-            let is_unknown = matches!(overall(&judged), Verdict::Unknown { .. });
-            let run = SeedOutcome { is_unknown, found: Detection::of(seed, &judged) };
-            Ok(if run.found.is_some() { ControlFlow::Break(run) } else { ControlFlow::Continue(run) })
-        })?;
-
-        // The results end with the first invalid run, so only the last one can be that.
-        let found = runs.last_mut().and_then(|run| run.found.take());
-        let unknown = runs.iter().filter(|run| run.is_unknown).count() as u64;
-        Ok(HuntRound { found, runs: runs.len() as u64, unknown, seconds: begun.elapsed().as_secs_f64() })
-    }
+    Ok(HuntRound { seconds: begun.elapsed().as_secs_f64(), ..round })
 }
 
 /// The outcome of one seed.
 struct SeedOutcome {
     is_unknown: bool,
     found: Option<Detection>,
+}
+
+fn examine(trial: Trial) -> Result<SeedOutcome, Failure> {
+    // Some faults of a scenario's script may not occur, with or without the bug: only what clients observed counts here.
+    let mut judged = trial.judgements().to_vec();
+    judged.retain(|judged| !CheckId::Faults.made(judged));
+
+    let is_unknown = matches!(overall(&judged), Verdict::Unknown { .. });
+    Ok(SeedOutcome { is_unknown, found: Detection::of(trial.spec.seed, &judged) })
 }

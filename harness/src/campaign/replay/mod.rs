@@ -5,22 +5,23 @@ mod landmarks;
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
+use anyhow::anyhow;
 use clap::ValueEnum;
 use grudge_checkers::verdict::Verdict;
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 use serde::Serialize;
 
-use crate::campaign::trials::{self, Budget};
 use crate::console::exit::Failure;
 use crate::fault::BackendKind;
 use crate::finding::Findings;
+use crate::lab::{Abilities, Budget, Lab};
 use crate::nemesis::schedule::{ReplayTrigger, TargetMode};
 use crate::nemesis::{Schedule, Step};
 use crate::report::{CheckRecord, Results, overall};
-use crate::run::{self, FinishedRun, sim};
+use crate::run::FinishedRun;
+use crate::run::runner::caveats::Warning;
 use crate::spec::{self, TestSpec};
 use crate::store::RunFolder;
 
@@ -101,16 +102,18 @@ impl StoredRun {
         Ok(StoredRun { spec, schedule, signature })
     }
 
-    /// Returns the way of replaying that is most likely to repeat this run on that backend.
-    pub(crate) fn best_mode(&self, backend: BackendKind) -> ReplayMode {
+    /// Returns the way of replaying that is most likely to repeat this run in such a world.
+    pub(crate) fn best_mode(&self, abilities: Abilities) -> ReplayMode {
         // The author of a script has chosen the triggers that matter.
         let has_played_script =
             !self.spec.script.is_empty() && self.schedule.faults.iter().all(|fault| fault.error.is_none());
 
-        match backend {
-            BackendKind::Simulation => ReplayMode::Time,
-            _ if has_played_script => ReplayMode::Script,
-            _ => ReplayMode::Landmarks,
+        if abilities.repeats_exactly {
+            ReplayMode::Time
+        } else if has_played_script {
+            ReplayMode::Script
+        } else {
+            ReplayMode::Landmarks
         }
     }
 
@@ -142,12 +145,11 @@ impl StoredRun {
         ReplayTest { spec, left_out }
     }
 
-    /// Replays this run `tries` times, with run folders below `store`. On real processes the conditions of
-    /// [`run::test()`] apply.
+    /// Replays this run `tries` times, with run folders below `store`. Ctrl-C makes the current try the last.
     pub(crate) fn replay(
         &self,
         by: ReplayMode,
-        backend: BackendKind,
+        lab: &mut Lab,
         tries: u32,
         store: &Path,
     ) -> Result<ReplaySummary, Failure> {
@@ -156,7 +158,7 @@ impl StoredRun {
             return Err(Failure::BadArguments(sentence.to_owned()));
         }
 
-        let ReplayTest { spec, left_out } = self.to_test(by, backend);
+        let ReplayTest { spec, left_out } = self.to_test(by, lab.backend());
         for sentence in &left_out {
             tracing::warn!("fault left out: {sentence}");
         }
@@ -168,17 +170,20 @@ impl StoredRun {
             ReplayTry::of(&run.results, run.folder.path(), &self.signature, deviation)
         };
 
-        let tries: Vec<ReplayTry> = if backend == BackendKind::Simulation {
-            trials::run(0..u64::from(tries), 1, Budget::UNLIMITED, |number| {
-                // A simulation with the same seed would only be the same run again.
-                let spec = TestSpec { seed: spec.seed.saturating_add(number), ..spec.clone() };
-                let started = Timestamp::now();
-                let finished = sim::run(&spec)?.save(&spec, started, store)?;
-                Ok(ControlFlow::Continue(judge(&finished)))
-            })?
-        } else {
-            run::repeat(&spec, tries as usize, store)?.iter().map(judge).collect()
-        };
+        // Where runs repeat exactly, the same seed would only be the same run again.
+        let step = u64::from(lab.abilities().repeats_exactly);
+        let seeds = (0..u64::from(tries)).map(|number| spec.seed.saturating_add(number * step));
+        let tests = seeds.map(|seed| TestSpec { seed, ..spec.clone() });
+
+        let tries = lab.collect(tests, Budget::UNLIMITED, |trial| {
+            for Warning { topic, sentence } in Warning::all(trial.judgements()) {
+                tracing::warn!("{topic}: {sentence}");
+            }
+            Ok(judge(&trial.keep(store)?))
+        })?;
+        if tries.is_empty() {
+            return Err(anyhow!("the replay was interrupted before its first try had a verdict").into());
+        }
 
         let came_back = tries.iter().filter(|one| one.came_back).count();
         Ok(ReplaySummary { recorded: self.signature.to_string(), came_back, left_out, tries })
@@ -245,9 +250,11 @@ impl fmt::Display for VerdictSignature {
 mod tests {
     use grudge_checkers::history::{Event, History, Process};
     use grudge_checkers::verdict::Witness;
+    use jiff::Timestamp;
 
     use super::*;
     use crate::nemesis::FaultSelector;
+    use crate::run::sim;
     use crate::system::SystemRef;
 
     fn judged(checker: &str, verdict: &str, finding: bool) -> CheckRecord {

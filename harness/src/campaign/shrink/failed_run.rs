@@ -67,8 +67,8 @@ pub fn scripted(spec: &TestSpec, schedule: &Schedule) -> Vec<TestSpec> {
     scripts.into_iter().map(|script| TestSpec { faults: Vec::new(), script, ..spec.clone() }).collect()
 }
 
-/// Returns such tests for real processes: first the run's own script, if it has one, and all with round times.
-pub(crate) fn scripted_for_processes(spec: &TestSpec, schedule: &Schedule) -> Vec<TestSpec> {
+/// Returns such tests for a world that does not repeat exactly: first the run's own script, if it has one, and all with round times.
+pub(crate) fn scripted_with_round_times(spec: &TestSpec, schedule: &Schedule) -> Vec<TestSpec> {
     let own = (!spec.script.is_empty()).then(|| spec.clone());
     let mut tests = Vec::new();
     for test in own.into_iter().chain(scripted(spec, schedule).into_iter().map(with_round_times)) {

@@ -12,21 +12,21 @@
 //! Delta debugging (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002), greedy: a
 //! [pass](passes) lists simpler candidates, the boldest first; the first that still fails replaces the test, and the
 //! pass is repeated. All passes run in turn until none helps any more. Every candidate is smaller than the test from
-//! which it was made, so this ends. A [`CandidateRunner`] decides whether a candidate fails: [in
-//! simulation](SimulationRunner) by exact runs, on [real processes](ProcessRunner) by several tries. A candidate that
+//! which it was made, so this ends. A [`CandidateRunner`] decides whether a candidate fails: [by its
+//! seeds](ExactRunner) where runs repeat exactly, and elsewhere [by several tries](RepeatingRunner). A candidate that
 //! the harness refuses is skipped.
 //!
 //! # Limits
 //!
 //! A test is never made larger temporarily in order to become smaller later.
 
+mod exact;
 mod failed_run;
 mod file;
 mod missed_steps;
 pub(crate) mod passes;
-mod processes;
+mod repeating;
 mod shrunk_test;
-mod simulation;
 #[cfg(test)]
 mod tests;
 
@@ -39,16 +39,18 @@ use crate::console::interrupt;
 use crate::nemesis::Schedule;
 use crate::spec::TestSpec;
 
-pub(crate) use failed_run::scripted_for_processes;
+pub use exact::ExactRunner;
+pub(crate) use exact::with_other_seeds;
+pub(crate) use failed_run::scripted_with_round_times;
 pub use failed_run::{FailedRun, scripted};
 pub use file::{recorded_failure, text};
-pub use processes::ProcessRunner;
+pub use repeating::RepeatingRunner;
 pub(crate) use shrunk_test::{Reliability, ShrunkTest};
-pub(crate) use simulation::with_other_seeds;
-pub use simulation::{SimulationRunner, simulate};
 
 #[doc(hidden)]
 pub use crate::finding::Findings as FailureKind;
+#[doc(hidden)]
+pub use {super::released::simulate, ExactRunner as SimulationRunner, RepeatingRunner as ProcessRunner};
 
 /// Runs candidates to see whether they still fail.
 pub trait CandidateRunner {

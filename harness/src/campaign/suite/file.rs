@@ -41,6 +41,7 @@ use super::seeds::SeedSetting;
 use super::{ExcludedTests, Expect, Suite, SuiteTest, WhenMissing};
 use crate::console::exit::Failure;
 use crate::fault::BackendKind;
+use crate::lab::Abilities;
 use crate::nemesis::FaultSet;
 use crate::spec::{self, Overrides, TestSpec};
 use crate::store::bundled::{self, BundledFile, BundledKind};
@@ -149,28 +150,30 @@ impl Suite {
     /// Reads a suite file and resolves its tests. Seeds that it does not set are drawn from `seed`.
     ///
     /// # Errors
-    /// It cannot be read or is invalid, or grudge does not support one of its tests; the message names the line.
-    pub fn read(path: &Path, seed: u64) -> Result<Suite, Failure> {
+    /// It cannot be read or is invalid, or that backend does not support one of its tests; the message names the line.
+    pub(crate) fn read_for(backend: BackendKind, path: &Path, seed: u64) -> Result<Suite, Failure> {
         let invalid = |error: &dyn Display| Failure::BadArguments(format!("{}: {error}", path.display()));
         let text = match BundledFile::find(BundledKind::Suite, path).filter(|_| !path.is_file()) {
             Some(suite) => suite.text.to_owned(),
             None => fs::read_to_string(path).map_err(|error| invalid(&unknown(path, error)))?,
         };
-        Suite::parse(path, &text, seed)
+        Suite::parse_for(backend, path, &text, seed)
     }
 
     /// Parses the text of a suite file.
-    ///
-    /// # Errors
-    /// As [`Suite::read`].
-    pub fn parse(path: &Path, text: &str, seed: u64) -> Result<Suite, Failure> {
+    pub(crate) fn parse_for(backend: BackendKind, path: &Path, text: &str, seed: u64) -> Result<Suite, Failure> {
         let invalid = |error: &dyn Display| Failure::BadArguments(format!("{}: {error}", path.display()));
         let file: File = toml::from_str(text).map_err(|error| invalid(&error))?;
         if file.budget.is_some_and(|budget| !budget.is_positive()) {
             return Err(invalid(&"`budget` must be more than 0"));
         }
 
+        if !Abilities::of(backend).runs_programs && (file.atlas.is_some() || file.museum.is_some()) {
+            return Err(invalid(&"an [atlas] or a [museum] is measured on real processes: leave out --sim"));
+        }
+
         let mut reader = Reader {
+            backend,
             folder: path.parent().unwrap_or(Path::new("")),
             file: &file,
             rng: ChaCha8Rng::seed_from_u64(seed),
@@ -237,6 +240,7 @@ fn unknown(path: &Path, error: io::Error) -> String {
 
 /// The state of resolving a suite.
 struct Reader<'a> {
+    backend: BackendKind,
     folder: &'a Path,
     file: &'a File,
     rng: ChaCha8Rng,
@@ -400,9 +404,9 @@ impl Reader<'_> {
 
         // The default number of workers follows from the number of nodes. The seed is drawn later.
         let nodes = set.nodes.or(self.file.set.nodes);
-        let mut spec = TestSpec::usual(system_ref, nodes, 0, BackendKind::Processes);
+        let mut spec = TestSpec::usual(system_ref, nodes, 0, self.backend);
         workload.clone_into(&mut spec.workload);
-        spec.faults = faults.menu.choices_of(BackendKind::Processes, &spec.system);
+        spec.faults = faults.menu.choices_of(self.backend, &spec.system);
 
         // The options of the entry take precedence over those of the whole suite.
         self.file.set.apply_to(&mut spec);
@@ -453,7 +457,7 @@ impl Reader<'_> {
         let Draft { name, from, spec, expect, fault_set, museum } = draft;
         let sentence = |error: Failure| format!("{name}: {error}");
         spec.check().map_err(sentence)?;
-        let (_, workload) = spec.resolve(BackendKind::Processes).map_err(sentence)?;
+        let (_, workload) = spec.resolve(self.backend).map_err(sentence)?;
         let check = |finding: &_| spec.check_finding(finding, &workload);
         expect.check_names(&check).map_err(|why| format!("{name}: expected finding {why}"))?;
 
@@ -472,7 +476,7 @@ impl Reader<'_> {
             let spec = TestSpec { seed, ..spec.clone() };
             spec.check().map_err(|error| format!("{name}: {error}"))?;
             self.tests.push(SuiteTest {
-                again: reproduce::command(&from, &spec),
+                again: reproduce::command(Abilities::of(self.backend).command, &from, &spec),
                 name,
                 spec,
                 expect: expect.clone(),

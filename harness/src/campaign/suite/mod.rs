@@ -1,7 +1,7 @@
-//! A suite: many tests on real processes, listed in one file, run with one time budget and summarised in one result.
+//! A suite: many tests, listed in one file, run with one time budget and summarised in one result.
 //!
 //! [`mod@file`] reads the file and resolves every test with its seed before anything is run; [`shard`] selects this
-//! machine's share; [`run`] runs the tests, each as a `grudge test` process. The results are a [`report`], for the
+//! machine's share; [`run`] runs the tests, each in a lab of its own. The results are a [`report`], for the
 //! [terminal](table), as a [page](markdown) for CI, and as [JUnit XML](junit).
 //!
 //! No test is omitted silently: the report also lists tests that did not fit into the budget, that lack a program on

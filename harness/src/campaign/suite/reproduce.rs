@@ -15,13 +15,13 @@ pub(super) enum TestSource {
     File { path: PathBuf, system: Option<PathBuf> },
 }
 
-/// Builds the command.
-pub(super) fn command(source: &TestSource, spec: &TestSpec) -> String {
+/// Builds the command. `verb` is `test` or `sim`.
+pub(super) fn command(verb: &str, source: &TestSource, spec: &TestSpec) -> String {
     let word = |path: &Path| quoted(&path.display().to_string());
     let test = match source {
         TestSource::System(path) | TestSource::File { path, system: None } => word(path),
         TestSource::File { path, system: Some(system) } => format!("{} --system {}", word(path), word(system)),
     };
 
-    format!("{} test {test} {}", program::name(), spec.arguments())
+    format!("{} {verb} {test} {}", program::name(), spec.arguments())
 }

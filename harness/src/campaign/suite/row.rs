@@ -84,9 +84,12 @@ impl TestRow {
     /// Adds the run folder, if there is one in the suite's folder, and the operations during its faults.
     #[must_use]
     pub fn with_run(self, suite: &Path, test: &SuiteTest) -> TestRow {
-        let runs = Path::new(&test.name).join(test.spec.name());
-        let newest = std::fs::read_link(suite.join(&runs).join("latest"));
-        let run = newest.ok().map(|newest| runs.join(newest));
+        // The store of a test has one folder of runs, whose name depends on the world.
+        let mut entries = std::fs::read_dir(suite.join(&test.name)).into_iter().flatten().flatten();
+        let run = entries.find_map(|runs| {
+            let newest = std::fs::read_link(runs.path().join("latest")).ok()?;
+            Some(Path::new(&test.name).join(runs.file_name()).join(newest))
+        });
 
         // A run that failed has no results.
         let results = run.as_ref().and_then(|run| Results::read(&RunFolder::open(&suite.join(run)).ok()?).ok());

@@ -36,13 +36,25 @@ impl SuiteRunner {
         perform: impl Fn(&SuiteTest) -> TestOutcome + Sync,
         on_end: impl Fn(&TestRow) + Sync,
     ) -> Result<Vec<TestRow>, Failure> {
+        self.run_by(tests, SuiteTest::length, stop, perform, on_end)
+    }
+
+    /// Runs the tests in the same way, with another estimate of the time that each takes.
+    pub(crate) fn run_by(
+        self,
+        tests: &[SuiteTest],
+        length: impl Fn(&SuiteTest) -> Duration + Sync,
+        stop: &Stop,
+        perform: impl Fn(&SuiteTest) -> TestOutcome + Sync,
+        on_end: impl Fn(&TestRow) + Sync,
+    ) -> Result<Vec<TestRow>, Failure> {
         let budget = self.budget.map_or(Budget::UNLIMITED, Budget::of);
         let rows = trials::run(0..tests.len() as u64, self.jobs.min(tests.len()), budget, |number| {
             let test = &tests[number as usize];
             let begun = Instant::now();
 
             // If a test does not fit into the budget, a later, shorter one may.
-            let outcome = (!stop.requested() && budget.fits(test.length())).then(|| perform(test));
+            let outcome = (!stop.requested() && budget.fits(length(test))).then(|| perform(test));
             let row = outcome.map(|outcome| TestRow::new(test, outcome, Some(begun.elapsed())));
             Ok(ControlFlow::Continue(row.inspect(&on_end)))
         })?;

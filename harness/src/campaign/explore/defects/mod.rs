@@ -4,8 +4,8 @@
 //! run also has that defect's symptom, or if that defect's faults alone cause it. Every discovery keeps its own run all
 //! the same, so a second defect that the same faults expose is not lost.
 
-mod processes;
-mod simulation;
+mod episodic;
+mod exact;
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,12 +13,11 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::discovery::Discovery;
-use super::lab::Lab;
 use super::{Exploration, Progress};
 use crate::campaign::shrink::{Reliability, ShrunkTest};
 use crate::campaign::symptom::Symptom;
-use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
+use crate::lab::{Budget, Lab};
 use crate::report::Results;
 use crate::report::explanation::{Explanation, Tries};
 use crate::spec::TestSpec;
@@ -94,10 +93,12 @@ pub(super) fn of(
         // Most later discoveries are signs of the same defect, so the first gets the larger part of the time.
         let share = if index + 1 == count { budget.left() } else { budget.left() / 3 * 2 };
         (settings.on_progress)(Progress::Shrinking { symptom: discovery.symptom() });
-        let reduction = match lab {
-            _ if share.is_zero() => None,
-            Lab::Simulation { jobs } => simulation::reduce(&discovery, *jobs, share, folder)?,
-            Lab::Processes(clusters) => processes::reduce(&discovery, clusters, Budget::of(share), folder)?,
+        let reduction = if share.is_zero() {
+            None
+        } else if lab.abilities().repeats_exactly {
+            exact::reduce(&discovery, lab, share, folder)?
+        } else {
+            episodic::reduce(&discovery, lab, Budget::of(share), folder)?
         };
 
         let file = folder.join(format!("defect-{}.toml", defects.len() + 1));
@@ -109,7 +110,12 @@ pub(super) fn of(
 }
 
 /// Returns the index of the defect of which a discovery is a sign.
-fn find_same(discovery: &Discovery, defects: &[Defect], lab: &Lab, budget: Budget) -> Result<Option<usize>, Failure> {
+fn find_same(
+    discovery: &Discovery,
+    defects: &[Defect],
+    lab: &mut Lab,
+    budget: Budget,
+) -> Result<Option<usize>, Failure> {
     let shares_symptom = |defect: &Defect| {
         defect.signs.iter().flat_map(|sign| &sign.symptoms).any(|symptom| symptom.is_among(&discovery.all_symptoms))
     };
@@ -118,9 +124,10 @@ fn find_same(discovery: &Discovery, defects: &[Defect], lab: &Lab, budget: Budge
     }
 
     for (index, defect) in defects.iter().enumerate() {
-        if let (Some(small), Lab::Simulation { jobs }) = (&defect.small, lab)
+        if let Some(small) = &defect.small
+            && lab.abilities().is_cheap
             && budget.fits(Duration::ZERO)
-            && simulation::is_caused_by(discovery, &small.spec, *jobs)?
+            && exact::is_caused_by(discovery, &small.spec, lab)?
         {
             return Ok(Some(index));
         }
@@ -147,9 +154,9 @@ impl SmallTest {
         file: &Path,
         lab: &Lab,
     ) -> Result<SmallTest, Failure> {
-        let reliability = match lab {
-            Lab::Simulation { .. } => Reliability::Simulated { other_seeds: tries },
-            Lab::Processes(_) => Reliability::WhileChosen(tries),
+        let reliability = match lab.abilities().repeats_exactly {
+            true => Reliability::Simulated { other_seeds: tries },
+            false => Reliability::WhileChosen(tries),
         };
 
         // It has few operations, and should be valid once the defect is mended. A number that the user has set stays.

@@ -19,9 +19,9 @@ use self::measure::AtlasRow;
 use super::outcome::TestOutcome;
 use super::report::{SuiteReport, TestRow};
 use super::{Suite, SuiteTest};
-use crate::campaign::trials::{self, Budget};
 use crate::console::exit::{Exit, Failure};
 use crate::console::status::StatusLine;
+use crate::lab::{self, Budget, Lab};
 use crate::report::Results;
 use crate::run::runner::history_file;
 use crate::store::{self, RunFolder};
@@ -102,7 +102,7 @@ impl Atlas {
         &mut self,
         settings: &AtlasSettings,
         tests: &[SuiteTest],
-        jobs: usize,
+        lab: &mut Lab,
         budget: Budget,
     ) -> Result<(), Failure> {
         let status = StatusLine::new("simulating");
@@ -115,7 +115,7 @@ impl Atlas {
             }
 
             status.set_step(format!("simulating {name}"));
-            for findings in refute::simulate(&name.system()?, &row.workload, settings.simulations, jobs, budget)? {
+            for findings in refute::simulate(&name.system()?, &row.workload, settings.simulations, lab, budget)? {
                 row.add_run(Some(findings));
             }
         }
@@ -174,7 +174,7 @@ fn note(row: &TestRow) -> Option<String> {
 /// Describes this machine's processors, memory and kernel. It omits what cannot be read.
 #[must_use]
 pub fn hardware() -> String {
-    let mut text = format!("{} cores", trials::all_cores());
+    let mut text = format!("{} cores", lab::all_cores());
 
     if let Ok(cpus) = CpuInfo::current()
         && let Some(model) = cpus.model_name(0)

@@ -1,15 +1,11 @@
 //! The search for counterexamples in simulation. One run that keeps a level says little, so each row gets many.
 
-use std::ops::ControlFlow;
-
 use jiff::SignedDuration;
 
 use super::levels::{Findings, reads_locally};
-use crate::campaign::trials::{self, Budget};
 use crate::console::exit::Failure;
-use crate::fault::BackendKind;
+use crate::lab::{Budget, Lab};
 use crate::nemesis::FaultSet;
-use crate::run::sim;
 use crate::spec::TestSpec;
 use crate::system::System;
 
@@ -27,7 +23,7 @@ fn workloads(system: &System, workload: &str) -> [&'static str; 2] {
     }
 }
 
-/// Simulates a built-in system with so many seeds, `jobs` at a time, and returns the findings of each run.
+/// Runs a built-in system with so many seeds, and returns the findings of each run.
 ///
 /// # Errors
 /// It cannot be simulated, or a thread cannot be started.
@@ -35,24 +31,25 @@ pub(super) fn simulate(
     system: &System,
     workload: &str,
     seeds: u64,
-    jobs: usize,
+    lab: &mut Lab,
     budget: Budget,
 ) -> Result<Vec<Findings>, Failure> {
     let workloads = workloads(system, workload);
     let faults: FaultSet = FAULTS.parse().expect("these faults exist");
 
-    trials::run(0..seeds, jobs, budget, |seed| {
-        let workload = workloads[seed as usize % workloads.len()];
-        let spec = TestSpec {
-            workload: workload.to_owned(),
-            faults: faults.choices(BackendKind::Simulation, system.replica),
-            time: TIME,
-            ..TestSpec::usual(system.name.as_str().into(), None, seed, BackendKind::Simulation)
-        };
+    let backend = lab.backend();
+    let tests = (0..seeds).map(|seed| TestSpec {
+        workload: workloads[seed as usize % workloads.len()].to_owned(),
+        faults: faults.choices(backend, system.replica),
+        time: TIME,
+        ..TestSpec::usual(system.name.as_str().into(), None, seed, backend)
+    });
 
-        let command =
-            format!("grudge sim {} --workload {workload} --faults {FAULTS} --time {TIME:#} --seed {seed}", system.name);
-        Ok(ControlFlow::Continue(Findings::of_run(sim::run(&spec)?.history, workload, &command)))
+    let beginning = format!("grudge {} {}", lab.abilities().command, system.name);
+    lab.collect(tests, budget, |trial| {
+        let TestSpec { workload, seed, .. } = trial.spec.clone();
+        let command = format!("{beginning} --workload {workload} --faults {FAULTS} --time {TIME:#} --seed {seed}");
+        Ok(Findings::of_run(trial.into_history()?, &workload, &command))
     })
 }
 
@@ -64,7 +61,9 @@ mod tests {
     /// Asserts that exactly the levels that a system does not promise are refuted.
     fn assert_agrees_with_theory(system: &System, workload: &str, seeds: u64) {
         let mut findings = Findings::promised(system, workload);
-        for run in simulate(system, workload, seeds, 1, Budget::UNLIMITED).expect("it is built in") {
+        for run in
+            simulate(system, workload, seeds, &mut Lab::simulator(Some(1)), Budget::UNLIMITED).expect("it is built in")
+        {
             findings.add(run);
         }
 

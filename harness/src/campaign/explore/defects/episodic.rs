@@ -1,4 +1,4 @@
-//! Shrinks a discovery on real processes, where each run is dear and no two are the same.
+//! Shrinks a discovery in a world in which each run is dear and no two are the same.
 //!
 //! There is time for a few rounds, each of many runs side by side: one to find the episode that shows the defect, and
 //! further ones to leave out what it does not need. The episode is repeated within each run, so the test fails more
@@ -10,11 +10,10 @@ use std::time::Duration;
 use jiff::SignedDuration;
 
 use super::Reduction;
-use crate::campaign::clusters::Clusters;
 use crate::campaign::explain::needs::{self, Attempts, RepeatedTest};
 use crate::campaign::explore::discovery::Discovery;
-use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
+use crate::lab::{Budget, Lab};
 use crate::nemesis::schedule::RecordedFault;
 use crate::nemesis::{Step, Trigger, episodes};
 use crate::report::Results;
@@ -34,11 +33,11 @@ const MARGIN: Duration = Duration::from_secs(1);
 /// Returns the smallest test that has shown the symptom of a discovery again. Runs are kept below `store`.
 pub(super) fn reduce(
     discovery: &Discovery,
-    clusters: &mut Clusters,
+    lab: &mut Lab,
     budget: Budget,
     store: &Path,
 ) -> Result<Option<Reduction>, Failure> {
-    let mut attempts = Attempts { symptom: discovery.symptom(), tries: TRIES, clusters, budget, store };
+    let mut attempts = Attempts { symptom: discovery.symptom(), tries: TRIES, lab, budget, store };
 
     let candidates = suspects(discovery)?;
     let outcomes = attempts.run(candidates.iter().map(RepeatedTest::to_spec).collect())?;

@@ -1,18 +1,15 @@
-//! Runs candidates in simulation, exactly and on all cores.
+//! Runs candidates in a world that repeats exactly, each with several seeds.
 
-use std::ops::{ControlFlow, Range};
+use std::ops::Range;
 use std::time::Duration;
 
 use jiff::SignedDuration;
-use tracing::subscriber::NoSubscriber;
 
 use super::{CandidateRunner, Reliability, ShrunkTest};
-use crate::campaign::trials::{self, Budget};
 use crate::console::exit::Failure;
 use crate::finding::Findings;
-use crate::report::CheckRecord;
+use crate::lab::{Budget, Lab};
 use crate::report::explanation::Tries;
-use crate::run::sim;
 use crate::spec::TestSpec;
 
 /// It suffices that a candidate fails with one in so many of its seeds.
@@ -27,41 +24,36 @@ const MEASURING_SEEDS: Range<u64> = 1_000..1_020;
 /// run, and another seed may bring the failure back. A test that fails with one lucky seed only is worth little, so a
 /// candidate must fail with as many seeds as its predecessor, until that is one in four. The result does not depend on
 /// the number of cores, unless the time limit is reached.
-pub struct SimulationRunner {
+pub struct ExactRunner {
     kind: Findings,
     seeds: u64,
     /// Number of seeds with which a candidate must fail.
     wanted: usize,
     budget: Budget,
-    jobs: usize,
+    lab: Lab,
 }
 
-impl SimulationRunner {
+impl ExactRunner {
     /// Creates a runner that looks for this kind of failure, with so many seeds besides each candidate's own.
-    #[must_use]
-    pub fn new(kind: Findings, seeds: u64, budget: Duration) -> SimulationRunner {
-        SimulationRunner { kind, seeds, wanted: 1, budget: Budget::of(budget), jobs: trials::all_cores() }
-    }
-
-    /// Limits the number of simulations that run at a time.
-    pub(crate) fn on_threads(self, jobs: usize) -> SimulationRunner {
-        SimulationRunner { jobs, ..self }
+    pub(crate) fn in_lab(lab: Lab, kind: Findings, seeds: u64, budget: Duration) -> ExactRunner {
+        assert!(lab.abilities().repeats_exactly, "a seed has to decide whether a candidate fails");
+        ExactRunner { kind, seeds, wanted: 1, budget: Budget::of(budget), lab }
     }
 
     /// Runs a test once more, and with other seeds. Returns `None` unless it fails as the original did.
-    pub(crate) fn confirm(&self, spec: TestSpec) -> Result<Option<ShrunkTest>, Failure> {
-        let judgements = simulate(&spec)?;
+    pub(crate) fn confirm(&mut self, spec: TestSpec) -> Result<Option<ShrunkTest>, Failure> {
+        let judgements = self.lab.run_one(spec.clone())?.judgements().to_vec();
         if !self.kind.recur_in(&judgements) {
             return Ok(None);
         }
 
-        let other_seeds = with_other_seeds(&spec, &self.kind, self.jobs)?;
+        let other_seeds = with_other_seeds(&spec, &self.kind, &mut self.lab)?;
         Ok(Some(ShrunkTest { spec, judgements, reliability: Reliability::Simulated { other_seeds } }))
     }
 
     /// Returns the seeds with which a candidate fails, its own first. Stops as soon as they are enough, or cannot be
     /// enough any more.
-    fn failing(&self, candidate: &TestSpec) -> Result<Vec<u64>, Failure> {
+    fn failing(&mut self, candidate: &TestSpec) -> Result<Vec<u64>, Failure> {
         let others = (0..self.seeds).filter(|seed| *seed != candidate.seed);
         let seeds: Vec<u64> = std::iter::once(candidate.seed).chain(others).collect();
         let mut failing = Vec::new();
@@ -73,11 +65,9 @@ impl SimulationRunner {
             }
 
             left -= batch.len();
-            let jobs = self.jobs.min(batch.len());
-            let tried = trials::run(0..batch.len() as u64, jobs, self.budget, |index| {
-                let seed = batch[index as usize];
-                let kind = Findings::of(&simulate(&TestSpec { seed, ..candidate.clone() })?);
-                Ok(ControlFlow::Continue(self.kind.within(&kind).then_some(seed)))
+            let tests = batch.iter().map(|seed| TestSpec { seed: *seed, ..candidate.clone() });
+            let tried = self.lab.collect(tests, self.budget, |trial| {
+                Ok(self.kind.recur_in(trial.judgements()).then_some(trial.spec.seed))
             })?;
             failing.extend(tried.into_iter().flatten());
         }
@@ -91,26 +81,14 @@ impl SimulationRunner {
     }
 }
 
-/// Runs a simulation and returns its check results. The replicas' log is discarded: there are thousands of such runs,
-/// and each can be repeated.
-///
-/// # Errors
-/// The test is not supported in simulation, or the harness failed.
-pub fn simulate(spec: &TestSpec) -> Result<Vec<CheckRecord>, Failure> {
-    let simulated = tracing::subscriber::with_default(NoSubscriber::default(), || sim::run(spec))?;
-    Ok(simulated.judgements)
-}
-
 /// Counts how often a test shows these findings with other seeds than its own.
-pub(crate) fn with_other_seeds(spec: &TestSpec, wanted: &Findings, jobs: usize) -> Result<Tries, Failure> {
-    let failures = trials::run(MEASURING_SEEDS, jobs, Budget::UNLIMITED, |seed| {
-        let judgements = simulate(&TestSpec { seed, ..spec.clone() })?;
-        Ok(ControlFlow::Continue(wanted.recur_in(&judgements)))
-    })?;
+pub(crate) fn with_other_seeds(spec: &TestSpec, wanted: &Findings, lab: &mut Lab) -> Result<Tries, Failure> {
+    let tests = MEASURING_SEEDS.map(|seed| TestSpec { seed, ..spec.clone() });
+    let failures = lab.collect(tests, Budget::UNLIMITED, |trial| Ok(wanted.recur_in(trial.judgements())))?;
     Ok(failures.into_iter().collect())
 }
 
-impl CandidateRunner for SimulationRunner {
+impl CandidateRunner for ExactRunner {
     fn still_fails(&mut self, candidate: &TestSpec) -> Result<Option<TestSpec>, Failure> {
         let failing = self.failing(candidate)?;
         if failing.len() < self.wanted {

@@ -1,9 +1,8 @@
 //! The load of this machine, which decides whether it carries one more cluster.
 
 use std::fs;
+use std::thread;
 use std::time::{Duration, Instant};
-
-use crate::campaign::trials;
 
 /// The most clusters for each processor, however little they do.
 const MAX_PER_CORE: usize = 12;
@@ -17,6 +16,12 @@ const MIN_AVAILABLE_KIB: u64 = 1 << 20;
 const INTERVAL: Duration = Duration::from_millis(700);
 /// A run whose harness got no processor for so many seconds shows that there are too many.
 const STALL_SECONDS: f64 = 0.7;
+
+/// Returns the number of runs at a time that uses all cores.
+#[must_use]
+pub fn all_cores() -> usize {
+    thread::available_parallelism().map_or(1, usize::from)
+}
 
 /// Decides when to start another cluster.
 pub(super) struct MachineLoad {
@@ -50,7 +55,7 @@ impl MachineLoad {
     }
 
     fn most() -> usize {
-        MAX_PER_CORE * trials::all_cores()
+        MAX_PER_CORE * all_cores()
     }
 
     /// Returns true if one more cluster can start beside so many.
@@ -64,7 +69,7 @@ impl MachineLoad {
 
         let has_processor = before
             .zip(self.ticks)
-            .map_or(running < trials::all_cores(), |(before, now)| before.busy_share_until(now) < MAX_BUSY_SHARE);
+            .map_or(running < all_cores(), |(before, now)| before.busy_share_until(now) < MAX_BUSY_SHARE);
         let has_memory = available_kib().is_none_or(|available| available > MIN_AVAILABLE_KIB);
         running == 0 || (running < self.limit && has_processor && has_memory)
     }

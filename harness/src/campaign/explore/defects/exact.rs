@@ -1,18 +1,15 @@
-//! Shrinks and explains a discovery in simulation.
+//! Shrinks and explains a discovery in a world that repeats exactly.
 
 use std::path::Path;
 use std::time::Duration;
 
-use jiff::Timestamp;
-
 use super::Reduction;
-use crate::campaign::explain;
+use crate::campaign::explain::odds;
 use crate::campaign::explore::discovery::Discovery;
-use crate::campaign::shrink::{self, ShrinkSearch, SimulationRunner};
-use crate::campaign::trials::Budget;
+use crate::campaign::shrink::{self, ExactRunner, ShrinkSearch};
 use crate::console::exit::Failure;
 use crate::finding::Findings;
-use crate::run::sim;
+use crate::lab::{Budget, Lab};
 use crate::spec::TestSpec;
 
 /// The seeds with which a smaller test is tried, beside its own.
@@ -21,14 +18,14 @@ const SHRINKING_SEEDS: u64 = 12;
 /// Returns the smallest test that shows the symptom of a discovery, with its run below `store`.
 pub(super) fn reduce(
     discovery: &Discovery,
-    jobs: usize,
+    lab: &mut Lab,
     time: Duration,
     store: &Path,
 ) -> Result<Option<Reduction>, Failure> {
     let symptom = discovery.symptom();
     let budget = Budget::of(time);
     let wanted = Findings::from_iter([symptom.finding.clone()]);
-    let mut runner = SimulationRunner::new(wanted.clone(), SHRINKING_SEEDS, time / 3 * 2).on_threads(jobs);
+    let mut runner = ExactRunner::in_lab(lab.another(), wanted.clone(), SHRINKING_SEEDS, time / 3 * 2);
 
     // The drawn test fails with its seed, even if no script of its recorded faults does.
     let mut search = ShrinkSearch::new(&mut runner, &|_| {});
@@ -36,17 +33,17 @@ pub(super) fn reduce(
     let spec = search.shrink(failing);
 
     Ok(Some(Reduction {
-        folder: sim::run(&spec)?.save(&spec, Timestamp::now(), store)?.folder,
-        tries: shrink::with_other_seeds(&spec, &wanted, jobs)?,
-        explanation: explain::in_simulation(&spec, symptom, jobs, budget)?,
+        folder: lab.run_one(spec.clone())?.keep(store)?.folder,
+        tries: shrink::with_other_seeds(&spec, &wanted, lab)?,
+        explanation: odds::of_test(&spec, symptom, lab, budget)?,
         spec,
     }))
 }
 
 /// Returns true if the faults of a small test cause the symptom of a discovery, under its load.
-pub(super) fn is_caused_by(discovery: &Discovery, small: &TestSpec, jobs: usize) -> Result<bool, Failure> {
+pub(super) fn is_caused_by(discovery: &Discovery, small: &TestSpec, lab: &mut Lab) -> Result<bool, Failure> {
     let TestSpec { nodes, script, parameters, time, .. } = small.clone();
     let spec = TestSpec { nodes, script, parameters, time, faults: Vec::new(), ..discovery.spec.clone() };
     let wanted = Findings::from_iter([discovery.symptom().finding.clone()]);
-    Ok(shrink::with_other_seeds(&spec, &wanted, jobs)?.failed > 0)
+    Ok(shrink::with_other_seeds(&spec, &wanted, lab)?.failed > 0)
 }

@@ -10,16 +10,13 @@ use super::occasions::{self, Sample};
 use super::timeline::{self, Happening};
 use crate::campaign::symptom::{self, Symptom};
 use crate::console::exit::Failure;
+use crate::lab::{Job, Study, Trial};
 use crate::nemesis::Schedule;
 use crate::nemesis::episodes::TimeScale;
 use crate::nemesis::episodes::cues::Cues;
 use crate::report::CheckRecord;
-use crate::run::FinishedRun;
 use crate::run::runner::caveats::Warning;
-use crate::run::runner::history_file;
-use crate::run::sim::{self, Study};
 use crate::spec::TestSpec;
-use crate::store::{file_calls, lanes};
 
 /// All that a run has recorded.
 pub(super) struct Recording {
@@ -29,12 +26,13 @@ pub(super) struct Recording {
     pub(super) timeline: Vec<Happening>,
     pub(super) judgements: Vec<CheckRecord>,
     leader_changes: u64,
-    /// The longest stall of the machine, in seconds.
-    stall: f64,
+    pub(super) symptoms: Vec<Symptom>,
+    /// The run itself if it has symptoms, so that it can be kept.
+    failed: Option<Trial>,
 }
 
 /// The essence of a run.
-pub(super) struct Trial {
+pub(super) struct Essence {
     pub(super) spec: TestSpec,
     pub(super) schedule: Schedule,
     pub(super) symptoms: Vec<Symptom>,
@@ -49,9 +47,11 @@ pub(super) struct Trial {
     pub(super) acknowledged: u64,
     /// The number of things that have happened at its nodes, for each second of its main phase.
     pace: f64,
+    /// The run itself if it has symptoms, so that it can be kept.
+    pub(super) failed: Option<Trial>,
 }
 
-impl Trial {
+impl Essence {
     /// Estimates the work that a run of this test takes up to a time and a little beyond, in hundreds of happenings.
     pub(super) fn cost_until(&self, at: Duration) -> u64 {
         (self.pace * (at + Duration::from_secs(2)).as_secs_f64() / 100.0) as u64 + 1
@@ -59,33 +59,24 @@ impl Trial {
 }
 
 impl Recording {
-    /// Runs a test in simulation.
-    pub(super) fn simulate(spec: TestSpec) -> Result<Recording, Failure> {
-        let run = sim::study(&spec, Study { keeps_activity: true, branch: None })?;
-        let timeline = timeline::of_simulation(run.activity, &run.schedule);
-        Ok(Recording {
-            spec,
-            history: run.history,
-            schedule: run.schedule,
-            timeline,
-            judgements: run.judgements,
-            leader_changes: run.leader_changes,
-            stall: 0.0,
-        })
+    /// Returns the job of a test whose run is to be recorded.
+    pub(super) fn job(spec: TestSpec) -> Job {
+        Job { study: Study { keeps_activity: true, branch: None }, ..Job::from(spec) }
     }
 
-    /// Reads the folder of a run on real processes.
-    pub(super) fn read(spec: TestSpec, FinishedRun { results, folder }: &FinishedRun) -> Result<Recording, Failure> {
-        let schedule = results.faults_to_repeat(folder)?;
-        Ok(Recording {
-            spec,
-            history: history_file::read(&folder.history())?,
-            timeline: timeline::of_processes(&lanes::read(&folder.lanes()), file_calls::read(folder.path()), &schedule),
-            schedule,
-            judgements: results.judgements.clone(),
-            leader_changes: results.leader_changes.unwrap_or_default(),
-            stall: results.environment.longest_stall,
-        })
+    pub(super) fn of(mut trial: Trial) -> Result<Recording, Failure> {
+        let spec = trial.spec.clone();
+        let schedule = trial.schedule()?;
+        let timeline = timeline::of(trial.take_observations(), &schedule);
+        let judgements = trial.judgements().to_vec();
+        let leader_changes = trial.leader_changes();
+        let symptoms = Symptom::of_trial(&trial);
+
+        let (history, failed) = match symptoms.is_empty() {
+            true => (trial.into_history()?, None),
+            false => (trial.history()?.into_owned(), Some(trial)),
+        };
+        Ok(Recording { spec, history, schedule, timeline, judgements, leader_changes, symptoms, failed })
     }
 
     /// Returns the times at which operations have succeeded, each with its node.
@@ -95,25 +86,21 @@ impl Recording {
         of_clients.map(|event| (Duration::from_nanos(event.time), event.node.as_deref()))
     }
 
-    pub(super) fn symptoms(&self) -> Vec<Symptom> {
-        Symptom::all(&self.judgements, self.stall)
-    }
-
-    pub(super) fn into_trial(self, scale: TimeScale, cues: &Cues) -> Trial {
-        let symptoms = self.symptoms();
+    pub(super) fn into_essence(self, scale: TimeScale, cues: &Cues) -> Essence {
         let outage = self.judgements.iter().find(|it| it.finding && it.class == Some(FailureClass::Liveness));
-        Trial {
+        Essence {
             excused_outage: outage.and_then(|record| record.verdict.reason()).map(str::to_owned),
-            doubt: symptom::doubt(&self.judgements, &symptoms),
+            doubt: symptom::doubt(&self.judgements, &self.symptoms),
             warnings: Warning::all(&self.judgements),
             leader_changes: self.leader_changes,
-            symptoms,
             behaviour: Behaviour::of(&self.timeline, &self.spec, &self.history, cues),
             samples: occasions::samples(&self.timeline, scale),
             acknowledged: self.successes().count() as u64,
             pace: self.timeline.len() as f64 / self.spec.time.as_secs_f64().max(1.0),
             spec: self.spec,
             schedule: self.schedule,
+            symptoms: self.symptoms,
+            failed: self.failed,
         }
     }
 }

@@ -1,29 +1,28 @@
-//! Runs candidates on real processes, several times each, because no two runs are the same.
+//! Runs candidates several times each, in a world in which no two runs are the same.
 
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::ops::ControlFlow;
+use std::time::Duration;
 
 use jiff::SignedDuration;
 
 use super::shrunk_test::RELIABLE;
 use super::{CandidateRunner, Reliability, ShrunkTest, missed_steps};
-use crate::campaign::trials::Budget;
 use crate::console::exit::Failure;
 use crate::console::interrupt;
 use crate::finding::Findings;
+use crate::lab::{Budget, Lab, Trial};
 use crate::report::explanation::Tries;
-use crate::report::{CheckRecord, FaultSpan, Results};
-use crate::run::subprocess;
+use crate::report::{CheckRecord, FaultSpan};
 use crate::spec::{self, TestSpec};
 
 /// At most one in so many parts of the budget is kept back for measuring.
 const MEASURING_PART: u32 = 2;
 
 /// Runs each candidate until it fails, at most `tries` times: one failure proves that it can fail.
-pub struct ProcessRunner {
+pub struct RepeatingRunner {
     kind: Findings,
     tries: u64,
-    store: PathBuf,
+    lab: Lab,
     budget: Budget,
     max_reserve: Duration,
     runs: u64,
@@ -42,14 +41,13 @@ struct FailedCandidate {
     took: Duration,
 }
 
-impl ProcessRunner {
-    /// Creates a runner that looks for this kind of failure. Run folders are created in `store`.
-    #[must_use]
-    pub fn new(kind: Findings, tries: u64, budget: Duration, store: &Path) -> ProcessRunner {
-        ProcessRunner {
+impl RepeatingRunner {
+    /// Creates a runner that looks for this kind of failure.
+    pub(crate) fn in_lab(lab: Lab, kind: Findings, tries: u64, budget: Duration) -> RepeatingRunner {
+        RepeatingRunner {
             kind,
             tries,
-            store: store.to_path_buf(),
+            lab,
             budget: Budget::of(budget),
             max_reserve: budget / MEASURING_PART,
             runs: 0,
@@ -71,7 +69,7 @@ impl ProcessRunner {
 
         for index in steps_back(smallest) {
             on_measuring(&self.failed[index].spec);
-            let tries = self.measure(&self.failed[index]);
+            let tries = self.measure(index);
 
             if tries.runs > 0 && best.is_none_or(|(_, best)| tries.failed > best.failed) {
                 best = Some((index, tries));
@@ -96,12 +94,64 @@ impl ProcessRunner {
         longer.and_then(|last| missed_steps::in_time(candidate, &last.faults)).unwrap_or_else(|| candidate.clone())
     }
 
-    /// Runs a candidate again, as far as the time allows. A run that the harness cannot finish is no try.
-    fn measure(&self, candidate: &FailedCandidate) -> Tries {
-        let in_time = (0..2 * RELIABLE.runs).take_while(|_| self.budget.fits(candidate.took));
-        let results = in_time.filter_map(|_| subprocess::run(&candidate.spec, &self.store).ok());
-        let finished = results.take_while(|_| !interrupt::requested()).take(RELIABLE.runs as usize);
-        finished.map(|results| self.kind.recur_in(&results.judgements)).collect()
+    /// Runs a candidate that has failed again, as far as the time allows. A run that the harness cannot finish is no
+    /// try.
+    fn measure(&mut self, index: usize) -> Tries {
+        let FailedCandidate { spec, took, .. } = &self.failed[index];
+        let mut tries = Tries::default();
+
+        // A second round makes up for the runs that were lost.
+        for _ in 0..2 {
+            let tests = (tries.runs..RELIABLE.runs).take_while(|_| self.budget.fits(*took)).map(|_| spec.clone());
+            let has_failed = |trial: Trial| Ok(self.kind.recur_in(trial.judgements()));
+
+            let ended = self.lab.run_each(tests, Budget::UNLIMITED, has_failed, |_, has_failed| {
+                if let Ok(has_failed) = has_failed
+                    && !interrupt::requested()
+                {
+                    tries.add(has_failed);
+                }
+                Ok(ControlFlow::Continue(()))
+            });
+
+            if let Err(failure) = ended {
+                tracing::warn!("the small test could not be measured: {failure}");
+            }
+        }
+        tries
+    }
+
+    /// Runs a candidate until it fails as the original did.
+    fn first_failure(&mut self, candidate: &TestSpec) -> Result<Option<FailedCandidate>, Failure> {
+        let needed = self.time_needed(candidate.time);
+        let may_start = |_: &u64| {
+            self.runs += 1;
+            self.runs == 1 || self.budget.fits(needed)
+        };
+        let tests = (0..self.tries).take_while(may_start).map(|_| candidate.clone());
+
+        let mut tries = Tries::default();
+        let mut failed = None;
+        self.lab.run_each(tests, Budget::UNLIMITED, Ok, |_, trial| {
+            let trial = trial?;
+            tries.add(self.kind.recur_in(trial.judgements()));
+            if tries.failed == 0 {
+                return Ok(ControlFlow::Continue(()));
+            }
+
+            let judgements = trial.judgements().to_vec();
+            let faults = trial.faults();
+            failed = Some(FailedCandidate { judgements, faults, tries, took: trial.took, spec: trial.spec });
+            Ok(ControlFlow::Break(()))
+        })?;
+        Ok(failed)
+    }
+
+    /// Returns the time for a run of that length, and for measuring the smallest candidate afterwards.
+    fn time_needed(&self, length: SignedDuration) -> Duration {
+        // A script may go on after the time of its test.
+        let last_run = self.failed.last().map_or(Duration::ZERO, |candidate| candidate.took);
+        spec::to_std(length).max(last_run) + (last_run * RELIABLE.runs).min(self.max_reserve)
     }
 }
 
@@ -110,40 +160,23 @@ fn steps_back(last: usize) -> impl Iterator<Item = usize> {
     std::iter::successors(Some(last), move |index| (*index > 0).then(|| index.saturating_sub(last - index + 1)))
 }
 
-impl CandidateRunner for ProcessRunner {
+impl CandidateRunner for RepeatingRunner {
     fn still_fails(&mut self, candidate: &TestSpec) -> Result<Option<TestSpec>, Failure> {
-        let candidate = &self.without_late_steps(candidate);
+        let candidate = self.without_late_steps(candidate);
+        let Some(failed) = self.first_failure(&candidate)? else { return Ok(None) };
 
-        let mut tries = Tries::default();
-        while u64::from(tries.runs) < self.tries && !self.out_of_time(candidate.time) {
-            let began = Instant::now();
-            self.runs += 1;
-            let Results { judgements, faults, .. } = subprocess::run(candidate, &self.store)?;
+        // With steps that were not injected, the test would be `unknown` once the defect is mended. The test without
+        // them is another candidate, which has to fail by itself.
+        let shorter = missed_steps::without(&candidate, &failed.faults);
+        self.failed.push(failed);
 
-            tries.add(self.kind.recur_in(&judgements));
-            if tries.failed == 0 {
-                continue;
-            }
-
-            // With steps that were not injected, the test would be `unknown` once the defect is mended. The test
-            // without them is another candidate, which has to fail by itself.
-            let shorter = missed_steps::without(candidate, &faults);
-            let took = began.elapsed();
-            self.failed.push(FailedCandidate { spec: candidate.clone(), judgements, faults, tries, took });
-
-            let shorter = shorter.and_then(|shorter| self.still_fails(&shorter).ok().flatten());
-            return Ok(Some(shorter.unwrap_or_else(|| candidate.clone())));
-        }
-
-        Ok(None)
+        let shorter = shorter.and_then(|shorter| self.still_fails(&shorter).ok().flatten());
+        Ok(Some(shorter.unwrap_or(candidate)))
     }
 
     /// Keeps time back to measure the smallest candidate. Only the first run starts although it cannot end in time.
     fn out_of_time(&self, length: SignedDuration) -> bool {
-        // A script may go on after the time of its test.
-        let last_run = self.failed.last().map_or(Duration::ZERO, |candidate| candidate.took);
-        let needed = spec::to_std(length).max(last_run) + (last_run * RELIABLE.runs).min(self.max_reserve);
-        interrupt::requested() || self.runs > 0 && !self.budget.fits(needed)
+        interrupt::requested() || self.runs > 0 && !self.budget.fits(self.time_needed(length))
     }
 }
 

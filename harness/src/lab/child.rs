@@ -1,0 +1,152 @@
+//! One run on real processes, as a `grudge test` process that ends when this one does.
+//!
+//! A sandbox contains a whole process and not a part of one, so each run needs its own.
+
+use std::fs::File;
+use std::io::{Read, Seek};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, ExitStatus, Output};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, anyhow};
+use nix::sys::prctl;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use tempfile::NamedTempFile;
+
+use super::Job;
+use crate::console::exit::Failure;
+use crate::report::Results;
+use crate::run::runner::recovery;
+use crate::run::{FinishedRun, subprocess};
+use crate::spec::{self, TestSpec};
+use crate::store::{self, RunFolder};
+
+/// A run may take so many times the length of its test, since its history has to be checked, too.
+const TIME_FACTOR: u32 = 3;
+/// A process is killed if it takes so much longer than its test may.
+const TIME_MARGIN: Duration = Duration::from_secs(600);
+/// A process is killed if it takes so long to end after it was asked to.
+const TIME_TO_END: Duration = Duration::from_secs(60);
+
+/// A run that is under way. It is killed when this is dropped, and when the thread that started it ends.
+pub(super) struct ChildRun {
+    process: Child,
+    store: PathBuf,
+    _test_file: NamedTempFile,
+    stdout: File,
+    stderr: File,
+    pub(super) began: Instant,
+    limit: Duration,
+    /// The time at which it was asked to end early.
+    interrupted: Option<Instant>,
+    has_hung: bool,
+}
+
+impl ChildRun {
+    /// Installs what a test needs, and starts it. Its run folder is created in `store`, which others may share.
+    pub(super) fn start(job: &Job, store: &Path) -> Result<ChildRun, Failure> {
+        // A download may take longer than any run.
+        let system = job.spec.configured_system()?;
+        system.install()?;
+
+        let advice = || format!("cannot write {}: {}", store.display(), store::ADVICE);
+        std::fs::create_dir_all(store).with_context(advice)?;
+        let test_file = tempfile::Builder::new().prefix(".test-").suffix(".toml").tempfile_in(store);
+        let test_file = test_file.with_context(advice)?;
+        let stdout = tempfile::tempfile_in(store).with_context(advice)?;
+        let stderr = tempfile::tempfile_in(store).with_context(advice)?;
+
+        let mut command = subprocess::command_with_file(&job.spec, test_file.path(), store)?;
+        command.args(&job.arguments);
+        command.stdout(stdout.try_clone().with_context(advice)?).stderr(stderr.try_clone().with_context(advice)?);
+
+        // In its own process group, so that Ctrl-C reaches it only once, from here.
+        command.process_group(0);
+
+        // SAFETY: between fork and exec only prctl is called, a plain system call.
+        unsafe { command.pre_exec(|| prctl::set_pdeathsig(Signal::SIGKILL).map_err(std::io::Error::from)) };
+
+        Ok(ChildRun {
+            process: command.spawn().context("cannot start `grudge test`")?,
+            store: store.to_owned(),
+            _test_file: test_file,
+            stdout,
+            stderr,
+            began: Instant::now(),
+            limit: time_limit(&job.spec, system.patience),
+            interrupted: None,
+            has_hung: false,
+        })
+    }
+
+    /// Asks it to end early, with a verdict on what has happened so far.
+    pub(super) fn interrupt(&mut self) {
+        if self.interrupted.is_none() {
+            self.interrupted = Some(Instant::now());
+
+            // It is not reaped yet, so the number is still its own.
+            let _ = kill(Pid::from_raw(self.process.id().cast_signed()), Signal::SIGINT);
+        }
+    }
+
+    /// Returns true if it was asked to end early, and has obeyed.
+    pub(super) fn was_cut_short(&self) -> bool {
+        self.interrupted.is_some() && !self.has_hung
+    }
+
+    /// Returns its status once it has ended, and kills it if it hangs.
+    pub(super) fn status(&mut self) -> anyhow::Result<Option<ExitStatus>> {
+        let status = self.process.try_wait().context("cannot wait for `grudge test`")?;
+
+        let ignores_interrupt = self.interrupted.is_some_and(|since| since.elapsed() > TIME_TO_END);
+        if status.is_none() && (self.began.elapsed() > self.limit || ignores_interrupt) {
+            self.has_hung = true;
+            self.process.kill().context("cannot end `grudge test`")?;
+        }
+        Ok(status)
+    }
+
+    /// Reads the run of a process that has ended with that status.
+    pub(super) fn read(&mut self, status: ExitStatus) -> Result<FinishedRun, Failure> {
+        if self.has_hung {
+            let seconds = self.began.elapsed().as_secs();
+            return Err(anyhow!("`grudge test` did not end within {seconds} s, and was killed").into());
+        }
+        if status.code().is_none() {
+            return Err(anyhow!("`grudge test` ended without a verdict ({status})").into());
+        }
+
+        let output = Output { status, stdout: contents(&mut self.stdout)?, stderr: contents(&mut self.stderr)? };
+        let results = subprocess::results(&output)?;
+
+        // Other runs of the same test may have begun in the same second.
+        let is_own = |folder: &RunFolder| Results::read(folder).is_ok_and(|it| it.started == results.started);
+        let folder = RunFolder::begun_at(&self.store, &results.test, results.started).find(is_own);
+        Ok(FinishedRun { folder: folder.context("a run has left no folder")?, results })
+    }
+}
+
+impl Drop for ChildRun {
+    /// Ends a run that an error of its campaign has left behind.
+    fn drop(&mut self) {
+        if matches!(self.process.try_wait(), Ok(None)) {
+            let _ = self.process.kill().and_then(|()| self.process.wait());
+        }
+    }
+}
+
+/// Returns the time after which the process of a test counts as hung. Its nodes may need their patience to start, and
+/// again after the last fault.
+fn time_limit(spec: &TestSpec, patience: Duration) -> Duration {
+    let main_phase = spec::to_std(spec.time) + spec::to_std(spec.max_overtime());
+    let recovery = recovery::limit(spec::to_std(spec.recovery));
+    TIME_FACTOR * main_phase + recovery + 2 * patience + TIME_MARGIN
+}
+
+fn contents(file: &mut File) -> anyhow::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    file.rewind().and_then(|()| file.read_to_end(&mut bytes)).context("cannot read the output of `grudge test`")?;
+    Ok(bytes)
+}

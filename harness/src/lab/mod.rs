@@ -1,0 +1,205 @@
+//! The one door to runs, for all commands that need many.
+//!
+//! A [`Lab`] runs tests in one world: the [simulator], or [clusters] of real processes. A [`Campaign`] chooses the
+//! tests and learns from each [`Trial`]. It asks the lab for its [`Abilities`], and never which world that is, so a new
+//! world needs a file here and no change in any campaign.
+
+mod abilities;
+mod budget;
+mod child;
+mod clusters;
+mod crowding;
+mod load;
+mod sequence;
+mod simulator;
+#[cfg(test)]
+mod tests;
+mod trial;
+
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+
+use anyhow::anyhow;
+
+use crate::console::exit::Failure;
+use crate::fault::BackendKind;
+pub(crate) use crate::run::sim::{Branch, Study};
+use crate::spec::TestSpec;
+pub(crate) use abilities::Abilities;
+pub use budget::Budget;
+use clusters::Clusters;
+pub use load::all_cores;
+use sequence::Sequence;
+use simulator::Simulator;
+pub(crate) use trial::{Observations, Trial, role_after};
+
+/// A source of tests that learns from their runs.
+pub(crate) trait Campaign {
+    /// What it needs to know of a run.
+    type Essence: Send;
+
+    /// Returns the next test; none if there is none for now. The campaign ends when no run is under way then.
+    fn next(&mut self) -> Option<Job>;
+
+    /// Returns the function that reduces a run to its essence. It may be called on another thread, beside others.
+    fn examiner(&self) -> impl FnOnce(Trial) -> Result<Self::Essence, Failure> + Send + use<Self>;
+
+    /// Takes the result of a test. In a world that repeats exactly, results come in the order of their tests.
+    ///
+    /// # Errors
+    /// The campaign cannot go on.
+    fn absorb(&mut self, job: Job, outcome: Result<Self::Essence, Failure>) -> Result<(), Failure>;
+
+    /// Returns true if the runs that are under way are no longer needed. They are cut short, and may still be absorbed.
+    fn is_over(&self) -> bool {
+        false
+    }
+}
+
+/// A test to be run.
+#[derive(Clone)]
+pub(crate) struct Job {
+    pub(crate) spec: TestSpec,
+    /// Further arguments of `grudge test`, in a world that [runs programs](Abilities::runs_programs).
+    pub(crate) arguments: Vec<String>,
+    /// Additions to the run, in a world that [can branch](Abilities::can_branch).
+    pub(crate) study: Study,
+    /// A number by which its campaign knows it.
+    pub(crate) label: usize,
+}
+
+impl From<TestSpec> for Job {
+    fn from(spec: TestSpec) -> Job {
+        Job { spec, arguments: Vec::new(), study: Study::default(), label: 0 }
+    }
+}
+
+/// Where the runs of programs have their folders. A simulation has none until it is [kept](Trial::keep).
+#[derive(Clone, Debug)]
+pub(crate) enum Folders {
+    /// In this store, where they stay, also if the harness fails.
+    Lasting(PathBuf),
+    /// In a hidden folder of this store. They are removed unless they are kept.
+    Temporary(PathBuf),
+}
+
+/// A place that runs tests.
+pub(crate) struct Lab {
+    backend: BackendKind,
+    jobs: Option<usize>,
+    folders: Folders,
+    world: World,
+}
+
+enum World {
+    Simulator(Simulator),
+    Clusters(Box<Clusters>),
+}
+
+impl Lab {
+    /// Creates a lab on this machine that runs `jobs` tests at a time, or else as many as the machine carries.
+    pub(crate) fn new(backend: BackendKind, jobs: Option<usize>, folders: Folders) -> Lab {
+        let world = match backend {
+            BackendKind::Simulation => World::Simulator(Simulator::new(jobs.unwrap_or_else(all_cores))),
+            BackendKind::Processes => World::Clusters(Box::new(Clusters::new(jobs, folders.clone()))),
+            BackendKind::Hosts => unreachable!("commands refuse to run many tests on hosts"),
+        };
+        Lab { backend, jobs, folders, world }
+    }
+
+    /// Creates the simulator, which needs no store.
+    pub(crate) fn simulator(jobs: Option<usize>) -> Lab {
+        Lab::new(BackendKind::Simulation, jobs, Folders::Temporary(PathBuf::new()))
+    }
+
+    /// Creates clusters of real processes whose run folders stay in `store`.
+    pub(crate) fn clusters(jobs: usize, store: &Path) -> Lab {
+        Lab::new(BackendKind::Processes, Some(jobs), Folders::Lasting(store.to_owned()))
+    }
+
+    /// Creates another lab with the same settings.
+    pub(crate) fn another(&self) -> Lab {
+        Lab::new(self.backend, self.jobs, self.folders.clone())
+    }
+
+    /// Lets simulated replicas write to the log. They do not otherwise, since there are thousands of such runs.
+    pub(crate) fn with_log_of_replicas(mut self) -> Lab {
+        if let World::Simulator(simulator) = &mut self.world {
+            simulator.has_log = true;
+        }
+        self
+    }
+
+    /// Returns what decides which faults and options a test may have here.
+    pub(crate) fn backend(&self) -> BackendKind {
+        self.backend
+    }
+
+    pub(crate) fn abilities(&self) -> Abilities {
+        Abilities::of(self.backend)
+    }
+
+    /// Returns the most runs that were under way at a time.
+    pub(crate) fn width(&self) -> usize {
+        match &self.world {
+            World::Simulator(simulator) => simulator.jobs,
+            World::Clusters(clusters) => clusters.widest,
+        }
+    }
+
+    /// Runs the tests of a campaign, as long as they can be expected to end within the budget. Ctrl-C ends it early.
+    ///
+    /// # Errors
+    /// That of the campaign, or the lab itself cannot work.
+    pub(crate) fn run(&mut self, campaign: &mut impl Campaign, budget: Budget) -> Result<(), Failure> {
+        match &mut self.world {
+            World::Simulator(simulator) => simulator.run(campaign, budget),
+            World::Clusters(clusters) => clusters.run(campaign, budget),
+        }
+    }
+
+    /// Runs tests that do not depend on each other, and passes the essence of each to `absorb` until that breaks off.
+    ///
+    /// # Errors
+    /// That of `absorb`, or the lab itself cannot work.
+    pub(crate) fn run_each<T: Send>(
+        &mut self,
+        tests: impl IntoIterator<Item: Into<Job>>,
+        budget: Budget,
+        examine: impl Fn(Trial) -> Result<T, Failure> + Sync,
+        absorb: impl FnMut(Job, Result<T, Failure>) -> Result<ControlFlow<()>, Failure>,
+    ) -> Result<(), Failure> {
+        self.run(&mut Sequence::new(tests.into_iter().map(Into::into), &examine, absorb), budget)
+    }
+
+    /// Runs such tests, and returns the essence of each that has ended in time.
+    ///
+    /// # Errors
+    /// That of the first test that could not be run or examined.
+    pub(crate) fn collect<T: Send>(
+        &mut self,
+        tests: impl IntoIterator<Item: Into<Job>>,
+        budget: Budget,
+        examine: impl Fn(Trial) -> Result<T, Failure> + Sync,
+    ) -> Result<Vec<T>, Failure> {
+        let mut essences = Vec::new();
+        self.run_each(tests, budget, examine, |_, outcome| {
+            essences.push(outcome?);
+            Ok(ControlFlow::Continue(()))
+        })?;
+        Ok(essences)
+    }
+
+    /// Runs one test. A [cheap](Abilities::is_cheap) one is run even after Ctrl-C.
+    ///
+    /// # Errors
+    /// It cannot be run, or was interrupted before it had a verdict.
+    pub(crate) fn run_one(&mut self, test: impl Into<Job>) -> Result<Trial, Failure> {
+        if let World::Simulator(simulator) = &self.world {
+            return simulator.run_one(&test.into());
+        }
+
+        let trial = self.collect([test], Budget::UNLIMITED, Ok)?.pop();
+        Ok(trial.ok_or_else(|| anyhow!("the run was interrupted before it had a verdict"))?)
+    }
+}
