@@ -216,6 +216,19 @@ fn files_with_the_same_header_agree_on_their_column_result() {
 }
 
 #[test]
+fn a_result_that_all_operations_have_alike_is_no_answer() {
+    let file = "process,f,value,result,start,end,type\n0,write,0,1,1,2,ok\n1,read,0,1,5,6,ok\n";
+    assert_says(&mapped(&[file], json!({}), 0), "valid", "not used: result");
+}
+
+#[test]
+fn a_failed_cas_without_a_value_does_not_make_expected_count() {
+    let rows = "0,write,1,,1,2,ok\n0,cas,\"[1,2]\",ok,3,4,ok\n0,cas,,ok,5,6,fail\n1,read,2,2,7,8,ok\n";
+    let file = format!("process,f,value,expected,start,end,type\n{rows}");
+    assert_says(&said(&judge(&[&file], &request(Some("cas-register"), 0))), "valid", "not used: expected");
+}
+
+#[test]
 fn a_row_that_names_itself_excuses_no_other_row() {
     let with = |id: &str| {
         let rows = format!("1,,0,write,1,1,2,ok\n2,1,1,read,,3,4,ok\n{id},{id},1,read,1,5,6,ok\n");

@@ -246,7 +246,10 @@ impl Collector {
             _ => mapped.pack_values(&mut self.details, name).map(|()| name)?,
         };
         mapped.pack_others(&mut self.details)?;
-        self.contents.needs_expected = self.contents.needs_expected || mapped.needs_expected(name);
+
+        // A `cas` that has failed may have been logged without its values.
+        let may_have_acted = status.kind() != Kind::Fail;
+        self.contents.needs_expected = self.contents.needs_expected || may_have_acted && mapped.needs_expected(name);
 
         let is_refused = status == Status::Ok && mapped.is_refused_cas(name);
         let op = LoggedOp {

@@ -43,7 +43,7 @@ struct Doubt<'r> {
 
 /// What one file has shown about its `result`.
 pub(super) struct ResultVote {
-    /// The sorted columns of a table. Records have none, since each may leave out members.
+    /// The sorted columns of its table.
     header: Vec<String>,
     evidence: Evidence,
 }
@@ -93,11 +93,12 @@ impl<'r> ResultReader<'r> {
         let error = self.decide().and(read).err();
         let contents = self.reader.finish();
 
-        let mut header: Vec<String> =
-            contents.columns.iter().filter(|_| contents.kind == TableKind::Csv).cloned().collect();
-        header.sort_unstable();
-
-        let vote = self.evidence.map(|evidence| ResultVote { header, evidence });
+        // Records have no header that would tell which files one program has written, so each file decides by itself.
+        let vote = self.evidence.filter(|_| contents.kind == TableKind::Csv).map(|evidence| {
+            let mut header: Vec<String> = contents.columns.iter().cloned().collect();
+            header.sort_unstable();
+            ResultVote { header, evidence }
+        });
         (contents, error, vote)
     }
 

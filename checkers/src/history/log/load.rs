@@ -176,7 +176,8 @@ impl OperationLog {
     fn link_causes(&mut self, causes: &mut Causes, reading: &LogReading) -> Result<(), String> {
         let is_named = [Field::Id, Field::After].iter().any(|field| reading.mapping.columns.contains_key(field));
         let may_be_chance = causes.may_be_chance();
-        self.has_doubtful_causes = may_be_chance && !is_named && !reading.orders_by_time;
+        let is_guessed = !is_named && !reading.orders_by_time;
+        self.has_doubtful_causes = may_be_chance && is_guessed;
 
         // Where `after` surely has ids, a row that names itself is one mistake, and says nothing against the others.
         if !may_be_chance && let Some(id) = causes.own_cause() {
@@ -188,7 +189,7 @@ impl OperationLog {
 
         // The numbers behind those of the operations are left for the writes of unknown initial values.
         match (causes.resolve(u32::MAX / 2), causes.own_cause()) {
-            (Err(problem), _) if self.has_doubtful_causes => self.forget_causes(&problem),
+            (Err(problem), _) if is_guessed => self.forget_causes(&problem),
             (Err(problem), _) => return Err(problem),
             (Ok(_), Some(id)) if self.has_doubtful_causes => {
                 self.forget_causes(&format!("the row `{id}` names itself"))

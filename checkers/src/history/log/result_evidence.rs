@@ -39,6 +39,8 @@ pub(super) struct Evidence {
     answers: usize,
     /// The arguments of all operations but reads, and their elements.
     written: Samples,
+    /// The results of those that have succeeded.
+    results_of_updates: Samples,
     reads: Reads,
 }
 
@@ -94,6 +96,8 @@ impl Evidence {
         } else if is_read(&name) {
             self.reads.add(&name, &value, &result);
             self.answers += usize::from(is_other);
+        } else {
+            self.results_of_updates.add(&result);
         }
     }
 
@@ -110,6 +114,7 @@ impl Evidence {
         self.answers += other.answers;
 
         self.written.merge(&other.written);
+        self.results_of_updates.merge(&other.results_of_updates);
         self.reads.merge(&other.reads);
     }
 
@@ -140,6 +145,12 @@ impl Evidence {
     /// Returns true if the one `value` that all reads have stands for nothing, as 0 does in a column of numbers.
     fn is_value_a_placeholder(&self) -> bool {
         let Reads { values, results, differing, .. } = &self.reads;
+
+        // A result that all operations have alike is a status, or a count of rows.
+        if results.0.len() == 1 && results.0 == self.results_of_updates.0 {
+            return false;
+        }
+
         let has_written_result = differing.iter().any(|result| self.is_written(&result));
         let has_data = differing.iter().any(|result| is_data(&result));
         if values.0.contains("0") {
