@@ -1,8 +1,8 @@
 //! Tells timeouts that a correct but slow system can cause from those of a system that has stopped.
 //!
 //! A timeout only says that the client has stopped waiting. It counts against the system if the history shows that the
-//! system could have answered in time. Three kinds of correct servers never can: one whose calls take about as long
-//! as `--timeout`, one that still works on calls which were given up, and one that has fewer connections than workers.
+//! system could have answered in time. Some correct servers never can: one whose calls take about as long as
+//! `--timeout`, or longer and longer, one that still works on calls which were given up, and one that has fewer connections than workers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -18,10 +18,12 @@ use crate::nemesis::FaultTimes;
 const MIN_BUSY_SHARE: f64 = 0.75;
 /// A call that usually takes this share of its timeout may well exceed it.
 const NEAR_TIMEOUT: f64 = 0.8;
-/// The number of last successes that tell how long a call takes now. Reads of a growing set take longer and longer.
-const RECENT_CALLS: usize = 3;
-/// A server with a backlog has answered a call that took this share of the timeout, before it answered none in time.
-const QUEUEING: f64 = 0.5;
+/// The number of last answers that tell how fast the system is now. It may have become slower during the run.
+const RECENT_CALLS: usize = 5;
+/// A call that has taken this share of its timeout is a sign of a queue, or of calls that take longer and longer.
+const LONG_CALL: f64 = 0.5;
+/// Calls have become slower if one of the last took so many times as long as the first ones.
+const SLOWDOWN: f64 = 2.0;
 
 /// The calls of a run whose workers have not recovered.
 pub(super) struct Stall<'a> {
@@ -50,6 +52,7 @@ impl Stall<'_> {
             .or_else(|| self.backlog(None))
             .or_else(|| self.near_timeout(given_up))
             .or_else(at_each_node)
+            .or_else(|| self.slowdown(given_up))
     }
 
     /// Returns true if a client has stopped waiting for a call, which it may do somewhat earlier than it has to. A server
@@ -97,18 +100,29 @@ impl Stall<'_> {
         let steps = |call: &Operation<'_>| call.invoke.value.as_array().map_or(1, |steps| steps.len().max(1)) as f64;
 
         let alike = self.operations.iter().filter(|call| succeeded(call) && call.f() == given_up.f());
-        let per_step = |call: &Operation<'_>| seconds(call) / steps(call);
-        let undisturbed = alike.clone().filter(|call| self.faults.within(&span(call)).is_zero());
-
-        let in_all = median(alike.map(per_step).collect())?;
-        let lately = median(undisturbed.rev().take(RECENT_CALLS).map(per_step).collect()).unwrap_or_default();
-
-        let usual = in_all.max(lately) * steps(given_up);
+        let usual = median(alike.map(|call| seconds(call) / steps(call)).collect())? * steps(given_up);
         (usual >= NEAR_TIMEOUT * seconds(given_up)).then(|| {
             format!(
                 "a `{}` like that of {} usually takes {usual:.1} s, so the system may only be slower than --timeout: raise that",
                 given_up.f(),
                 given_up.events()
+            )
+        })
+    }
+
+    /// Excuses calls that took longer and longer before they timed out, as the reads of a growing set do.
+    fn slowdown(&self, given_up: &Operation<'_>) -> Option<String> {
+        let is_undisturbed = |call: &&Operation<'_>| self.faults.within(&span(call)).is_zero();
+        let alike = self.operations.iter().filter(|call| succeeded(call) && call.f() == given_up.f());
+        let lengths: Vec<f64> = alike.filter(is_undisturbed).map(seconds).collect();
+
+        let at_first = lengths.iter().take(RECENT_CALLS).copied().reduce(f64::min)?;
+        let at_last = lengths.iter().rev().take(RECENT_CALLS).copied().reduce(f64::max)?;
+        (at_last >= LONG_CALL * seconds(given_up) && at_last >= SLOWDOWN * at_first).then(|| {
+            format!(
+                "a `{}` took {at_first:.2} s at first and {at_last:.2} s in the end, so the system may only have become \
+                 slower than --timeout: raise that",
+                given_up.f()
             )
         })
     }
@@ -124,7 +138,8 @@ impl Stall<'_> {
         let was_work =
             |call: &Operation<'_>| call.outcome() == Outcome::Fail && !timed_out(call) && seconds(call) >= fastest;
         let answered = calls.iter().filter(|call| succeeded(call) || was_work(call));
-        let per_call = self.time_per_call(answered.map(|call| span(call)).collect());
+        let answered: Vec<Range<Duration>> = answered.map(|call| span(call)).collect();
+        let per_call = self.time_per_call(answered.clone()).max(self.time_per_recent_call(answered));
 
         let given_up = calls.iter().filter(|call| self.was_given_up(call)).map(|call| span(call).end);
         let given_up: Vec<Duration> = given_up.filter(|end| *end > last_answer).collect();
@@ -134,7 +149,7 @@ impl Stall<'_> {
         // Without a sign of a queue, the rate that was seen is that of the clients, and no limit of the server. A queue
         // that has grown during a fault leaves no such sign.
         let is_recent = |call: &Operation<'_>| span(call).end + self.timeout >= last_answer;
-        let has_waited = |call: &Operation<'_>| seconds(call) >= QUEUEING * self.timeout.as_secs_f64();
+        let has_waited = |call: &Operation<'_>| seconds(call) >= LONG_CALL * self.timeout.as_secs_f64();
         let was_queueing = successes().any(|call| is_recent(call) && has_waited(call));
         if !was_queueing && self.faults.within(&silence).is_zero() {
             return None;
@@ -168,6 +183,19 @@ impl Stall<'_> {
             covered_until = covered_until.max(call.end);
         }
         busy.as_secs_f64() / answered.len() as f64
+    }
+
+    /// Estimates the same from the last answers alone: from the time between them, as far as calls were pending then.
+    fn time_per_recent_call(&self, mut answered: Vec<Range<Duration>>) -> f64 {
+        answered.sort_by_key(|call| call.end);
+        let mut recent = answered.split_off(answered.len().saturating_sub(RECENT_CALLS));
+        let [first, .., last] = &recent[..] else { return 0.0 };
+
+        let working_time = (last.end - first.end).saturating_sub(self.faults.within(&(first.end..last.end)));
+        let between_answers = working_time.as_secs_f64() / (recent.len() - 1) as f64;
+
+        recent.sort_by_key(|call| call.start);
+        between_answers.min(self.time_per_call(recent))
     }
 
     /// Excuses a node that has never served one of its workers, although it served others after the last fault.

@@ -40,6 +40,8 @@ enum Service {
     OneCallAtATime,
     /// All calls at once, but a read takes the time of a call for each element of all sets.
     SlowerWithSize,
+    /// One call after the other, and each of the first hundred takes only a millisecond.
+    FastAtFirst,
     /// Only the first client that has connected to a node.
     OneConnection,
 }
@@ -150,13 +152,17 @@ impl SlowClient {
             _ => {}
         }
 
-        let queued_until = state.busy_until.filter(|_| self.store.service == Service::OneCallAtATime);
+        let queued_until =
+            state.busy_until.filter(|_| matches!(self.store.service, Service::OneCallAtATime | Service::FastAtFirst));
         let steps = match self.store.service {
             Service::StepByStep => call.value.as_array().map_or(1, Vec::len),
             Service::SlowerWithSize if !is_write => 1 + state.lists.values().map(Vec::len).sum::<usize>(),
             _ => 1,
         };
-        let done = queued_until.into_iter().fold(Instant::now(), Instant::max) + self.store.latency * steps as u32;
+        let is_fast = self.store.service == Service::FastAtFirst && state.answered < 100;
+        let latency = if is_fast { Duration::from_millis(1) } else { self.store.latency };
+
+        let done = queued_until.into_iter().fold(Instant::now(), Instant::max) + latency * steps as u32;
         state.busy_until = Some(done);
         if state.fault.is_some() { Fate::Hangs } else { Fate::AnsweredAt(done) }
     }

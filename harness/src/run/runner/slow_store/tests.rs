@@ -180,6 +180,7 @@ async fn timeouts_that_a_correct_store_can_cause_are_explained() {
         (Case { millis: 2000, ..USUAL }, "slower than --timeout"),
         (Case { millis: 1900, damage: Some(Damage::OneKeyHangs), steps: KILL, ..USUAL }, "usually takes 1.9 s"),
         (Case { service: Service::OneCallAtATime, workers: 50, ..USUAL }, "may still be busy"),
+        (Case { service: Service::FastAtFirst, workers: 50, ..USUAL }, "may still be busy"),
         (Case { service: Service::OneConnection, millis: 1, ..USUAL }, "only a few connections"),
     ];
 
