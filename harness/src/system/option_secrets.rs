@@ -15,6 +15,7 @@ const PUBLIC_VALUES: [&str; 4] = ["true", "false", "none", "grudge"];
 /// A shorter word of small letters is taken for a method, and not for a token.
 const MIN_TOKEN_LETTERS: usize = 12;
 
+const QUOTES: [char; 2] = ['"', '\''];
 /// The ending of etcd's option that only tells one cluster from another.
 const CLUSTER_NAME: &str = "cluster-token";
 
@@ -25,10 +26,29 @@ pub(super) fn find(arguments: &[String]) -> BTreeMap<String, String> {
 
     // An argument that is no option may be the script of a shell.
     for script in arguments.iter().filter(|argument| !argument.starts_with('-')) {
-        let words: Vec<&str> = script.split_whitespace().map(|word| word.trim_matches(['"', '\'', ';'])).collect();
-        add_from(&mut secrets, &words);
+        add_from(&mut secrets, &words_of(script));
     }
     secrets
+}
+
+/// Splits a script at the white space outside quotes, and takes those off.
+fn words_of(script: &str) -> Vec<&str> {
+    let mut quote = None;
+    let is_separator = |c: char| {
+        if quote == Some(c) {
+            quote = None;
+        } else if quote.is_none() && QUOTES.contains(&c) {
+            quote = Some(c);
+        }
+        quote.is_none() && (c.is_whitespace() || c == ';')
+    };
+    script.split(is_separator).filter(|word| !word.is_empty()).map(|word| word.trim_matches(QUOTES)).collect()
+}
+
+/// Returns the names and values in the query of a URL.
+fn query_of(word: &str) -> impl Iterator<Item = (&str, &str)> {
+    let query = word.split_once('?').map_or("", |(_, query)| query);
+    query.split(['&', ';']).filter_map(|pair| pair.split_once('='))
 }
 
 fn add_from(secrets: &mut BTreeMap<String, String>, words: &[&str]) {
@@ -37,9 +57,11 @@ fn add_from(secrets: &mut BTreeMap<String, String>, words: &[&str]) {
             add(secrets, "password", password);
         }
 
-        let Some((name, value)) = option(word, words.get(at + 1).copied()) else { continue };
-        if is_secret_option(&name.replace(['_', '.'], "-").to_lowercase(), value) {
-            add(secrets, name, value);
+        for (name, value) in query_of(word).chain(option(word, words.get(at + 1).copied())) {
+            let value = value.trim_matches(QUOTES);
+            if is_secret_option(&name.replace(['_', '.'], "-").to_lowercase(), value) {
+                add(secrets, name, value);
+            }
         }
     }
 }
@@ -115,6 +137,8 @@ mod tests {
     fn a_secret_is_found_in_a_script_a_url_and_a_property() {
         assert_eq!(found(&["sh", "-c", "exec server --password 'hunter2' --port 1"]), ["PASSWORD=hunter2"]);
         assert_eq!(found(&["server", "--db", "postgres://me:hunter2@db/x"]), ["PASSWORD=hunter2"]);
+        assert_eq!(found(&["sh", "-c", "server --password='two words'; true"]), ["PASSWORD=two words"]);
+        assert_eq!(found(&["server", "jdbc:postgresql://db/x?user=me&password=hunter2"]), ["PASSWORD=hunter2"]);
         assert_eq!(found(&["java", "-Ddb.password=hunter2"]), ["DB_PASSWORD=hunter2"]);
         assert_eq!(found(&["server", "--password=two words"]), ["PASSWORD=two words"]);
     }

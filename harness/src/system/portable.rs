@@ -20,8 +20,8 @@ const KEPT: [(&str, &str); 4] = [
     ("{seed}", "{SEED}"),
 ];
 
-/// A program in one of these belongs to the machine, and not to the user.
-const INTERPRETER_FOLDERS: [&str; 3] = ["/bin/", "/usr/", "/opt/"];
+/// Programs that run the user's script. A version may follow their names.
+const INTERPRETERS: [&str; 10] = ["bash", "bb", "java", "lua", "node", "perl", "php", "python", "ruby", "sh"];
 
 /// Variables to which the folders of a release are added.
 const SEARCH_PATHS: [&str; 3] = ["NODE_PATH", "PATH", "PYTHONPATH"];
@@ -46,9 +46,9 @@ impl System {
     /// Returns the file of a program for Maelstrom: its script if an interpreter runs one, or else its binary.
     pub(crate) fn maelstrom_program(&self) -> Option<PathBuf> {
         let (binary, arguments) = self.command.split_first().filter(|_| self.is_maelstrom())?;
-        let is_installed = INTERPRETER_FOLDERS.iter().any(|folder| binary.starts_with(folder));
+        let name = binary.rsplit('/').next()?.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
 
-        let script = arguments.iter().find(|argument| is_installed && argument.starts_with('/'));
+        let script = arguments.iter().find(|argument| INTERPRETERS.contains(&name) && argument.starts_with('/'));
         Some(PathBuf::from(script.unwrap_or(binary)))
     }
 
@@ -105,8 +105,9 @@ impl System {
 
     /// Adds the values of options such as `--password`, which the files of a run have in the clear.
     fn with_option_secrets(&self, mut mask: SecretMask) -> SecretMask {
-        let arguments = self.arguments().chain(self.outside_arguments());
-        let arguments: Vec<String> = arguments.map(|text| self.fill_parameters(text, substitute_plain)).collect();
+        let request_lines = self.requests().into_iter().map(|call| call.request.to_string());
+        let arguments = self.arguments().chain(self.outside_arguments()).cloned().chain(request_lines);
+        let arguments: Vec<String> = arguments.map(|text| self.fill_parameters(&text, substitute_plain)).collect();
 
         for (variable, value) in option_secrets::find(&arguments) {
             mask.add(&value, &format!("{{env:{variable}}}"));

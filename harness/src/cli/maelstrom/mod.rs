@@ -358,7 +358,12 @@ impl ProgramArgs {
     fn system(&self) -> Result<System, Failure> {
         let unusable =
             |why: &dyn ToString| Failure::BadArguments(format!("--bin {}: {}", self.bin.display(), why.to_string()));
-        let program = self.bin.canonicalize().map_err(|error| unusable(&error))?;
+        let target = self.bin.canonicalize().map_err(|error| unusable(&error))?;
+
+        // The interpreter of a virtual environment is a link, and finds its packages by the path of that link.
+        let folder = self.bin.with_file_name(".").canonicalize().map_err(|error| unusable(&error))?;
+        let link = folder.join(self.bin.file_name().unwrap_or_default());
+        let program = if folder.with_file_name("pyvenv.cfg").is_file() { link } else { target };
         if !program.is_file() || nix::unistd::access(&program, nix::unistd::AccessFlags::X_OK).is_err() {
             return Err(unusable(&"it is not an executable file; `chmod +x` makes a script one"));
         }
