@@ -11,7 +11,6 @@ use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::names::listed;
 use crate::console::status::StatusLine;
-use crate::finding::Findings;
 use crate::lab::{Budget, Lab};
 use crate::report::bug_report::{self, Reproducer};
 use crate::report::explanation::Tries;
@@ -104,7 +103,7 @@ fn measure(reproducer: &Reproducer, results: &Results, folder: &RunFolder, count
     // A run that was cut short is no try.
     runs.pop_if(|run| interrupt::requested() && !matches!(run.results.verdict, Verdict::Invalid { .. }));
 
-    let recorded = Findings::of(&results.judgements);
+    let recorded = results.main_finding();
     let tries: Tries = runs.iter().map(|run| recorded.recur_in(&run.results.judgements)).collect();
     if tries.runs > 0 {
         reproducer.count(tries)?;

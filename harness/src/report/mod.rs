@@ -13,6 +13,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::console::exit::Failure;
+use crate::finding::Findings;
 use crate::nemesis::Schedule;
 use crate::spec::TestSpec;
 use crate::store::lanes;
@@ -147,6 +148,11 @@ impl Results {
             }
         }
         Ok(schedule)
+    }
+
+    /// Returns the finding that its triage and its bug report name. Whether a run shows further ones is often chance.
+    pub(crate) fn main_finding(&self) -> Findings {
+        Findings::of(triage::decisive(&self.judgements))
     }
 
     /// Says what the nemesis has achieved, where the table of faults does not.
