@@ -23,6 +23,7 @@ use anyhow::anyhow;
 
 use crate::console::exit::Failure;
 use crate::fault::BackendKind;
+use crate::run::sim;
 pub(crate) use crate::run::sim::{Branch, Study};
 use crate::spec::TestSpec;
 pub(crate) use abilities::Abilities;
@@ -94,6 +95,14 @@ pub(crate) struct Lab {
 enum World {
     Simulator(Simulator),
     Clusters(Box<Clusters>),
+}
+
+/// Checks what a world demands of a test beyond [`TestSpec::resolve`], so that it is refused before any other is run.
+pub(crate) fn check(backend: BackendKind, spec: &TestSpec) -> Result<(), Failure> {
+    match backend {
+        BackendKind::Simulation => sim::check(spec),
+        BackendKind::Processes | BackendKind::Hosts => Ok(()),
+    }
 }
 
 impl Lab {

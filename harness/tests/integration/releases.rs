@@ -154,6 +154,20 @@ fn bisect_names_the_release_that_repaired_a_defect() {
 }
 
 #[test]
+fn bisect_runs_clusters_side_by_side_and_keeps_each_run() {
+    let Some(_turn) = is_installed("redis").then(|| turn("releases")).flatten() else { return };
+    let project = Project::new();
+    let found = project.json("bisect test.toml --releases 1.1..1.2 --confidence 60 --jobs 2", 0);
+    assert_eq!([&found["answer"], &found["affected"]], ["repaired", "1.1"], "{found}");
+
+    // Both first runs try the older end, since neither knows of the other's hit.
+    let oldest = &found["releases"][0];
+    let folder = project.0.path().join(oldest["folder"].as_str().expect("a path"));
+    let runs = fs::read_dir(folder).expect("the runs are kept").flatten().filter(|run| run.file_name() != "latest");
+    assert!(runs.count() >= 2, "{found}");
+}
+
+#[test]
 fn a_row_whose_evidence_is_in_no_log_has_no_hit() {
     let Some(_turn) = is_installed("redis").then(|| turn("releases")).flatten() else { return };
     let project = Project::new();

@@ -159,3 +159,38 @@ fn the_kubernetes_jobs_pass_schema_validation() {
         printed(&output)
     );
 }
+
+/// Runs a suite with this text in simulation.
+fn simulated(folder: &Path, suite: &str) -> std::process::Output {
+    fs::write(folder.join("mine.toml"), suite).expect("a temporary file");
+    binary::command(folder, "suite mine.toml --sim --jobs 2 --budget 5m --json").output().expect("grudge starts")
+}
+
+#[test]
+fn a_suite_runs_in_simulation() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let correct = "[[test]]\nsystem = 'zab'\nworkload = 'lock'\n";
+    let planted = "[[test]]\nsystem = 'raft'\nfaults = 'partition:leader'\nexpect = 'invalid'\n\
+                   set = { bugs = ['raft-stale-read'], time = '30s' }\n";
+    let output =
+        simulated(folder.path(), &format!("seeds = [3]\nset = {{ nodes = 3, time = '5s' }}\n{correct}{planted}"));
+    assert_eq!(output.status.code(), Some(0), "{}", printed(&output));
+
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).expect("only JSON on standard output");
+    let row = &report["tests"][1];
+    let run = folder.path().join("store/suite-mine/latest").join(row["run"].as_str().expect("the run is kept"));
+    assert!(run.join("report.html").is_file(), "{report}");
+
+    let again = row["again"].as_str().and_then(|line| line.strip_prefix("grudge sim ")).expect("a command");
+    let output =
+        binary::command(folder.path(), &format!("sim {}", again.replace('\'', ""))).output().expect("it starts");
+    assert_eq!(output.status.code(), Some(1), "{}", printed(&output));
+}
+
+#[test]
+fn a_test_that_cannot_be_simulated_is_refused_with_its_line() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let output = simulated(folder.path(), "[[test]]\nsystem = 'raft'\n\n[[test]]\nsystem = 'redis'\n");
+    assert_eq!(output.status.code(), Some(254), "{}", printed(&output));
+    assert!(text(&output.stderr).contains("line 4"), "{}", printed(&output));
+}

@@ -41,7 +41,7 @@ use super::seeds::SeedSetting;
 use super::{ExcludedTests, Expect, Suite, SuiteTest, WhenMissing};
 use crate::console::exit::Failure;
 use crate::fault::BackendKind;
-use crate::lab::Abilities;
+use crate::lab::{self, Abilities};
 use crate::nemesis::FaultSet;
 use crate::spec::{self, Overrides, TestSpec};
 use crate::store::bundled::{self, BundledFile, BundledKind};
@@ -458,6 +458,8 @@ impl Reader<'_> {
         let sentence = |error: Failure| format!("{name}: {error}");
         spec.check().map_err(sentence)?;
         let (_, workload) = spec.resolve(self.backend).map_err(sentence)?;
+        lab::check(self.backend, &spec).map_err(sentence)?;
+
         let check = |finding: &_| spec.check_finding(finding, &workload);
         expect.check_names(&check).map_err(|why| format!("{name}: expected finding {why}"))?;
 

@@ -153,6 +153,11 @@ pub(crate) fn can_simulate(spec: &TestSpec) -> bool {
     calm.configured_system().is_ok_and(|system| has_builtin_clients(&system) && protocol::node(&calm, &system).is_ok())
 }
 
+/// Checks that the nodes of a test exist in simulation, and its faults.
+pub(crate) fn check(spec: &TestSpec) -> Result<(), Failure> {
+    protocol::node(spec, &spec.configured_system()?).map(drop)
+}
+
 /// Runs a test in simulated time.
 ///
 /// # Errors
