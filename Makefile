@@ -4,7 +4,8 @@
 # make test        the tests that decide if a change may land; installs what they need first.
 #                  make test GRUDGE_REQUIRE= installs only the runner, skips the tests that lack something, and lists them
 # make lint        rustfmt, clippy, rustdoc, ruff and mypy
-# make test-long   the same tests with many more seeds, and those that run other people's systems again and again
+# make test-long   the same tests with many more seeds, and those that run other people's systems again and again.
+#                  It runs in 16 parts, and goes on where it has stopped; PART='1 2' runs only these
 # make example     the example of a user's crate, built and tested outside the workspace
 # make vm-test     tests on three virtual machines of the Vagrantfile, without KVM: half an hour, as root
 # make fuzz        random histories against programs that try everything: CASES a model, on all cores
@@ -129,11 +130,12 @@ test test-long: export GRUDGE_SKIPPED := $(CURDIR)/target/skipped-tests
 test: export PROPTEST_RNG_SEED ?= 1
 test-long: export GRUDGE_LONG := 1
 test-long: export CARGO_PROFILE_TEST_DEBUG_ASSERTIONS := true
-test-long: RUN := --profile long --run-ignored all
+test: RUN := cargo nextest run $(TESTS)
+test-long: RUN := .ci/in-parts target/test-long 16 $(PART) -- $(TESTS) --profile long --run-ignored all
 test-long: $(if $(GRUDGE_REQUIRE),test-long-setup example)
 test test-long: nextest $(if $(GRUDGE_REQUIRE),test-setup)
 	@rm -f "$$GRUDGE_SKIPPED"
-	trap 'sort -u "$$GRUDGE_SKIPPED" 2>/dev/null || true' EXIT; cargo nextest run $(TESTS) $(RUN)
+	trap 'sort -u "$$GRUDGE_SKIPPED" 2>/dev/null || true' EXIT; $(RUN)
 	cargo test --workspace --locked --doc
 
 # The crates with uncommitted changes, or else all.
