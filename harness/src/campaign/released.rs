@@ -97,7 +97,7 @@ pub fn hunt_on_processes(
     budget: Duration,
     store: &Path,
 ) -> Result<Option<RealOutcome>, Failure> {
-    real::hunt_in(&mut Lab::clusters(1, store), bug, scenario, seed, budget)
+    real::hunt_in(Lab::clusters(1, store), bug, scenario, seed, budget)
 }
 
 impl Suite {

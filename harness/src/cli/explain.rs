@@ -73,7 +73,7 @@ pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
 
     let store = folder.path().join("tries");
     let attempts = needs::Attempts { symptom, tries: args.tries, lab, budget, store: &store };
-    let explanation = explain::of_run(&spec, &results.faults_to_repeat(&folder)?, attempts)?;
+    let explanation = explain::of_run(&spec, || results.faults_to_repeat(&folder), attempts)?;
     drop(status);
 
     let Some(explanation) = explanation else {

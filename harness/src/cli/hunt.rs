@@ -93,7 +93,6 @@ pub(super) fn run(args: &HuntArgs) -> Result<Exit, Failure> {
     interrupt::install_handlers().context("cannot install signal handlers")?;
     let status = StatusLine::new("starting");
     let mut simulator = Lab::simulator(Some(hunt.jobs));
-    let mut clusters = Lab::clusters(1, &args.store.join("real"));
 
     let mut bugs = Vec::new();
     for (bug, scenario) in &scenarios {
@@ -103,7 +102,8 @@ pub(super) fn run(args: &HuntArgs) -> Result<Exit, Failure> {
         })?;
         if args.real && !interrupt::requested() {
             status.set_step(format!("{name}: on real processes"));
-            row.real = real::hunt_in(&mut clusters, *bug, scenario, hunt.seed, args.real_budget.unsigned_abs())?;
+            let clusters = Lab::clusters(1, &args.store.join("real"));
+            row.real = real::hunt_in(clusters, *bug, scenario, hunt.seed, args.real_budget.unsigned_abs())?;
         }
 
         // An interrupted hunt does not count as a miss.

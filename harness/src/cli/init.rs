@@ -15,6 +15,7 @@ use grudge_workloads::operation::is_timeout;
 use jiff::SignedDuration;
 
 use crate::console::exit::{Exit, Failure};
+use crate::console::interrupt;
 use crate::console::names::quoted;
 use crate::console::status::StatusLine;
 use crate::fault::BackendKind;
@@ -79,8 +80,14 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
     let system = System::read(&file)?;
     super::spec_args::refuse_wrong_names(&system)?;
 
+    interrupt::install_handlers().context("cannot install signal handlers")?;
     let store = args.store.join("init");
     let trial = try_out(&system, &store);
+    if interrupt::requested() {
+        terminal::print_error("the trial was interrupted");
+        return Ok(Exit::Unknown);
+    }
+
     let is_slow = trial.as_ref().is_ok_and(|results| results.spec.timeout == SLOW_TIMEOUT && !has_timeouts(results));
     let (exit, findings) = match trial {
         Ok(results) => judge(&system, &results, &store.join(results.spec.name()).join("latest")),

@@ -11,7 +11,6 @@ use super::recorded_system::RecordedSystemArgs;
 use crate::campaign::replay::{ReplayMode, ReplaySummary, ReplayTry, StoredRun};
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
-use crate::console::status::StatusLine;
 use crate::fault::BackendKind;
 use crate::lab::{Folders, Lab};
 use crate::report::{first_line, terminal};
@@ -74,23 +73,28 @@ pub(super) fn run(args: &ReplayArgs) -> Result<Exit, Failure> {
 
     let json = || serde_json::to_string_pretty(&replayed).context("cannot write the result as JSON");
     terminal::print(&if args.json { json()? + "\n" } else { terminal::escaped(&summary(&replayed)) });
-    Ok(exit(&replayed, args.bisect))
+    Ok(match exit(&replayed, args.bisect) {
+        // The tries that were not run might have failed.
+        Exit::Valid if replayed.tries.len() < args.tries as usize => {
+            terminal::print_error(&format!("interrupted: {} of {} tries were run", replayed.tries.len(), args.tries));
+            if args.bisect { Exit::Untestable } else { Exit::Unknown }
+        }
+        exit => exit,
+    })
 }
 
 /// Runs the tries. After the replay of a violation, `latest` is the last try that has shown it again, or else stays as
 /// it was, so that the next command still finds a failure there. A bisection never moves it.
 fn replay(args: &ReplayArgs, recorded: &StoredRun) -> Result<ReplaySummary, Failure> {
     let backend = if args.sim { BackendKind::Simulation } else { BackendKind::Processes };
-    let mut lab = Lab::new(backend, Some(1), Folders::Lasting(args.store.clone())).with_log_of_replicas();
+    let mut lab = Lab::new(backend, Some(1), Folders::Lasting(args.store.clone())).with_log();
 
     let family = format!("{}{}", lab.abilities().folder_prefix, recorded.spec.name());
     let latest = args.store.join(family).join("latest").canonicalize();
 
     interrupt::install_handlers().context("cannot install signal handlers")?;
-    let status = StatusLine::new("replaying");
     let mode = args.by.unwrap_or_else(|| recorded.best_mode(lab.abilities()));
     let replayed = recorded.replay(mode, &mut lab, args.tries, &args.store);
-    drop(status);
 
     let before = latest.ok().filter(|run| run.is_dir() && !run.ends_with("latest"));
     let wanted = match &replayed {

@@ -10,7 +10,6 @@ use crate::catalog::prune;
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::names::listed;
-use crate::console::status::StatusLine;
 use crate::lab::{Budget, Lab};
 use crate::report::bug_report::{self, Reproducer};
 use crate::report::explanation::Tries;
@@ -93,17 +92,15 @@ fn write_bug_report(args: &ReportArgs, folder: &RunFolder) -> Result<Exit, Failu
 /// Runs the test of the report, and counts how often it fails as the run did.
 fn measure(reproducer: &Reproducer, results: &Results, folder: &RunFolder, count: u32) -> Result<(), Failure> {
     interrupt::install_handlers().context("cannot install signal handlers")?;
-    let status = StatusLine::new("measuring how often it fails");
 
     let store = folder.path().join("tries");
     let tests = std::iter::repeat_n(reproducer.test()?, count as usize);
-    let mut runs = Lab::clusters(1, &store).collect(tests, Budget::UNLIMITED, |trial| trial.keep(&store))?;
-    drop(status);
+    let mut runs = Lab::clusters(1, &store).with_log().collect(tests, Budget::UNLIMITED, |trial| trial.keep(&store))?;
 
     // A run that was cut short is no try.
     runs.pop_if(|run| interrupt::requested() && !matches!(run.results.verdict, Verdict::Invalid { .. }));
 
-    let recorded = results.main_finding();
+    let recorded = results.main_findings();
     let tries: Tries = runs.iter().map(|run| recorded.recur_in(&run.results.judgements)).collect();
     if tries.runs > 0 {
         reproducer.count(tries)?;

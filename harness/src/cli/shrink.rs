@@ -38,7 +38,7 @@ Example:
   grudge shrink store/sim-raft-register/latest --budget 5m
 
 Shrinking removes faults, nodes, workers, keys and time while the test still has the findings of the run: in \
-simulation for the run's seed or one of --tries others, on real processes its main finding at least once in --tries runs. The test that \
+simulation for the run's seed or one of --tries others, on real processes its main findings at least once in --tries runs. The test that \
 is written has itself failed, and says how often. Ctrl-C ends the search and writes the smallest test that was found.
 
 Exit codes: 0 a smaller test was written, 2 the failure could not be reproduced, 254 bad arguments, 255 grudge itself \
@@ -129,7 +129,7 @@ fn search(args: &ShrinkArgs, run: &FailedRun) -> Result<Option<ShrunkTest>, Fail
 
     let tries = args.tries.unwrap_or(DEFAULT_TRIES);
     let lab = Lab::clusters(jobs.unwrap_or(1), &args.run.join("tries"));
-    let wanted = Results::read(&RunFolder::open(&args.run)?)?.main_finding();
+    let wanted = Results::read(&RunFolder::open(&args.run)?)?.main_findings();
     let mut runner = RepeatingRunner::in_lab(lab, wanted, tries, budget(DEFAULT_REAL_BUDGET));
     smallest(&shrink::scripted_with_round_times(spec, schedule), &mut runner)?;
 

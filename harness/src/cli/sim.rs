@@ -154,7 +154,7 @@ fn run_sweep(args: &SimArgs, spec: &TestSpec, seeds: Range<u64>) -> Result<Exit,
         on_error: &|_| {},
     };
 
-    let mut lab = Lab::simulator(args.jobs.map(usize::from)).with_log_of_replicas();
+    let mut lab = Lab::simulator(args.jobs.map(usize::from)).with_log();
     let results = series.run(&mut lab, seeds)?;
     drop(status);
 

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use indicatif::ProgressBar;
@@ -15,6 +15,7 @@ use tracing_subscriber::{Layer, fmt};
 use super::simulated::is_simulated;
 
 static QUIET: AtomicBool = AtomicBool::new(false);
+static VERBOSE: AtomicU8 = AtomicU8::new(0);
 static RUN_LOG: Mutex<Option<File>> = Mutex::new(None);
 static PROGRESS: Mutex<Option<ProgressBar>> = Mutex::new(None);
 
@@ -22,6 +23,8 @@ static PROGRESS: Mutex<Option<ProgressBar>> = Mutex::new(None);
 /// crates at level `debug`.
 pub fn init(verbose: u8, quiet: bool) {
     QUIET.store(quiet, Ordering::Relaxed);
+    VERBOSE.store(verbose, Ordering::Relaxed);
+
     let level = match verbose {
         _ if quiet => LevelFilter::ERROR,
         0 => LevelFilter::WARN,
@@ -52,6 +55,11 @@ pub fn init(verbose: u8, quiet: bool) {
 /// Returns true if standard error is for errors only.
 pub(crate) fn is_quiet() -> bool {
     QUIET.load(Ordering::Relaxed)
+}
+
+/// Returns the flags that let a child process log as much as this one.
+pub(crate) fn flags() -> Vec<&'static str> {
+    if is_quiet() { vec!["--quiet"] } else { vec!["--verbose"; VERBOSE.load(Ordering::Relaxed).into()] }
 }
 
 /// Builds a filter with one level for the crates of grudge, and one for all others.

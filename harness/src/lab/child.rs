@@ -15,8 +15,9 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::NamedTempFile;
 
-use super::Job;
+use super::{Job, test_file};
 use crate::console::exit::Failure;
+use crate::console::logging;
 use crate::report::Results;
 use crate::run::runner::recovery;
 use crate::run::{FinishedRun, subprocess};
@@ -27,8 +28,6 @@ use crate::store::{self, RunFolder};
 const TIME_FACTOR: u32 = 3;
 /// A process is killed if it takes so much longer than its test may.
 const TIME_MARGIN: Duration = Duration::from_secs(600);
-/// A process is killed if it takes so long to end after it was asked to.
-const TIME_TO_END: Duration = Duration::from_secs(60);
 
 /// A run that is under way. It is killed when this is dropped, and when the thread that started it ends.
 pub(super) struct ChildRun {
@@ -39,28 +38,35 @@ pub(super) struct ChildRun {
     stderr: File,
     pub(super) began: Instant,
     limit: Duration,
-    /// The time at which it was asked to end early.
-    interrupted: Option<Instant>,
+    /// Set if it was asked to end early.
+    is_interrupted: bool,
     has_hung: bool,
 }
 
 impl ChildRun {
     /// Installs what a test needs, and starts it. Its run folder is created in `store`, which others may share.
-    pub(super) fn start(job: &Job, store: &Path) -> Result<ChildRun, Failure> {
+    /// With `has_log`, it writes to our standard error.
+    pub(super) fn start(job: &Job, store: &Path, has_log: bool) -> Result<ChildRun, Failure> {
         // A download may take longer than any run.
         let system = job.spec.configured_system()?;
         system.install()?;
 
         let advice = || format!("cannot write {}: {}", store.display(), store::ADVICE);
         std::fs::create_dir_all(store).with_context(advice)?;
-        let test_file = tempfile::Builder::new().prefix(".test-").suffix(".toml").tempfile_in(store);
-        let test_file = test_file.with_context(advice)?;
+
+        let test_file = test_file::create(store).with_context(advice)?;
+        job.spec.write(test_file.path())?;
+
         let stdout = tempfile::tempfile_in(store).with_context(advice)?;
         let stderr = tempfile::tempfile_in(store).with_context(advice)?;
 
-        let mut command = subprocess::command_with_file(&job.spec, test_file.path(), store)?;
-        command.args(&job.arguments);
-        command.stdout(stdout.try_clone().with_context(advice)?).stderr(stderr.try_clone().with_context(advice)?);
+        let mut command = subprocess::command_for_file(&job.spec, test_file.path(), store)?;
+        command.args(&job.arguments).stdout(stdout.try_clone().with_context(advice)?);
+        if has_log {
+            command.args(logging::flags());
+        } else {
+            command.arg("--quiet").stderr(stderr.try_clone().with_context(advice)?);
+        }
 
         // In its own process group, so that Ctrl-C reaches it only once, from here.
         command.process_group(0);
@@ -76,15 +82,16 @@ impl ChildRun {
             stderr,
             began: Instant::now(),
             limit: time_limit(&job.spec, system.patience),
-            interrupted: None,
+            is_interrupted: false,
             has_hung: false,
         })
     }
 
-    /// Asks it to end early, with a verdict on what has happened so far.
-    pub(super) fn interrupt(&mut self) {
-        if self.interrupted.is_none() {
-            self.interrupted = Some(Instant::now());
+    /// Asks it to end early, with a verdict on what has happened so far. It has at most `time_to_end` for that.
+    pub(super) fn interrupt(&mut self, time_to_end: Duration) {
+        if !self.is_interrupted {
+            self.is_interrupted = true;
+            self.limit = self.limit.min(self.began.elapsed().saturating_add(time_to_end));
 
             // It is not reaped yet, so the number is still its own.
             let _ = kill(Pid::from_raw(self.process.id().cast_signed()), Signal::SIGINT);
@@ -93,15 +100,13 @@ impl ChildRun {
 
     /// Returns true if it was asked to end early, and has obeyed.
     pub(super) fn was_cut_short(&self) -> bool {
-        self.interrupted.is_some() && !self.has_hung
+        self.is_interrupted && !self.has_hung
     }
 
     /// Returns its status once it has ended, and kills it if it hangs.
     pub(super) fn status(&mut self) -> anyhow::Result<Option<ExitStatus>> {
         let status = self.process.try_wait().context("cannot wait for `grudge test`")?;
-
-        let ignores_interrupt = self.interrupted.is_some_and(|since| since.elapsed() > TIME_TO_END);
-        if status.is_none() && (self.began.elapsed() > self.limit || ignores_interrupt) {
+        if status.is_none() && self.began.elapsed() > self.limit {
             self.has_hung = true;
             self.process.kill().context("cannot end `grudge test`")?;
         }

@@ -19,6 +19,8 @@ use crate::store;
 
 /// Interval between two looks at the processes.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// A run that is not kept is killed if it takes so long to end after it was asked to.
+const TIME_TO_END: Duration = Duration::from_secs(60);
 /// A campaign ends when so many tests in a row are too long for the rest of its budget.
 const MAX_SKIPPED: u32 = 32;
 /// The beginning of the name of the folder for runs that are not kept.
@@ -37,6 +39,8 @@ pub(super) struct Clusters {
     overhead: Duration,
     /// The most runs that were under way at a time.
     pub(super) widest: usize,
+    /// Set if the runs write to standard error.
+    pub(super) has_log: bool,
 }
 
 /// The folder for runs that are not kept. It is removed with the lab and the last of those runs.
@@ -63,12 +67,14 @@ struct RunningJob {
     child: ChildRun,
     store: Option<TemporaryStore>,
     ticks: Option<Ticks>,
+    /// Set if another run was under way at some time of its own.
+    had_company: bool,
 }
 
 impl Clusters {
     pub(super) fn new(jobs: Option<usize>, folders: Folders) -> Clusters {
         let load = MachineLoad::new();
-        Clusters { folders, scratch: None, jobs, load, started: 0, overhead: Duration::ZERO, widest: 0 }
+        Clusters { folders, scratch: None, jobs, load, started: 0, overhead: Duration::ZERO, widest: 0, has_log: false }
     }
 
     pub(super) fn run(&mut self, campaign: &mut impl Campaign, budget: Budget) -> Result<(), Failure> {
@@ -78,7 +84,7 @@ impl Clusters {
         loop {
             let is_over = campaign.is_over() || interrupt::requested();
             if is_over {
-                running.iter_mut().for_each(|run| run.child.interrupt());
+                running.iter_mut().for_each(RunningJob::interrupt);
             }
 
             if !is_over && has_time && self.has_room(running.len()) {
@@ -86,6 +92,9 @@ impl Clusters {
                     Offer::Job(job) => {
                         running.extend(self.start(*job, campaign)?);
                         self.widest = self.widest.max(running.len());
+                        if running.len() > 1 {
+                            running.iter_mut().for_each(|run| run.had_company = true);
+                        }
                     }
                     Offer::None if running.is_empty() => return Ok(()),
                     Offer::None => {}
@@ -133,8 +142,8 @@ impl Clusters {
             }
         };
 
-        match ChildRun::start(&job, &path) {
-            Ok(child) => Ok(Some(RunningJob { job, child, store, ticks: load::ticks() })),
+        match ChildRun::start(&job, &path, self.has_log) {
+            Ok(child) => Ok(Some(RunningJob { job, child, store, ticks: load::ticks(), had_company: false })),
             Err(failure) => campaign.absorb(job, Err(failure)).map(|()| None),
         }
     }
@@ -163,7 +172,7 @@ impl Clusters {
         campaign: &mut impl Campaign,
     ) -> Result<(), Failure> {
         let outcome = ended.child.read(status);
-        let RunningJob { job, child, store, ticks } = ended;
+        let RunningJob { job, child, store, ticks, had_company } = ended;
 
         let run = match outcome {
             Ok(run) => run,
@@ -178,9 +187,16 @@ impl Clusters {
         self.overhead = if self.overhead.is_zero() { beyond } else { beyond.min(self.overhead * 3 / 2) };
         self.load.learn(run.results.environment.longest_stall, others);
 
-        let was_crowded = others > 0 && ticks.is_some_and(Ticks::is_saturated_since);
+        let was_crowded = had_company && ticks.is_some_and(Ticks::is_saturated_since);
         let essence = campaign.examiner()(Trial::stored(job.spec.clone(), run, took, store, was_crowded));
         campaign.absorb(job, essence)
+    }
+}
+
+impl RunningJob {
+    /// Asks it to end early. One whose folder stays may take its time, since its report is wanted.
+    fn interrupt(&mut self) {
+        self.child.interrupt(if self.store.is_some() { TIME_TO_END } else { Duration::MAX });
     }
 }
 

@@ -12,6 +12,7 @@ mod crowding;
 mod load;
 mod sequence;
 mod simulator;
+mod test_file;
 #[cfg(test)]
 mod tests;
 mod trial;
@@ -131,10 +132,11 @@ impl Lab {
         Lab::new(self.backend, self.jobs, self.folders.clone())
     }
 
-    /// Lets simulated replicas write to the log. They do not otherwise, since there are thousands of such runs.
-    pub(crate) fn with_log_of_replicas(mut self) -> Lab {
-        if let World::Simulator(simulator) = &mut self.world {
-            simulator.has_log = true;
+    /// Lets its runs write to standard error as a single run does. They are silent otherwise, since there are so many.
+    pub(crate) fn with_log(mut self) -> Lab {
+        match &mut self.world {
+            World::Simulator(simulator) => simulator.has_log = true,
+            World::Clusters(clusters) => clusters.has_log = true,
         }
         self
     }

@@ -188,17 +188,27 @@ impl Trial {
     }
 
     /// Gives it a folder in `store` that stays, with its report. One that lasts already stays where it is.
-    pub(crate) fn keep(self, store: &Path) -> Result<FinishedRun, Failure> {
-        let stored = match self.record {
-            Record::InMemory(run) => return run.save(&self.spec, Timestamp::now(), store),
-            Record::InFolder(stored) if stored.temporary.is_none() => return Ok(stored.run),
-            Record::InFolder(stored) => stored,
+    pub(crate) fn keep(mut self, store: &Path) -> Result<FinishedRun, Failure> {
+        self.preserve(store)?;
+        match self.record {
+            Record::InMemory(run) => run.save(&self.spec, Timestamp::now(), store),
+            Record::InFolder(stored) => Ok(stored.run),
+        }
+    }
+
+    /// Moves its folder to `store` if that is temporary. A run without a folder can be repeated, and gets none.
+    pub(crate) fn preserve(&mut self, store: &Path) -> Result<(), Failure> {
+        let stored = match &mut self.record {
+            Record::InFolder(stored) if stored.temporary.is_some() => stored,
+            _ => return Ok(()),
         };
 
         let kept = RunFolder::create(store, &stored.run.results.test, stored.run.results.started)?;
         let moved = fs::remove_dir(kept.nodes()).and_then(|()| fs::rename(stored.run.folder.path(), kept.path()));
         moved.with_context(|| format!("cannot move a run to {}: {}", kept.path().display(), store::ADVICE))?;
 
-        Ok(FinishedRun { results: report::rewrite(&kept)?, folder: kept })
+        stored.run = FinishedRun { results: report::rewrite(&kept)?, folder: kept };
+        stored.temporary = None;
+        Ok(())
     }
 }

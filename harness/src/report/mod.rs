@@ -150,9 +150,9 @@ impl Results {
         Ok(schedule)
     }
 
-    /// Returns the finding that its triage and its bug report name. Whether a run shows further ones is often chance.
-    pub(crate) fn main_finding(&self) -> Findings {
-        Findings::of(triage::decisive(&self.judgements))
+    /// Returns the findings that its triage and its bug report name. Whether a run shows further ones is often chance.
+    pub(crate) fn main_findings(&self) -> Findings {
+        Findings::of(triage::cause(&self.judgements).into_iter().chain(triage::decisive(&self.judgements)))
     }
 
     /// Says what the nemesis has achieved, where the table of faults does not.

@@ -29,12 +29,7 @@ impl Triage {
     /// Triages a test with these results. Returns `None` if it is valid.
     #[must_use]
     pub fn of(test: &str, judgements: &[CheckRecord], longest_stall: f64) -> Option<Triage> {
-        // A broken invariant or a crash is a cause, while what clients see of it differs from run to run. And a new
-        // crash must not hide behind a violation that is known.
-        let is_cause = |record: &&CheckRecord| {
-            CheckId::named(&record.checker).is_cause() && !record.finding && record.anomaly.is_some()
-        };
-        let record = judgements.iter().find(is_cause).or_else(|| decisive(judgements))?;
+        let record = cause(judgements).or_else(|| decisive(judgements))?;
         let class = class(record)?;
         let shape = Finding::of(record).to_string();
 
@@ -62,6 +57,13 @@ impl fmt::Display for Triage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {} ({})", self.class, self.fingerprint, self.shape)
     }
+}
+
+/// Returns the check that has found a broken invariant or a crash. That names a failure best, since what clients see of
+/// it differs from run to run, and a new crash must not hide behind a violation that is known.
+pub(super) fn cause(judgements: &[CheckRecord]) -> Option<&CheckRecord> {
+    let is_cause = |record: &&CheckRecord| CheckId::named(&record.checker).is_cause() && record.anomaly.is_some();
+    judgements.iter().filter(|record| !record.finding).find(is_cause)
 }
 
 /// Returns the check that says the most about a run that is not valid.

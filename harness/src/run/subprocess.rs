@@ -25,13 +25,16 @@ pub fn run(spec: &TestSpec, store: &Path) -> Result<Results, Failure> {
 /// The test file cannot be written.
 pub fn command(spec: &TestSpec, store: &Path) -> Result<Command, Failure> {
     std::fs::create_dir_all(store).with_context(|| format!("cannot write {}: {}", store.display(), store::ADVICE))?;
-    command_with_file(spec, &store.join("test.toml"), store)
+    let file = store.join("test.toml");
+    spec.write(&file)?;
+
+    let mut command = command_for_file(spec, &file, store)?;
+    command.arg("--quiet");
+    Ok(command)
 }
 
-/// Builds the same command line, and writes the test to that file.
-pub(crate) fn command_with_file(spec: &TestSpec, file: &Path, store: &Path) -> Result<Command, Failure> {
-    spec.write(file)?;
-
+/// Builds the command line for a test that has been written to that file.
+pub(crate) fn command_for_file(spec: &TestSpec, file: &Path, store: &Path) -> Result<Command, Failure> {
     let mut command = Command::new(std::env::current_exe().context("cannot find grudge's own program file")?);
 
     // The test file does not contain the secrets.
@@ -39,7 +42,7 @@ pub(crate) fn command_with_file(spec: &TestSpec, file: &Path, store: &Path) -> R
         command.envs(system.secrets.variables());
     }
 
-    command.arg("test").arg(file).args(["--quiet", "--json", "--store"]).arg(store).stdin(Stdio::null());
+    command.arg("test").arg(file).args(["--json", "--store"]).arg(store).stdin(Stdio::null());
     Ok(command)
 }
 
@@ -53,6 +56,7 @@ pub fn results(output: &Output) -> Result<Results, Failure> {
     // The codes up to `unknown` are verdicts. A process that a signal has killed has no code.
     if code > Exit::Unknown as i32 {
         let message = String::from_utf8_lossy(&output.stderr).trim().trim_start_matches("grudge: ").to_owned();
+        let message = if message.is_empty() { "see its message above".to_owned() } else { message };
         return Err(match code == Exit::BadArguments as i32 {
             true => Failure::BadArguments(message),
             false => Failure::Harness(anyhow!("`grudge test` failed: {message}")),

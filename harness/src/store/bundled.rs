@@ -150,8 +150,12 @@ pub(crate) fn row_file(row: &str, file: &str) -> Option<&'static str> {
 /// They cannot be written.
 pub fn lay_clients(command: &[String], folder: &Path) -> Result<()> {
     for client in BundledFile::of(BundledKind::Client) {
-        if command.contains(&format!("{{here}}/{}", client.name)) {
-            store::write(&folder.join(client.name), client.text.as_bytes())?;
+        let file = folder.join(client.name);
+
+        // Another run may be reading one that is there already.
+        let is_there = || std::fs::read(&file).is_ok_and(|text| text == client.text.as_bytes());
+        if command.contains(&format!("{{here}}/{}", client.name)) && !is_there() {
+            store::write(&file, client.text.as_bytes())?;
         }
     }
     Ok(())

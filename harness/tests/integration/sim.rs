@@ -165,3 +165,22 @@ fn a_replayed_schedule_gives_the_same_history() {
         }
     }
 }
+
+#[test]
+fn an_interrupted_replay_does_not_say_that_all_tries_were_valid() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let command = |line: &str| crate::binary::command(folder.path(), line);
+    let recorded = command("sim raft --nodes 3 --time 1s --faults none --seed 1").output().expect("grudge starts");
+    assert_eq!(recorded.status.code(), Some(0));
+
+    let mut replay = command("replay store/sim-raft-register/latest --sim --tries 100000 --store tries");
+    let mut replay = replay.stdout(std::process::Stdio::null()).spawn().expect("grudge starts");
+    while !folder.path().join("tries/sim-raft-register/latest").exists() {
+        assert!(replay.try_wait().expect("it was started").is_none(), "the replay has ended by itself");
+        std::thread::sleep(std::time::Duration::from_millis(10));
+    }
+
+    let pid = nix::unistd::Pid::from_raw(replay.id().cast_signed());
+    nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGTERM).expect("it is still there");
+    assert_eq!(replay.wait().expect("it ends").code(), Some(2));
+}

@@ -178,7 +178,7 @@ fn a_suite_runs_in_simulation() {
 
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).expect("only JSON on standard output");
     let row = &report["tests"][1];
-    let run = folder.path().join("store/suite-mine/latest").join(row["run"].as_str().expect("the run is kept"));
+    let run = folder.path().join("store/suite-sim-mine/latest").join(row["run"].as_str().expect("the run is kept"));
     assert!(run.join("report.html").is_file(), "{report}");
 
     let again = row["again"].as_str().and_then(|line| line.strip_prefix("grudge sim ")).expect("a command");

@@ -18,6 +18,8 @@ use crate::system::Version;
 pub(crate) use search::Counts;
 use search::{Search, Step};
 
+const INTERRUPTED: &str = "the search was interrupted";
+
 /// Two releases, and all between them.
 #[derive(Clone, Debug)]
 pub(crate) struct ReleaseRange {
@@ -153,9 +155,15 @@ impl Bisection<'_> {
 
         let mut progress = Progress { bisection: self, releases: &releases, search, begun: 0, on_run };
         lab.run(&mut progress, Budget::UNLIMITED)?;
-        let search = progress.search;
+        let Progress { search, begun, .. } = progress;
 
-        let answer = self.answer(search.next(), &releases);
+        // The runs that Ctrl-C has cut short might have been hits.
+        let has_lost_runs = begun > search.counts.iter().map(Counts::runs).sum();
+        let answer = match has_lost_runs {
+            true => Answer::Unknown { reason: INTERRUPTED.to_owned() },
+            false => self.answer(search.next(), &releases),
+        };
+
         let runs = |(release, counts)| ReleaseRuns { folder: self.folder(&release), release, counts };
         Ok(BisectionReport { answer, releases: releases.into_iter().zip(search.counts).map(runs).collect() })
     }
@@ -218,7 +226,7 @@ impl Bisection<'_> {
                     false => Answer::Introduced { affected, clean, doubt },
                 };
             }
-            Step::Run(_) => "the search was interrupted".to_owned(),
+            Step::Run(_) => INTERRUPTED.to_owned(),
             Step::BothEnds => format!("both {oldest} and {newest} are affected; --finding tells two defects apart"),
             Step::NeitherEnd => {
                 format!("neither {oldest} nor {newest} was affected in {} runs; more --tries may help", self.tries)

@@ -16,11 +16,11 @@ use needs::Attempts;
 /// Explains a recorded run in the best way that the lab allows. Returns none if its symptom does not come back in time.
 pub(crate) fn of_run(
     spec: &TestSpec,
-    schedule: &Schedule,
+    read_schedule: impl FnOnce() -> Result<Schedule, Failure>,
     attempts: Attempts<'_>,
 ) -> Result<Option<Explanation>, Failure> {
     if attempts.lab.abilities().can_branch {
         return odds::of_test(spec, attempts.symptom, attempts.lab, attempts.budget);
     }
-    needs::of_run(spec, schedule, attempts)
+    needs::of_run(spec, &read_schedule()?, attempts)
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use grudge_checkers::history::Kind;
@@ -15,6 +16,7 @@ use super::announcer::Announcer;
 use super::recording::Recording;
 use super::space::SearchSpace;
 use super::timeline::What;
+use crate::campaign::symptom::Symptom;
 use crate::console::exit::Failure;
 use crate::console::interrupt;
 use crate::console::names::value_name;
@@ -126,6 +128,7 @@ enum Probe {
 /// The measuring runs of a system, and their results.
 pub(super) struct Survey<'a> {
     space: &'a SearchSpace,
+    store: &'a Path,
     /// All probes, of which so many have begun.
     probes: Vec<Probe>,
     begun: usize,
@@ -141,15 +144,17 @@ pub(super) struct Survey<'a> {
 }
 
 impl<'a> Survey<'a> {
-    /// Measures a system.
+    /// Measures a system. Runs that fail and cannot be repeated are kept in `store` at once.
     pub(super) fn take(
         space: &'a SearchSpace,
         lab: &mut Lab,
+        store: &'a Path,
         on_progress: &'a dyn Fn(Progress<'_>),
     ) -> Result<Survey<'a>, Failure> {
         let probes = vec![Probe::Healthy];
         let mut survey = Survey {
             space,
+            store,
             probes,
             begun: 0,
             results: Vec::new(),
@@ -291,7 +296,7 @@ impl<'a> Campaign for Survey<'a> {
 
     fn absorb(&mut self, job: Job, outcome: Result<Trial, Failure>) -> Result<(), Failure> {
         let probe = self.probes[job.label].clone();
-        let trial = match outcome {
+        let mut trial = match outcome {
             Ok(trial) => trial,
             Err(failure) if self.space.abilities.repeats_exactly => return Err(failure),
             // One cluster in many fails to start, which must not cost a night's search.
@@ -309,6 +314,10 @@ impl<'a> Campaign for Survey<'a> {
         };
 
         self.lacking.extend(trial.left_out());
+        if !Symptom::of_trial(&trial).is_empty() {
+            trial.preserve(self.store)?;
+        }
+
         let mut recording = Recording::of(trial)?;
         recording.spec.record_files = false;
 

@@ -91,7 +91,7 @@ impl Exploration<'_> {
         let corpus = corpus_file.as_deref().map(Corpus::read).transpose()?.unwrap_or_default();
 
         let mut lab = Lab::new(self.backend, self.jobs, Folders::Temporary(family.clone()));
-        let survey = Survey::take(&space, &mut lab, self.on_progress)?;
+        let survey = Survey::take(&space, &mut lab, &folder, self.on_progress)?;
         let measurements = survey.measurements();
         let missed_election = survey.missed_election();
         let Survey { lacking, runs, announcer, .. } = survey;

@@ -45,8 +45,10 @@ pub enum RealOutcome {
 }
 
 /// Hunts a bug by the scenario for real processes, within this time limit. Returns `None` if Ctrl-C interrupted it.
+///
+/// The lab has to be new: one that has learned how long its clusters take to start might not begin the first run.
 pub(crate) fn hunt_in(
-    lab: &mut Lab,
+    mut lab: Lab,
     bug: Bug,
     scenario: &BugScenario,
     first_seed: u64,
@@ -60,7 +62,7 @@ pub(crate) fn hunt_in(
     let backend = lab.backend();
     let tests = (first_seed..).map(|seed| test.spec(Some(bug), bug, seed, backend));
     let budget = Budget::of(budget.max(test.time() + TIME_TO_START));
-    let HuntRound { found, runs, seconds, .. } = round::until_invalid(lab, tests, budget)?;
+    let HuntRound { found, runs, seconds, .. } = round::until_invalid(&mut lab, tests, budget)?;
 
     // Ctrl-C reaches the run too, so its result says nothing about the bug.
     if interrupt::requested() {

@@ -21,7 +21,6 @@ use crate::nemesis::schedule::{ReplayTrigger, TargetMode};
 use crate::nemesis::{Schedule, Step};
 use crate::report::{CheckRecord, Results, overall};
 use crate::run::FinishedRun;
-use crate::run::runner::caveats::Warning;
 use crate::spec::{self, TestSpec};
 use crate::store::RunFolder;
 
@@ -175,12 +174,7 @@ impl StoredRun {
         let seeds = (0..u64::from(tries)).map(|number| spec.seed.saturating_add(number * step));
         let tests = seeds.map(|seed| TestSpec { seed, ..spec.clone() });
 
-        let tries = lab.collect(tests, Budget::UNLIMITED, |trial| {
-            for Warning { topic, sentence } in Warning::all(trial.judgements()) {
-                tracing::warn!("{topic}: {sentence}");
-            }
-            Ok(judge(&trial.keep(store)?))
-        })?;
+        let tries = lab.collect(tests, Budget::UNLIMITED, |trial| Ok(judge(&trial.keep(store)?)))?;
         if tries.is_empty() {
             return Err(anyhow!("the replay was interrupted before its first try had a verdict").into());
         }

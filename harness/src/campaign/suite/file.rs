@@ -215,7 +215,8 @@ impl Suite {
             atlas: file.atlas.map(|atlas| AtlasSettings { page: atlas.page.and_then(beside), ..atlas }),
             museum,
             museum_page: file.museum.and_then(|table| table.into_inner().page).and_then(beside),
-            name: path.file_stem().unwrap_or_default().to_string_lossy().into_owned(),
+            // Nights and shards of different worlds must not be compared or merged.
+            name: format!("{}{}", Abilities::of(backend).folder_prefix, stem(path)),
             checksum: crc32fast::hash(text.as_bytes()),
             seed,
             budget: file.budget.map(spec::to_std),

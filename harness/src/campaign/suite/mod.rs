@@ -72,7 +72,7 @@ impl SuiteTest {
 /// A suite with all its tests resolved.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Suite {
-    /// The name of its file.
+    /// The name of its file, after `sim-` if it is simulated.
     pub name: String,
     /// A checksum of its file.
     pub checksum: u32,
