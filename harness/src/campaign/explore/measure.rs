@@ -33,7 +33,7 @@ use crate::spec::{self, TestSpec};
 const ELECTION_RUNS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(40)];
 /// How often an election and a restart are measured. A single one may take twice as long as most.
 const CHEAP_TRIES: usize = 5;
-const DEAR_TRIES: usize = 2;
+const COSTLY_TRIES: usize = 2;
 /// The length of the other runs.
 const SHORT_RUN: Duration = Duration::from_secs(5);
 /// The time of a run at which its fault begins.
@@ -167,7 +167,7 @@ impl<'a> Survey<'a> {
 
         let restart = crash(space).map(|crash| Probe::Restart { crash });
         let election = deposition(space).map(|deposition| Probe::Election { deposition, attempt: 0 });
-        for _ in 0..if space.abilities.is_cheap { CHEAP_TRIES } else { DEAR_TRIES } {
+        for _ in 0..if space.abilities.is_cheap { CHEAP_TRIES } else { COSTLY_TRIES } {
             survey.probes.extend(restart.iter().chain(&election).cloned());
         }
 

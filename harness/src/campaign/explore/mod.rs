@@ -4,7 +4,7 @@
 //! 2. The [planner] draws tests from the [space] of workloads, settings and [episodes](crate::nemesis::episodes).
 //! 3. The [search] runs them. From the [timeline] of each run it learns the [occasions] on which nodes do what, and
 //!    whether its [behaviour] is new. The ways to its moments join the [corpus], and the planner varies them.
-//! 4. Runs that fail in a new way are [findings](finding), which are grouped into [defects], shrunk and explained.
+//! 4. Runs that fail in a new way are [discoveries](discovery), which are grouped into [defects], shrunk and explained.
 //!
 //! Nothing here knows a particular system or bug.
 

@@ -25,7 +25,7 @@ use crate::spec::TestSpec;
 const RECOVERIES: u32 = 20;
 /// The limits of a run's length. A real cluster takes seconds to start, so its runs are longer.
 const CHEAP_LENGTHS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(60)];
-const DEAR_LENGTHS: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(60)];
+const COSTLY_LENGTHS: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(60)];
 
 /// One of so many tests is a variation.
 const VARIATION_EVERY: u32 = 4;
@@ -74,7 +74,7 @@ impl Planner {
         longest: Duration,
     ) -> Planner {
         let Abilities { is_cheap, runs_programs, .. } = space.abilities;
-        let [shortest, most] = if is_cheap { CHEAP_LENGTHS } else { DEAR_LENGTHS };
+        let [shortest, most] = if is_cheap { CHEAP_LENGTHS } else { COSTLY_LENGTHS };
         let length = (RECOVERIES * (scale.election + scale.restart)).clamp(shortest, most);
         let longest = if is_cheap { Duration::MAX } else { Duration::from_secs(longest.as_secs().max(1)) };
 

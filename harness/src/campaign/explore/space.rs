@@ -34,7 +34,7 @@ const FOUR_WITH_CHANGES: u32 = 24;
 /// Operations a second, with their weights. A simulation costs by its operations, so each of its ranges gets about
 /// the same processor time. A real run costs mostly by its length.
 const CHEAP_RATES: &[(Range<u64>, u32)] = &[(5..15, 16), (15..45, 18), (45..135, 6), (135..400, 1)];
-const DEAR_RATES: &[(Range<u64>, u32)] = &[(15..45, 12), (45..135, 4), (135..400, 1)];
+const COSTLY_RATES: &[(Range<u64>, u32)] = &[(15..45, 12), (45..135, 4), (135..400, 1)];
 /// A system whose elections take longer gets lower rates in simulation, so that a fault costs as many operations.
 const BRISK_ELECTION: Duration = Duration::from_millis(400);
 
@@ -313,7 +313,7 @@ impl SearchSpace {
 
     fn draw_rate(&self, scale: TimeScale, rng: &mut ChaCha8Rng) -> f64 {
         let is_cheap = self.abilities.is_cheap;
-        let ranges = if is_cheap { CHEAP_RATES } else { DEAR_RATES };
+        let ranges = if is_cheap { CHEAP_RATES } else { COSTLY_RATES };
         let (range, _) = ranges.choose_weighted(rng, |(_, weight)| *weight).expect("there are rates");
         let rate = log_uniform(rng, range.start, range.end) as f64;
 

@@ -1,4 +1,4 @@
-//! Shrinks a discovery in a world in which each run is dear and no two are the same.
+//! Shrinks a discovery in a world in which each run is costly and no two are the same.
 //!
 //! There is time for a few rounds, each of many runs side by side: one to find the episode that shows the defect, and
 //! further ones to leave out what it does not need. The episode is repeated within each run, so the test fails more
