@@ -2,7 +2,8 @@
 //!
 //! A timeout only says that the client has stopped waiting. It counts against the system if the history shows that the
 //! system could have answered in time. Some correct servers never can: one whose calls take about as long as
-//! `--timeout`, or longer and longer, one that still works on calls which were given up, and one that has fewer connections than workers.
+//! `--timeout`, or longer and longer, one that still works on calls which were given up, and one that has fewer
+//! connections than workers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
