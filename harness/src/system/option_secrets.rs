@@ -45,10 +45,12 @@ fn words_of(script: &str) -> Vec<&str> {
     script.split(is_separator).filter(|word| !word.is_empty()).map(|word| word.trim_matches(QUOTES)).collect()
 }
 
-/// Returns the names and values in the query of a URL.
-fn query_of(word: &str) -> impl Iterator<Item = (&str, &str)> {
-    let query = word.split_once('?').map_or("", |(_, query)| query);
-    query.split(['&', ';']).filter_map(|pair| pair.split_once('='))
+/// Returns the names and values that a word sets: in the query of a URL, in a connection string, or as a variable.
+fn settings_in(word: &str) -> impl Iterator<Item = (&str, &str)> {
+    // A whole script is looked at word by word.
+    let is_one_word = !word.contains(char::is_whitespace);
+    let parts = word.split(['?', '&', ';']).filter(move |part| is_one_word && !part.starts_with('-'));
+    parts.filter_map(|part| part.split_once('='))
 }
 
 fn add_from(secrets: &mut BTreeMap<String, String>, words: &[&str]) {
@@ -57,7 +59,7 @@ fn add_from(secrets: &mut BTreeMap<String, String>, words: &[&str]) {
             add(secrets, "password", password);
         }
 
-        for (name, value) in query_of(word).chain(option(word, words.get(at + 1).copied())) {
+        for (name, value) in settings_in(word).chain(option(word, words.get(at + 1).copied())) {
             let value = value.trim_matches(QUOTES);
             if is_secret_option(&name.replace(['_', '.'], "-").to_lowercase(), value) {
                 add(secrets, name, value);
@@ -139,6 +141,9 @@ mod tests {
         assert_eq!(found(&["server", "--db", "postgres://me:hunter2@db/x"]), ["PASSWORD=hunter2"]);
         assert_eq!(found(&["sh", "-c", "server --password='two words'; true"]), ["PASSWORD=two words"]);
         assert_eq!(found(&["server", "jdbc:postgresql://db/x?user=me&password=hunter2"]), ["PASSWORD=hunter2"]);
+        assert_eq!(found(&["sh", "-c", "server 'jdbc:sqlserver://db;password=hunter2;a=b' -v"]), ["PASSWORD=hunter2"]);
+        assert_eq!(found(&["sh", "-c", "server http://db/?password=hunter2 --port 1"]), ["PASSWORD=hunter2"]);
+        assert_eq!(found(&["sh", "-c", "PGPASSWORD=hunter2 psql"]), ["PGPASSWORD=hunter2"]);
         assert_eq!(found(&["java", "-Ddb.password=hunter2"]), ["DB_PASSWORD=hunter2"]);
         assert_eq!(found(&["server", "--password=two words"]), ["PASSWORD=two words"]);
     }
