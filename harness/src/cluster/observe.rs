@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::node::Node;
 use super::roles;
 use super::tail::Tail;
-use super::{NodeCondition, Observation, ObservedRole};
+use super::{Countdown, NodeCondition, NodeEventKind, Observation};
 
 /// Interval between two reads of the logs.
 const READ_INTERVAL: Duration = Duration::from_millis(20);
@@ -24,49 +24,44 @@ pub(crate) fn wait_for_condition(
     nodes: impl Iterator<Item = (Node, PathBuf)>,
     connect: Arc<dyn Connect>,
 ) -> BoxFuture<'static, String> {
-    let NodeCondition { what, node: only_node, nth } = condition;
-    let nodes = nodes.filter(|(node, _)| only_node.as_ref().is_none_or(|name| *name == node.name));
+    let countdown = Countdown::new(condition);
+    let nodes = nodes.filter(|(node, _)| countdown.concerns(&node.name));
 
-    match what {
-        Observation::Log(text) => {
+    match countdown.observation() {
+        Observation::Log(_) => {
             let logs = nodes.map(|(node, path)| (node.name, Tail::at_its_end(path))).collect();
-            Box::pin(wait_for_log_line(text, nth, logs))
+            Box::pin(wait_for_log_line(countdown, logs))
         }
-        Observation::Role(role) => Box::pin(wait_for_role(role, nth, nodes.map(|(node, _)| node).collect(), connect)),
+        Observation::Role(_) => {
+            let nodes = nodes.map(|(node, _)| node).collect();
+            Box::pin(wait_for_role(countdown, nodes, connect))
+        }
         // Their backends wait for these, and the others refuse them before the run.
         Observation::Connection | Observation::Sent(_) | Observation::Received(_) => Box::pin(std::future::pending()),
     }
 }
 
-async fn wait_for_log_line(text: String, nth: u64, mut logs: Vec<(String, Tail)>) -> String {
-    let mut left = nth;
+async fn wait_for_log_line(mut countdown: Countdown, mut logs: Vec<(String, Tail)>) -> String {
     loop {
         for (name, log) in &mut logs {
-            let seen = log.new_lines().lines().filter(|line| line.contains(&text)).count() as u64;
-            if seen >= left {
-                return name.clone();
+            for line in log.new_lines().lines() {
+                if countdown.count(name, &NodeEventKind::Logged(line.to_owned())) {
+                    return name.clone();
+                }
             }
-            left -= seen;
         }
 
         sleep(READ_INTERVAL).await;
     }
 }
 
-async fn wait_for_role(role: ObservedRole, nth: u64, nodes: Vec<Node>, connect: Arc<dyn Connect>) -> String {
-    let wanted = match role {
-        ObservedRole::Leader => Role::Leader,
-        ObservedRole::Follower => Role::Follower,
-        ObservedRole::Looking => Role::Looking,
-    };
-
+async fn wait_for_role(mut countdown: Countdown, nodes: Vec<Node>, connect: Arc<dyn Connect>) -> String {
     let nodes: Vec<&Node> = nodes.iter().collect();
 
     // The first role of a node is no change. A node that does not answer keeps its last role.
     let mut last_roles: Vec<Option<Role>> = vec![None; nodes.len()];
     // Any role is new for a node whose port was closed, since it has started again.
     let mut has_been_down = vec![false; nodes.len()];
-    let mut left = nth;
 
     loop {
         let answers = roles::roles(&nodes, connect.as_ref()).await;
@@ -77,11 +72,11 @@ async fn wait_for_role(role: ObservedRole, nth: u64, nodes: Vec<Node>, connect: 
             };
 
             let is_new = std::mem::take(&mut has_been_down[index]) || last_role.is_some_and(|last| last != role);
-            if is_new && role == wanted {
-                left -= 1;
-                if left == 0 {
-                    return node.name.clone();
-                }
+            if is_new
+                && let Some(event) = NodeEventKind::of_answer(role)
+                && countdown.count(&node.name, &event)
+            {
+                return node.name.clone();
             }
 
             *last_role = Some(role);

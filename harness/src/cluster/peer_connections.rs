@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::{NodeCondition, SharedState};
+use super::{Countdown, NodeCondition, NodeEventKind, SharedState};
 
 /// Interval between two reads of the nodes' tables of connections.
 const READ_INTERVAL: Duration = Duration::from_millis(20);
@@ -16,15 +16,18 @@ const ESTABLISHED: &str = "01";
 /// Waits until the condition is met, and returns the node's name; forever if the cluster ends first.
 pub(crate) async fn wait(cluster: SharedState, condition: NodeCondition) -> String {
     let mut known: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    let mut left = condition.nth;
+    let mut countdown = Countdown::new(condition);
 
     loop {
         let Ok(state) = cluster.lock().await else { return std::future::pending().await };
         let nodes: Vec<_> = state.processes.iter().map(|process| (process.node.clone(), process.pid())).collect();
         drop(state);
 
-        let is_meant = |name: &String| condition.node.as_ref().is_none_or(|only| only == name);
-        for (node, pid) in nodes.iter().filter(|(node, _)| is_meant(&node.name)) {
+        for (node, pid) in &nodes {
+            if !countdown.concerns(&node.name) {
+                continue;
+            }
+
             let is_peer = |address| address != node.address && nodes.iter().any(|(peer, _)| peer.address == address);
 
             // A node that is down has no tables, and so no connections.
@@ -32,11 +35,12 @@ pub(crate) async fn wait(cluster: SharedState, condition: NodeCondition) -> Stri
             let rows = tables.iter().flatten().flat_map(|table| table.lines());
             let open: BTreeSet<String> = rows.filter_map(|row| connection(row, is_peer)).collect();
 
-            let new = known.get(&node.name).map_or(0, |before| open.difference(before).count() as u64);
-            if new >= left {
-                return node.name.clone();
+            let new = known.get(&node.name).map_or(0, |before| open.difference(before).count());
+            for _ in 0..new {
+                if countdown.count(&node.name, &NodeEventKind::Connected) {
+                    return node.name.clone();
+                }
             }
-            left -= new;
             known.insert(node.name.clone(), open);
         }
 

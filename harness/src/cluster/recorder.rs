@@ -10,15 +10,13 @@ use std::time::Duration;
 use anyhow::Result;
 use futures::{Stream, StreamExt, stream};
 use grudge_nodes::runtime::events;
-use grudge_workloads::client::Role;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-use super::NodeObserver;
+use super::{NodeEvent, NodeEventKind, NodeObserver};
 use super::last_words::is_alarming;
 use super::roles::roles;
 use super::tail::Tail;
-use crate::console::names::shortened;
 use crate::store::lanes::{LaneEvent, LaneKind, LaneWriter};
 
 /// Interval between two reads of the nodes' files.
@@ -33,8 +31,6 @@ const MAX_LINES: usize = 8;
 const MAX_FURTHER_ERRORS: usize = 3;
 /// The number of further lines that are searched for them, so that a flood of lines costs little.
 const MAX_SEARCHED_LINES: usize = 40;
-/// The length to which a log line is shortened.
-const MAX_LINE_LENGTH: usize = 300;
 
 /// The present state of a cluster and its machine.
 #[derive(Clone, Debug, Default)]
@@ -83,9 +79,12 @@ pub(crate) async fn record(
             }
 
             Some(roles) = answers.next() => {
-                let roles = names.iter().zip(roles);
-                let changed = roles.filter(|&(node, role)| last_roles.insert(node, role) != Some(role));
-                new.extend(changed.filter_map(|(node, role)| Some(LaneEvent::new(start.elapsed(), node, role?, ""))));
+                for (node, role) in names.iter().zip(roles) {
+                    let has_changed = last_roles.insert(node, role.clone()).as_ref() != Some(&role);
+                    if has_changed && let Some(role) = role {
+                        new.extend(row(start.elapsed(), node, role));
+                    }
+                }
             }
         }
 
@@ -110,7 +109,8 @@ struct Lanes<'o> {
 
 impl Lanes<'_> {
     fn new_log_lines(&mut self) -> Vec<LaneEvent> {
-        let (now, mask) = (self.start.elapsed(), &self.observer.mask);
+        let now = self.start.elapsed();
+        let mask = &self.observer.mask;
         let logs = self.logs.iter_mut().zip(self.observer.names());
         logs.flat_map(|(tail, node)| log_lines(&mask.apply(&tail.new_lines()), now, &node)).collect()
     }
@@ -127,39 +127,40 @@ impl Drop for Lanes<'_> {
 }
 
 /// Asks all nodes for their roles repeatedly. The stream ends at once if nodes write events, or have no roles.
-fn asked_roles(observer: &NodeObserver) -> impl Stream<Item = Vec<Option<LaneKind>>> {
+fn asked_roles(observer: &NodeObserver) -> impl Stream<Item = Vec<Option<NodeEventKind>>> {
     stream::unfold(Duration::ZERO, move |pause| async move {
         sleep(pause).await;
         let asked: Vec<_> = observer.nodes().iter().filter(|_| observer.events.is_empty()).collect();
-        let kinds = roles(&asked, &*observer.connect).await.into_iter().map(|role| match role {
-            Ok(Role::Leader) => Some(LaneKind::Leader),
-            Ok(Role::Follower) => Some(LaneKind::Follower),
-            Ok(Role::Looking) => Some(LaneKind::Leaderless),
-            Ok(Role::Equal) => None,
-            Err(_) => Some(LaneKind::Unreachable),
-        });
+        let answers = roles(&asked, &*observer.connect).await.into_iter();
+        let kinds: Vec<_> =
+            answers.map(|answer| answer.map_or(Some(NodeEventKind::Unreachable), NodeEventKind::of_answer)).collect();
 
-        let kinds: Vec<_> = kinds.collect();
-        kinds.iter().any(Option::is_some).then_some((kinds, ASK_INTERVAL))
+        if kinds.iter().all(Option::is_none) { None } else { Some((kinds, ASK_INTERVAL)) }
     })
+}
+
+/// Returns the row of an event that was noticed at this time of the run.
+fn row(now: Duration, node: &str, kind: NodeEventKind) -> Option<LaneEvent> {
+    NodeEvent::new(now, node, kind).lane(Duration::ZERO)
 }
 
 fn replica_events(tail: &mut Tail, now: Duration, node: &str) -> Vec<LaneEvent> {
     // Some failpoints are reached with every write, so each is recorded once a read.
     let mut reached = BTreeSet::new();
     let lines = tail.new_lines();
-    let events = lines.lines().filter_map(|line| LaneEvent::of_replica(now, node, &events::event_in(line)?));
-    events.filter(|event| event.kind.is_role() || reached.insert(event.text.clone())).collect()
+    let events = lines.lines().filter_map(|line| NodeEvent::of_replica(now, node, &events::event_in(line)?));
+    let rows = events.filter_map(|event| event.lane(Duration::ZERO));
+    rows.filter(|row| row.kind.is_role() || reached.insert(row.text.clone())).collect()
 }
 
 fn log_lines(text: &str, now: Duration, node: &str) -> Vec<LaneEvent> {
     let mut lines = text.lines().filter(|line| !line.trim().is_empty());
-    let row = |line: &str| LaneEvent::new(now, node, LaneKind::Log, shortened(line, MAX_LINE_LENGTH));
-    let mut rows: Vec<LaneEvent> = lines.by_ref().take(MAX_LINES).map(row).collect();
+    let logged = |line: &str| row(now, node, NodeEventKind::Logged(line.to_owned()));
+    let mut rows: Vec<LaneEvent> = lines.by_ref().take(MAX_LINES).filter_map(logged).collect();
 
     // The error of a restart would otherwise be lost behind its banner.
     let errors = lines.clone().take(MAX_SEARCHED_LINES).filter(|line| is_alarming(line)).take(MAX_FURTHER_ERRORS);
-    let errors: Vec<LaneEvent> = errors.map(row).collect();
+    let errors: Vec<LaneEvent> = errors.filter_map(logged).collect();
     let more = lines.count() - errors.len();
     rows.extend(errors);
 

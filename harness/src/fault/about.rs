@@ -14,6 +14,14 @@ pub enum BackendKind {
 }
 
 impl BackendKind {
+    /// Returns what stands before the name of a test in the folders of a store.
+    pub(crate) fn folder_prefix(self) -> &'static str {
+        match self {
+            BackendKind::Processes | BackendKind::Hosts => "",
+            BackendKind::Simulation => "sim-",
+        }
+    }
+
     /// Returns the end of a sentence about something that this backend lacks.
     pub(crate) fn lacks_it(self) -> &'static str {
         match self {

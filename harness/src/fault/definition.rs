@@ -4,14 +4,13 @@ use std::fmt;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use grudge_nodes::replica::NodeId;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::about::{About, BackendKind};
 use super::active::{ActiveFault, cut_links};
 use super::calls::Job;
-use super::simulation::{LinkFaults, NodeFaults, SimulatedNodes};
+use super::simulation::{LinkFaults, NodeFaults};
 use super::targets::{Resolved, Selector};
 use super::{FaultError, Proof, Receipt};
 use crate::cluster::{Cluster, ClusterState};
@@ -139,12 +138,6 @@ pub(crate) trait Definition: Clone + Send + Sync + 'static {
     /// Injects it into real processes. The cluster's lock is held, so a measurement that takes more than milliseconds
     /// must be left [pending](Injection::pending).
     fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> impl Future<Output = Injection> + Send;
-
-    /// Applies its effect when it begins at a simulated node.
-    fn begin_simulated(&self, _node: NodeId, _nodes: &mut dyn SimulatedNodes) {}
-
-    /// Applies its effect when it ends at a simulated node.
-    fn end_simulated(&self, _node: NodeId, _nodes: &mut dyn SimulatedNodes) {}
 
     /// Adds its part to the state of a simulated node that it hits.
     fn affect_node(&self, _node: &mut NodeFaults) {}

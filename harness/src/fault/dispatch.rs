@@ -267,20 +267,6 @@ macro_rules! faults {
                 }
             }
 
-            /// Applies its effect when it begins at a simulated node.
-            pub(crate) fn begin_simulated(&self, node: NodeId, nodes: &mut dyn SimulatedNodes) {
-                match self {
-                    $(Fault::$Kind(fault) => fault.begin_simulated(node, nodes),)*
-                }
-            }
-
-            /// Applies its effect when it ends at a simulated node.
-            pub(crate) fn end_simulated(&self, node: NodeId, nodes: &mut dyn SimulatedNodes) {
-                match self {
-                    $(Fault::$Kind(fault) => fault.end_simulated(node, nodes),)*
-                }
-            }
-
             /// Adds its part to the state of a simulated node that it hits.
             pub(crate) fn affect_node(&self, node: &mut NodeFaults) {
                 match self {

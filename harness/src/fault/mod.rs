@@ -2,8 +2,8 @@
 //!
 //! Each kind of fault is a module of [`kinds`] with a type that implements [`definition::Definition`], and a line in
 //! the list below. Its file has all that belongs to it: its name and help, its colour in plots, the backends that
-//! support it, its check of this machine, random parameters for plans, simpler variants for minimising, and its
-//! injection into real processes and simulated nodes.
+//! support it, its check of this machine, random parameters for plans, simpler variants for minimising, its
+//! injection into real processes, and the state that it wants in virtual time.
 //!
 //! An injected fault counts only with a [`Receipt`], measured where the fault acts. It is undone by its
 //! [`active::ActiveFault`], with a receipt of its own.
@@ -35,7 +35,6 @@ use std::fmt;
 use clap::ValueEnum;
 use clap::builder::PossibleValue;
 use futures::future::BoxFuture;
-use grudge_nodes::replica::NodeId;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
@@ -58,6 +57,7 @@ pub use kinds::disk::DiskFault;
 pub use kinds::file::FileFault;
 pub use kinds::kill::KillFault;
 pub use kinds::member::MemberFault;
+pub(crate) use kinds::member::Standing;
 pub use kinds::memory::MemoryFault;
 pub use kinds::messages::MessageFault;
 pub use kinds::packets::{Direction, PacketFault};
@@ -73,7 +73,7 @@ pub use kinds::thread::ThreadFault;
 pub use kinds::wipe::WipeFault;
 pub use proof::Proof;
 pub use receipt::{FaultError, Receipt};
-use simulation::{LinkFaults, NodeFaults, SimulatedNodes};
+use simulation::{LinkFaults, NodeFaults};
 pub(crate) use targets::{CLIENTS, known_targets};
 pub use targets::{ClientTargets, PartitionShape, RoleTargets, Targets};
 use targets::{ClusterView, KnownRoles, Resolved, Selector};

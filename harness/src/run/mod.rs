@@ -18,6 +18,7 @@
 mod client_programs;
 mod deployment;
 mod first_leader;
+mod folder;
 mod known;
 mod machine;
 pub(crate) mod manual;

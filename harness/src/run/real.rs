@@ -21,9 +21,8 @@ use crate::console::stop::Stop;
 use crate::fault::FaultKind;
 use crate::report::{Environment, Results, RowResult};
 use crate::run::deployment::{Deployment, RunningCluster};
-use crate::run::runner::caveats::Caveat;
 use crate::run::runner::{Run, RunResult, messages};
-use crate::run::{FinishedRun, client_programs, first_leader, known, session};
+use crate::run::{FinishedRun, client_programs, first_leader, folder, known, session};
 use crate::spec::exhibit::ExhibitFiles;
 use crate::spec::{self, TestSpec};
 use crate::store::{self, RunFolder};
@@ -65,8 +64,7 @@ impl PreparedRun {
         spec.warn_of_ignored_isolation(&system, &workload);
 
         let started = Timestamp::now();
-        let folder = RunFolder::create(store, &spec.name(), started)?;
-        spec.write(&folder.test())?;
+        let folder = folder::create(store, deployment.backend(), &spec, started)?;
 
         // The programs of a bundled test have been written beside it.
         system.resolve_here(folder.path()).context("cannot find the run's folder")?;
@@ -129,7 +127,9 @@ impl PreparedRun {
         // The built-in clients are processes, too, if faults hit clients.
         let programs = clients.pool().filter(|_| !system.client.is_empty()).cloned();
         let ignored = programs.as_ref().map(|pool| client_programs::ignored_options(&spec, pool)).unwrap_or_default();
-        ignored.iter().for_each(Caveat::announce);
+        for caveat in &ignored {
+            caveat.announce();
+        }
 
         known::unwatch(&mut workload.checks, &spec.known);
         let run = Run {
@@ -165,11 +165,15 @@ impl PreparedRun {
         judgements.extend(network.map(messages::judge));
 
         let mask = system.log_mask();
-        ignored.into_iter().for_each(|caveat| caveat.add_to(&mut judgements));
+        for caveat in ignored {
+            caveat.add_to(&mut judgements);
+        }
         if let Some(pool) = &programs {
             client_programs::judge(history.history(), pool, &mask, &mut judgements);
         }
-        judgements.iter_mut().for_each(|judgement| hide_secrets(judgement, &mask));
+        for judgement in &mut judgements {
+            hide_secrets(judgement, &mask);
+        }
 
         let environment = Environment {
             system: version.map(|version| mask.apply(&version)),
@@ -185,13 +189,7 @@ impl PreparedRun {
             .in_environment(environment)
             .with_leader_changes(leader_changes);
         let museum = row.map(|row| RowResult::of(row, &results, &folder, &mask));
-        let results = Results { messages: message_counts, museum, ..results };
-        if results.verdict == Verdict::Valid {
-            store::exchanges::discard_operations(folder.path());
-        }
-        results.write_paired(&folder, &history)?;
-
-        Ok(FinishedRun { results, folder })
+        folder::finish(folder, Results { messages: message_counts, museum, ..results }, &history)
     }
 }
 
@@ -204,7 +202,9 @@ fn hide_secrets(judgement: &mut CheckRecord, mask: &SecretMask) {
     };
     let further = judgement.further.iter_mut().flatten().map(|violation| &mut violation.witness.reason);
     let others = further.chain(&mut judgement.notes).chain(&mut judgement.detail);
-    reason.into_iter().chain(others).for_each(|text| *text = mask.apply(text));
+    for text in reason.into_iter().chain(others) {
+        *text = mask.apply(text);
+    }
 }
 
 /// Starts the processes of the clients, and makes them known to the faults that hit clients.

@@ -5,8 +5,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::FutureExt;
-
-use grudge_nodes::runtime::sim::SimOptions;
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
@@ -116,21 +114,8 @@ impl Definition for DiskFault {
     }
 
     fn affect_node(&self, node: &mut NodeFaults) {
-        match self.trouble {
-            DiskDefect::Slow(by) => node.disk.slower = node.disk.slower.max(simulated_fsyncs(by)),
-            DiskDefect::Full => node.disk.full = true,
-            DiskDefect::ReadError => node.disk.read_error = true,
-            DiskDefect::FsyncError => node.disk.fsync_error = true,
-            DiskDefect::WriteError | DiskDefect::Flip => {}
-        }
+        node.disk = node.disk.and(self.trouble);
     }
-}
-
-/// Converts a delay to a multiple of the simulator's mean fsync.
-fn simulated_fsyncs(time: Duration) -> u32 {
-    let default_fsync = SimOptions::default().fsync;
-    let mean = (default_fsync.min + default_fsync.max) / 2;
-    u32::try_from(time.as_micros() / mean.as_micros()).unwrap_or(u32::MAX)
 }
 
 /// The disks that an active fault breaks.

@@ -1,8 +1,6 @@
 //! Kills: processes die by SIGKILL, and are later started again on the data that their disks hold.
 
 use async_trait::async_trait;
-use grudge_nodes::replica::NodeId;
-use grudge_nodes::runtime::sim::Crash;
 use nix::sys::signal::Signal;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
@@ -13,7 +11,7 @@ use crate::fault::active::ActiveFault;
 use crate::fault::definition::{Definition, Injection, Site};
 use crate::fault::processes::{await_death, release, send};
 use crate::fault::recovery::Recovery;
-use crate::fault::simulation::{NodeFaults, SimulatedNodes};
+use crate::fault::simulation::{NodeFaults, Outage};
 use crate::fault::targets::Resolved;
 use crate::fault::{Evidence, FaultError, ProcessState, Receipt, Targets};
 use crate::tasks::try_join_all;
@@ -62,12 +60,8 @@ impl Definition for KillFault {
         Injection::partial(DeadNodes(nodes.to_vec()), receipt)
     }
 
-    fn begin_simulated(&self, node: NodeId, nodes: &mut dyn SimulatedNodes) {
-        nodes.crash(node, Crash::Kill);
-    }
-
     fn affect_node(&self, node: &mut NodeFaults) {
-        node.down = true;
+        node.down = Some(Outage::Kill);
     }
 }
 

@@ -117,19 +117,21 @@ impl ActiveFault for RemovedMember {
     }
 }
 
-/// The state of a node in the list of members.
+/// The place of a node in its cluster.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Listing {
+pub(crate) enum Standing {
+    /// It is no member.
     Absent,
-    Present,
-    /// It has joined, and counts as a voter.
+    /// It is a member, with or without a vote.
+    Listed,
+    /// It has caught up, and has the vote that it had before its removal.
     Joined,
 }
 
 impl RemovedMember {
     /// Has the others remove the node; ends its process and empties its disk.
     async fn remove(self) -> Result<Receipt, FaultError> {
-        let members = self.job.retry("its removal", |attempt| self.change(attempt, Listing::Absent)).await;
+        let members = self.job.retry("its removal", |attempt| self.change(attempt, Standing::Absent)).await;
 
         // The node comes back as a new member, so it must not find its old identity or log.
         self.job.wipe().await?;
@@ -139,10 +141,10 @@ impl RemovedMember {
     /// Has the others add the node, starts it, and waits until it is a member.
     async fn add(self) -> Result<Receipt, FaultError> {
         let lasted = self.check_absent().await;
-        self.job.retry("its return", |attempt| self.change(attempt, Listing::Present)).await?;
+        self.job.retry("its return", |attempt| self.change(attempt, Standing::Listed)).await?;
 
         self.job.start_afresh(self.control.joining.clone()).await?;
-        let members = self.job.retry("its return", |attempt| self.change(attempt, Listing::Joined)).await?;
+        let members = self.job.retry("its return", |attempt| self.change(attempt, Standing::Joined)).await?;
         lasted?;
         Ok(Receipt::new(vec![self.name], Evidence::Members(members)))
     }
@@ -158,15 +160,15 @@ impl RemovedMember {
 
     /// Returns the members if another one lists the node as wanted, and asks for that change otherwise. A repeated
     /// request changes nothing: a removed node cannot be removed again, nor a member added.
-    async fn change(&self, attempt: usize, wanted: Listing) -> Result<Vec<String>, String> {
+    async fn change(&self, attempt: usize, wanted: Standing) -> Result<Vec<String>, String> {
         let (asked, members) = self.members(attempt).await?;
         let own = members.iter().find(|member| member.peer == self.peer);
 
         // An answer may be lost or out of date, so only the next list of members counts as proof.
         let requested = match (wanted, own) {
-            (Listing::Absent, Some(own)) => self.control.calls.remove(&asked, own.id).await,
-            (Listing::Present | Listing::Joined, None) => self.control.calls.add(&asked, self.peer).await,
-            (Listing::Joined, Some(own)) if !own.joined => self.control.calls.promote(&asked, own.id).await,
+            (Standing::Absent, Some(own)) => self.control.calls.remove(&asked, own.id).await,
+            (Standing::Listed | Standing::Joined, None) => self.control.calls.add(&asked, self.peer).await,
+            (Standing::Joined, Some(own)) if !own.joined => self.control.calls.promote(&asked, own.id).await,
             _ => return Ok(members.iter().map(|member| format!("{:x} at {}", member.id, member.peer)).collect()),
         };
         requested.map_err(|error| format!("{}: {error}", asked.node))?;

@@ -1,8 +1,5 @@
 //! Power failures: processes die, and their disks lose all writes that were not fsynced.
 
-use grudge_nodes::replica::NodeId;
-use grudge_nodes::runtime::sim::Crash;
-
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
@@ -13,7 +10,7 @@ use crate::fault::about::About;
 use crate::fault::definition::{Definition, Injection, Site};
 use crate::fault::kinds::disk::{disk_of, unproven};
 use crate::fault::kinds::kill::{DeadNodes, kill};
-use crate::fault::simulation::{NodeFaults, SimulatedNodes};
+use crate::fault::simulation::{NodeFaults, Outage};
 use crate::fault::targets::Resolved;
 use crate::fault::{Evidence, FaultError, PowerLoss, Preparation, ProcessState, Receipt, Targets};
 
@@ -66,12 +63,8 @@ impl Definition for PowerFault {
         Injection::partial(DeadNodes(nodes), receipt)
     }
 
-    fn begin_simulated(&self, node: NodeId, nodes: &mut dyn SimulatedNodes) {
-        nodes.crash(node, Crash::PowerLoss);
-    }
-
     fn affect_node(&self, node: &mut NodeFaults) {
-        node.down = true;
+        node.down = Some(Outage::PowerLoss);
     }
 }
 

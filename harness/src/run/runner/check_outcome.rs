@@ -30,6 +30,12 @@ pub(crate) enum CheckOutcome {
 }
 
 impl CheckOutcome {
+    /// Reports the first of several violations, with the number of the others.
+    pub(crate) fn first_violation(anomaly: &str, reason: String, others: usize) -> CheckOutcome {
+        let reason = if others == 0 { reason } else { format!("{reason} ({others} more)") };
+        CheckOutcome::Violation { anomaly: anomaly.to_owned(), reason }
+    }
+
     /// Records it like [`CheckOutcome::record`]. If the check has failed, `detail` tells that from its other failures.
     pub(crate) fn record_with(self, check: impl Into<CheckId>, detail: Option<String>) -> CheckRecord {
         let is_invalid = matches!(self, CheckOutcome::Violation { .. } | CheckOutcome::Liveness { .. });

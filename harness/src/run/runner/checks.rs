@@ -51,7 +51,7 @@ pub(crate) struct CheckOptions {
 }
 
 /// Returns the results of all checks, in the order in which they are reported.
-pub(crate) fn harness(history: &PairedHistory<'_>, outcome: &RunOutcome, options: CheckOptions) -> Vec<CheckRecord> {
+pub(super) fn harness(history: &PairedHistory<'_>, outcome: &RunOutcome, options: CheckOptions) -> Vec<CheckRecord> {
     let mut crashes = processes(&outcome.crashes).record_with(CheckId::Processes, crash_detail(&outcome.crashes));
 
     // A crash stops the workers, so their last call dates it.
@@ -117,10 +117,7 @@ pub(super) fn replicas(files: &[(NodeId, PathBuf)]) -> Option<CheckRecord> {
 
     let outcome = match broken.split_first() {
         None => CheckOutcome::Passed,
-        Some((first, others)) => {
-            let more = if others.is_empty() { String::new() } else { format!(" ({} more)", others.len()) };
-            CheckOutcome::Violation { anomaly: first.invariant.name().to_owned(), reason: format!("{first}{more}") }
-        }
+        Some((first, others)) => CheckOutcome::first_violation(first.invariant.name(), first.to_string(), others.len()),
     };
     Some(outcome.record(CheckId::Replicas))
 }

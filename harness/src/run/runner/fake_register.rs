@@ -24,7 +24,7 @@ use crate::nemesis::Backend;
 
 /// The behaviour of the register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RegisterBehaviour {
+pub(in crate::run) enum RegisterBehaviour {
     /// Linearizable.
     Correct,
     /// Every third read returns the previous value.
@@ -56,13 +56,13 @@ struct RegisterState {
 
 /// A fake cluster with one register.
 #[derive(Clone)]
-pub(super) struct FakeRegister {
+pub(in crate::run) struct FakeRegister {
     behaviour: RegisterBehaviour,
     state: Arc<Mutex<RegisterState>>,
 }
 
 impl FakeRegister {
-    pub(super) fn new(behaviour: RegisterBehaviour) -> FakeRegister {
+    pub(in crate::run) fn new(behaviour: RegisterBehaviour) -> FakeRegister {
         FakeRegister { behaviour, state: Arc::default() }
     }
 
@@ -83,7 +83,7 @@ impl FakeRegister {
     }
 
     /// A workload of unique writes, and reads.
-    pub(super) fn workload(&self, time: Duration) -> Workload {
+    pub(in crate::run) fn workload(&self, time: Duration) -> Workload {
         Workload {
             program: grudge_workloads::client::Program::PerProtocol,
             name: "memory",

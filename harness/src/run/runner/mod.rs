@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use grudge_checkers::history::History;
-use grudge_checkers::paired::{OperationPositions, PairedHistory};
+use grudge_checkers::paired::OperationPositions;
 use grudge_nodes::replica::NodeId;
-use grudge_workloads::check::{Check, CheckRecord, check_paired};
+use grudge_workloads::check::{Check, CheckRecord};
 use grudge_workloads::client::Target;
 use grudge_workloads::workload::Workload;
 use tokio::sync::{mpsc, watch};
@@ -31,7 +31,7 @@ pub(crate) mod core;
 pub(crate) mod disturbance;
 mod exchange_journal;
 #[cfg(test)]
-mod fake_register;
+pub(super) mod fake_register;
 mod fatal_lines;
 mod file_recorder;
 mod held_locks;
@@ -138,20 +138,17 @@ impl RecordedRun {
             status.set_step(format!("checking {} events", history.events.len()));
 
             if let Some(logs) = &self.logs {
-                self.outcome.crashes.iter_mut().for_each(|crash| logs.add_fatal_line(crash));
+                for crash in &mut self.outcome.crashes {
+                    logs.add_fatal_line(crash);
+                }
             }
 
-            let paired = PairedHistory::new(&history)?;
-            let mut judgements = check_paired(self.checks, &paired);
-            judgements.extend(checks::replicas(&self.events));
-            judgements.extend(assertions::judge(&self.folders));
-            judgements.extend(checks::harness(&paired, &self.outcome, self.options));
+            let mut of_nodes = Vec::from_iter(checks::replicas(&self.events));
+            of_nodes.extend(assertions::judge(&self.folders));
 
-            judgements.extend(self.logs.and_then(|logs| logs.judge(&self.outcome)));
-
-            let positions = paired.into_positions();
-            let leader_changes = self.outcome.nemesis.leader_changes;
-            Ok(RunResult { history, positions, judgements, longest_stall: self.longest_stall, leader_changes })
+            let mut result = self.outcome.judge(history, self.checks, of_nodes, self.options)?;
+            result.judgements.extend(self.logs.and_then(|logs| logs.judge(&self.outcome)));
+            Ok(RunResult { longest_stall: self.longest_stall, ..result })
         })
         .await
         .context("a checker panicked; this is a bug in grudge; the history is kept")?

@@ -1,67 +1,57 @@
-//! Faults in a simulated world.
+//! Faults in a world in virtual time.
 //!
 //! Faults overlap, so the end of one undoes nothing by itself. The state of a node or a link is derived from all active
 //! faults whenever one has begun or ended: see [`SimInjector::settle`] and [`SimInjector::update_links`].
 
-use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use grudge_nodes::replica::{NodeId, Time};
-use grudge_nodes::runtime::sim::{Death, DirectedLink, World};
 use rand_chacha::ChaCha8Rng;
 
-use super::member::{Administrator, Progress, Replacement, Standing};
-use super::protocol::SimReplica;
+use super::member::{Progress, Replacement};
+use super::world::World;
 use crate::cluster::Crash;
-use crate::console::simulated::contain;
-use crate::fault::simulation::{LinkFaults, NodeFaults, simulated_packets};
+use crate::fault::simulation::{LinkFaults, NodeFaults, Outage};
 use crate::fault::targets::{ClientCandidates, ClusterView, Resolved};
 use crate::fault::{
     BackendKind, BegunFault, Evidence, Fault, FaultError, FaultKind, InjectedFault, NamedLink, Proof, Receipt,
-    SimulatedEffect,
+    SimulatedEffect, Standing,
 };
 use crate::nemesis::{Backend, FailpointStop, target_rng};
 
-/// The nodes that have lost their disks, and therefore start as members that join.
-pub(super) type ReplacedNodes = Arc<Mutex<BTreeSet<NodeId>>>;
-
 /// A simulated cluster. Its faults take no time but for `member`, whose proofs are pending until the world has run.
-pub(super) struct SimCluster<P: SimReplica>(Mutex<SimInjector<P>>);
+pub(super) struct SimCluster(Mutex<SimInjector>);
 
-impl<P: SimReplica> SimCluster<P> {
-    pub(super) fn new(world: World<P>, seed: u64, replaced: ReplacedNodes) -> Self {
-        let names = world.ids().iter().map(NodeId::to_string).collect();
+impl SimCluster {
+    pub(super) fn new(world: Box<dyn World>, seed: u64) -> SimCluster {
         let injector = SimInjector {
+            names: world.names(),
             world,
-            names,
             last_id: 0,
             rng: target_rng(seed),
             active: Vec::new(),
-            links: LinkFaults::default(),
+            everywhere: NodeFaults::default(),
             failpoint: None,
-            administrator: P::administrator(),
             replacement: None,
-            replaced,
         };
 
         SimCluster(Mutex::new(injector))
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, SimInjector<P>> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, SimInjector> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 #[async_trait]
-impl<P: SimReplica> Backend for SimCluster<P> {
+impl Backend for SimCluster {
     async fn start(&self, fault: &Fault, _: &mut ChaCha8Rng) -> Result<InjectedFault, FaultError> {
-        contain(|| self.lock().start(fault)).map_err(FaultError::Inapplicable)
+        self.lock().start(fault).map_err(FaultError::Inapplicable)
     }
 
     async fn stop(&self, active: InjectedFault) -> Result<Receipt, FaultError> {
-        Ok(contain(|| self.lock().stop(active.id)))
+        Ok(self.lock().stop(active.id))
     }
 
     async fn begin(&self, fault: &Fault, rng: &mut ChaCha8Rng) -> Result<BegunFault, FaultError> {
@@ -75,15 +65,15 @@ impl<P: SimReplica> Backend for SimCluster<P> {
 
     async fn end(&self, begun: BegunFault) -> Result<Proof, FaultError> {
         begun.proof.receipt().await?;
-        contain(|| self.lock().end(begun.id))
+        self.lock().end(begun.id)
     }
 
     async fn heal_all(&self) -> Result<Vec<Receipt>, FaultError> {
-        contain(|| self.lock().world.calm());
+        self.lock().world.heal();
         Ok(Vec::new())
     }
 
-    /// Returns none, because the world reports a replica that has failed as a violation.
+    /// Returns none, because the loop has the crashes from the events of the world.
     fn crashes(&self) -> Vec<Crash> {
         Vec::new()
     }
@@ -94,14 +84,14 @@ impl<P: SimReplica> Backend for SimCluster<P> {
     }
 
     async fn disarm(&self) -> Result<(), FaultError> {
-        contain(|| self.lock().disarm());
+        self.lock().disarm();
         Ok(())
     }
 }
 
 /// A world with its active faults and its armed failpoint.
-pub(super) struct SimInjector<P: SimReplica> {
-    pub(super) world: World<P>,
+pub(super) struct SimInjector {
+    pub(super) world: Box<dyn World>,
     /// The nodes' names, in order.
     pub(super) names: Vec<String>,
     last_id: u64,
@@ -109,18 +99,17 @@ pub(super) struct SimInjector<P: SimReplica> {
     rng: ChaCha8Rng,
     /// In the order in which they began.
     active: Vec<SimFault>,
-    links: LinkFaults,
+    /// The state that all nodes are to have beside the faults, on a branch.
+    everywhere: NodeFaults,
     failpoint: Option<SimFailpoint>,
-    administrator: Option<Box<dyn Administrator<P>>>,
     /// The fault `member`, of which at most one is active.
     replacement: Option<Replacement>,
-    replaced: ReplacedNodes,
 }
 
 struct SimFailpoint {
     failpoint: FailpointStop,
     /// The node that has stopped there.
-    stopped: Option<NodeId>,
+    stopped: Option<usize>,
 }
 
 struct SimFault {
@@ -136,37 +125,40 @@ impl SimFault {
     }
 }
 
-impl<P: SimReplica> SimInjector<P> {
+impl SimInjector {
     /// Arms a failpoint.
     fn arm(&mut self, failpoint: FailpointStop) {
-        let nth = u32::try_from(failpoint.nth).unwrap_or(u32::MAX);
-        self.world.arm(failpoint.point, self.node_of(&failpoint), nth);
+        self.world.arm(&failpoint);
         self.failpoint = Some(SimFailpoint { failpoint, stopped: None });
     }
 
     /// Handles a node that has stopped at a failpoint. Returns true if a fault waits for it; otherwise it goes on.
-    pub(super) fn halted(&mut self, node: NodeId) -> bool {
+    pub(super) fn halted(&mut self, name: &str) -> bool {
+        let node = self.names.iter().position(|other| other == name).expect("a world names only its own nodes");
         if let Some(SimFailpoint { stopped: stopped @ None, .. }) = &mut self.failpoint {
             *stopped = Some(node);
             return true;
         }
-        self.settle(index(node));
+
+        self.settle(node);
         false
     }
 
     /// Disarms the failpoint. A node that has stopped there goes on, unless a fault prevents that.
     fn disarm(&mut self) {
-        let Some(SimFailpoint { failpoint, stopped, .. }) = self.failpoint.take() else { return };
-        self.world.disarm(failpoint.point, self.node_of(&failpoint));
+        let Some(SimFailpoint { failpoint, stopped }) = self.failpoint.take() else { return };
+        self.world.disarm(&failpoint);
         if let Some(node) = stopped {
-            self.settle(index(node));
+            self.settle(node);
         }
     }
 
-    /// Returns the node for which a failpoint is armed, or `None` if it is armed for all.
-    fn node_of(&self, failpoint: &FailpointStop) -> Option<NodeId> {
-        let name = failpoint.node.as_ref()?;
-        self.names.iter().position(|other| other == name).map(id)
+    /// Gives all nodes this state, beside what the active faults want.
+    pub(super) fn set_everywhere(&mut self, state: NodeFaults) {
+        self.everywhere = state;
+        for node in 0..self.names.len() {
+            self.settle(node);
+        }
     }
 
     /// Injects a fault. Returns it with exact targets.
@@ -177,13 +169,12 @@ impl<P: SimReplica> SimInjector<P> {
         fault.check_backend(BackendKind::Simulation)?;
 
         // As on real processes, a node that has stopped at a failpoint counts as running.
-        let runs = |node: &usize| self.world.replica(id(*node)).is_some() && !self.faults_of(*node).paused;
+        let runs = |node: &usize| self.world.has_process(*node) && !self.faults_of(*node).paused;
         let running: Vec<usize> = (0..self.names.len()).filter(runs).collect();
-        let leader = self.world.leader().map(index);
         let view = ClusterView {
             names: &self.names,
             roles: &[],
-            leader,
+            leader: self.world.leader(),
             running: &running,
             clients: ClientCandidates::default(),
         };
@@ -194,12 +185,11 @@ impl<P: SimReplica> SimInjector<P> {
 
         self.last_id += 1;
         if fault.kind() == FaultKind::Member {
-            self.replacement = Some(self.plan_replacement(id(hit.nodes()[0]))?);
+            self.replacement = Some(self.plan_replacement(hit.nodes()[0])?);
         }
         self.active.push(SimFault { id: self.last_id, fault: exact.clone(), hit: hit.clone() });
 
         for node in hit.nodes().iter().copied() {
-            fault.begin_simulated(id(node), &mut self.world);
             self.settle(node);
         }
 
@@ -207,12 +197,16 @@ impl<P: SimReplica> SimInjector<P> {
         Ok(InjectedFault { id: self.last_id, fault: exact, receipt })
     }
 
-    fn plan_replacement(&mut self, node: NodeId) -> Result<Replacement, String> {
-        self.administrator.as_ref().ok_or("this system has no dynamic membership")?;
+    fn plan_replacement(&mut self, node: usize) -> Result<Replacement, String> {
+        assert!(self.replacement.is_none(), "a second fault `member` conflicts with the first");
+        if self.world.membership().is_none() {
+            return Err("this system has no dynamic membership".to_owned());
+        }
 
+        let name = self.names[node].clone();
         match self.names.len() {
-            1 => Err(format!("{node} is the only member")),
-            _ => Ok(Replacement::new(self.last_id, node)),
+            1 => Err(format!("{name} is the only member")),
+            _ => Ok(Replacement::new(self.last_id, node, name)),
         }
     }
 
@@ -221,22 +215,19 @@ impl<P: SimReplica> SimInjector<P> {
     }
 
     /// Returns the latest time for the next call of [`SimInjector::change_members`].
-    pub(super) fn wake(&self) -> Time {
-        self.replacement.as_ref().and_then(|replacement| replacement.wake(self.world.now())).unwrap_or(Time::MAX)
+    pub(super) fn wake(&self) -> Duration {
+        self.replacement.as_ref().and_then(|replacement| replacement.wake(self.world.now())).unwrap_or(Duration::MAX)
     }
 
     /// Takes the next step of the fault `member`, if one is due.
     pub(super) fn change_members(&mut self) {
-        let (Some(replacement), Some(administrator)) = (&mut self.replacement, &mut self.administrator) else { return };
+        let Some(replacement) = &mut self.replacement else { return };
         let Replacement { id: number, node, .. } = *replacement;
 
-        match replacement.advance(&mut self.world, administrator.as_mut()) {
-            Some(Progress::Removed) => {
-                self.world.replace_disk(node);
-                self.replaced.lock().unwrap_or_else(PoisonError::into_inner).insert(node);
-                self.settle(index(node));
-            }
-            Some(Progress::Added) => self.settle(index(node)),
+        let now = self.world.now();
+        let members = self.world.membership().expect("a replacement is planned only where members can change");
+        match replacement.advance(now, members) {
+            Some(Progress::Changed) => self.settle(node),
             Some(Progress::Joined) => {
                 self.replacement = None;
                 self.stop(number);
@@ -266,9 +257,8 @@ impl<P: SimReplica> SimInjector<P> {
     fn stop(&mut self, number: u64) -> Receipt {
         let position = self.active.iter().position(|other| other.id == number);
         let position = position.expect("the scheduler stops only active faults");
-        let SimFault { fault, hit, .. } = self.active.remove(position);
+        let SimFault { hit, .. } = self.active.remove(position);
         for node in hit.nodes().iter().copied() {
-            fault.end_simulated(id(node), &mut self.world);
             self.settle(node);
         }
 
@@ -279,39 +269,22 @@ impl<P: SimReplica> SimInjector<P> {
     /// Gives a node the state that all active faults together want.
     fn settle(&mut self, node: usize) {
         let wanted = self.faults_of(node);
-        self.world.disk(id(node), wanted.disk);
-
-        if wanted.paused {
-            self.world.pause(id(node));
-        } else if !self.is_stopped_at_failpoint(node) {
-            self.world.resume(id(node));
-        }
-
-        let stays_down = match self.world.death(id(node)) {
-            // A node would die of the same cause again.
-            Some(Death::FsyncFailed) => wanted.disk.fsync_error,
-            Some(Death::DiskUnreadable) => wanted.disk.read_error,
-            _ => false,
-        };
-
-        if !stays_down && !wanted.down {
-            self.world.restart(id(node));
-        }
+        self.world.set_node(node, &wanted);
     }
 
     /// Returns the combined effect of all active faults on a node.
     fn faults_of(&self, node: usize) -> NodeFaults {
-        let mut state = NodeFaults::default();
+        let mut state = self.everywhere;
         for active in self.active.iter().filter(|active| active.hits(node)) {
             active.fault.affect_node(&mut state);
         }
 
-        state.down |= self.replacement.as_ref().is_some_and(|it| it.node == id(node) && it.is_down);
-        state
-    }
+        if self.replacement.as_ref().is_some_and(|replacement| replacement.node == node && replacement.is_down) {
+            state.down.get_or_insert(Outage::Kill);
+        }
 
-    fn is_stopped_at_failpoint(&self, node: usize) -> bool {
-        self.failpoint.as_ref().is_some_and(|failpoint| failpoint.stopped == Some(id(node)))
+        state.held = self.failpoint.as_ref().is_some_and(|failpoint| failpoint.stopped == Some(node));
+        state
     }
 
     /// Gives all links the state that all active faults together want.
@@ -320,23 +293,7 @@ impl<P: SimReplica> SimInjector<P> {
         for active in &self.active {
             active.fault.affect_links(&active.hit, &self.names, &mut wanted);
         }
-
-        let link = |(from, to): (usize, usize)| DirectedLink { from: id(from), to: id(to) };
-
-        // The world is only touched if something has changed. Its links are then reset and set anew.
-        if wanted.cut != self.links.cut {
-            self.world.heal();
-            self.world.cut(wanted.cut.iter().copied().map(link));
-        }
-
-        if wanted.packets != self.links.packets {
-            self.world.packets(None);
-            for (ends, conditions) in &wanted.packets {
-                self.world.packets_on([link(*ends)], Some(simulated_packets(conditions)));
-            }
-        }
-
-        self.links = wanted;
+        self.world.set_links(wanted);
     }
 
     /// Creates a receipt for an exact effect, which needs no measurement.
@@ -346,13 +303,4 @@ impl<P: SimReplica> SimInjector<P> {
         let nodes = hit.nodes().iter().map(|node| self.names[*node].clone()).collect();
         Receipt { nodes, evidence: Evidence::Simulated(effect), took: Duration::ZERO }
     }
-}
-
-/// Converts an index, which counts from 0, to a node id, which counts from 1.
-fn id(index: usize) -> NodeId {
-    NodeId(index as u64 + 1)
-}
-
-fn index(node: NodeId) -> usize {
-    usize::try_from(node.0).unwrap_or(usize::MAX) - 1
 }

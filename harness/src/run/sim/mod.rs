@@ -9,58 +9,41 @@
 //!
 //! # Structure
 //!
-//! Three parts without I/O meet here: the replicas in a [`World`](grudge_nodes::runtime::sim::World), the core of the runner,
-//! and the [`FaultScheduler`](crate::nemesis::FaultScheduler) of the nemesis. Between them are simulated clients.
-//! The module `run` lets them act in turn and advances the time. A run has the phases of a real one: clients and
-//! faults, heal, recovery, checks.
+//! Three parts without I/O meet here: a [`World`](world::World) with its nodes and clients, the core of the runner, and
+//! the [`FaultScheduler`](crate::nemesis::FaultScheduler) of the nemesis. The module `run` lets them act in turn and
+//! advances the time, and `inject` sums the active faults up to the state that the world is to have. Neither knows what
+//! the nodes are: `replicas` is the world of state machines. A run has the phases of a real one: clients and faults,
+//! heal, recovery, checks.
 //!
 //! # Limits
 //!
 //! The network between clients and nodes is not simulated: connections take time, but lose nothing and are never cut.
 //! Receipts are not measured: the simulator applies each fault exactly.
 
-mod client_io;
-mod clients;
-mod conditions;
 mod digest;
-mod etcd;
-mod etcd_members;
 mod inject;
 mod member;
 mod memory_history;
-mod protocol;
-mod replica_check;
-mod roaming;
+mod replicas;
 mod run;
-mod session;
 #[cfg(test)]
 mod tests;
-mod workers;
-mod zookeeper;
-mod zookeeper_members;
+mod world;
 
 use std::time::{Duration, Instant};
 
 use grudge_checkers::history::{Event, History, Kind, Process, csv};
 use grudge_checkers::paired::OperationPositions;
 use grudge_checkers::verdict::Verdict;
-use grudge_nodes::command::NodeArgs;
-use grudge_nodes::kind::ReplicaVisitor;
-use grudge_nodes::replica::replicated_log::ReplicatedLog;
 use grudge_nodes::runtime::sim::{Activity, Violation};
-use grudge_nodes::service::{HttpReplica, Launcher};
-use grudge_nodes::stores::kv;
-use grudge_nodes::stores::znode;
-use grudge_workloads::registry::Protocol;
 
-pub(crate) use conditions::role;
-
+pub(crate) use crate::cluster::role_after as role;
 use crate::console::exit::Failure;
 use crate::nemesis::Schedule;
 use crate::report::{CheckRecord, overall};
 use crate::spec::TestSpec;
 use crate::store::lanes::LaneEvent;
-use crate::system::System;
+use replicas::ReplicaTest;
 
 /// The history of a simulated run and the results of its checks.
 #[derive(Debug)]
@@ -149,13 +132,13 @@ impl SimulatedRun {
 /// Returns true if the system of a test and its clients exist in simulation.
 pub(crate) fn can_simulate(spec: &TestSpec) -> bool {
     let calm = TestSpec { faults: Vec::new(), script: Vec::new(), first_leader: None, ..spec.clone() };
-    let has_builtin_clients = |system: &System| system.http.is_none() && system.client.is_empty();
-    calm.configured_system().is_ok_and(|system| has_builtin_clients(&system) && protocol::node(&calm, &system).is_ok())
+    ReplicaTest::new(&calm).is_ok_and(|test| test.has_builtin_clients())
 }
 
 /// Checks that the nodes of a test exist in simulation, and its faults.
 pub(crate) fn check(spec: &TestSpec) -> Result<(), Failure> {
-    protocol::node(spec, &spec.configured_system()?).map(drop)
+    ReplicaTest::new(spec)?;
+    Ok(())
 }
 
 /// Runs a test in simulated time.
@@ -169,58 +152,7 @@ pub fn run(spec: &TestSpec) -> Result<SimulatedRun, Failure> {
 /// Runs a test as [`run()`] does, with these additions.
 pub(crate) fn study(spec: &TestSpec, study: Study) -> Result<SimulatedRun, Failure> {
     let begun = Instant::now();
-    let system = spec.configured_system()?;
-    let node = protocol::node(spec, &system)?;
-
-    let mut simulated = node.protocol.visit(Simulation { spec, system: &system, node: &node, study })?;
-    simulated.wall = begun.elapsed();
-    Ok(simulated)
-}
-
-/// Runs a test with the clients of its replicas' API.
-struct Simulation<'a> {
-    spec: &'a TestSpec,
-    system: &'a System,
-    node: &'a NodeArgs,
-    study: Study,
-}
-
-impl ReplicaVisitor for Simulation<'_> {
-    type Output = Result<SimulatedRun, Failure>;
-
-    fn etcd<L: ReplicatedLog>(self) -> Self::Output {
-        let workload = self.spec.workload_to_run(Protocol::Etcd)?;
-        run::play::<kv::KvReplica<L>>(self.spec, self.node, workload, self.study, |node, wall| {
-            // Each disk of a node needs a token of its own, and no two starts have the same time.
-            let joining = node.join.then_some(wall.as_nanos() as u64);
-
-            // No simulated client lists the members, and entries for them would change the run of every seed.
-            kv::KvConfig { joining, profile: None, ..node.kv_config() }
-        })
-    }
-
-    fn zookeeper(self) -> Self::Output {
-        let workload = self.spec.workload_to_run(Protocol::ZooKeeper)?;
-
-        // A simulated process has its own time, up to an hour, already when it starts. The replica adds that, so that no
-        // two processes start in the same millisecond: real ones do not either, because their start takes longer.
-        run::play::<znode::ZkReplica>(self.spec, self.node, workload, self.study, |node, wall| {
-            node.znode_config(i64::try_from(wall.as_millis()).expect("a clock can be wrong by a day, not by ages"))
-        })
-    }
-
-    fn http(self, launcher: Launcher) -> Self::Output {
-        launcher.check(&self.node.service_config(Duration::ZERO)).map_err(Failure::BadArguments)?;
-        let workload = self.spec.workload_to_run(self.system.client_binding())?;
-        if workload.connect.rest().is_none() {
-            return Err(Failure::BadArguments(format!(
-                "the clients of `{}` cannot be simulated; use `grudge test`",
-                self.system.name
-            )));
-        }
-
-        run::play::<HttpReplica>(self.spec, self.node, workload, self.study, move |node, wall| {
-            (launcher, node.service_config(wall))
-        })
-    }
+    let setup = ReplicaTest::new(spec)?.start()?;
+    let simulated = run::play(spec, setup, study)?;
+    Ok(SimulatedRun { wall: begun.elapsed(), ..simulated })
 }

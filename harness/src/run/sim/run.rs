@@ -1,41 +1,38 @@
-//! A simulated run, from the start of the world to the checks.
+//! The loop in virtual time: a run in any [`World`], from its start to the checks.
 //!
 //! In each turn the nemesis does what is due, free workers get operations, the world runs until there is an event, and
 //! the event is passed on. The run's time begins when the cluster is ready, as on real processes.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::mem::take;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
 use futures::FutureExt;
 use grudge_checkers::history::Kind;
-use grudge_checkers::paired::PairedHistory;
-use grudge_nodes::command::NodeArgs;
 use grudge_nodes::kind::ReplicaKind;
-use grudge_nodes::replica::{NodeId, ReplicaEvent, Time};
-use grudge_nodes::runtime::sim::{Activity, Crash, Death, SimOptions, World};
-use grudge_workloads::check::{Check, check_paired};
+use grudge_workloads::check::Check;
 use grudge_workloads::generator::Generator;
 use grudge_workloads::operation::Invocation;
 use grudge_workloads::workload::Workload;
 
-use super::clients::TimeLimits;
-use super::conditions::Conditions;
-use super::inject::{ReplacedNodes, SimCluster};
+use super::inject::SimCluster;
 use super::memory_history::MemoryHistory;
-use super::protocol::{SimReplica, SimWorkload};
-use super::replica_check::replicas;
-use super::workers::Workers;
+use super::world::{Inspection, World};
 use super::{Branch, SimulatedRun, Study};
-use crate::console::exit::Failure;
-use crate::console::simulated::contain;
+use crate::cluster::{Countdown, Crash, NodeEvent, NodeEventKind, Observation, ObservedRole};
+use crate::fault::simulation::{NodeFaults, Outage};
 use crate::nemesis::{
-    Action, Decision, FaultExecutor, FaultLog, FaultTask, LeaderDiscovery, NemesisEvent, RunProgress, Step, Trigger,
-    Wait,
+    Action, Decision, FaultExecutor, FaultLog, FaultScheduler, FaultTask, LeaderDiscovery, NemesisEvent, RunProgress,
+    StepId, Wait,
 };
 use crate::run::known;
-use crate::run::runner::checks::{self, CheckOptions};
+use crate::run::runner::RunResult;
+use crate::run::runner::checks::CheckOptions;
 use crate::run::runner::core::{RunnerCore, STEP, WIND_DOWN};
 use crate::run::runner::monitor::ViolationMonitor;
 use crate::run::runner::outcome::RunOutcome;
@@ -50,70 +47,50 @@ const DRAIN_STEP: Duration = Duration::from_secs(30);
 /// The time in which a reply reaches its client, and an fsync ends.
 const STANDSTILL: Duration = Duration::from_millis(20);
 
-/// Runs a test with replicas of one protocol. `config` gets the arguments of a process, and its machine's wall clock
-/// at its start.
+/// A world whose nodes have started, and the operations that its clients can perform.
+pub(super) struct Setup {
+    pub(super) world: Box<dyn World>,
+    pub(super) workload: Workload,
+    /// The kind of its nodes, if they are replicas whose failpoints random faults can use.
+    pub(super) replica: Option<ReplicaKind>,
+    /// If its nodes report roles, the run begins when all of them serve. Otherwise it begins at once.
+    pub(super) leaders: LeaderDiscovery,
+}
+
+/// Runs a test in a world, and checks it.
 ///
 /// # Errors
 /// The harness failed.
-pub(super) fn play<P: SimReplica>(
-    spec: &TestSpec,
-    node: &NodeArgs,
-    workload: Workload,
-    study: Study,
-    config: impl Fn(NodeArgs, Time) -> P::Config + Send + 'static,
-) -> Result<SimulatedRun, Failure> {
-    let clients = SimWorkload {
-        name: spec.workload_info().map_or(workload.name, |info| info.operations()),
-        program: workload.program,
-        options: spec.options().clients,
-        rest: workload.connect.rest(),
-    };
+pub(super) fn play(spec: &TestSpec, setup: Setup, study: Study) -> Result<SimulatedRun> {
+    let Setup { world, mut workload, replica, leaders } = setup;
+    known::unwatch(&mut workload.checks, &spec.known);
+    let monitor = ViolationMonitor::new(&mut workload.checks, spec.fail_fast);
+    let mut run = SimRun::new(spec, world, spec.scheduler(replica, leaders), monitor, study.branch);
 
-    let args = node.clone();
-    let replaced = ReplacedNodes::default();
-    let joining = Arc::clone(&replaced);
-    let configure = move |id: NodeId, _incarnation: u64, wall: Time| {
-        let join = joining.lock().unwrap_or_else(PoisonError::into_inner).contains(&id);
-        config(NodeArgs { id: id.0, join, ..args.clone() }, wall)
-    };
-    let world = contain(|| World::with_wall_clocks(spec.seed, configure, SimOptions::fast(spec.nodes as u64)));
-
-    let mut main = workload.main;
-    let mut liveness = workload.liveness;
-    let mut checks = workload.checks;
-    known::unwatch(&mut checks, &spec.known);
-    let monitor = ViolationMonitor::new(&mut checks, spec.fail_fast);
-    let mut run: SimRun<P> =
-        SimRun::new(spec, node.protocol, SimCluster::new(world, spec.seed, replaced), clients, monitor);
-
-    if node.protocol.info().has_leader {
-        run.wait_until_ready();
+    if leaders == LeaderDiscovery::Known {
+        run.wait_until_ready()?;
+    }
+    if study.keeps_activity {
+        run.cluster.lock().world.keep_activity();
     }
 
-    let has_conditions = spec.script.iter().flat_map(Step::triggers).any(|when| matches!(when, Trigger::Observed(_)));
-    if has_conditions || study.keeps_activity {
-        run.cluster.lock().world.record_activity();
-    }
-    run.activity = study.keeps_activity.then(Vec::new);
-    run.branch = study.branch;
-    run.heal_at = study.branch.map_or(Duration::MAX, Branch::departure);
-
-    run.main(&mut *main, spec::to_std(spec.time))?;
-    let recovery = run.liveness(&mut *liveness, spec::to_std(spec.recovery))?;
-    Ok(run.judge(spec, recovery, checks)?)
+    run.main_phase(&mut *workload.main, spec::to_std(spec.time))?;
+    let recovery = run.recovery_phase(&mut *workload.liveness, spec::to_std(spec.recovery))?;
+    run.judge(spec, recovery, workload.checks)
 }
 
-struct SimRun<P: SimReplica> {
-    cluster: Arc<SimCluster<P>>,
+struct SimRun {
+    cluster: Arc<SimCluster>,
     core: RunnerCore<MemoryHistory>,
-    workers: Workers<P>,
     faults: FaultExecutor,
     /// The parts of faults that wait for the world.
     fault_tasks: Vec<FaultTask>,
     lanes: Vec<LaneEvent>,
-    conditions: Conditions,
-    /// All that the nodes have done, if that is kept.
-    activity: Option<Vec<Activity>>,
+    crashes: Vec<Crash>,
+    /// The steps that wait for events of the nodes.
+    triggers: Vec<(StepId, Countdown)>,
+    /// The events that the triggers have seen, and that are still to be handled. No time passes until they are.
+    unhandled: Vec<NodeEvent>,
     /// The branch that is still to be taken.
     branch: Option<Branch>,
     /// The time at which a branch ends the faults early.
@@ -128,67 +105,87 @@ struct SimRun<P: SimReplica> {
     scheduler_done: bool,
     progress: RunProgress,
     /// The beginning of the run.
-    start: Time,
+    start: Duration,
     /// The time of the world.
-    time: Time,
+    time: Duration,
 }
 
-impl<P: SimReplica> SimRun<P> {
+impl SimRun {
     fn new(
         spec: &TestSpec,
-        kind: ReplicaKind,
-        cluster: SimCluster<P>,
-        workload: SimWorkload,
+        world: Box<dyn World>,
+        scheduler: FaultScheduler,
         monitor: ViolationMonitor,
-    ) -> Self {
-        let cluster = Arc::new(cluster);
-        let ids = cluster.lock().world.ids();
-        let names = cluster.lock().names.clone();
-        let leaders = if kind.info().has_leader { LeaderDiscovery::Known } else { LeaderDiscovery::Unknown };
-        let limits = TimeLimits { operation: spec::to_std(spec.timeout), ttl: spec::to_std(spec.ttl) };
+        branch: Option<Branch>,
+    ) -> SimRun {
+        let core = RunnerCore::new(MemoryHistory::default(), monitor, &world.names(), spec.concurrency);
+        let time = world.now();
+        let cluster = Arc::new(SimCluster::new(world, spec.seed));
 
         SimRun {
-            core: RunnerCore::new(MemoryHistory::default(), monitor, &names, spec.concurrency),
-            workers: Workers::new(workload, limits, ids, &names, spec.concurrency),
-            faults: FaultExecutor::new(cluster.clone(), spec.scheduler(Some(kind), leaders), spec.seed),
+            core,
+            faults: FaultExecutor::new(cluster.clone(), scheduler, spec.seed),
             fault_tasks: Vec::new(),
             lanes: Vec::new(),
-            conditions: Conditions::default(),
-            activity: None,
-            branch: None,
-            heal_at: Duration::MAX,
+            crashes: Vec::new(),
+            triggers: Vec::new(),
+            unhandled: Vec::new(),
+            branch,
+            heal_at: branch.map_or(Duration::MAX, Branch::departure),
             restart_at: None,
             wait: Wait::default(),
             has_event: true,
             scheduler_done: false,
             progress: RunProgress::default(),
-            start: Time::ZERO,
-            time: Time::ZERO,
+            start: time,
+            time,
             cluster,
         }
     }
 
     /// Waits until every node is ready, as a real run does; the run's time begins then.
-    fn wait_until_ready(&mut self) {
-        let mut serving: BTreeMap<NodeId, bool> =
-            self.cluster.lock().world.ids().into_iter().map(|id| (id, false)).collect();
-        while self.time < READY_TIMEOUT && !serving.values().all(|serves| *serves) {
-            for (_, node, event) in self.run_world(READY_TIMEOUT) {
-                self.lanes.extend(LaneEvent::of_replica(Duration::ZERO, &node.to_string(), &event));
-                serving.insert(node, matches!(event, ReplicaEvent::Leading { .. } | ReplicaEvent::Following { .. }));
+    fn wait_until_ready(&mut self) -> Result<()> {
+        let deadline = self.time + READY_TIMEOUT;
+        let mut unready: BTreeSet<String> = self.cluster.lock().names.iter().cloned().collect();
+
+        while self.time < deadline && !unready.is_empty() && self.crashes.is_empty() {
+            self.run_world(deadline)?;
+            for event in take(&mut self.unhandled) {
+                self.lanes.extend(event.lane(self.time));
+                match event.kind {
+                    NodeEventKind::Role { role: ObservedRole::Looking, .. } | NodeEventKind::Unreachable => {
+                        unready.insert(event.node);
+                    }
+                    NodeEventKind::Role { .. } => {
+                        unready.remove(&event.node);
+                    }
+                    NodeEventKind::Crashed(crash) => self.crashes.push(*crash),
+                    _ => {}
+                }
             }
         }
 
         self.start = self.time;
+        Ok(())
     }
 
-    /// Runs the world until there is an event, or until the limit, and returns the events of the replicas. The world
-    /// records violations itself.
-    fn run_world(&mut self, limit: Time) -> Vec<(Time, NodeId, ReplicaEvent)> {
-        let world = &mut self.cluster.lock().world;
-        let _recorded = contain(|| world.run_until_news(limit));
-        self.time = world.now();
-        world.take_notices()
+    /// Runs the world until there is an event, or until the limit, and collects its events.
+    fn run_world(&mut self, limit: Duration) -> Result<()> {
+        if self.unhandled.is_empty() {
+            let world = &mut self.cluster.lock().world;
+            world.run_until(limit)?;
+
+            let before = std::mem::replace(&mut self.time, world.now());
+            assert!(before <= self.time, "the time of a world never goes backwards");
+        }
+
+        self.collect_events();
+        Ok(())
+    }
+
+    /// Returns true if the verdict is certain, so that the main phase ends before its time.
+    fn is_cut_short(&self) -> bool {
+        self.core.violation().is_some() || !self.crashes.is_empty()
     }
 
     fn now(&self) -> Duration {
@@ -196,24 +193,24 @@ impl<P: SimReplica> SimRun<P> {
     }
 
     /// Runs clients and faults until the generator has no more operations and all faults have ended.
-    fn main(&mut self, generator: &mut dyn Generator<Invocation>, time: Duration) -> Result<()> {
+    fn main_phase(&mut self, generator: &mut dyn Generator<Invocation>, time: Duration) -> Result<()> {
         let end = time + WIND_DOWN;
         let mut ending = false;
         self.core.begin();
 
         while self.now() < end {
-            let violation = self.core.violation().is_some();
+            let is_cut_short = self.is_cut_short();
 
-            // When the time is up or a violation is certain, the scheduler only ends the faults in force.
-            if !ending && (violation || self.now() >= time.min(self.heal_at)) {
+            // When the time is up or the verdict is certain, the scheduler only ends the faults in force.
+            if !ending && (is_cut_short || self.now() >= time.min(self.heal_at)) {
                 self.faults.scheduler.end();
                 ending = true;
                 self.has_event = true;
             }
 
             self.run_nemesis(generator)?;
-            let wake = if violation { end } else { self.dispatch(generator, end)? };
-            if ending && self.scheduler_done && (violation || self.core.finished()) {
+            let wake = if is_cut_short { end } else { self.dispatch(generator, end)? };
+            if ending && self.scheduler_done && (is_cut_short || self.core.finished()) {
                 break;
             }
 
@@ -230,11 +227,14 @@ impl<P: SimReplica> SimRun<P> {
         Ok(())
     }
 
-    /// Lets every worker complete its operations after the final heal. Returns none if a replica has failed for good
-    /// or the run was cut short.
-    fn liveness(&mut self, generator: &mut dyn Generator<Invocation>, recovery: Duration) -> Result<Option<Recovery>> {
-        let nodes = self.cluster.lock().world.ids();
-        if nodes.into_iter().any(|node| self.cluster.lock().world.death(node) == Some(Death::Broken)) {
+    /// Lets every worker complete its operations after the final heal. Returns none if a node has failed for good or
+    /// the run was cut short.
+    fn recovery_phase(
+        &mut self,
+        generator: &mut dyn Generator<Invocation>,
+        recovery: Duration,
+    ) -> Result<Option<Recovery>> {
+        if !self.crashes.is_empty() || self.cluster.lock().world.has_broken_node() {
             return Ok(None);
         }
 
@@ -266,7 +266,7 @@ impl<P: SimReplica> SimRun<P> {
     fn dispatch(&mut self, generator: &mut dyn Generator<Invocation>, end: Duration) -> Result<Duration> {
         let round = self.core.dispatch(generator, end)?;
         for (worker, invocation) in round.calls {
-            self.workers.start(&mut self.cluster.lock().world, worker, invocation);
+            self.cluster.lock().world.invoke(worker, invocation);
         }
 
         // An operation that needs no server has ended already, and its worker is free again.
@@ -281,28 +281,18 @@ impl<P: SimReplica> SimRun<P> {
         self.restart_if_due();
         let until = self.restart_at.map_or(until, |at| until.min(at));
         let until = self.branch.map_or(until, |branch| until.min(branch.departure()));
-        let limit = (self.start + until).min(self.workers.wake()).min(self.cluster.lock().wake());
-        let notices = self.run_world(limit);
+        let limit = (self.start + until).min(self.cluster.lock().wake());
+        self.run_world(limit)?;
+
         let now = self.now();
         self.core.history_mut().set(now);
+        self.handle_events();
 
-        for (_, node, event) in notices {
-            self.notice(node, &event);
-        }
-
-        self.observe();
-
-        let mut cluster = self.cluster.lock();
-        for arrival in cluster.world.take_arrivals() {
-            self.workers.arrive(&mut cluster.world, arrival);
-        }
-
-        self.workers.tick(&mut cluster.world);
-        contain(|| cluster.change_members());
-        drop(cluster);
-
+        self.cluster.lock().world.serve_clients();
+        self.cluster.lock().change_members();
         self.poll_fault_tasks(generator)?;
-        self.complete(generator).map(drop)
+        self.complete(generator)?;
+        Ok(())
     }
 
     /// Records the parts of faults that have ended, until all that are left wait for the world.
@@ -314,10 +304,10 @@ impl<P: SimReplica> SimRun<P> {
                 continue;
             };
 
-            drop(self.fault_tasks.remove(at));
+            let _finished = self.fault_tasks.remove(at);
             self.has_event = true;
 
-            let log = &mut SimLog { now: self.now(), core: &mut self.core, generator };
+            let log = &mut SimLog { now: self.now(), has_crashes: !self.crashes.is_empty(), core: &mut self.core, generator };
             self.fault_tasks.extend(expect_ready(self.faults.finish(done, log))?);
         }
         Ok(())
@@ -327,12 +317,12 @@ impl<P: SimReplica> SimRun<P> {
     fn take_branch(&mut self) {
         let now = self.now();
         let Some(branch) = self.branch.take_if(|branch| branch.at < now) else { return };
-        let world = &mut self.cluster.lock().world;
-        world.reseed(branch.seed);
+        let mut cluster = self.cluster.lock();
+        cluster.world.reseed(branch.seed);
 
         // The nodes stand still first, so that their last replies and writes count for the steps that made them.
         if branch.restarts {
-            world.ids().into_iter().for_each(|node| world.pause(node));
+            cluster.set_everywhere(NodeFaults { paused: true, ..NodeFaults::default() });
             self.restart_at = Some(now + STANDSTILL);
         }
     }
@@ -341,36 +331,74 @@ impl<P: SimReplica> SimRun<P> {
     fn restart_if_due(&mut self) {
         let now = self.now();
         if self.restart_at.take_if(|at| *at <= now).is_some() {
-            let world = &mut self.cluster.lock().world;
-            world.ids().into_iter().for_each(|node| world.crash(node, Crash::PowerLoss));
-            world.ids().into_iter().for_each(|node| contain(|| world.restart(node)));
+            let mut cluster = self.cluster.lock();
+            cluster.set_everywhere(NodeFaults { down: Some(Outage::PowerLoss), ..NodeFaults::default() });
+            cluster.set_everywhere(NodeFaults::default());
         }
     }
 
-    /// Passes on what the nodes have done to the steps that wait for it.
-    fn observe(&mut self) {
-        let world = &mut self.cluster.lock().world;
-        let mut any_met = false;
-        for activity in world.take_activity() {
-            for step in self.conditions.met_by(&activity) {
-                self.faults.scheduler.reached(step, &activity.node.to_string());
-                any_met = true;
-            }
+    /// Takes the events of the world, and shows them to the steps that wait for one.
+    fn collect_events(&mut self) {
+        let events = self.cluster.lock().world.take_events();
+        let waiting = self.triggers.len();
 
-            if let Some(kept) = &mut self.activity {
-                kept.push(Activity { at: activity.at - self.start, ..activity });
+        for event in events {
+            self.triggers.retain_mut(|(step, countdown)| {
+                let is_met = countdown.count(&event.node, &event.kind);
+                if is_met {
+                    self.faults.scheduler.reached(*step, &event.node);
+                }
+                !is_met
+            });
+
+            // A message matters only to triggers.
+            if !matches!(event.kind, NodeEventKind::Sent(_) | NodeEventKind::Received(_)) {
+                self.unhandled.push(event);
             }
         }
 
-        if any_met {
+        if self.triggers.len() < waiting {
             self.has_event = true;
-            world.await_messages(self.conditions.messages());
+            self.announce_triggers();
         }
+    }
+
+    /// Tells the world what the steps wait for.
+    fn announce_triggers(&self) {
+        let observations: Vec<&Observation> =
+            self.triggers.iter().map(|(_, countdown)| countdown.observation()).collect();
+        self.cluster.lock().world.watch(&observations);
+    }
+
+    /// Records the events that were collected, and wakes the scheduler if a step may wait for one.
+    fn handle_events(&mut self) {
+        if self.unhandled.is_empty() {
+            return;
+        }
+
+        for event in take(&mut self.unhandled) {
+            self.lanes.extend(event.lane(self.start));
+            match event.kind {
+                NodeEventKind::Role { role: ObservedRole::Leader, .. } => {
+                    self.progress.leaders += 1;
+                    self.has_event = true;
+                }
+                NodeEventKind::Reached(_) if self.cluster.lock().halted(&event.node) => {
+                    self.faults.halted(&event.node, None);
+                    self.has_event = true;
+                }
+                NodeEventKind::Crashed(crash) => self.crashes.push(*crash),
+                _ => {}
+            }
+        }
+
+        // A node that no fault has waited for has gone on from its failpoint, and may have met a trigger since.
+        self.collect_events();
     }
 
     /// Records the operations that have ended. Returns true if there are any.
     fn complete(&mut self, generator: &mut dyn Generator<Invocation>) -> Result<bool> {
-        let completions = self.workers.take_completions();
+        let completions = self.cluster.lock().world.take_completions();
         let any = !completions.is_empty();
 
         for completion in completions {
@@ -380,22 +408,6 @@ impl<P: SimReplica> SimRun<P> {
         }
 
         Ok(any)
-    }
-
-    /// Records an event of a replica, and wakes the scheduler if a trigger may wait for it.
-    fn notice(&mut self, node: NodeId, event: &ReplicaEvent) {
-        self.lanes.extend(LaneEvent::of_replica(self.now(), &node.to_string(), event));
-        match event {
-            ReplicaEvent::Leading { .. } => {
-                self.progress.leaders += 1;
-                self.has_event = true;
-            }
-            ReplicaEvent::Reached(_) if contain(|| self.cluster.lock().halted(node)) => {
-                self.faults.halted(&node.to_string(), None);
-                self.has_event = true;
-            }
-            _ => {}
-        }
     }
 
     /// Performs all actions of the scheduler that are due.
@@ -429,13 +441,13 @@ impl<P: SimReplica> SimRun<P> {
     fn act(&mut self, action: Action, generator: &mut dyn Generator<Invocation>) -> Result<()> {
         if let Action::Observe { step, condition } = action {
             // What has happened before does not count for it.
-            self.observe();
-            self.conditions.add(step, condition);
-            self.cluster.lock().world.await_messages(self.conditions.messages());
+            self.collect_events();
+            self.triggers.push((step, Countdown::new(condition)));
+            self.announce_triggers();
             return Ok(());
         }
 
-        let log = &mut SimLog { now: self.now(), core: &mut self.core, generator };
+        let log = &mut SimLog { now: self.now(), has_crashes: !self.crashes.is_empty(), core: &mut self.core, generator };
         self.fault_tasks.extend(expect_ready(self.faults.act(action, log))?);
         self.poll_fault_tasks(generator)
     }
@@ -444,13 +456,15 @@ impl<P: SimReplica> SimRun<P> {
     fn judge(self, spec: &TestSpec, recovery: Option<Recovery>, checks: Vec<Check>) -> Result<SimulatedRun> {
         let has_faults = !self.faults.scheduler.is_empty();
         let schedule = self.faults.scheduler.schedule().clone();
-        let simulated = self.time;
-        let violations = self.cluster.lock().world.violations().to_vec();
-        let violation = self.core.violation().cloned();
-        let history = self.core.into_history().into_history();
+        let Inspection { judgements: of_nodes, violations, activity } = self.cluster.lock().world.inspect();
 
-        let report = self.faults.into_report();
-        let outcome = RunOutcome { nemesis: report, crashes: Vec::new(), recovery, interrupted: false, violation };
+        let outcome = RunOutcome {
+            nemesis: self.faults.into_report(),
+            crashes: self.crashes,
+            recovery,
+            interrupted: false,
+            violation: self.core.violation().cloned(),
+        };
         let options = CheckOptions {
             faults: has_faults,
             recovery: spec::to_std(spec.recovery),
@@ -461,23 +475,20 @@ impl<P: SimReplica> SimRun<P> {
             timeout: spec::to_std(spec.timeout),
         };
 
-        let paired = PairedHistory::new(&history)?;
-        let mut judgements = check_paired(checks, &paired);
-        judgements.push(replicas(&violations));
-        judgements.extend(checks::harness(&paired, &outcome, options));
-        let judgements = known::set_aside(judgements, &spec.known);
+        let history = self.core.into_history().into_history();
+        let RunResult { history, positions, judgements, leader_changes, .. } =
+            outcome.judge(history, checks, of_nodes, options)?;
 
-        let positions = paired.into_positions();
         Ok(SimulatedRun {
-            leader_changes: outcome.nemesis.leader_changes,
+            leader_changes,
             history,
             positions,
-            judgements,
+            judgements: known::set_aside(judgements, &spec.known),
             lanes: self.lanes,
             schedule,
             violations,
-            activity: self.activity.unwrap_or_default(),
-            simulated,
+            activity,
+            simulated: self.time,
             wall: Duration::ZERO,
         })
     }
@@ -486,6 +497,7 @@ impl<P: SimReplica> SimRun<P> {
 /// The history of a simulated run, with the generator that sees its rows.
 struct SimLog<'a> {
     now: Duration,
+    has_crashes: bool,
     core: &'a mut RunnerCore<MemoryHistory>,
     generator: &'a mut dyn Generator<Invocation>,
 }
@@ -500,7 +512,7 @@ impl FaultLog for SimLog<'_> {
     }
 
     fn is_cut_short(&self) -> bool {
-        self.core.violation().is_some()
+        self.core.violation().is_some() || self.has_crashes
     }
 }
 

@@ -19,7 +19,7 @@ use crate::spec::TestSpec;
 use crate::system::{System, SystemRef};
 
 /// A test of ten seconds with these additional lines, script included.
-fn spec(text: &str) -> TestSpec {
+pub(super) fn spec(text: &str) -> TestSpec {
     let defaults = r#"
         system = "raft"
         nodes = 3

@@ -16,8 +16,6 @@ use std::fmt;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use grudge_nodes::replica::NodeId;
-use grudge_nodes::runtime::sim::{ClockId, Jump};
 use jiff::SignedDuration;
 use jiff::fmt::serde::unsigned_duration;
 use rand::RngExt;
@@ -28,7 +26,7 @@ use crate::cluster::{ClusterState, doctor};
 use crate::fault::Targets;
 use crate::fault::about::{About, BackendKind};
 use crate::fault::definition::{Definition, Injection, MAX_DELAY, OtherFaults, Site};
-use crate::fault::simulation::SimulatedNodes;
+use crate::fault::simulation::{NodeFaults, WrongClocks};
 use crate::fault::targets::Resolved;
 use crate::linux::clock::{ClockSettings, OffsetFn};
 use changed::change_clocks;
@@ -196,29 +194,8 @@ impl Definition for ClockFault {
         change_clocks(hit.nodes(), clock_settings(self.change, self.of), site).await
     }
 
-    /// Changes the wall clock, the monotonic clock or both: like a process, a simulated node has two.
-    fn begin_simulated(&self, node: NodeId, nodes: &mut dyn SimulatedNodes) {
-        let clocks: &[ClockId] = match (self.of, self.change) {
-            (Clocks::Wall, _) | (Clocks::Usual, ClockChange::Jump(_)) => &[ClockId::Wall],
-            (Clocks::Monotonic, _) => &[ClockId::Monotonic],
-            (Clocks::Both | Clocks::Usual, _) => &[ClockId::Wall, ClockId::Monotonic],
-        };
-
-        for clock in clocks.iter().copied() {
-            match self.change {
-                ClockChange::Drift(ppm) => nodes.set_clock_rate(node, clock, ppm),
-                ClockChange::Jump(by) if by.is_negative() => {
-                    nodes.jump_clock(node, clock, Jump::Backward(by.unsigned_abs()));
-                }
-                ClockChange::Jump(by) => nodes.jump_clock(node, clock, Jump::Forward(by.unsigned_abs())),
-                // `check_backend` refuses it.
-                ClockChange::Strobe { .. } => {}
-            }
-        }
-    }
-
-    fn end_simulated(&self, node: NodeId, nodes: &mut dyn SimulatedNodes) {
-        nodes.correct_clocks(node);
+    fn affect_node(&self, node: &mut NodeFaults) {
+        node.clocks = wrong_clocks(self.change, self.of);
     }
 }
 
@@ -253,22 +230,33 @@ impl fmt::Display for ClockChange {
     }
 }
 
+/// Says which of a node's two clocks a change concerns.
+fn wrong_clocks(change: ClockChange, of: Clocks) -> WrongClocks {
+    match (of, change) {
+        (Clocks::Both, _) | (Clocks::Usual, ClockChange::Drift(_)) => {
+            WrongClocks { wall: Some(change), monotonic: Some(change) }
+        }
+        (Clocks::Wall | Clocks::Usual, _) => WrongClocks { wall: Some(change), monotonic: None },
+        (Clocks::Monotonic, _) => WrongClocks { wall: None, monotonic: Some(change) },
+    }
+}
+
 /// Returns the settings of both clocks of a process.
 fn clock_settings(change: ClockChange, of: Clocks) -> ClockSettings {
+    let WrongClocks { wall, monotonic } = wrong_clocks(change, of);
+    ClockSettings { wall: wall.map_or(OffsetFn::RIGHT, offset), monotonic: monotonic.map_or(OffsetFn::RIGHT, offset) }
+}
+
+/// Returns the difference between a changed clock and the right time.
+fn offset(change: ClockChange) -> OffsetFn {
     let nanoseconds = |by: i128| i64::try_from(by).expect("`check` allows at most a day");
-    let (offset, default_clocks) = match change {
-        ClockChange::Jump(by) => (OffsetFn::ahead(nanoseconds(by.as_nanos())), Clocks::Wall),
-        ClockChange::Drift(ppm) => (OffsetFn::drift(ppm), Clocks::Both),
+    match change {
+        ClockChange::Jump(by) => OffsetFn::ahead(nanoseconds(by.as_nanos())),
+        ClockChange::Drift(ppm) => OffsetFn::drift(ppm),
         ClockChange::Strobe { by, every } => {
             let span = u64::try_from(every.as_nanos()).expect("`check` allows at most a minute");
-            (OffsetFn::strobe(nanoseconds(by.as_nanos()), span), Clocks::Wall)
+            OffsetFn::strobe(nanoseconds(by.as_nanos()), span)
         }
-    };
-
-    match if of == Clocks::Usual { default_clocks } else { of } {
-        Clocks::Wall => ClockSettings { wall: offset, ..ClockSettings::RIGHT },
-        Clocks::Monotonic => ClockSettings { monotonic: offset, ..ClockSettings::RIGHT },
-        Clocks::Usual | Clocks::Both => ClockSettings { wall: offset, monotonic: offset },
     }
 }
 

@@ -1,6 +1,6 @@
 //! The check of the replicas' invariants, which the simulator observes directly.
 
-use grudge_nodes::runtime::sim::Violation;
+use grudge_nodes::runtime::sim::{Violation, ViolationKind};
 use grudge_workloads::check::CheckRecord;
 
 use crate::finding::CheckId;
@@ -12,17 +12,13 @@ pub(super) fn replicas(violations: &[Violation]) -> CheckRecord {
     let outcome = match violations {
         [] => CheckOutcome::Passed,
         [first, others @ ..] => {
-            let more = match others.len() {
-                0 => String::new(),
-                count => format!(" ({count} more)"),
-            };
-            let reason = format!("at {:.6} s of simulated time: {}{more}", first.at.as_secs_f64(), first.what);
-            CheckOutcome::Violation { anomaly: first.kind.name().to_owned(), reason }
+            let reason = format!("at {:.6} s of simulated time: {}", first.at.as_secs_f64(), first.what);
+            CheckOutcome::first_violation(first.kind.name(), reason, others.len())
         }
     };
 
     // The other kinds name an invariant, which says enough.
-    let worded = violations.first().filter(|first| matches!(first.kind.name(), "panic" | "own invariant"));
+    let worded = violations.first().filter(|first| matches!(first.kind, ViolationKind::Panic | ViolationKind::OwnInvariant));
     let record = outcome.record_with(CheckId::Replicas, worded.and_then(|first| log_signature::of(&first.what)));
     CheckRecord { moment: violations.first().map(|first| first.at.as_secs_f64()), ..record }
 }

@@ -5,7 +5,8 @@ use grudge_nodes::replica::NodeId;
 use grudge_nodes::runtime::sim::World;
 use grudge_nodes::stores::znode::{Connect, ZkReplica, ZkRequest};
 
-use super::member::{Administrator, Standing};
+use crate::fault::Standing;
+use crate::run::sim::replicas::protocol::Administrator;
 use super::zookeeper::{become_super_user, reconfig};
 
 #[derive(Default)]

@@ -20,8 +20,8 @@ use grudge_workloads::client::zookeeper::{
 };
 use grudge_workloads::client::{ClientSession, Effect};
 
-use super::client_io::{ClientIo, ConnectionId, Received};
-use super::clients::{SimSession, TimeLimits};
+use crate::run::sim::replicas::client_io::{ClientIo, ConnectionId, Received};
+use crate::run::sim::replicas::clients::{SimSession, TimeLimits};
 
 /// The xid that ZooKeeper reserves for pings.
 const PING_XID: i32 = -2;

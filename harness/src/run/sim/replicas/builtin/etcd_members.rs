@@ -8,7 +8,8 @@ use grudge_nodes::runtime::sim::World;
 use grudge_nodes::stores::kv::KvReplica;
 use grudge_nodes::stores::kv::api::{AdminRequest, KvRequest};
 
-use super::member::{Administrator, Standing};
+use crate::fault::Standing;
+use crate::run::sim::replicas::protocol::Administrator;
 
 #[derive(Default)]
 pub(super) struct EtcdAdministrator {

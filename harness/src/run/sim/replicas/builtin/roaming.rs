@@ -9,8 +9,8 @@ use grudge_nodes::stores::znode::{
 use grudge_workloads::client::zookeeper::{CreateMode, RoamingApi, Stat, ZnodeApi, ZooKeeperError};
 use grudge_workloads::client::{ClientSession, Effect};
 
-use super::client_io::{ClientIo, ConnectionId, Received};
-use super::clients::{SimSession, TimeLimits};
+use crate::run::sim::replicas::client_io::{ClientIo, ConnectionId, Received};
+use crate::run::sim::replicas::clients::{SimSession, TimeLimits};
 use super::zookeeper::{changed, code, create, created, found, set_data};
 
 /// A ZooKeeper session that is connected to one server at a time.

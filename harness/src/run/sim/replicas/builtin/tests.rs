@@ -1,6 +1,7 @@
 //! Clients against scripted replicas.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use grudge_nodes::replica::{NodeId, Time};
 use grudge_nodes::stores::kv;
@@ -8,11 +9,11 @@ use grudge_nodes::stores::kv::api::{
     Error, KvHeader, KvPutResponse, KvReply, KvRequest, KvResponse, ResponseWithHeader,
 };
 use grudge_nodes::stores::znode;
-use grudge_workloads::operation::Invocation;
+use grudge_workloads::operation::{Invocation, Outcome};
 
-use super::super::client_io::{ClientAction, ClientNodes, Completed, ConnectionId, Received, SimClient};
-use super::super::protocol::{SimReplica, SimWorkload};
-use super::*;
+use crate::run::sim::replicas::client_io::{ClientAction, ClientNodes, Completed, ConnectionId, Received, SimClient};
+use crate::run::sim::replicas::clients::TimeLimits;
+use crate::run::sim::replicas::protocol::{SimReplica, SimWorkload};
 
 const LIMITS: TimeLimits = TimeLimits { operation: Duration::from_secs(2), ttl: Duration::from_secs(4) };
 const FIRST: ConnectionId = ConnectionId(0);

@@ -21,8 +21,8 @@ use grudge_workloads::client::etcd::{
 };
 use grudge_workloads::client::{Effect, Reads, RequestError};
 
-use super::client_io::Received;
-use super::session::RequestSession;
+use crate::run::sim::replicas::client_io::Received;
+use crate::run::sim::replicas::session::RequestSession;
 
 impl<L: ReplicatedLog> RequestSession<KvReplica<L>> {
     /// Makes one request and waits for its answer.

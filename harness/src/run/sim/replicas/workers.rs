@@ -78,6 +78,7 @@ impl<P: SimReplica> Workers<P> {
         let nodes = || ClientNodes { home: state.home, names: Arc::clone(&self.names) };
         let client = state.client.get_or_insert_with(|| SimClient::new(nodes(), |io| P::client(&workload, io, limits)));
 
+        assert!(!state.calling, "a worker performs one operation at a time");
         state.calling = true;
         client.start(world.now(), invocation);
         self.settle(world, worker.0);
@@ -188,7 +189,7 @@ impl<P: SimReplica> Workers<P> {
 }
 
 /// Ends a connection, unless it has ended before.
-fn disconnect<P: SimReplica>(world: &mut World<P>, connection: ClientId) {
+pub(super) fn disconnect<P: SimReplica>(world: &mut World<P>, connection: ClientId) {
     if let Some(goodbye) = P::goodbye() {
         world.request_as(connection, goodbye);
     }

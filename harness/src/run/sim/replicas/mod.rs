@@ -1,0 +1,118 @@
+//! The world of simulated replicas: state machines in Rust, with clients that call them directly.
+//!
+//! Only this folder is generic over the replica. `builtin` has all that names the replicas with the APIs of etcd and
+//! ZooKeeper, and is reached only from the [`ReplicaVisitor`] below.
+
+mod adapter;
+mod arguments;
+mod builtin;
+mod client_io;
+mod clients;
+mod faults;
+mod protocol;
+mod replica_check;
+mod session;
+mod workers;
+
+use grudge_nodes::command::NodeArgs;
+use grudge_nodes::kind::ReplicaVisitor;
+use grudge_nodes::replica::Time;
+use grudge_nodes::replica::replicated_log::ReplicatedLog;
+use grudge_nodes::service::{HttpReplica, Launcher};
+use grudge_workloads::workload::Workload;
+
+use super::run::Setup;
+use crate::console::exit::Failure;
+use crate::fault::BackendKind;
+use crate::nemesis::LeaderDiscovery;
+use crate::spec::TestSpec;
+use crate::system::System;
+use adapter::ReplicaWorld;
+use protocol::SimReplica;
+
+/// A test whose nodes are replicas that can be simulated.
+pub(super) struct ReplicaTest<'a> {
+    spec: &'a TestSpec,
+    system: System,
+    /// The arguments of node 1. Those of the others differ only in the number.
+    node: NodeArgs,
+}
+
+impl<'a> ReplicaTest<'a> {
+    /// Checks that the nodes of a test exist in simulation, and its faults.
+    ///
+    /// # Errors
+    /// The system is no replica, or does not support the test.
+    pub(super) fn new(spec: &'a TestSpec) -> Result<ReplicaTest<'a>, Failure> {
+        let system = spec.configured_system()?;
+        system.check_nodes(spec.nodes)?;
+        system.accept(&spec.bugs)?;
+        spec.check_faults(BackendKind::Simulation, system.replica)?;
+
+        if !system.client.is_empty() {
+            return Err(Failure::BadArguments(format!(
+                "a client program (--client, or `client` in the system's file) is not supported in simulation: {}; use \
+                 `grudge test`",
+                system.client.join(" ")
+            )));
+        }
+
+        let node = arguments::of_first_node(spec, &system)?;
+        let test = ReplicaTest { spec, system, node };
+        spec.check_leaders(test.leaders())?;
+        Ok(test)
+    }
+
+    /// Returns true if the system's file describes no requests of its own.
+    pub(super) fn has_builtin_clients(&self) -> bool {
+        self.system.http.is_none()
+    }
+
+    /// Starts the replicas.
+    ///
+    /// # Errors
+    /// The workload or the settings do not fit the replica.
+    pub(super) fn start(&self) -> Result<Setup, Failure> {
+        self.node.protocol.visit(self)
+    }
+
+    fn leaders(&self) -> LeaderDiscovery {
+        if self.node.protocol.info().has_leader { LeaderDiscovery::Known } else { LeaderDiscovery::Unknown }
+    }
+
+    /// Starts replicas of one type. `config` gets the arguments of a process, and its machine's wall clock at its
+    /// start.
+    fn setup<P: SimReplica>(
+        &self,
+        workload: Workload,
+        config: impl Fn(NodeArgs, Time) -> P::Config + Send + 'static,
+    ) -> Setup {
+        let world = Box::new(ReplicaWorld::<P>::new(self.spec, self.node.clone(), &workload, config));
+        Setup { world, workload, replica: Some(self.node.protocol), leaders: self.leaders() }
+    }
+}
+
+impl ReplicaVisitor for &ReplicaTest<'_> {
+    type Output = Result<Setup, Failure>;
+
+    fn etcd<L: ReplicatedLog>(self) -> Self::Output {
+        builtin::start_etcd::<L>(self)
+    }
+
+    fn zookeeper(self) -> Self::Output {
+        builtin::start_zookeeper(self)
+    }
+
+    fn http(self, launcher: Launcher) -> Self::Output {
+        launcher.check(&self.node.service_config(Time::ZERO)).map_err(Failure::BadArguments)?;
+        let workload = self.spec.workload_to_run(self.system.client_binding())?;
+        if workload.connect.rest().is_none() {
+            return Err(Failure::BadArguments(format!(
+                "the clients of `{}` cannot be simulated; use `grudge test`",
+                self.system.name
+            )));
+        }
+
+        Ok(self.setup::<HttpReplica>(workload, move |node, wall| (launcher, node.service_config(wall))))
+    }
+}
