@@ -38,7 +38,9 @@ struct ContainerGuard(Option<Container>);
 
 impl Drop for ContainerGuard {
     fn drop(&mut self) {
-        self.0.into_iter().for_each(Container::abort);
+        if let Some(container) = self.0 {
+            container.abort();
+        }
     }
 }
 

@@ -158,7 +158,9 @@ impl Level {
 fn take<T>(fields: &mut Vec<Field>, names: &[&str], read: impl Fn(&Field) -> Option<T>) -> Option<T> {
     names.iter().find_map(|name| {
         let position = fields.iter().position(|field| field.name == *name)?;
-        read(&fields[position]).inspect(|_| drop(fields.remove(position)))
+        let value = read(&fields[position])?;
+        fields.remove(position);
+        Some(value)
     })
 }
 

@@ -13,10 +13,10 @@ use grudge_nodes::runtime::events;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-use super::{NodeEvent, NodeEventKind, NodeObserver};
 use super::last_words::is_alarming;
 use super::roles::roles;
 use super::tail::Tail;
+use super::{NodeEvent, NodeEventKind, NodeObserver};
 use crate::store::lanes::{LaneEvent, LaneKind, LaneWriter};
 
 /// Interval between two reads of the nodes' files.

@@ -52,7 +52,9 @@ pub(crate) fn unrolled(script: &[Step]) -> Result<Vec<Step>, String> {
         if round.len().saturating_mul(times - 1).saturating_add(all.len()) > MAX_STEPS {
             return wrong(&format!("with its repetitions, a script can have at most {MAX_STEPS} steps"));
         }
-        (1..times).for_each(|_| all.extend_from_slice(&round));
+        for _ in 1..times {
+            all.extend_from_slice(&round);
+        }
     }
     Ok(all)
 }

@@ -143,8 +143,12 @@ impl Schedule {
         let Some(Trigger::Next { nth, then }) = self.faults[index].until else { return None };
         let following = self.faults[index + 1..].get(..usize::try_from(nth).ok()?)?;
 
+        if following.last()?.error.is_some() {
+            return None;
+        }
+
         let nth = following.iter().filter(|entry| entry.error.is_none()).count() as u64;
-        following.last()?.error.is_none().then_some(Trigger::Next { nth, then })
+        Some(Trigger::Next { nth, then })
     }
 
     /// Records the decision to inject a fault, and returns its index.

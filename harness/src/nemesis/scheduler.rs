@@ -128,7 +128,9 @@ impl FaultScheduler {
     #[must_use]
     pub fn scripted(script: &[Step]) -> FaultScheduler {
         let mut scheduler = FaultScheduler::default();
-        unrolled(script).unwrap_or_else(|_| script.to_vec()).into_iter().for_each(|step| scheduler.push(step));
+        for step in unrolled(script).unwrap_or_else(|_| script.to_vec()) {
+            scheduler.push(step);
+        }
         scheduler
     }
 

@@ -24,7 +24,12 @@ impl Watches {
 
     /// Ends those of the steps that no longer wait.
     pub(super) fn retain(&mut self, waits: impl Fn(StepId) -> bool) {
-        self.handles.iter().filter(|(step, _)| !waits(**step)).for_each(|(_, handle)| handle.abort());
+        for (step, handle) in &self.handles {
+            if !waits(*step) {
+                handle.abort();
+            }
+        }
+
         self.handles.retain(|step, _| waits(*step));
     }
 

@@ -31,8 +31,12 @@ pub(super) fn set_aside(records: Vec<CheckRecord>, known: &[Finding]) -> Vec<Che
         let found = Finding::all_of(&record).into_iter().zip(violations(&record));
         let (old, new): (Vec<_>, Vec<_>) = found.partition(is_known);
 
-        let remarks = [KNOWN].into_iter().chain(record.further.is_none().then_some(MAY_HIDE)).map(str::to_owned);
-        let informational = CheckRecord { finding: true, notes: remarks.collect(), ..record.clone() };
+        let mut notes = vec![KNOWN.to_owned()];
+        if record.further.is_none() {
+            notes.push(MAY_HIDE.to_owned());
+        }
+
+        let informational = CheckRecord { finding: true, notes, ..record.clone() };
         judged.extend(with_violations(informational, old));
 
         if CheckId::Processes.made(&record) {
@@ -55,7 +59,7 @@ fn violations(record: &CheckRecord) -> Vec<Violation> {
 fn with_violations(record: CheckRecord, violations: Vec<(Finding, Violation)>) -> Option<CheckRecord> {
     let mut violations = violations.into_iter().map(|(_, violation)| violation);
     let Violation { anomaly, witness } = violations.next()?;
-    let further = record.further.is_some().then(|| violations.collect());
+    let further = record.further.as_ref().map(|_| violations.collect());
 
     // The detail belongs to the first anomaly of the record.
     let detail = record.detail.filter(|_| record.anomaly.as_ref() == Some(&anomaly));

@@ -5,14 +5,14 @@ use std::path::Path;
 use anyhow::Context;
 use jiff::Timestamp;
 
-use super::{FinishedRun, folder};
 use super::sim::SimulatedRun;
+use super::{FinishedRun, folder};
 use crate::console::exit::Failure;
 use crate::fault::BackendKind;
 use crate::report::{Environment, Results};
 use crate::spec::TestSpec;
-use crate::store::lanes::LaneWriter;
 use crate::store;
+use crate::store::lanes::LaneWriter;
 
 impl SimulatedRun {
     /// Returns its results, as its folder has them.

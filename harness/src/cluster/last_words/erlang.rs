@@ -135,7 +135,7 @@ fn function_of(line: &str) -> Option<String> {
 
 fn own_function(module: &str, separator: &str, name: &str) -> Option<String> {
     let is_foreign = FOREIGN_MODULES.split(' ').any(|foreign| foreign == module.trim_start_matches("Elixir."));
-    (!is_foreign).then(|| format!("{module}{separator}{name}"))
+    if is_foreign { None } else { Some(format!("{module}{separator}{name}")) }
 }
 
 fn pattern(text: &str) -> Regex {

@@ -141,7 +141,9 @@ impl Port {
         let id = self.router.id(self.index);
         loop {
             match listener.accept().await {
-                Ok((stream, _)) => drop(clients.spawn(serve_client(self.router.clone(), id.clone(), stream))),
+                Ok((stream, _)) => {
+                    clients.spawn(serve_client(self.router.clone(), id.clone(), stream));
+                }
                 // There may be no descriptor left, until some connections have ended.
                 Err(_) => sleep(Duration::from_millis(10)).await,
             }

@@ -233,7 +233,7 @@ impl Router {
 
         let init = json!({ "type": "init", "msg_id": 1, "node_id": network.ids[node], "node_ids": ids });
         let topology = json!({ "type": "topology", "msg_id": 2, "topology": topology });
-        [init].into_iter().chain((network.workload == "broadcast").then_some(topology)).collect()
+        if network.workload == "broadcast" { vec![init, topology] } else { vec![init] }
     }
 
     pub(super) fn has_started(&self, node: usize) -> bool {
@@ -292,7 +292,9 @@ impl Network {
     fn send(&mut self, sender: Sender, mut message: Message) {
         message.id = self.next_message;
         self.next_message += 1;
-        self.counts_of(&message).into_iter().for_each(|count| count.sent += 1);
+        for count in self.counts_of(&message) {
+            count.sent += 1;
+        }
 
         let Some(parcel) = self.pack(sender, message) else { return };
         let recipient = self.index_of(&parcel.message.dest);
@@ -323,7 +325,9 @@ impl Network {
             Some((MessageEffect::Duplicate, delay)) => {
                 let copy = self.pack(sender, parcel.message.clone());
                 self.deliver_after(latency, parcel);
-                copy.into_iter().for_each(|copy| self.deliver_after(latency + delay, copy));
+                if let Some(copy) = copy {
+                    self.deliver_after(latency + delay, copy);
+                }
             }
         }
     }
@@ -353,14 +357,22 @@ impl Network {
     }
 
     fn deliver_after(&mut self, delay: Duration, parcel: Parcel) {
-        if delay.is_zero() { self.deliver(parcel) } else { drop(self.late.send((parcel.sent + delay, parcel))) }
+        if delay.is_zero() {
+            return self.deliver(parcel);
+        }
+
+        // The task that delivers late messages ends only with the run.
+        let _ = self.late.send((parcel.sent + delay, parcel));
     }
 
     fn deliver(&mut self, parcel: Parcel) {
         let message = &parcel.message;
         if let Some(inbox) = self.inboxes.get(&message.dest).filter(|inbox| !inbox.is_closed()).cloned() {
             self.record(&parcel, Fate::Delivered);
-            return drop(inbox.send(parcel));
+
+            // A receiver that has ended just now loses the message, as one that ends a moment later does.
+            let _ = inbox.send(parcel);
+            return;
         }
 
         // A reply to a request that claims to be from a service would be a request again.
@@ -384,7 +396,11 @@ impl Network {
     }
 
     fn record(&mut self, Parcel { message, sender, kind, sent, .. }: &Parcel, fate: Fate) {
-        self.counts_of(message).into_iter().for_each(|count| count.received += u64::from(fate == Fate::Delivered));
+        if fate == Fate::Delivered {
+            for count in self.counts_of(message) {
+                count.received += 1;
+            }
+        }
 
         let from = if let Sender::Node(node) = sender { &self.ids[*node] } else { &message.src };
         self.journal.write(MessageRecord {
@@ -407,10 +423,10 @@ async fn deliver_late(network: Weak<Mutex<Network>>, mut parcels: mpsc::Unbounde
     loop {
         let next = waiting.keys().next().map(|(due, _)| *due);
         tokio::select! {
-            parcel = parcels.recv() => match parcel {
-                Some((due, parcel)) => drop(waiting.insert((due, parcel.message.id), parcel)),
-                None => return,
-            },
+            parcel = parcels.recv() => {
+                let Some((due, parcel)) = parcel else { return };
+                waiting.insert((due, parcel.message.id), parcel);
+            }
             () = tokio::time::sleep_until(next.unwrap_or_else(Instant::now).into()), if next.is_some() => {}
         }
 

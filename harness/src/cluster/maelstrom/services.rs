@@ -46,7 +46,9 @@ impl Services {
         let [first, second] = &mut self.last_write_wins;
         let (replica, other) = if rng.random() { (first, second) } else { (second, first) };
         if rng.random_ratio(1, 4) {
-            std::mem::take(&mut other.unsent).into_iter().for_each(|(key, write)| replica.merge(key, write));
+            for (key, write) in std::mem::take(&mut other.unsent) {
+                replica.merge(key, write);
+            }
         }
 
         let key = &request["key"];

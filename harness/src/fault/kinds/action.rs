@@ -157,7 +157,9 @@ impl Part {
     ) -> Result<(), FaultError> {
         let Some(call) = call else { return Ok(()) };
         match self.job.call(key, call, while_down).await? {
-            Called::Answered(answer) => drop(result.answers.insert(key.to_owned(), answer)),
+            Called::Answered(answer) => {
+                result.answers.insert(key.to_owned(), answer);
+            }
             Called::Exited => result.exited = true,
         }
         Ok(())

@@ -121,8 +121,13 @@ impl Definition for MessageFault {
 
     fn fmt_parameters(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, " {}", value_name(&self.effect))?;
-        self.count.iter().try_for_each(|count| write!(f, " {count}"))?;
-        self.kind.iter().try_for_each(|kind| write!(f, " `{kind}`"))?;
+        if let Some(count) = self.count {
+            write!(f, " {count}")?;
+        }
+        if let Some(kind) = &self.kind {
+            write!(f, " `{kind}`")?;
+        }
+
         if self.effect == MessageEffect::Drop { Ok(()) } else { write!(f, " by {:#}", self.by) }
     }
 

@@ -128,7 +128,9 @@ impl Definition for StopFault {
     async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {
         let StopFault { signal: StopSignal(signal), grace, .. } = *self;
         let nodes = hit.nodes().to_vec();
-        nodes.iter().for_each(|node| site.state.processes[*node].mark_leaving());
+        for node in &nodes {
+            site.state.processes[*node].mark_leaving();
+        }
 
         let names = site.state.names_of(&nodes);
         let jobs: Vec<_> = nodes.iter().map(|node| site.job("stop", *node)).collect();

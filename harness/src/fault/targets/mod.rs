@@ -213,7 +213,7 @@ impl KnownRoles {
 
 /// Picks one of several nodes that report to be the leader.
 pub(crate) fn one_of(leaders: &[usize], rng: &mut impl Rng) -> Option<usize> {
-    (!leaders.is_empty()).then(|| leaders[rng.random_range(0..leaders.len())])
+    if leaders.is_empty() { None } else { Some(leaders[rng.random_range(0..leaders.len())]) }
 }
 
 /// Parses a list of nodes like `n1` or `n1+n3`.

@@ -35,7 +35,7 @@ const PATTERNS: [Pattern; 9] = [
 
 /// Draws an episode of any pattern. Some take place in a cluster that is slow.
 pub(super) fn draw(sketch: &mut Sketch<'_>) {
-    let slowness = sketch.chance(30).then(|| forms::slowness(sketch)).flatten();
+    let slowness = if sketch.chance(30) { forms::slowness(sketch) } else { None };
     let is_slow = slowness.is_some();
     if let Some(fault) = slowness {
         let opening = sketch.timed_opening();

@@ -40,10 +40,13 @@ impl UnmeasuredEpisodes {
     pub(crate) fn new(seed: u64, faults: &[FaultSelector], outline: Outline) -> Option<UnmeasuredEpisodes> {
         let usable = KINDS.into_iter().map(FaultSelector::Any).filter(|selector| faults.contains(selector));
         let faults: Vec<FaultSelector> = usable.collect();
+        if faults.is_empty() {
+            return None;
+        }
 
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(EPISODE_STREAM);
-        (!faults.is_empty()).then_some(UnmeasuredEpisodes { faults, outline, rng })
+        Some(UnmeasuredEpisodes { faults, outline, rng })
     }
 
     /// Draws an episode that begins after a calm of this length.

@@ -155,6 +155,7 @@ pub(crate) struct RunnerCore<H> {
 impl<H: HistoryWriter> RunnerCore<H> {
     /// Creates workers, the i-th bound to node i modulo their number.
     pub(crate) fn new(history: H, monitor: ViolationMonitor, nodes: &[String], concurrency: usize) -> RunnerCore<H> {
+        assert!(!nodes.is_empty(), "workers need a node");
         let slots = (0..concurrency)
             .map(|i| WorkerSlot {
                 state: WorkerState::Free(Duration::ZERO),
@@ -212,7 +213,8 @@ impl<H: HistoryWriter> RunnerCore<H> {
     /// operation that is still pending then may yet be progress, and continue the phase.
     pub(crate) fn recovery_deadline(&mut self) -> Option<Duration> {
         let end = self.recovery.as_mut()?.end();
-        (self.history.now() < end && !self.finished() && self.violation().is_none()).then_some(end)
+        let is_over = self.history.now() >= end || self.finished() || self.violation().is_some();
+        if is_over { None } else { Some(end) }
     }
 
     /// Ends the recovery phase.
@@ -316,8 +318,12 @@ impl<H: HistoryWriter> RunnerCore<H> {
         })?;
 
         self.monitor.check(event);
-        self.recovery.iter_mut().for_each(|clock| clock.record(Worker(i), event));
+        if let Some(clock) = &mut self.recovery {
+            clock.record(Worker(i), event);
+        }
+
         generator.update(Duration::from_nanos(event.time), Some(Worker(i)), event);
+        assert!(slot.current.is_none(), "a worker performs one operation at a time");
         slot.current = Some(invocation.clone());
         self.enter(i, WorkerState::Busy);
         Ok(())
@@ -390,8 +396,13 @@ impl<H: HistoryWriter> RunnerCore<H> {
         })?;
 
         self.monitor.check(event);
-        self.recovery.iter_mut().for_each(|clock| clock.record(worker, event));
-        self.answers.iter_mut().for_each(|answers| answers.watch(event));
+        if let Some(clock) = &mut self.recovery {
+            clock.record(worker, event);
+        }
+        if let Some(answers) = &mut self.answers {
+            answers.watch(event);
+        }
+
         generator.update(Duration::from_nanos(event.time), Some(worker), event);
         self.enter(worker.0, WorkerState::Free(free_from));
         Ok(kind)
@@ -416,7 +427,10 @@ impl<H: HistoryWriter> RunnerCore<H> {
         })?;
 
         self.monitor.check(event);
-        self.answers.iter_mut().for_each(|answers| answers.watch(event));
+        if let Some(answers) = &mut self.answers {
+            answers.watch(event);
+        }
+
         let time = Duration::from_nanos(event.time);
         if let Some(generator) = generator {
             generator.update(time, None, event);

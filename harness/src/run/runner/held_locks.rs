@@ -17,8 +17,12 @@ pub(super) fn first(history: &History) -> Option<String> {
     for event in history.events.iter().filter(|event| event.process != Process::Nemesis) {
         let key = event.key.as_deref();
         match (event.f.as_str(), event.kind) {
-            ("acquire", Kind::Ok) => drop(held.insert(key, HeldLock { acquired: event, released: None })),
-            ("release", Kind::Ok) => drop(held.remove(&key)),
+            ("acquire", Kind::Ok) => {
+                held.insert(key, HeldLock { acquired: event, released: None });
+            }
+            ("release", Kind::Ok) => {
+                held.remove(&key);
+            }
             ("release", Kind::Info) => {
                 // The release may not have taken effect, so the lock still counts as held.
                 let own = held.get_mut(&key).filter(|held| held.acquired.process == event.process);

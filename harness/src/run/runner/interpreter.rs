@@ -132,7 +132,9 @@ impl Interpreter {
             // A server may admit only so many connections, so idle workers must not keep the others out.
             has_stalled |= end.saturating_sub(self.now()) <= recovery * 3 / 4;
             if has_stalled {
-                self.core.done().for_each(|worker| self.workers[worker.0].calls = None);
+                for worker in self.core.done() {
+                    self.workers[worker.0].calls = None;
+                }
             }
 
             // The stall has to be noticed well before the end, also if no event comes.

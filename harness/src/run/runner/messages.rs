@@ -24,7 +24,9 @@ pub(crate) fn judge(report: NetworkReport) -> CheckRecord {
     lines.extend(counts.stable_latency.map(|StableLatency { elements, median, max, .. }| {
         format!("stable latency of all {elements} elements: {median:.1} ms at the median, {max:.1} ms at most")
     }));
-    lines.extend((partitioned > 0).then(|| format!("dropped by partitions: {partitioned}")));
+    if partitioned > 0 {
+        lines.push(format!("dropped by partitions: {partitioned}"));
+    }
     lines.extend(notes);
     CheckRecord { notes: lines, ..outcome.record("messages") }
 }

@@ -85,7 +85,9 @@ impl ProgressLine {
                 let targets = RecordedReceipt::from(row.value.clone()).targets();
                 self.faults.insert(number, format!("{kind} {}", targets.join(" ")).trim_end().to_owned());
             }
-            (Kind::Ok, Some(("stop", _))) => drop(self.faults.remove(&number)),
+            (Kind::Ok, Some(("stop", _))) => {
+                self.faults.remove(&number);
+            }
             _ => {}
         }
     }

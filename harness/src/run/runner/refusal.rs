@@ -77,7 +77,7 @@ impl<'h> Refusal<'h> {
             }
         }
 
-        (!first.is_empty()).then_some(Refusal { last, first, key })
+        if first.is_empty() { None } else { Some(Refusal { last, first, key }) }
     }
 
     /// Says it in one sentence. `said` are the words with which a node has answered, if its error does not have them.
@@ -150,7 +150,7 @@ fn only_refused_key<'h>(history: &'h History, refused: &'h Event) -> Option<&'h 
 
     // A timeout comes only after the other keys have been served.
     let is_alone = refusals.all(|event| event.key == refused.key || event.index < served.index);
-    (was_refused_meanwhile || is_alone).then_some(key)
+    if was_refused_meanwhile || is_alone { Some(key) } else { None }
 }
 
 #[cfg(test)]

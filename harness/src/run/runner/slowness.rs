@@ -72,7 +72,7 @@ impl Stall<'_> {
         }
 
         let are_silent = !majorities.is_empty() && majorities.values().all(|majority| *majority > 0);
-        are_silent.then(|| majorities.into_keys().collect())
+        if are_silent { Some(majorities.into_keys().collect()) } else { None }
     }
 
     /// Returns the calls that were sent to a node, or to any.
@@ -102,13 +102,16 @@ impl Stall<'_> {
 
         let alike = self.operations.iter().filter(|call| succeeded(call) && call.f() == given_up.f());
         let usual = median(alike.map(|call| seconds(call) / steps(call)).collect())? * steps(given_up);
-        (usual >= NEAR_TIMEOUT * seconds(given_up)).then(|| {
-            format!(
-                "a `{}` like that of {} usually takes {usual:.1} s, so the system may only be slower than --timeout: raise that",
-                given_up.f(),
-                given_up.events()
-            )
-        })
+        let is_near = usual >= NEAR_TIMEOUT * seconds(given_up);
+        if !is_near {
+            return None;
+        }
+
+        Some(format!(
+            "a `{}` like that of {} usually takes {usual:.1} s, so the system may only be slower than --timeout: raise that",
+            given_up.f(),
+            given_up.events()
+        ))
     }
 
     /// Excuses calls that took longer and longer before they timed out, as the reads of a growing set do.
@@ -119,13 +122,16 @@ impl Stall<'_> {
 
         let at_first = lengths.iter().take(RECENT_CALLS).copied().reduce(f64::min)?;
         let at_last = lengths.iter().rev().take(RECENT_CALLS).copied().reduce(f64::max)?;
-        (at_last >= LONG_CALL * seconds(given_up) && at_last >= SLOWDOWN * at_first).then(|| {
-            format!(
-                "a `{}` took {at_first:.2} s at first and {at_last:.2} s in the end, so the system may only have become \
-                 slower than --timeout: raise that",
-                given_up.f()
-            )
-        })
+        let has_slowed = at_last >= LONG_CALL * seconds(given_up) && at_last >= SLOWDOWN * at_first;
+        if !has_slowed {
+            return None;
+        }
+
+        Some(format!(
+            "a `{}` took {at_first:.2} s at first and {at_last:.2} s in the end, so the system may only have become \
+             slower than --timeout: raise that",
+            given_up.f()
+        ))
     }
 
     /// Excuses a server that has got calls as fast as it was ever seen to answer them, since its last answer.
@@ -157,15 +163,18 @@ impl Stall<'_> {
         }
 
         let work = per_call * given_up.len() as f64;
-        (work >= MIN_BUSY_SHARE * working_time.as_secs_f64()).then(|| {
-            format!(
-                "{} was only seen to answer {:.1} calls a second, and {} have timed out since its last answer, so it may \
-                 still be busy with those: lower --concurrency, or raise --timeout",
-                node.unwrap_or("the system"),
-                per_call.recip(),
-                given_up.len()
-            )
-        })
+        let may_be_busy = work >= MIN_BUSY_SHARE * working_time.as_secs_f64();
+        if !may_be_busy {
+            return None;
+        }
+
+        Some(format!(
+            "{} was only seen to answer {:.1} calls a second, and {} have timed out since its last answer, so it may \
+             still be busy with those: lower --concurrency, or raise --timeout",
+            node.unwrap_or("the system"),
+            per_call.recip(),
+            given_up.len()
+        ))
     }
 
     /// Estimates the seconds of work for one call, from the time in which any of these calls was pending. They must be

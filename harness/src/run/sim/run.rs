@@ -7,7 +7,7 @@
 mod tests;
 
 use std::collections::BTreeSet;
-use std::mem::take;
+use std::mem::{replace, take};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -175,7 +175,7 @@ impl SimRun {
             let world = &mut self.cluster.lock().world;
             world.run_until(limit)?;
 
-            let before = std::mem::replace(&mut self.time, world.now());
+            let before = replace(&mut self.time, world.now());
             assert!(before <= self.time, "the time of a world never goes backwards");
         }
 
@@ -307,7 +307,8 @@ impl SimRun {
             let _finished = self.fault_tasks.remove(at);
             self.has_event = true;
 
-            let log = &mut SimLog { now: self.now(), has_crashes: !self.crashes.is_empty(), core: &mut self.core, generator };
+            let log =
+                &mut SimLog { now: self.now(), has_crashes: !self.crashes.is_empty(), core: &mut self.core, generator };
             self.fault_tasks.extend(expect_ready(self.faults.finish(done, log))?);
         }
         Ok(())
@@ -447,7 +448,8 @@ impl SimRun {
             return Ok(());
         }
 
-        let log = &mut SimLog { now: self.now(), has_crashes: !self.crashes.is_empty(), core: &mut self.core, generator };
+        let log =
+            &mut SimLog { now: self.now(), has_crashes: !self.crashes.is_empty(), core: &mut self.core, generator };
         self.fault_tasks.extend(expect_ready(self.faults.act(action, log))?);
         self.poll_fault_tasks(generator)
     }

@@ -130,9 +130,13 @@ impl ClockCheck {
             });
 
             match assessed {
-                Ok(clocks) => drop(outcome.agreeing.insert(*program, clocks)),
+                Ok(clocks) => {
+                    outcome.agreeing.insert(*program, clocks);
+                }
                 Err(_) if program.has_ended() => {}
-                Err(seen) => drop(outcome.failed.insert(*program, self.unproven(node, &seen))),
+                Err(seen) => {
+                    outcome.failed.insert(*program, self.unproven(node, &seen));
+                }
             }
         }
 

@@ -110,9 +110,11 @@ fn rate(asked: &LinkConditions, seen: &Sample) -> Option<Assessment> {
 
     let Transfer { arriving, bytes, .. } = *transfer;
     let min_time = min_time(transfer, rate);
-    (arriving < min_time).then(|| {
-        Assessment::Rejected(format!("{bytes} bytes arrived in {arriving:.1?} instead of at least {min_time:.1?}"))
-    })
+    if arriving >= min_time {
+        return None;
+    }
+
+    Some(Assessment::Rejected(format!("{bytes} bytes arrived in {arriving:.1?} instead of at least {min_time:.1?}")))
 }
 
 /// Returns the rate limit, if any packets arrive that could show it.
@@ -142,9 +144,10 @@ pub(super) fn unexpected(seen: &Sample, min_delay: Option<Duration>) -> Option<S
         [(seen.lost, "lost"), (seen.held, "held up"), (seen.damaged, "corrupted"), (seen.twice, "duplicated")];
     match defects.iter().find(|(count, _)| *count > 0) {
         Some((count, what)) => Some(format!("{count} of {} packets were {what} on a link without a fault", seen.sent)),
-        None => delayed.then(|| {
-            format!("no packet took less than {:.1?} on a link without a fault", shortest.unwrap_or_default())
-        }),
+        None if delayed => {
+            Some(format!("no packet took less than {:.1?} on a link without a fault", shortest.unwrap_or_default()))
+        }
+        None => None,
     }
 }
 

@@ -186,7 +186,9 @@ impl Plan {
 
             for (link, seen) in samples {
                 match unexpected(&seen, min_delay) {
-                    None => drop(open.remove(&link)),
+                    None => {
+                        open.remove(&link);
+                    }
                     Some(why) if attempt == UNAFFECTED_ATTEMPTS => return Err(self.unproven(link, &why)),
                     Some(_) => {}
                 }

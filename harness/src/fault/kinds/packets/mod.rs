@@ -392,7 +392,9 @@ impl ActiveFault for ActivePacketFault {
 /// Returns the treatment of every affected link by all active faults together.
 fn active_treatments(state: &ClusterState) -> Treatments {
     let mut all = Treatments::new();
-    state.faults().all::<ActivePacketFault>().for_each(|fault| fault.meter.treated.add_to(&mut all));
+    for fault in state.faults().all::<ActivePacketFault>() {
+        fault.meter.treated.add_to(&mut all);
+    }
     all
 }
 

@@ -62,7 +62,9 @@ impl AnswerTally {
     /// Returns the caveats of a whole history.
     pub(crate) fn caveats(events: &[Event], workers: usize, require: Require) -> impl Iterator<Item = Caveat> + use<> {
         let mut tally = AnswerTally::new(workers);
-        events.iter().for_each(|event| tally.count(event));
+        for event in events {
+            tally.count(event);
+        }
         tally.unreadable_answers().into_iter().chain(tally.unknown_outcomes(MIN_UNKNOWN, require))
     }
 
@@ -73,11 +75,15 @@ impl AnswerTally {
             return;
         }
 
-        let is_new = |topic: &str| !self.announced.contains(topic);
-        let unreadable = is_new(UNREADABLE_ANSWERS).then(|| self.unreadable_answers());
-        let unknown =
-            is_new(UNKNOWN_OUTCOMES).then(|| self.unknown_outcomes(MIN_UNKNOWN_TO_ANNOUNCE, Require::default()));
-        for caveat in [unreadable, unknown].into_iter().flatten().flatten() {
+        let mut new = Vec::new();
+        if !self.announced.contains(UNREADABLE_ANSWERS) {
+            new.extend(self.unreadable_answers());
+        }
+        if !self.announced.contains(UNKNOWN_OUTCOMES) {
+            new.extend(self.unknown_outcomes(MIN_UNKNOWN_TO_ANNOUNCE, Require::default()));
+        }
+
+        for caveat in new {
             self.announced.insert(caveat.topic);
             Caveat { sentence: format!("so far, {}", caveat.sentence), ..caveat }.announce();
         }

@@ -98,8 +98,12 @@ impl StoreState {
             "txn" => value.as_array().into_iter().flatten().map(|step| self.apply_step(step)).collect(),
             update => {
                 match update {
-                    "write" => drop(self.registers.insert(key, value.clone())),
-                    "cas" => drop(self.registers.insert(key, value[1].clone())),
+                    "write" => {
+                        self.registers.insert(key, value.clone());
+                    }
+                    "cas" => {
+                        self.registers.insert(key, value[1].clone());
+                    }
                     "add" => self.lists.entry(key).or_default().push(value.clone()),
                     _ => self.queue.push_back(value.clone()),
                 }

@@ -18,7 +18,8 @@ pub(super) fn replicas(violations: &[Violation]) -> CheckRecord {
     };
 
     // The other kinds name an invariant, which says enough.
-    let worded = violations.first().filter(|first| matches!(first.kind, ViolationKind::Panic | ViolationKind::OwnInvariant));
+    let worded =
+        violations.first().filter(|first| matches!(first.kind, ViolationKind::Panic | ViolationKind::OwnInvariant));
     let record = outcome.record_with(CheckId::Replicas, worded.and_then(|first| log_signature::of(&first.what)));
     CheckRecord { moment: violations.first().map(|first| first.at.as_secs_f64()), ..record }
 }

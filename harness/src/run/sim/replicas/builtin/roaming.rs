@@ -9,9 +9,9 @@ use grudge_nodes::stores::znode::{
 use grudge_workloads::client::zookeeper::{CreateMode, RoamingApi, Stat, ZnodeApi, ZooKeeperError};
 use grudge_workloads::client::{ClientSession, Effect};
 
+use super::zookeeper::{changed, code, create, created, found, set_data};
 use crate::run::sim::replicas::client_io::{ClientIo, ConnectionId, Received};
 use crate::run::sim::replicas::clients::{SimSession, TimeLimits};
-use super::zookeeper::{changed, code, create, created, found, set_data};
 
 /// A ZooKeeper session that is connected to one server at a time.
 pub(super) struct RoamingSession {

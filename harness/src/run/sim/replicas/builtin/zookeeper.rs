@@ -161,7 +161,8 @@ impl ZooKeeperSession {
             let mut inbox = lock(&self.inbox);
             match inbox.answers.remove(&xid) {
                 Some(answer) => Some(answer.map_err(|error| code(effect, error))),
-                None => inbox.is_lost.then_some(Err(ZooKeeperError::ConnectionLost(effect))),
+                None if inbox.is_lost => Some(Err(ZooKeeperError::ConnectionLost(effect))),
+                None => None,
             }
         });
 
@@ -294,8 +295,11 @@ impl ZooKeeperApi for ZooKeeperSession {
         let fired = self.io.wait(self.limits.end_of_wait(self.deadline, timeout), || {
             let mut inbox = lock(&self.inbox);
             inbox.before_answer = inbox.before_answer.saturating_sub(1);
-            let lost = (inbox.is_lost || !self.io.alive()).then_some(Err(ZooKeeperError::ConnectionLost(Effect::None)));
-            inbox.fired.pop_front().map(Ok).or(lost)
+            match inbox.fired.pop_front() {
+                Some(path) => Some(Ok(path)),
+                None if inbox.is_lost || !self.io.alive() => Some(Err(ZooKeeperError::ConnectionLost(Effect::None))),
+                None => None,
+            }
         });
         fired.await.transpose()
     }

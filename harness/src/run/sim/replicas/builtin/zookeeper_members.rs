@@ -5,9 +5,9 @@ use grudge_nodes::replica::NodeId;
 use grudge_nodes::runtime::sim::World;
 use grudge_nodes::stores::znode::{Connect, ZkReplica, ZkRequest};
 
+use super::zookeeper::{become_super_user, reconfig};
 use crate::fault::Standing;
 use crate::run::sim::replicas::protocol::Administrator;
-use super::zookeeper::{become_super_user, reconfig};
 
 #[derive(Default)]
 pub(super) struct ZooKeeperAdministrator {
@@ -52,7 +52,9 @@ impl Administrator<ZkReplica> for ZooKeeperAdministrator {
 
                 // A workload may have made it the last voter meanwhile. It then hands its vote on.
                 if members.voters().next().is_none() {
-                    members.0.values_mut().for_each(|member| member.role = MemberRole::Participant);
+                    for member in members.0.values_mut() {
+                        member.role = MemberRole::Participant;
+                    }
                 }
             }
             Standing::Listed => {
