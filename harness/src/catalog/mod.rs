@@ -2,6 +2,7 @@
 
 pub(crate) mod prune;
 pub(crate) mod serve;
+mod variant;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -11,10 +12,9 @@ use jiff::Timestamp;
 use rayon::prelude::*;
 
 use crate::campaign::suite::report::SuiteReport;
-use crate::console::names::value_name;
 use crate::report::{FailureClass, Results, Triage};
-use crate::spec::TestSpec;
 use crate::store::{self, RunFolder};
+use variant::VariantNames;
 
 /// The verdict of a run without results: it still runs, was killed, or Grudge has failed.
 pub(crate) const UNFINISHED: &str = "unfinished";
@@ -100,10 +100,11 @@ impl Catalog {
             suite_rows.extend(suite.tests.iter().filter_map(|row| Some((folder.join(row.run.as_ref()?), row))));
         }
 
+        let variants = VariantNames::default();
         let finished: HashMap<_, _> =
             self.runs.iter().filter(|run| run.verdict != UNFINISHED).map(|run| (&run.path, run)).collect();
         let run = |path: &PathBuf| {
-            let run = finished.get(path).map_or_else(|| read_run(store, path), |run| RunEntry::clone(run));
+            let run = finished.get(path).map_or_else(|| read_run(store, path, &variants), |run| RunEntry::clone(run));
 
             // Only its suite knows the name of a test, and why the harness failed in a run without results.
             let Some(row) = suite_rows.get(path) else { return run };
@@ -131,29 +132,8 @@ impl Catalog {
     }
 }
 
-/// Names the choices of a test that change what its system does, or what it has to keep.
-fn variant(spec: &TestSpec) -> String {
-    let mut parameters = spec.parameters.clone();
-    if !parameters.is_empty()
-        && let Ok(system) = spec.configured_system()
-    {
-        system.hide_secrets_in(&mut parameters);
-    }
-
-    let parameters = parameters.iter().map(|(name, value)| format!("{name}={}", value.0));
-    let bugs = spec.bugs.iter().map(|bug| format!("bug {}", value_name(bug)));
-    let choices = [
-        spec.upgrade_to.as_ref().map(|release| format!("upgrade to {release}")),
-        spec.isolation.map(|level| format!("isolation {level}")),
-        spec.consistency.map(|level| format!("consistency {level}")),
-        spec.local_reads.then(|| "local reads".to_owned()),
-        spec.misuse.then(|| "misuse".to_owned()),
-    ];
-    parameters.chain(bugs).chain(choices.into_iter().flatten()).collect::<Vec<_>>().join(", ")
-}
-
 /// Reads the run at a path relative to the store. One without readable results counts as unfinished.
-fn read_run(store: &Path, path: &Path) -> RunEntry {
+fn read_run(store: &Path, path: &Path, variants: &VariantNames) -> RunEntry {
     let folder = store.join(path);
     let results = RunFolder::open(&folder).and_then(|folder| Results::read(&folder)).ok();
 
@@ -164,7 +144,7 @@ fn read_run(store: &Path, path: &Path) -> RunEntry {
         test: folder.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy().into_owned(),
         started: results.as_ref().map(|results| results.started).or_else(modified).unwrap_or_else(Timestamp::now),
         family: results.as_ref().map(|results| results.test.clone()).unwrap_or_default(),
-        variant: results.as_ref().map(|results| variant(&results.spec)).unwrap_or_default(),
+        variant: results.as_ref().map(|results| variants.of(&results.spec)).unwrap_or_default(),
         headline: results.as_ref().map(Results::headline),
         verdict: results.as_ref().map_or(UNFINISHED, |results| results.verdict.name()),
         seconds: results.as_ref().map_or(0.0, |results| results.seconds),

@@ -17,6 +17,9 @@ use tokio_util::io::ReaderStream;
 use super::page::{Refusal, link, page};
 use super::site::Site;
 
+/// The bytes of a file that are read at a time. Each read goes to another thread and back, so small ones are slow.
+const CHUNK_SIZE: usize = 1 << 16;
+
 /// Serves `/files/PATH`: the content of a file, or the names in a folder.
 pub(super) async fn show(
     State(site): State<Arc<Site>>,
@@ -96,5 +99,5 @@ fn pack(archive: &mut tar::Builder<impl Write>, path: &Path, name: &Path) -> io:
 
 /// Streams a file as the body of a response.
 fn body(file: File) -> Body {
-    Body::from_stream(ReaderStream::with_capacity(tokio::fs::File::from_std(file), 1 << 16))
+    Body::from_stream(ReaderStream::with_capacity(tokio::fs::File::from_std(file), CHUNK_SIZE))
 }

@@ -58,7 +58,9 @@ impl<'c> Test<'c> {
 impl<'c> News<'c> {
     pub(super) fn of(catalog: &'c Catalog) -> News<'c> {
         let mut by_test = HashMap::<_, Vec<_>>::new();
-        catalog.runs.iter().for_each(|run| by_test.entry(Test::of(run)).or_default().push(run));
+        for run in &catalog.runs {
+            by_test.entry(Test::of(run)).or_default().push(run);
+        }
 
         let night_start = catalog.runs.first().and_then(|newest| newest.started.checked_sub(NIGHT).ok());
         News { night_start: night_start.unwrap_or(Timestamp::MIN), by_test }

@@ -16,6 +16,8 @@ use crate::report::html::layout::table;
 
 /// Number of nights on a page.
 const NIGHTS: usize = 14;
+/// Two shards of one night begin within fewer hours of each other, which is half the time until the next night.
+const HOURS_BETWEEN_SHARDS: i64 = 12;
 
 /// The report of a suite or of a shard, with its folder in the store.
 struct StoredReport<'a> {
@@ -51,7 +53,9 @@ pub(super) async fn grids(State(site): State<Arc<Site>>, query: RawQuery) -> Htm
 /// Returns true if a report and the next older one belong to one night. Shards and their merged report have one seed,
 /// but so may the next night, if the seed is fixed.
 fn same_night(one: &SuiteReport, other: &SuiteReport) -> bool {
-    one.seed == other.seed && one.shard != other.shard && one.started.duration_since(other.started).as_hours() < 12
+    one.seed == other.seed
+        && one.shard != other.shard
+        && one.started.duration_since(other.started).as_hours() < HOURS_BETWEEN_SHARDS
 }
 
 /// Renders a table with a row for each test and a column for each night.
