@@ -10,8 +10,8 @@ use crate::finding::{CheckId, Finding};
 use crate::lab::Trial;
 use crate::report::{CheckRecord, FailureClass, Triage, first_line};
 
-/// The most characters of a reason.
-const MAX_REASON: usize = 300;
+/// The most characters of a reason in a summary, where each has one line.
+pub(super) const MAX_REASON: usize = 300;
 
 /// A finding with the first line of its reason.
 #[derive(Clone, Debug, Serialize)]

@@ -29,7 +29,7 @@ pub fn run<T: Send>(
     let end = AtomicU64::new(numbers.end);
     let work = || {
         let mut results = Vec::new();
-        let advance = |number: u64| (number < end.load(Ordering::Relaxed)).then(|| number + 1);
+        let advance = |number: u64| if number < end.load(Ordering::Relaxed) { Some(number + 1) } else { None };
         while budget.fits(Duration::ZERO)
             && let Ok(number) = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, advance)
         {

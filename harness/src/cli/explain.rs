@@ -7,7 +7,8 @@ use clap::Args;
 use jiff::SignedDuration;
 
 use super::explore::parse_budget;
-use crate::campaign::explain::{self, needs};
+use crate::campaign::explain::{self, Inquiry};
+use crate::campaign::replay::open_run;
 use crate::campaign::symptom::Symptom;
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
@@ -16,7 +17,7 @@ use crate::fault::BackendKind;
 use crate::lab::{Budget, Folders, Lab};
 use crate::report::{Results, terminal};
 use crate::spec::TestSpec;
-use crate::store::{self, RunFolder};
+use crate::store;
 
 const AFTER_HELP: &str = "\
 Example:
@@ -51,7 +52,7 @@ pub(super) struct ExplainArgs {
 }
 
 pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
-    let folder = RunFolder::open(&args.run).map_err(|error| Failure::BadArguments(format!("{error:#}")))?;
+    let folder = open_run(&args.run)?;
     let results = Results::read(&folder)?;
     let mut spec = TestSpec::read(&folder.test())?;
     args.system.apply(&mut spec, &folder)?;
@@ -72,8 +73,8 @@ pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
     let lab = &mut Lab::new(backend, args.jobs.map(usize::from), Folders::Temporary(folder.path().to_owned()));
 
     let store = folder.path().join("tries");
-    let attempts = needs::Attempts { symptom, tries: args.tries, lab, budget, store: &store };
-    let explanation = explain::of_run(&spec, || results.faults_to_repeat(&folder), attempts)?;
+    let inquiry = Inquiry { symptom, tries: args.tries, lab, budget, store: &store };
+    let explanation = explain::of_run(&spec, || results.faults_to_repeat(&folder), inquiry)?;
     drop(status);
 
     let Some(explanation) = explanation else {

@@ -32,6 +32,9 @@ arguments, 255 grudge itself failed.";
 
 const SEARCH: &str = "Search";
 
+/// The longest time that an option may have. A longer one is more likely a slip than a plan.
+const MAX_DAYS: i64 = 30;
+
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct ExploreArgs {
@@ -70,12 +73,19 @@ pub(super) struct ExploreArgs {
 }
 
 pub(super) fn parse_time(text: &str) -> Result<SignedDuration, String> {
-    let is_in_range = |time: &SignedDuration| !time.is_negative() && *time <= SignedDuration::from_hours(24 * 30);
-    Some(spec::parse_duration(text)?).filter(is_in_range).ok_or_else(|| "expected 0s to 30 days".to_owned())
+    let time = spec::parse_duration(text)?;
+    if time.is_negative() || time > SignedDuration::from_hours(24 * MAX_DAYS) {
+        return Err(format!("expected 0s to {MAX_DAYS} days"));
+    }
+    Ok(time)
 }
 
 pub(super) fn parse_budget(text: &str) -> Result<SignedDuration, String> {
-    Some(parse_time(text)?).filter(SignedDuration::is_positive).ok_or_else(|| "a budget must be above 0".to_owned())
+    let time = parse_time(text)?;
+    if time.is_zero() {
+        return Err("a budget must be above 0".to_owned());
+    }
+    Ok(time)
 }
 
 pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {

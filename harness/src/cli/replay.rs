@@ -8,13 +8,13 @@ use clap::Args;
 use grudge_checkers::verdict::Verdict;
 
 use super::recorded_system::RecordedSystemArgs;
-use crate::campaign::replay::{ReplayMode, ReplaySummary, ReplayTry, StoredRun};
+use crate::campaign::replay::{ReplayMode, ReplaySummary, ReplayTry, StoredRun, open_run};
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::fault::BackendKind;
 use crate::lab::{Folders, Lab};
 use crate::report::{first_line, terminal};
-use crate::store::{self, RunFolder};
+use crate::store;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -53,11 +53,12 @@ pub(super) struct ReplayArgs {
 }
 
 pub(super) fn run(args: &ReplayArgs) -> Result<Exit, Failure> {
-    let folder = RunFolder::open(&args.run).map_err(|error| Failure::BadArguments(format!("{error:#}")))?;
+    let folder = open_run(&args.run)?;
     let mut recorded = StoredRun::read(&folder)?;
 
     if args.bisect && !recorded.signature.is_invalid() {
-        let (run, verdict) = (folder.path().display(), &recorded.signature);
+        let run = folder.path().display();
+        let verdict = &recorded.signature;
         return Err(Failure::BadArguments(format!("--bisect needs a run that is invalid, and {run} is {verdict}")));
     }
 

@@ -8,9 +8,8 @@ use clap::Args;
 use jiff::SignedDuration;
 
 use super::recorded_system::RecordedSystemArgs;
-use crate::campaign::shrink::{
-    self, CandidateRunner, ExactRunner, FailedRun, RepeatingRunner, ShrinkSearch, ShrunkTest,
-};
+use crate::campaign::replay::open_run;
+use crate::campaign::shrink::{FailedRun, Goal, Origin, Original, SearchEnd, Shrinker, ShrunkTest};
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::names::counted;
@@ -21,7 +20,6 @@ use crate::nemesis::Schedule;
 use crate::report::{self, Results, terminal};
 use crate::run::sim;
 use crate::spec::{self, TestSpec};
-use crate::store::RunFolder;
 
 /// Default number of other seeds per candidate in simulation.
 pub(super) const DEFAULT_SEEDS: u64 = 16;
@@ -73,12 +71,15 @@ pub(super) struct ShrinkArgs {
 }
 
 pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
-    let mut run = FailedRun::read(&args.run)?;
-    args.system.apply(&mut run.spec, &RunFolder::open(&args.run)?)?;
+    let folder = open_run(&args.run)?;
+    let results = Results::read(&folder)?;
+    let mut run = FailedRun::of(&folder, &results)?;
+
+    args.system.apply(&mut run.spec, &folder)?;
     interrupt::install_handlers().context("cannot install signal handlers")?;
 
     let file = args.output.clone().unwrap_or_else(|| args.run.join("small.toml"));
-    let Some(small) = search(args, &run)? else {
+    let Some(small) = search(args, &run, &results)? else {
         terminal::print_error(match interrupt::requested() {
             true => "interrupted before the failure was reproduced",
             false => "the failure could not be reproduced from the run's recorded faults",
@@ -90,7 +91,7 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
 
     if args.json {
         let test = text.parse::<toml::Table>().ok();
-        let findings = Findings::of(&small.judgements);
+        let findings = small.findings();
         terminal::print_json(&serde_json::json!({
             "file": file.to_string_lossy(),
             "test": test,
@@ -103,7 +104,7 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
 
     // The bug report of the run offers the small test in its folder.
     if args.output.is_none()
-        && let Err(error) = report::rewrite(&RunFolder::open(&args.run)?)
+        && let Err(error) = report::rewrite(&folder)
     {
         tracing::warn!("the report of the run does not offer the small test: {error:#}");
     }
@@ -113,7 +114,7 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
 }
 
 /// Returns a small test: from the simulation if the failure shows there, and otherwise from real processes.
-fn search(args: &ShrinkArgs, run: &FailedRun) -> Result<Option<ShrunkTest>, Failure> {
+fn search(args: &ShrinkArgs, run: &FailedRun, results: &Results) -> Result<Option<ShrunkTest>, Failure> {
     let FailedRun { spec, schedule, kind, simulated } = run;
     let budget = |default| args.budget.map_or(default, SignedDuration::unsigned_abs);
     let jobs = args.jobs.map(usize::from);
@@ -129,12 +130,9 @@ fn search(args: &ShrinkArgs, run: &FailedRun) -> Result<Option<ShrunkTest>, Fail
 
     let tries = args.tries.unwrap_or(DEFAULT_TRIES);
     let lab = Lab::clusters(jobs.unwrap_or(1), &args.run.join("tries"));
-    let wanted = Results::read(&RunFolder::open(&args.run)?)?.main_findings();
-    let mut runner = RepeatingRunner::in_lab(lab, wanted, tries, budget(DEFAULT_REAL_BUDGET));
-    smallest(&shrink::scripted_with_round_times(spec, schedule), &mut runner)?;
-
-    let status = StatusLine::new("measuring");
-    Ok(runner.most_reliable(&|spec| status.set_step(format!("measuring how often it fails: {}", size(spec)))))
+    let goal = Goal::Findings(results.main_findings());
+    let shrinker = Shrinker::new(lab, goal, Origin::Test { tries }, budget(DEFAULT_REAL_BUDGET));
+    smallest(shrinker, &Original { spec, schedule, moment: results.moment() })
 }
 
 /// Returns a small test that fails like this in simulation; `None` if the failure is not reproduced.
@@ -146,34 +144,31 @@ pub(super) fn in_simulation(
     seeds: u64,
     budget: Duration,
 ) -> Result<Option<ShrunkTest>, Failure> {
-    let mut runner = ExactRunner::in_lab(lab, kind, seeds, budget);
-    let Some(small) = smallest(&shrink::scripted(spec, schedule), &mut runner)? else { return Ok(None) };
-    runner.confirm(small)
+    let shrinker = Shrinker::new(lab, Goal::Findings(kind), Origin::Test { tries: seeds }, budget);
+    smallest(shrinker, &Original { spec, schedule, moment: None })
 }
 
 fn size(spec: &TestSpec) -> String {
     format!("{}, {}, {:#}", counted(spec.script.len(), "fault"), spec.nodes_and_workers(), spec.time)
 }
 
-/// Shrinks the first of these tests that fails, and prints statistics of the search.
-fn smallest(tests: &[TestSpec], runner: &mut dyn CandidateRunner) -> Result<Option<TestSpec>, Failure> {
+/// Shrinks a run, and prints statistics of the search.
+fn smallest(mut shrinker: Shrinker, original: &Original<'_>) -> Result<Option<ShrunkTest>, Failure> {
     let status = StatusLine::new("shrinking: reproducing the failure");
-    let show = |spec: &TestSpec| status.set_step(format!("shrinking: {}", size(spec)));
+    let end = shrinker.search(original, &|spec| status.set_step(format!("shrinking: {}", size(spec))))?;
+    status.above(|| terminal::print_status(&format!("{}{}\n", end.tried, advice(&end))));
 
-    let mut search = ShrinkSearch::new(runner, &show);
-    let small = search.reproduce_by(tests)?.map(|failing| search.shrink(failing));
-    let tried = search.tried.to_string();
-    drop(status);
+    shrinker.confirm(&|spec| status.set_step(format!("measuring how often it fails: {}", size(spec))))
+}
 
-    // Ctrl-C uses up the budget too, but then a longer one would not have helped.
-    let length = small.as_ref().or(tests.first()).map_or(SignedDuration::ZERO, |test| test.time);
-    let more = match (&small, runner.out_of_time(length)) {
+/// Returns the clause that says what may lead to a better result.
+fn advice(end: &SearchEnd) -> &'static str {
+    match (end.has_reproduced, end.is_out_of_time) {
+        // Ctrl-C uses up the budget too, but then a longer one would not have helped.
         _ if interrupt::requested() => "",
-        (Some(_), true) => "; the time is over, and a longer --budget may find a smaller test",
-        (Some(_), false) => "",
-        (None, true) => "; the time is over, and a longer --budget may show the failure",
-        (None, false) => "; more --tries may show the failure",
-    };
-    terminal::print_status(&format!("{tried}{more}\n"));
-    Ok(small)
+        (true, true) => "; the time is over, and a longer --budget may find a smaller test",
+        (true, false) => "",
+        (false, true) => "; the time is over, and a longer --budget may show the failure",
+        (false, false) => "; more --tries may show the failure",
+    }
 }

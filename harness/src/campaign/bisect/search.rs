@@ -68,6 +68,8 @@ pub(super) enum Step {
 
 impl Search {
     pub(super) fn next(&self) -> Step {
+        assert!(self.counts.len() >= 2, "a range has two ends");
+
         let last = self.counts.len() - 1;
         if let Some(end) = [0, last].into_iter().find(|end| self.counts[*end].is_skipped()) {
             return Step::UndecidedEnd(end);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use grudge_nodes::replica::{NodeId, ReplicaEvent};
 use grudge_nodes::runtime::sim::{Activity, ActivityKind};
 
+use crate::campaign::shrink::node_id;
 use crate::console::names::value_name;
 use crate::fault::{Fault, FaultKind};
 use crate::nemesis::Schedule;
@@ -66,8 +67,7 @@ fn beginning(recorded: &RecordedFault, fault: &Fault, past: &[Activity]) -> Stri
         _ => return format!("the fault `{fault}` began"),
     };
 
-    let nodes = names.iter().filter_map(|name| name.strip_prefix('n')?.parse().ok()).map(NodeId);
-    let nodes: Vec<NodeId> = nodes.collect();
+    let nodes: Vec<NodeId> = names.iter().copied().filter_map(node_id).collect();
     let [node] = nodes[..] else {
         let syncing: Vec<String> =
             nodes.iter().filter(|node| is_syncing(**node, past)).map(NodeId::to_string).collect();

@@ -4,23 +4,37 @@
 //! is the faults without which it does not come back ([`needs`]).
 
 mod event;
-pub(crate) mod needs;
-pub(crate) mod odds;
+mod needs;
+pub(super) mod odds;
 
+use std::path::Path;
+
+use super::symptom::Symptom;
 use crate::console::exit::Failure;
+use crate::lab::{Budget, Lab};
 use crate::nemesis::Schedule;
 use crate::report::explanation::Explanation;
 use crate::spec::TestSpec;
-use needs::Attempts;
+
+/// What is to be explained, and the means for it.
+pub(crate) struct Inquiry<'a> {
+    pub(crate) symptom: &'a Symptom,
+    /// The runs without each fault.
+    pub(crate) tries: u32,
+    pub(crate) lab: &'a mut Lab,
+    pub(crate) budget: Budget,
+    /// The folder for runs that are kept.
+    pub(crate) store: &'a Path,
+}
 
 /// Explains a recorded run in the best way that the lab allows. Returns none if its symptom does not come back in time.
 pub(crate) fn of_run(
     spec: &TestSpec,
     read_schedule: impl FnOnce() -> Result<Schedule, Failure>,
-    attempts: Attempts<'_>,
+    inquiry: Inquiry<'_>,
 ) -> Result<Option<Explanation>, Failure> {
-    if attempts.lab.abilities().can_branch {
-        return odds::of_test(spec, attempts.symptom, attempts.lab, attempts.budget);
+    if inquiry.lab.abilities().can_branch {
+        return odds::of_test(spec, inquiry.symptom, inquiry.lab, inquiry.budget);
     }
-    needs::of_run(spec, &read_schedule()?, attempts)
+    needs::of_run(spec, &read_schedule()?, inquiry)
 }

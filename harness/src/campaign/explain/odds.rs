@@ -70,7 +70,7 @@ pub(crate) fn of_test(
     }
 
     curves.sort_by_key(|curve| Reverse(Significance::of(curve, spec, &run)));
-    Ok((!curves.is_empty()).then_some(Explanation::Odds { curves }))
+    Ok(if curves.is_empty() { None } else { Some(Explanation::Odds { curves }) })
 }
 
 /// How much the jump of a curve tells, the least first.
@@ -150,7 +150,7 @@ impl Sampler<'_> {
     /// Returns the tries just before an event and just after it, if more fail afterwards.
     fn rise(&self, index: usize) -> Option<(Tries, Tries)> {
         let before = index.checked_sub(1)?;
-        (self.gain(before, index) > 0).then(|| (self.points[&before], self.points[&index]))
+        if self.gain(before, index) > 0 { Some((self.points[&before], self.points[&index])) } else { None }
     }
 
     /// Runs the continuations of an event. Returns false if the time ends first.

@@ -16,7 +16,6 @@ use crate::cluster::{Observation, ObservedRole};
 use crate::fault::FaultKind;
 use crate::finding::first_words;
 use crate::nemesis::episodes::cues::{Cue, Cues};
-use crate::spec::TestSpec;
 
 /// A node that has applied so many entries fewer than another is behind, and not just about to apply them.
 const BEHIND: u64 = 2;
@@ -24,6 +23,9 @@ const BEHIND: u64 = 2;
 /// The hash of a feature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Feature(u32);
+
+/// The features of a run's history: each outcome of an operation with the kind of the latest fault.
+pub(super) struct Outcomes(BTreeSet<Feature>);
 
 /// A telling cue, with the state of the cluster that it was first seen in.
 pub(super) struct Moment {
@@ -70,22 +72,46 @@ struct NodeView<'a> {
     cues: Vec<&'a Cue>,
 }
 
+impl Feature {
+    fn of(parts: impl Hash) -> Feature {
+        let mut hasher = crc32fast::Hasher::new();
+        parts.hash(&mut hasher);
+        Feature(hasher.finalize())
+    }
+}
+
+impl Outcomes {
+    pub(super) fn of(workload: &str, history: &History) -> Outcomes {
+        let mut features = BTreeSet::new();
+        let mut fault = "";
+        let mut seen = Vec::new();
+
+        for event in history.events.iter().filter(|event| event.kind != Kind::Invoke) {
+            if event.process == Process::Nemesis {
+                fault = event.f.strip_prefix("start-").filter(|_| event.kind == Kind::Ok).unwrap_or(fault);
+                seen.clear();
+            } else if !seen.contains(&(&event.f, &event.error)) {
+                seen.push((&event.f, &event.error));
+
+                let outcome = (event.kind == Kind::Info, event.error.as_deref().map(first_words));
+                features.insert(Feature::of(("outcome", workload, &event.f, outcome, fault)));
+            }
+        }
+        Outcomes(features)
+    }
+}
+
 impl Behaviour {
-    /// Returns the behaviour of a run. `cues` says which of its cues are telling.
-    pub(super) fn of(timeline: &[Happening], spec: &TestSpec, history: &History, cues: &Cues) -> Behaviour {
+    /// Returns the behaviour of a run with so many nodes. `cues` says which of its cues are telling.
+    pub(super) fn of(timeline: &[Happening], nodes: usize, outcomes: Outcomes, cues: &Cues) -> Behaviour {
         let mut behaviour = Behaviour::default();
-        behaviour.add_timeline(timeline, spec.nodes, cues);
-        behaviour.add_outcomes(&spec.workload, history);
+        behaviour.add_timeline(timeline, nodes, cues);
+        behaviour.features.extend(outcomes.0);
         behaviour
     }
 
-    /// Adds a feature, and returns it if this run did not have it yet.
-    fn add(&mut self, feature: impl Hash) -> Option<Feature> {
-        let mut hasher = crc32fast::Hasher::new();
-        feature.hash(&mut hasher);
-
-        let feature = Feature(hasher.finalize());
-        self.features.insert(feature).then_some(feature)
+    fn add(&mut self, parts: impl Hash) {
+        self.features.insert(Feature::of(parts));
     }
 
     /// Adds the states of the cluster, each cue and fault with the state of its node, and pairs of cues.
@@ -102,11 +128,15 @@ impl Behaviour {
             );
 
             match what {
-                What::FaultBegan(kind) => drop(self.add(("hit", kind, views[node].cues.last()))),
+                What::FaultBegan(kind) => self.add(("hit", kind, views[node].cues.last())),
                 What::Cue(cue) => {
                     let is_first = !views[node].cues.contains(&cue);
                     if telling.binary_search(&cue).is_ok() {
-                        self.add_telling(cue, at, is_first.then(|| (state(&views, node), states(&views))));
+                        let earlier = self.count(cue, at);
+                        if is_first {
+                            let feature = Feature::of(("moment", cue, (state(&views, node), states(&views))));
+                            self.add_moment(Moment { feature, cue: cue.clone(), at, earlier });
+                        }
                     }
 
                     if is_first {
@@ -121,38 +151,25 @@ impl Behaviour {
             }
 
             if is_change {
-                views.iter_mut().for_each(|view| view.cues.clear());
+                for view in &mut views {
+                    view.cues.clear();
+                }
                 self.add(("states", states(&views)));
             }
         }
     }
 
-    /// Counts a telling cue. With the states of its node and of the cluster, it may be a moment.
-    fn add_telling(&mut self, cue: &Cue, at: Duration, states: Option<(NodeState, BTreeSet<NodeState>)>) {
+    /// Notes the time of a telling cue, and returns how often it was shown before.
+    fn count(&mut self, cue: &Cue, at: Duration) -> usize {
         let times = self.times.entry(cue.clone()).or_default();
-        let earlier = times.len();
         times.push(at);
-
-        if let Some(feature) = states.and_then(|states| self.add(("moment", cue, states))) {
-            self.moments.push(Moment { feature, cue: cue.clone(), at, earlier });
-        }
+        times.len() - 1
     }
 
-    /// Adds each outcome of an operation with the kind of the latest fault.
-    fn add_outcomes(&mut self, workload: &str, history: &History) {
-        let mut fault = "";
-        let mut seen = Vec::new();
-
-        for event in history.events.iter().filter(|event| event.kind != Kind::Invoke) {
-            if event.process == Process::Nemesis {
-                fault = event.f.strip_prefix("start-").filter(|_| event.kind == Kind::Ok).unwrap_or(fault);
-                seen.clear();
-            } else if !seen.contains(&(&event.f, &event.error)) {
-                seen.push((&event.f, &event.error));
-
-                let outcome = (event.kind == Kind::Info, event.error.as_deref().map(first_words));
-                self.add(("outcome", workload, &event.f, outcome, fault));
-            }
+    /// Adds a moment, unless this run has had it before.
+    fn add_moment(&mut self, moment: Moment) {
+        if self.features.insert(moment.feature) {
+            self.moments.push(moment);
         }
     }
 }
@@ -169,10 +186,14 @@ impl NodeView<'_> {
             What::Cue(_) => {}
             What::FaultBegan(kind) => {
                 self.faults.push(*kind);
-                self.role.take_if(|_| kind.about().keeps_down);
+                if kind.about().keeps_down {
+                    self.role = None;
+                }
             }
             What::FaultEnded(kind) => {
-                self.faults.iter().position(|other| other == kind).map(|index| self.faults.swap_remove(index));
+                if let Some(index) = self.faults.iter().position(|other| other == kind) {
+                    self.faults.swap_remove(index);
+                }
             }
         }
     }

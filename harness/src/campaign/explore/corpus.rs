@@ -20,13 +20,16 @@ use crate::nemesis::episodes::Approach;
 use crate::spec::TestSpec;
 use crate::store;
 
-/// The most tests that are kept. Those whose feature has become the most common go first.
+/// The most tests that are kept, since the whole file is written every minute. Those whose feature has become the most
+/// common go first.
 const MAX_ENTRIES: usize = 3_000;
-/// The most failing tests that are kept.
+/// The most failing tests that are kept. The next search runs them all before it draws any.
 const MAX_FAILURES: usize = 20;
 /// A way that costs so much more than another is as unattractive as one that was used once more.
 const COST_OF_A_USE: u64 = 20;
-/// The number of tests of which the most promising is chosen.
+/// A way replaces an unused one only if it is so many times cheaper, since costs are rough estimates.
+const CHEAPER_BY: u64 = 2;
+/// The number of tests of which the most promising is chosen. With only a few, the others get their turn, too.
 const TOURNAMENT: usize = 4;
 
 /// The way to a moment.
@@ -116,8 +119,9 @@ impl Corpus {
         }
 
         for entry in other.entries {
-            let place = self.entries.binary_search_by_key(&entry.feature, |own| own.feature);
-            if let Some(index) = place.err().filter(|_| self.entries.len() < MAX_ENTRIES) {
+            if self.entries.len() < MAX_ENTRIES
+                && let Err(index) = self.entries.binary_search_by_key(&entry.feature, |own| own.feature)
+            {
                 self.entries.insert(index, entry);
             }
         }
@@ -153,19 +157,23 @@ impl Corpus {
 
         // Two ways to a moment differ in what no feature tells, so one that was often taken yields to a dearer one.
         let is_wanted = match place.map(|index| &self.entries[index]) {
-            Ok(known) => 2 * cost < known.cost.saturating_mul(1 + known.uses_of_way),
+            Ok(known) => CHEAPER_BY * cost < known.cost.saturating_mul(1 + known.uses_of_way),
             Err(_) => self.entries.len() < MAX_ENTRIES || self.features[&moment.feature] == 1,
         };
-        let Some(entry) = is_wanted.then(|| Entry::new(essence, moment, cost)).flatten() else { return };
+        if !is_wanted {
+            return;
+        }
 
+        let Some(entry) = Entry::new(essence, moment, cost) else { return };
         match place {
             Ok(index) => self.entries[index] = Entry { uses: self.entries[index].uses, ..entry },
             Err(index) => self.entries.insert(index, entry),
         }
 
-        if self.entries.len() > MAX_ENTRIES {
-            let most_worn = (0..self.entries.len()).max_by_key(|index| self.wear(*index));
-            most_worn.map(|index| self.entries.remove(index));
+        if self.entries.len() > MAX_ENTRIES
+            && let Some(most_worn) = (0..self.entries.len()).max_by_key(|index| self.wear(*index))
+        {
+            self.entries.remove(most_worn);
         }
     }
 

@@ -7,16 +7,16 @@ use serde::Serialize;
 use super::planner::Planner;
 use super::recording::Essence;
 use super::space::LeftOut;
+use crate::campaign::symptom::MAX_REASON;
 use crate::console::exit::Failure;
 use crate::console::names::{shortened, value_name};
 use crate::finding::first_words;
 use crate::nemesis::episodes::cues::Cue;
 use crate::nemesis::points;
 
-/// The number of the last runs from which the chance of something new is estimated.
+/// The number of the last runs from which the chance of something new is estimated. Earlier ones would
+/// overstate it, since nearly every run is new at the beginning.
 const RECENT_RUNS: usize = 100;
-/// The most characters of a reason.
-const MAX_REASON: usize = 300;
 
 /// The counts of a search.
 #[derive(Default, Serialize)]

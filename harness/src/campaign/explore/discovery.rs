@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::recording::Essence;
 use crate::campaign::symptom::Symptom;
 use crate::nemesis::Schedule;
+use crate::run::FinishedRun;
 use crate::spec::TestSpec;
 use crate::store::RunFolder;
 
@@ -17,6 +18,8 @@ pub(super) struct Discovery {
     pub(super) spec: TestSpec,
     pub(super) schedule: Schedule,
     pub(super) folder: RunFolder,
+    /// The second of the run at which its violation showed.
+    pub(super) moment: Option<f64>,
     /// The number of the run in its search, from 1.
     pub(super) number: u64,
     /// The time since the search began.
@@ -29,12 +32,15 @@ impl Discovery {
     pub(super) fn new(
         symptoms: Vec<Symptom>,
         essence: Essence,
-        folder: RunFolder,
+        run: FinishedRun,
         number: u64,
         after: Duration,
     ) -> Discovery {
+        assert!(!symptoms.is_empty(), "a discovery has something new");
+
         let Essence { spec, schedule, symptoms: all_symptoms, .. } = essence;
-        Discovery { symptoms, all_symptoms, spec, schedule, folder, number, after, runs: 1 }
+        let moment = run.results.moment();
+        Discovery { symptoms, all_symptoms, spec, schedule, folder: run.folder, moment, number, after, runs: 1 }
     }
 
     pub(super) fn symptom(&self) -> &Symptom {

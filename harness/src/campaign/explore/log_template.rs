@@ -2,7 +2,7 @@
 
 /// The fewest letters of a template. Fewer would match lines of any kind.
 const MIN_LETTERS: usize = 5;
-/// The most bytes of a template.
+/// The most bytes of a template. It stands in scripts and in the summary, which people read.
 const MAX_LENGTH: usize = 80;
 /// The beginnings of the message in a line of JSON or logfmt.
 const MESSAGE_KEYS: [&str; 3] = ["\"msg\":\"", "\"message\":\"", "msg=\""];

@@ -5,7 +5,6 @@ use std::fmt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use grudge_checkers::history::Kind;
 use jiff::SignedDuration;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -14,9 +13,9 @@ use serde::Serialize;
 use super::Progress;
 use super::announcer::Announcer;
 use super::recording::Recording;
+use super::recovery::Recovery;
 use super::space::SearchSpace;
 use super::timeline::What;
-use crate::campaign::symptom::Symptom;
 use crate::console::exit::Failure;
 use crate::console::interrupt;
 use crate::console::names::value_name;
@@ -31,16 +30,23 @@ use crate::spec::{self, TestSpec};
 
 /// The lengths of the runs that wait for an election. The second is tried if the first sees none.
 const ELECTION_RUNS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(40)];
-/// How often an election and a restart are measured. A single one may take twice as long as most.
+/// Two runs of the same length wait for an election for times that differ by at most so many seconds.
+const WAIT_TOLERANCE: f64 = 1.0;
+/// How often an election and a restart are measured where runs are cheap. One may take twice as long as most.
 const CHEAP_TRIES: usize = 5;
+/// The same where each run takes a noticeable part of the budget.
 const COSTLY_TRIES: usize = 2;
-/// The length of the other runs.
+/// The length of the other runs. It is short, since the budget does not limit them.
 const SHORT_RUN: Duration = Duration::from_secs(5);
-/// The time of a run at which its fault begins.
+/// The healthy run is so many times as long if that is cheap: a few hundred operations end before the first snapshot.
+const CHEAP_HEALTHY_FACTOR: i32 = 6;
+/// The time for which a crashed node stays down. It misses operations, and has most of the rest to catch up.
+const DOWNTIME: Duration = Duration::from_millis(2_500);
+/// The time of a run at which its fault begins: after the first operations, and with most of the run still to come.
 const FAULT_BEGINS: Duration = Duration::from_millis(500);
-/// The unit of faults for a system without elections, unless a restart takes longer.
+/// The unit of faults for a system without elections, unless a restart takes longer. It is a guess at an election.
 const DEFAULT_ELECTION: Duration = Duration::from_millis(500);
-/// The smallest unit of faults.
+/// The smallest unit of faults. Many last only a fraction of it, and would be over before they have any effect.
 const MIN_ELECTION: Duration = Duration::from_millis(100);
 
 /// Parts of the names that systems give to the files of their snapshots.
@@ -115,7 +121,7 @@ enum Probe {
         crash: Fault,
     },
     /// A restart that shows the calls on files. Recording them slows it down, so it measures no time.
-    Recovery {
+    RecordedRestart {
         crash: Fault,
     },
     /// `attempt` is the index of its length.
@@ -167,7 +173,8 @@ impl<'a> Survey<'a> {
 
         let restart = crash(space).map(|crash| Probe::Restart { crash });
         let election = deposition(space).map(|deposition| Probe::Election { deposition, attempt: 0 });
-        for _ in 0..if space.abilities.is_cheap { CHEAP_TRIES } else { COSTLY_TRIES } {
+        let tries = if space.abilities().is_cheap { CHEAP_TRIES } else { COSTLY_TRIES };
+        for _ in 0..tries {
             survey.probes.extend(restart.iter().chain(&election).cloned());
         }
 
@@ -179,7 +186,7 @@ impl<'a> Survey<'a> {
         let step = |fault: &Fault, hold| Step::new(Trigger::At(FAULT_BEGINS), fault.clone(), hold);
         let (time, script) = match probe {
             Probe::Healthy => (SHORT_RUN, Vec::new()),
-            Probe::Restart { crash } | Probe::Recovery { crash } => (SHORT_RUN, vec![step(crash, SHORT_RUN / 2)]),
+            Probe::Restart { crash } | Probe::RecordedRestart { crash } => (SHORT_RUN, vec![step(crash, DOWNTIME)]),
             Probe::Election { deposition, attempt } => {
                 let until = Some(Trigger::Leader { nth: 1, then: Duration::ZERO });
                 let time = ELECTION_RUNS[*attempt];
@@ -190,10 +197,9 @@ impl<'a> Survey<'a> {
         let time = SignedDuration::try_from(time).unwrap_or_default();
         let plain = self.space.plain_test();
 
-        // A few hundred operations would be over before the first snapshot.
-        let is_cheap = *probe == Probe::Healthy && self.space.abilities.is_cheap;
+        let is_cheap = *probe == Probe::Healthy && self.space.abilities().is_cheap;
         let seed = plain.seed.wrapping_add(self.begun as u64);
-        TestSpec { time: if is_cheap { time * 6 } else { time }, script, seed, ..plain }
+        TestSpec { time: if is_cheap { time * CHEAP_HEALTHY_FACTOR } else { time }, script, seed, ..plain }
     }
 
     /// Returns the median of each measurement; of two values, the lower one.
@@ -223,8 +229,7 @@ impl<'a> Survey<'a> {
         let was_out = run.schedule.faults.first().filter(|fault| fault.error.is_none() && !interrupt::requested());
         let Some(seconds) = was_out.map(|fault| run.spec.time.as_secs_f64() - fault.start) else { return };
 
-        // Two runs of the same length differ by a little.
-        if self.longest_wait.is_none_or(|longest| seconds > longest + 1.0) {
+        if self.longest_wait.is_none_or(|longest| seconds > longest + WAIT_TOLERANCE) {
             self.longest_wait = Some(seconds);
             if let Some(missed) = self.missed_election() {
                 tracing::warn!("{missed}");
@@ -241,12 +246,14 @@ impl<'a> Survey<'a> {
                 result.snapshot_every = snapshot_interval(&run);
 
                 let shows_files = run.timeline.iter().any(|it| matches!(it.what, What::Cue(Cue::File(..))));
-                self.probes.extend(crash(self.space).filter(|_| shows_files).map(|crash| Probe::Recovery { crash }));
+                if shows_files && let Some(crash) = crash(self.space) {
+                    self.probes.push(Probe::RecordedRestart { crash });
+                }
             }
-            Probe::Recovery { .. } => {}
+            Probe::RecordedRestart { .. } => {}
             Probe::Restart { .. } => {
-                result.start = restart(&run).map(|(began, accepted)| (accepted - began).as_secs_f64());
-                result.catch_up = catch_up(&run).map(|time| time.as_secs_f64());
+                result.start = run.recovery.and_then(Recovery::start).map(|time| time.as_secs_f64());
+                result.catch_up = run.recovery.and_then(Recovery::catch_up).map(|time| time.as_secs_f64());
             }
             Probe::Election { deposition, attempt } => {
                 // An interruption heals the fault, too.
@@ -275,7 +282,7 @@ impl<'a> Campaign for Survey<'a> {
         let job = Job { label: self.begun, ..Recording::job(self.test(&probe)) };
         self.begun += 1;
 
-        if !self.space.abilities.runs_programs {
+        if !self.space.abilities().runs_programs {
             return Some(job);
         }
 
@@ -285,7 +292,7 @@ impl<'a> Campaign for Survey<'a> {
                 let spec = TestSpec { record_files: true, ..job.spec };
                 Job { spec, arguments: ["--faults", "all", "--fault-gap", "1h"].map(str::to_owned).into(), ..job }
             }
-            Probe::Recovery { .. } => Job { spec: TestSpec { record_files: true, ..job.spec }, ..job },
+            Probe::RecordedRestart { .. } => Job { spec: TestSpec { record_files: true, ..job.spec }, ..job },
             _ => job,
         })
     }
@@ -296,9 +303,9 @@ impl<'a> Campaign for Survey<'a> {
 
     fn absorb(&mut self, job: Job, outcome: Result<Trial, Failure>) -> Result<(), Failure> {
         let probe = self.probes[job.label].clone();
-        let mut trial = match outcome {
+        let trial = match outcome {
             Ok(trial) => trial,
-            Err(failure) if self.space.abilities.repeats_exactly => return Err(failure),
+            Err(failure) if self.space.abilities().repeats_exactly => return Err(failure),
             // One cluster in many fails to start, which must not cost a night's search.
             Err(failure @ Failure::Harness(_)) if job.label == 0 && !interrupt::requested() => {
                 tracing::warn!("the first cluster could not be run, and is tried again: {failure}");
@@ -314,12 +321,12 @@ impl<'a> Campaign for Survey<'a> {
         };
 
         self.lacking.extend(trial.left_out());
-        if !Symptom::of_trial(&trial).is_empty() {
-            trial.preserve(self.store)?;
-        }
 
         let mut recording = Recording::of(trial)?;
         recording.spec.record_files = false;
+        if let Some(failed) = &mut recording.failed {
+            failed.preserve(self.store)?;
+        }
 
         self.read(probe, recording);
         Ok(())
@@ -350,28 +357,8 @@ fn deposition(space: &SearchSpace) -> Option<Fault> {
 /// Returns the seconds for which the leader was cut off, if the election of another has ended that.
 fn election(run: &Recording) -> Option<f64> {
     let fault = run.schedule.faults.first().filter(|fault| fault.error.is_none())?;
-    let healed = run.history.events.iter().find(|event| event.kind == Kind::Invoke && event.f.starts_with("stop-"))?;
-    let healed = Duration::from_nanos(healed.time);
-    (healed < spec::to_std(run.spec.time)).then_some(healed.as_secs_f64() - fault.start)
-}
-
-/// Returns the times at which the killed node was started again, and at which it accepted clients.
-fn restart(run: &Recording) -> Option<(Duration, Duration)> {
-    let time = |kind| {
-        let event = run.history.events.iter().find(|event| event.kind == kind && event.f.starts_with("stop-"))?;
-        Some(Duration::from_nanos(event.time))
-    };
-    time(Kind::Invoke).zip(time(Kind::Ok))
-}
-
-/// Returns the time from then until an operation has succeeded at that node.
-fn catch_up(run: &Recording) -> Option<Duration> {
-    let (_, accepted) = restart(run)?;
-    let killed = run.schedule.faults.first()?.done.as_ref()?.node_names();
-    let is_there = |node: Option<&str>| node.is_some_and(|node| killed.contains(&node));
-
-    let (served, _) = run.successes().find(|(at, node)| *at >= accepted && is_there(*node))?;
-    Some(served - accepted)
+    let healed = run.recovery.map(|recovery| recovery.began).filter(|healed| *healed < spec::to_std(run.spec.time))?;
+    Some(healed.as_secs_f64() - fault.start)
 }
 
 /// Returns the operations between two snapshots of a healthy node: it says so, or it writes a file that is named like one.
@@ -388,7 +375,7 @@ fn snapshot_interval(run: &Recording) -> Option<u64> {
     }
 
     let snapshots = counts.into_values().max()?;
-    (run.successes().count() as u64).checked_div(snapshots).filter(|interval| *interval > 0)
+    run.acknowledged.checked_div(snapshots).filter(|interval| *interval > 0)
 }
 
 /// Returns true if a call puts a snapshot in place. Many systems also replace their metadata, or all data, by a rename.

@@ -10,6 +10,7 @@
 
 mod announcer;
 mod behaviour;
+mod chance;
 mod corpus;
 mod coverage;
 mod defects;
@@ -20,6 +21,7 @@ mod measure;
 mod occasions;
 mod planner;
 mod recording;
+mod recovery;
 mod report;
 mod search;
 mod space;
@@ -46,6 +48,11 @@ pub(crate) use report::SearchReport;
 use search::Search;
 pub(crate) use space::SearchRequest;
 use space::SearchSpace;
+
+/// A costly run takes at most one in so many parts of the budget, so that even a short search has several in a row.
+const LONGEST_RUN_PART: u32 = 4;
+/// One in so many parts of the budget is for shrinking once there is a finding. The rest may bring further defects.
+const SHRINKING_PART: u32 = 3;
 
 /// The settings of a search.
 pub(crate) struct Exploration<'a> {
@@ -77,7 +84,7 @@ impl Exploration<'_> {
     pub(crate) fn run(&self, request: SearchRequest) -> Result<SearchReport, Failure> {
         let started = Timestamp::now();
         let mut space = SearchSpace::new(request, self.backend)?;
-        if space.abilities.runs_programs {
+        if space.abilities().runs_programs {
             space.system.install()?;
             space.system.installed()?;
         }
@@ -87,7 +94,7 @@ impl Exploration<'_> {
         let family = self.store.join(self.name(&space));
         let folder = store::create_timestamped(&family, started)?;
         let without = self.switched_off(&space);
-        let corpus_file = (!self.fresh).then(|| Corpus::path(&family, &space, &without)).transpose()?;
+        let corpus_file = if self.fresh { None } else { Some(Corpus::path(&family, &space, &without)?) };
         let corpus = corpus_file.as_deref().map(Corpus::read).transpose()?.unwrap_or_default();
 
         let mut lab = Lab::new(self.backend, self.jobs, Folders::Temporary(family.clone()));
@@ -100,7 +107,7 @@ impl Exploration<'_> {
 
         let scale = measurements.scale(space.base());
         let seed = space.base().seed;
-        let planner = Planner::new(space, scale, corpus, &without, self.budget / 4);
+        let planner = Planner::new(space, scale, corpus, &without, self.budget / LONGEST_RUN_PART);
         let mut search = Search::new(self, announcer, planner, &folder, corpus_file, began);
         search.coverage.measuring_runs = runs.len() as u64;
         for MeasuringRun { recording, ended } in runs {
@@ -111,11 +118,11 @@ impl Exploration<'_> {
         search.run(&mut lab, budget)?;
         search.save_corpus()?;
         let searched = began.elapsed();
-        let Search { planner, coverage, findings, .. } = search;
+        let Search { planner, coverage, discoveries, .. } = search;
 
         // With a finding near its end, the search takes longer than its budget.
         let time = self.shrink.unwrap_or(budget.left().max(self.time_for_shrinking()));
-        let defects = defects::of(findings, self, &mut lab, &folder, Budget::of(time))?;
+        let defects = defects::of(discoveries, self, &mut lab, &folder, Budget::of(time))?;
 
         let report = SearchReport {
             system: planner.space.base().system.to_string(),
@@ -139,19 +146,22 @@ impl Exploration<'_> {
 
     /// Returns the mechanisms that are not used, in their order.
     fn switched_off(&self, space: &SearchSpace) -> Vec<Mechanism> {
+        let mut all: BTreeSet<Mechanism> = self.without.iter().copied().collect();
+
         // Episodes choose their own times.
-        let episodes = space.has_given_fault_times().then_some(Mechanism::Episodes);
-        let all: BTreeSet<Mechanism> = self.without.iter().copied().chain(episodes).collect();
+        if space.has_given_fault_times() {
+            all.insert(Mechanism::Episodes);
+        }
         all.into_iter().collect()
     }
 
     /// Returns the part of the budget that is kept for shrinking, once there is a finding.
     fn time_for_shrinking(&self) -> Duration {
-        self.shrink.unwrap_or(self.budget / 3)
+        self.shrink.unwrap_or(self.budget / SHRINKING_PART)
     }
 
     /// Returns the name of the folder with all searches of a system, and their corpus. Releases share it.
     fn name(&self, space: &SearchSpace) -> String {
-        format!("explore-{}{}", space.abilities.folder_prefix, space.system.name)
+        format!("explore-{}{}", space.abilities().folder_prefix, space.system.name)
     }
 }

@@ -9,6 +9,11 @@ use crate::fault::FaultKind;
 use crate::nemesis::episodes::TimeScale;
 use crate::nemesis::episodes::cues::{Cue, Occasion};
 
+/// Roles that the nodes took before the run are reported at its beginning, so its calm begins only at this time.
+const CALM_BEGINS: Duration = Duration::from_millis(150);
+/// An occasion lasts for so many recoveries, each an election and a restart, since one may take longer than measured.
+const RECOVERIES_PER_OCCASION: u32 = 2;
+
 /// An occasion with the different cues that were seen on it.
 pub(super) struct Sample {
     pub(super) occasion: Occasion,
@@ -30,12 +35,11 @@ pub(super) fn samples(timeline: &[Happening], scale: TimeScale) -> Vec<Sample> {
         Sample { occasion, cues: distinct.into_iter().cloned().collect() }
     };
 
-    // Roles that the nodes took before the run are reported at its beginning.
     let first_fault = timeline.iter().find(|happening| matches!(happening.what, What::FaultBegan(_)));
-    let calm = Duration::from_millis(150)..first_fault.map_or(Duration::MAX, |fault| fault.at);
+    let calm = CALM_BEGINS..first_fault.map_or(Duration::MAX, |fault| fault.at);
     let mut samples = vec![sample(Occasion::Calm, calm, None)];
 
-    let window = 2 * (scale.election + scale.restart);
+    let window = RECOVERIES_PER_OCCASION * (scale.election + scale.restart);
     let mut last_begin = None;
     for &Happening { at, node, ref what } in timeline {
         let occasion = match what {
@@ -47,7 +51,10 @@ pub(super) fn samples(timeline: &[Happening], scale: TimeScale) -> Vec<Sample> {
             What::FaultEnded(FaultKind::Pause | FaultKind::Partition) => Occasion::Rejoin,
             _ => continue,
         };
-        samples.push(sample(occasion, at..at + window, (occasion != Occasion::Loss).then_some(node)));
+
+        // It is the other nodes that react to a loss.
+        let only_node = if occasion == Occasion::Loss { None } else { Some(node) };
+        samples.push(sample(occasion, at..at + window, only_node));
     }
     samples
 }

@@ -9,6 +9,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
+use super::chance::Chance;
 use super::corpus::{Corpus, Entry};
 use super::occasions::Sample;
 use super::space::SearchSpace;
@@ -21,16 +22,38 @@ use crate::nemesis::episodes::{self, Palette, Tempo, TimeScale};
 use crate::nemesis::{FaultSelector, FaultSet, Step, TimeRange};
 use crate::spec::TestSpec;
 
-/// The length of a run in recoveries, each an election and a restart.
+/// The length of a run in recoveries, each an election and a restart, so that it has room for several episodes.
 const RECOVERIES: u32 = 20;
-/// The limits of a run's length. A real cluster takes seconds to start, so its runs are longer.
+/// The limits of a cheap run's length, however fast or slowly its system recovers.
 const CHEAP_LENGTHS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(60)];
+/// The same for a costly run. Its cluster takes seconds to start, which should be the smaller part of its time.
 const COSTLY_LENGTHS: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(60)];
+/// A script is longer than its run by one in so many parts, since cues may come sooner than estimated.
+const SPARE_SCRIPT_PART: u32 = 4;
+/// No episode is added to a script of so many steps, however long its run is and however short they are.
+const MAX_STEPS: usize = 1_000;
 
-/// One of so many tests is a variation.
-const VARIATION_EVERY: u32 = 4;
-/// One of so many new tests has the usual faults.
-const USUAL_EVERY: u32 = 12;
+/// Tests that are variations. Most are new, since a variation only goes on from a moment that is known.
+const VARIATION: Chance = Chance::new(1, 4);
+/// New tests that have the faults of `grudge test`, so that the search misses nothing that those find soon.
+const USUAL_FAULTS: Chance = Chance::new(1, 12);
+
+/// Runs that have a fault of which the patterns of episodes are made. Few episodes can do without these.
+const BASIC_FAULT: Chance = Chance::new(3, 4);
+/// Runs that have one of the other faults. Leaving most of them out lets the rest meet more often.
+const FURTHER_FAULT: Chance = Chance::new(1, 4);
+
+/// Runs of a main workload whose faults follow each other fast. They test replication, and so its recoveries.
+const FAST_WITH_MAIN_WORKLOAD: Chance = Chance::new(5, 6);
+/// The same for the other workloads. They mostly test what is built on replication, such as sessions and leases.
+const FAST_WITH_OTHER_WORKLOAD: Chance = Chance::new(1, 6);
+/// The same for the only workload of a search, which has to serve both purposes.
+const FAST_WITH_ONLY_WORKLOAD: Chance = Chance::new(2, 6);
+
+/// Cheap runs that have a main workload. There are enough runs for the rest to go round all others.
+const CHEAP_MAIN_WORKLOAD: Chance = Chance::new(50, 100);
+/// The same for costly runs, of which a search has only a few dozen.
+const COSTLY_MAIN_WORKLOAD: Chance = Chance::new(65, 100);
 
 /// A part of the search that can be switched off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
@@ -73,7 +96,7 @@ impl Planner {
         without: &[Mechanism],
         longest: Duration,
     ) -> Planner {
-        let Abilities { is_cheap, runs_programs, .. } = space.abilities;
+        let Abilities { is_cheap, runs_programs, .. } = space.abilities();
         let [shortest, most] = if is_cheap { CHEAP_LENGTHS } else { COSTLY_LENGTHS };
         let length = (RECOVERIES * (scale.election + scale.restart)).clamp(shortest, most);
         let longest = if is_cheap { Duration::MAX } else { Duration::from_secs(longest.as_secs().max(1)) };
@@ -124,7 +147,7 @@ impl Planner {
             return failure;
         }
 
-        if !self.uses(Mechanism::Variations) || !self.rng.random_ratio(1, VARIATION_EVERY) {
+        if !self.uses(Mechanism::Variations) || !VARIATION.draw(&mut self.rng) {
             return self.fresh();
         }
 
@@ -141,8 +164,8 @@ impl Planner {
     }
 
     fn fresh(&mut self) -> TestSpec {
-        // Some tests are those of `grudge test`, so that the search misses nothing that they find soon.
-        let is_usual = self.rng.random_ratio(1, USUAL_EVERY);
+        // Half of the tests with the usual faults have the usual settings, too.
+        let is_usual = USUAL_FAULTS.draw(&mut self.rng);
         let is_plain = !self.uses(Mechanism::Settings) || (is_usual && self.rng.random());
 
         let mut spec = self.space.plain_test();
@@ -175,7 +198,10 @@ impl Planner {
         let faults = self.space.faults.iter().cloned().chain(at_moments).collect();
 
         // The usual faults have episodes, too, unless their duration is given.
-        let fault_hold = spec.fault_hold.or((!self.uses(Mechanism::Episodes)).then_some(TimeRange::USUAL_HOLD));
+        let mut fault_hold = spec.fault_hold;
+        if !self.uses(Mechanism::Episodes) {
+            fault_hold.get_or_insert(TimeRange::USUAL_HOLD);
+        }
         TestSpec { faults, fault_hold, ..spec }
     }
 
@@ -188,8 +214,6 @@ impl Planner {
 
     /// Gives a test episodes until they outlast the run.
     fn fill(&mut self, spec: TestSpec, draw: impl Fn(Palette<'_>, &mut ChaCha8Rng) -> Vec<Step>) -> TestSpec {
-        const MAX_STEPS: usize = 1_000;
-
         let faults = self.swarm();
         let tempo = self.tempo(&spec);
         let lock_holder = spec.workload_info().is_some_and(|info| info.takes_locks);
@@ -203,47 +227,54 @@ impl Planner {
             cues: &self.cues,
         };
 
-        // Cues may come sooner than estimated.
+        let time = spec.time.unsigned_abs();
         let mut script = Vec::new();
-        while palette.length(&script) < spec.time.unsigned_abs() * 5 / 4 && script.len() < MAX_STEPS {
+        while palette.length(&script) < time + time / SPARE_SCRIPT_PART && script.len() < MAX_STEPS {
             script.extend(draw(palette, &mut self.rng));
         }
 
         let has_disks = self.space.has(FaultKind::Disk) || self.space.has(FaultKind::Power);
         let waits_for_files = self.cues.all().any(|cue| matches!(cue, Cue::File(..)));
-        let record_files = self.space.abilities.runs_programs && (has_disks || waits_for_files);
+        let record_files = self.space.abilities().runs_programs && (has_disks || waits_for_files);
         TestSpec { script, record_files, ..spec }
     }
 
     /// Draws the faults of one run. Leaving some out lets the others meet more often: Groce et al., "Swarm Testing",
-    /// 2012. Those that the patterns of episodes are made of are left out more seldom.
+    /// 2012.
     fn swarm(&mut self) -> Vec<FaultSelector> {
-        let is_basic = |kind: FaultKind| episodes::is_outage(kind) || episodes::is_procedure(kind);
-        let mut faults = self.space.faults.clone();
-        faults.retain(|selector| self.rng.random_ratio(if is_basic(selector.kind()) { 3 } else { 1 }, 4));
+        let mut faults = Vec::new();
+        for selector in &self.space.faults {
+            let is_basic = episodes::is_outage(selector.kind()) || episodes::is_procedure(selector.kind());
+            let chance = if is_basic { BASIC_FAULT } else { FURTHER_FAULT };
+            if chance.draw(&mut self.rng) {
+                faults.push(selector.clone());
+            }
+        }
+
         if faults.is_empty() { self.space.faults.clone() } else { faults }
     }
 
-    /// Draws the tempo of one run. The main workloads test replication, and the others mostly what is built on it.
+    /// Draws the tempo of one run.
     fn tempo(&mut self, spec: &TestSpec) -> Tempo {
-        let is_main = self.space.main_workloads().contains(&spec.workload);
-        let fast_sixths = match is_main {
-            // The only workload has to serve both purposes.
-            _ if self.space.workloads.len() == 1 => 2,
-            true => 5,
-            false => 1,
+        let fast = if self.space.workloads.len() == 1 {
+            FAST_WITH_ONLY_WORKLOAD
+        } else if self.space.main_workloads().contains(&spec.workload) {
+            FAST_WITH_MAIN_WORKLOAD
+        } else {
+            FAST_WITH_OTHER_WORKLOAD
         };
-        if self.rng.random_ratio(fast_sixths, 6) { Tempo::Fast } else { Tempo::Slow }
+        if fast.draw(&mut self.rng) { Tempo::Fast } else { Tempo::Slow }
     }
 
     /// Returns one of the main workloads, one of the basic ones, or the next of all in turn.
     fn next_workload(&mut self) -> String {
-        // A search on real processes has time for only a few dozen runs.
-        let main_percent = if self.space.abilities.is_cheap { 50 } else { 65 };
-        let favourites = match self.rng.random_ratio(main_percent, 100) {
-            true => self.space.main_workloads(),
-            false if self.rng.random() => self.space.basic_workloads(),
-            false => Vec::new(),
+        let main = if self.space.abilities().is_cheap { CHEAP_MAIN_WORKLOAD } else { COSTLY_MAIN_WORKLOAD };
+        let favourites = if main.draw(&mut self.rng) {
+            self.space.main_workloads()
+        } else if self.rng.random() {
+            self.space.basic_workloads()
+        } else {
+            Vec::new()
         };
         if let Some(workload) = favourites.choose(&mut self.rng) {
             return workload.clone();

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use grudge_checkers::history::{History, Kind, Process};
 use grudge_workloads::check::FailureClass;
 
-use super::behaviour::Behaviour;
+use super::behaviour::{Behaviour, Outcomes};
 use super::occasions::{self, Sample};
+use super::recovery::{self, Recovery};
 use super::timeline::{self, Happening};
 use crate::campaign::symptom::{self, Symptom};
 use crate::console::exit::Failure;
@@ -18,17 +18,25 @@ use crate::report::CheckRecord;
 use crate::run::runner::caveats::Warning;
 use crate::spec::TestSpec;
 
-/// All that a run has recorded.
+/// A test that is made of a moment goes on after it, so this much more time counts towards its cost.
+const TIME_BEYOND_MOMENT: Duration = Duration::from_secs(2);
+/// The unit of costs. Finer differences say nothing, since the cost is an estimate.
+const HAPPENINGS_PER_COST: f64 = 100.0;
+
+/// What a run has recorded, as far as it can be told before the system is measured. Its history is not kept.
 pub(super) struct Recording {
     pub(super) spec: TestSpec,
-    pub(super) history: History,
     pub(super) schedule: Schedule,
     pub(super) timeline: Vec<Happening>,
     pub(super) judgements: Vec<CheckRecord>,
     leader_changes: u64,
     pub(super) symptoms: Vec<Symptom>,
+    outcomes: Outcomes,
+    /// The number of operations that have succeeded.
+    pub(super) acknowledged: u64,
+    pub(super) recovery: Option<Recovery>,
     /// The run itself if it has symptoms, so that it can be kept.
-    failed: Option<Trial>,
+    pub(super) failed: Option<Trial>,
 }
 
 /// The essence of a run.
@@ -52,9 +60,9 @@ pub(super) struct Essence {
 }
 
 impl Essence {
-    /// Estimates the work that a run of this test takes up to a time and a little beyond, in hundreds of happenings.
+    /// Estimates the work that a run of this test takes up to a time and a little beyond; at least 1.
     pub(super) fn cost_until(&self, at: Duration) -> u64 {
-        (self.pace * (at + Duration::from_secs(2)).as_secs_f64() / 100.0) as u64 + 1
+        (self.pace * (at + TIME_BEYOND_MOMENT).as_secs_f64() / HAPPENINGS_PER_COST) as u64 + 1
     }
 }
 
@@ -65,25 +73,27 @@ impl Recording {
     }
 
     pub(super) fn of(mut trial: Trial) -> Result<Recording, Failure> {
-        let spec = trial.spec.clone();
         let schedule = trial.schedule()?;
         let timeline = timeline::of(trial.take_observations(), &schedule);
-        let judgements = trial.judgements().to_vec();
-        let leader_changes = trial.leader_changes();
-        let symptoms = Symptom::of_trial(&trial);
 
-        let (history, failed) = match symptoms.is_empty() {
-            true => (trial.into_history()?, None),
-            false => (trial.history()?.into_owned(), Some(trial)),
+        let history = trial.history()?;
+        let mut recording = Recording {
+            spec: trial.spec.clone(),
+            judgements: trial.judgements().to_vec(),
+            leader_changes: trial.leader_changes(),
+            symptoms: Symptom::of_trial(&trial),
+            outcomes: Outcomes::of(&trial.spec.workload, &history),
+            acknowledged: recovery::successes(&history).count() as u64,
+            recovery: Recovery::of(&history, &schedule),
+            failed: None,
+            schedule,
+            timeline,
         };
-        Ok(Recording { spec, history, schedule, timeline, judgements, leader_changes, symptoms, failed })
-    }
 
-    /// Returns the times at which operations have succeeded, each with its node.
-    pub(super) fn successes(&self) -> impl Iterator<Item = (Duration, Option<&str>)> {
-        let succeeded = self.history.events.iter().filter(|event| event.kind == Kind::Ok);
-        let of_clients = succeeded.filter(|event| event.process != Process::Nemesis);
-        of_clients.map(|event| (Duration::from_nanos(event.time), event.node.as_deref()))
+        if !recording.symptoms.is_empty() {
+            recording.failed = Some(trial);
+        }
+        Ok(recording)
     }
 
     pub(super) fn into_essence(self, scale: TimeScale, cues: &Cues) -> Essence {
@@ -93,9 +103,9 @@ impl Recording {
             doubt: symptom::doubt(&self.judgements, &self.symptoms),
             warnings: Warning::all(&self.judgements),
             leader_changes: self.leader_changes,
-            behaviour: Behaviour::of(&self.timeline, &self.spec, &self.history, cues),
+            behaviour: Behaviour::of(&self.timeline, self.spec.nodes, self.outcomes, cues),
             samples: occasions::samples(&self.timeline, scale),
-            acknowledged: self.successes().count() as u64,
+            acknowledged: self.acknowledged,
             pace: self.timeline.len() as f64 / self.spec.time.as_secs_f64().max(1.0),
             spec: self.spec,
             schedule: self.schedule,

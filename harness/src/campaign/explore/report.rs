@@ -47,7 +47,7 @@ impl SearchReport {
             Some("no node replaced a leader that was cut off, so failover was not tested in all runs")
         } else if drawn == 0 {
             Some("the budget was too short for any run beyond the measurements")
-        } else if 2 * self.coverage.runs_with_faults <= drawn {
+        } else if self.coverage.runs_with_faults <= drawn / 2 {
             Some("most runs could not be checked, or had no fault")
         } else {
             None

@@ -18,9 +18,11 @@ use crate::spec::TestSpec;
 /// Where runs repeat exactly, so many tests are drawn before any is learned from. That number does not depend on the
 /// machine, and so neither does the search.
 const BATCH: usize = 32;
-/// The search ends when so many more tests have failed to start than have been run.
+/// The search ends when so many more tests have failed to start than have been run. A few that fail at its
+/// beginning say nothing about the rest.
 const MAX_EXCESS_FAILURES: u64 = 32;
-/// So many tests with a number of nodes must fail to start, and none succeed, before that number is given up.
+/// So many tests with a number of nodes must fail to start, and none succeed, before that number is given up. One
+/// may have been bad luck.
 const MAX_FAILED_STARTS: u32 = 2;
 /// The corpus is saved so often, and with each discovery. A search that is killed loses no more.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
@@ -31,7 +33,7 @@ pub(super) struct Search<'a> {
     announcer: Announcer,
     pub(super) planner: Planner,
     pub(super) coverage: Coverage,
-    pub(super) findings: Vec<Discovery>,
+    pub(super) discoveries: Vec<Discovery>,
     /// The folder for runs that are kept.
     store: &'a Path,
     /// The file of the corpus, unless that is not kept.
@@ -39,7 +41,7 @@ pub(super) struct Search<'a> {
     saved: Instant,
     began: Instant,
     /// The time for the search once it has found something. The rest is for shrinking.
-    with_findings: Budget,
+    with_discoveries: Budget,
     /// The number of tests that are left to be drawn.
     runs_left: u64,
     /// The tests whose clusters did not start, by their number of nodes.
@@ -71,18 +73,18 @@ impl<'a> Search<'a> {
         corpus_file: Option<PathBuf>,
         began: Instant,
     ) -> Search<'a> {
-        let with_findings = settings.budget.saturating_sub(settings.time_for_shrinking());
+        let with_discoveries = settings.budget.saturating_sub(settings.time_for_shrinking());
         Search {
             settings,
             announcer,
             planner,
             coverage: Coverage::default(),
-            findings: Vec::new(),
+            discoveries: Vec::new(),
             store,
             corpus_file,
             saved: began,
             began,
-            with_findings: Budget::of(with_findings.saturating_sub(began.elapsed())),
+            with_discoveries: Budget::of(with_discoveries.saturating_sub(began.elapsed())),
             runs_left: settings.runs.unwrap_or(u64::MAX),
             failed_starts: BTreeMap::new(),
             batch: Batch::default(),
@@ -106,7 +108,7 @@ impl<'a> Search<'a> {
             };
 
             // With few runs, each cue has to get its crash in turn.
-            if !self.planner.space.abilities.is_cheap {
+            if !self.planner.space.abilities().is_cheap {
                 self.planner.cues.count_crashes(&essence.schedule, spec.time.unsigned_abs());
             }
             self.learn(essence, Instant::now())?;
@@ -115,7 +117,11 @@ impl<'a> Search<'a> {
     }
 
     fn next_test(&mut self) -> Option<TestSpec> {
-        self.runs_left = self.runs_left.checked_sub(1).filter(|_| !self.is_over())?;
+        if self.runs_left == 0 || self.is_over() {
+            return None;
+        }
+
+        self.runs_left -= 1;
         Some(self.planner.next())
     }
 
@@ -128,18 +134,20 @@ impl<'a> Search<'a> {
         self.announcer.announce(&essence.symptoms, &essence.warnings, &essence.spec, self.settings.on_progress);
         self.coverage.add(&essence, is_new);
 
-        let is_known = |symptom: &&Symptom| self.findings.iter().any(|discovery| symptom.is_among(&discovery.symptoms));
+        let is_known =
+            |symptom: &&Symptom| self.discoveries.iter().any(|discovery| symptom.is_among(&discovery.symptoms));
         let new: Vec<_> = essence.symptoms.iter().filter(|symptom| !is_known(symptom)).cloned().collect();
 
         if let Some(failed) = essence.failed.take().filter(|_| !new.is_empty()) {
-            let folder = failed.keep(self.store)?.folder;
+            let run = failed.keep(self.store)?;
 
             self.planner.corpus.add_failure(&essence.spec);
             self.save_corpus()?;
-            self.findings.push(Discovery::new(new, essence, folder, self.coverage.runs, ended - self.began));
+            self.discoveries.push(Discovery::new(new, essence, run, self.coverage.runs, ended - self.began));
         } else if let Some(symptom) = essence.symptoms.first() {
-            let same = self.findings.iter_mut().filter(|discovery| symptom.is_among(&discovery.symptoms));
-            same.for_each(|discovery| discovery.runs += 1);
+            for discovery in self.discoveries.iter_mut().filter(|discovery| symptom.is_among(&discovery.symptoms)) {
+                discovery.runs += 1;
+            }
         }
 
         if self.saved.elapsed() > SAVE_INTERVAL {
@@ -150,14 +158,17 @@ impl<'a> Search<'a> {
         (self.settings.on_progress)(Progress::Searching {
             runs: self.coverage.runs,
             features,
-            findings: self.findings.len(),
+            findings: self.discoveries.len(),
         });
         Ok(())
     }
 
     pub(super) fn save_corpus(&mut self) -> anyhow::Result<()> {
         self.saved = Instant::now();
-        self.corpus_file.iter().try_for_each(|file| self.planner.corpus.save(file))
+        match &self.corpus_file {
+            Some(file) => self.planner.corpus.save(file),
+            None => Ok(()),
+        }
     }
 
     /// Counts a test that could not be run. That ends the search only if most cannot.
@@ -176,10 +187,10 @@ impl<'a> Search<'a> {
             space.leave_out(vec![format!("{} nodes", spec.nodes)], "the system does not start with them");
         }
 
-        match self.coverage.failed_starts() > MAX_EXCESS_FAILURES + self.coverage.runs {
-            true => Err(failure),
-            false => Ok(()),
+        if self.coverage.failed_starts() > MAX_EXCESS_FAILURES + self.coverage.runs {
+            return Err(failure);
         }
+        Ok(())
     }
 }
 
@@ -187,7 +198,7 @@ impl<'a> Campaign for Search<'a> {
     type Essence = Essence;
 
     fn next(&mut self) -> Option<Job> {
-        if !self.planner.space.abilities.repeats_exactly {
+        if !self.planner.space.abilities().repeats_exactly {
             return self.next_test().map(Recording::job);
         }
 
@@ -215,6 +226,6 @@ impl<'a> Campaign for Search<'a> {
     }
 
     fn is_over(&self) -> bool {
-        !self.findings.is_empty() && (self.settings.until_failure || !self.with_findings.fits(Duration::ZERO))
+        !self.discoveries.is_empty() && (self.settings.until_failure || !self.with_discoveries.fits(Duration::ZERO))
     }
 }

@@ -1,7 +1,7 @@
 //! The space of a search: the workloads, faults and settings that it chooses from.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use grudge_workloads::registry;
@@ -12,6 +12,7 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
+use super::chance::Chance;
 use crate::console::exit::Failure;
 use crate::fault::{BackendKind, Fault, FaultKind};
 use crate::lab::Abilities;
@@ -32,11 +33,51 @@ const NODES: [(usize, u32); 3] = [(3, 16), (4, 1), (5, 3)];
 const FOUR_WITH_CHANGES: u32 = 24;
 
 /// Operations a second, with their weights. A simulation costs by its operations, so each of its ranges gets about
-/// the same processor time. A real run costs mostly by its length.
+/// the same processor time.
 const CHEAP_RATES: &[(Range<u64>, u32)] = &[(5..15, 16), (15..45, 18), (45..135, 6), (135..400, 1)];
+/// The same for costly runs, which a low rate would not make any cheaper.
 const COSTLY_RATES: &[(Range<u64>, u32)] = &[(15..45, 12), (45..135, 4), (135..400, 1)];
 /// A system whose elections take longer gets lower rates in simulation, so that a fault costs as many operations.
 const BRISK_ELECTION: Duration = Duration::from_millis(400);
+/// Its rates are at most so many times lower, since operations still have to meet.
+const MAX_SLOWDOWN: f64 = 2.0;
+
+/// The workers of each node. With more than one, a node has work while one of them waits for a timeout.
+const WORKERS_PER_NODE: RangeInclusive<u64> = 2..=7;
+/// The fewest workers of a test, so that operations overlap on a single node, too.
+const MIN_WORKERS: usize = 4;
+
+/// The numbers of keys that are equally likely. At a low rate, operations meet only if there are very few keys.
+const KEYS: [Keys; 6] = [Keys::One, Keys::One, Keys::Few, Keys::Usual, Keys::Usual, Keys::Usual];
+/// The number of keys that counts as few.
+const FEW_KEYS: RangeInclusive<u64> = 2..=20;
+
+/// A short timeout in elections. Clients then try again while the fault still lasts.
+const SHORT_TIMEOUT_ELECTIONS: RangeInclusive<u64> = 1..=3;
+/// The shortest timeout in milliseconds, so that the operations of a healthy cluster still succeed.
+const MIN_TIMEOUT_MILLIS: u64 = 400;
+
+/// Tests whose clients come in bursts. In the lulls, faults meet an idle cluster, but nothing is checked.
+const BURSTS: Chance = Chance::new(1, 8);
+/// The length of a burst or a lull in elections, so that a whole election fits into either.
+const BURST_ELECTIONS: RangeInclusive<u64> = 1..=6;
+
+/// Tests with large values. They make each operation more costly, so few tests have them.
+const LARGE_VALUES: Chance = Chance::new(1, 10);
+/// The bytes of such a value: from a fraction of a disk's block to several.
+const LARGE_VALUE_BYTES: RangeInclusive<u64> = 100..=20_000;
+
+/// Tests whose clients resume their sessions. Most keep the usual clients, as `grudge test` has them.
+const RESUMING_CLIENTS: Chance = Chance::new(1, 4);
+
+/// A number of keys.
+#[derive(Clone, Copy)]
+enum Keys {
+    One,
+    Few,
+    /// That of the workload.
+    Usual,
+}
 
 /// What the user has asked to search.
 pub(crate) struct SearchRequest {
@@ -63,7 +104,6 @@ pub(super) struct SearchSpace {
     request: SearchRequest,
     pub(super) system: System,
     pub(super) backend: BackendKind,
-    pub(super) abilities: Abilities,
     pub(super) workloads: Vec<String>,
     pub(super) faults: Vec<FaultSelector>,
     pub(super) nodes: Vec<(usize, u32)>,
@@ -86,7 +126,6 @@ impl SearchSpace {
             request,
             system,
             backend,
-            abilities: Abilities::of(backend),
             workloads: Vec::new(),
             faults: Vec::new(),
             left_out: Vec::new(),
@@ -98,6 +137,10 @@ impl SearchSpace {
         // An option that no run could have is refused now, and not by each run.
         space.with_overrides(space.plain_test()).resolve(backend)?;
         Ok(space)
+    }
+
+    pub(super) fn abilities(&self) -> Abilities {
+        Abilities::of(self.backend)
     }
 
     fn choose_workloads(&mut self) -> Result<(), Failure> {
@@ -194,13 +237,12 @@ impl SearchSpace {
 
     /// Fails if no fault is left.
     pub(super) fn require_faults(&self) -> Result<(), Failure> {
-        match self.faults.is_empty() {
-            true => Err(Failure::BadArguments(
-                "no fault is left to search with: name others with --faults, or run `grudge test --faults none`"
-                    .to_owned(),
-            )),
-            false => Ok(()),
+        if self.faults.is_empty() {
+            let sentence =
+                "no fault is left to search with: name others with --faults, or run `grudge test --faults none`";
+            return Err(Failure::BadArguments(sentence.to_owned()));
         }
+        Ok(())
     }
 
     pub(super) fn remove_faults(&mut self, kinds: &[FaultKind], why: &str) {
@@ -210,7 +252,9 @@ impl SearchSpace {
     }
 
     pub(super) fn leave_out(&mut self, what: Vec<String>, why: &str) {
-        self.left_out.extend((!what.is_empty()).then(|| LeftOut { what, why: why.to_owned() }));
+        if !what.is_empty() {
+            self.left_out.push(LeftOut { what, why: why.to_owned() });
+        }
     }
 
     /// Returns the kinds of its faults, in their usual order.
@@ -250,7 +294,7 @@ impl SearchSpace {
         TestSpec { workload: workload.clone(), ..base.clone() }
     }
 
-    /// Returns the workloads that get most of the runs.
+    /// Returns the workloads that get most of the runs. The usual one is listed twice, and so drawn twice as often.
     pub(super) fn main_workloads(&self) -> Vec<String> {
         let usual = self.plain_test().workload;
         let others = self.workloads.iter().filter(|name| MAIN_WORKLOADS.contains(&name.as_str()));
@@ -274,55 +318,59 @@ impl SearchSpace {
             |&(nodes, usual): &(usize, u32)| if changes_voters && nodes == 4 { FOUR_WITH_CHANGES } else { usual };
 
         spec.nodes = self.nodes.choose_weighted(rng, weight).map_or(spec.nodes, |(nodes, _)| *nodes);
-        spec.concurrency = (spec.nodes * log_uniform(rng, 2, 7) as usize).max(4);
+        spec.concurrency = (spec.nodes * draw(WORKERS_PER_NODE, 1, rng) as usize).max(MIN_WORKERS);
         spec.rate = Some(self.draw_rate(scale, rng));
 
-        // At a low rate, operations meet only if there are very few keys.
-        spec.keys = match rng.random_range(0..6) {
-            0..2 => Some(1),
-            2 => Some(log_uniform(rng, 2, 20) as usize),
-            _ => None,
+        spec.keys = match KEYS[rng.random_range(0..KEYS.len() as u32) as usize] {
+            Keys::One => Some(1),
+            Keys::Few => Some(draw(FEW_KEYS, 1, rng) as usize),
+            Keys::Usual => None,
         };
 
-        // With a short timeout, clients try again while the fault still lasts.
+        // Half of the tests have a short timeout.
         let election = u64::try_from(scale.election.as_millis()).unwrap_or(u64::MAX);
         if rng.random() {
-            spec.timeout = spec.timeout.min(milliseconds(log_uniform(rng, election, 3 * election).max(400)));
+            let timeout = draw(SHORT_TIMEOUT_ELECTIONS, election, rng).max(MIN_TIMEOUT_MILLIS);
+            spec.timeout = spec.timeout.min(milliseconds(timeout));
         }
 
-        if rng.random_ratio(1, 8) {
-            spec.burst = Some(milliseconds(log_uniform(rng, election, 6 * election)));
-            spec.lull = Some(milliseconds(log_uniform(rng, election, 6 * election)));
+        if BURSTS.draw(rng) {
+            spec.burst = Some(milliseconds(draw(BURST_ELECTIONS, election, rng)));
+            spec.lull = Some(milliseconds(draw(BURST_ELECTIONS, election, rng)));
         }
 
+        // Each parameter keeps its default in half of the tests.
         for (name, values) in &self.parameters {
-            if let Some(value) = values.choose(rng).filter(|_| rng.random()) {
+            if let Some(value) = values.choose(rng)
+                && rng.random()
+            {
                 spec.parameters.insert(name.clone(), value.clone());
             }
         }
 
-        let value_size = Some(log_uniform(rng, 100, 20_000) as usize);
-        if rng.random_ratio(1, 10) {
+        let value_size = Some(draw(LARGE_VALUE_BYTES, 1, rng) as usize);
+        if LARGE_VALUES.draw(rng) {
             spec = self.if_supported(TestSpec { value_size, ..spec.clone() }).unwrap_or(spec);
         }
-        if rng.random_ratio(1, 4) && self.system.client.is_empty() {
+        if RESUMING_CLIENTS.draw(rng) && self.system.client.is_empty() {
             spec = self.if_supported(TestSpec { resume: true, ..spec.clone() }).unwrap_or(spec);
         }
         self.with_overrides(spec)
     }
 
     fn draw_rate(&self, scale: TimeScale, rng: &mut ChaCha8Rng) -> f64 {
-        let is_cheap = self.abilities.is_cheap;
+        let is_cheap = self.abilities().is_cheap;
         let ranges = if is_cheap { CHEAP_RATES } else { COSTLY_RATES };
         let (range, _) = ranges.choose_weighted(rng, |(_, weight)| *weight).expect("there are rates");
         let rate = log_uniform(rng, range.start, range.end) as f64;
 
         let slowness = if is_cheap { scale.election.div_duration_f64(BRISK_ELECTION) } else { 1.0 };
-        (rate / slowness.clamp(1.0, 2.0)).ceil()
+        (rate / slowness.clamp(1.0, MAX_SLOWDOWN)).ceil()
     }
 
     fn if_supported(&self, spec: TestSpec) -> Option<TestSpec> {
-        spec.workload_over(self.system.client_binding()).is_ok().then_some(spec)
+        spec.workload_over(self.system.client_binding()).ok()?;
+        Some(spec)
     }
 
     /// Sets the options that the user has given.
@@ -352,10 +400,15 @@ impl SearchSpace {
 fn node_counts(request: &SearchRequest, system: &System) -> Vec<(usize, u32)> {
     let usual = request.base.nodes;
     let is_given = request.is_fixed || request.overrides.nodes.is_some();
-    if is_given || !system.roles.is_empty() || !(3..=5).contains(&usual) {
+    if is_given || !system.roles.is_empty() || NODES.iter().all(|(nodes, _)| *nodes != usual) {
         return vec![(usual, 1)];
     }
     NODES.into_iter().filter(|(nodes, _)| *nodes <= system.nodes.most).collect()
+}
+
+/// Draws a number from a range that is given in this unit. Each order of magnitude is as likely as any other.
+fn draw(range: RangeInclusive<u64>, unit: u64, rng: &mut ChaCha8Rng) -> u64 {
+    log_uniform(rng, range.start() * unit, range.end() * unit)
 }
 
 fn milliseconds(count: u64) -> SignedDuration {

@@ -5,6 +5,7 @@ use std::fmt::Display;
 
 use super::SearchReport;
 use super::defects::{Defect, Sign};
+use crate::campaign::shrink::Reliability;
 use crate::console::names::{counted, quoted};
 use crate::console::program;
 use crate::nemesis::{Repeat, Step};
@@ -12,7 +13,7 @@ use crate::run::runner::caveats::NO_FAILOVER;
 
 /// The most names in one line of the summary. The JSON has all.
 const MAX_NAMES: usize = 8;
-/// The most reasons for runs without a result.
+/// The most reasons of each kind for runs without a result. The JSON has all.
 const MAX_SETBACKS: usize = 4;
 
 impl SearchReport {
@@ -72,9 +73,9 @@ impl SearchReport {
             format!("  faults: {}", counts(&coverage.faults)),
             format!("  runs by nodes: {}", counts(&coverage.nodes)),
         ];
-        lines.extend(
-            (!coverage.parameters.is_empty()).then(|| format!("  runs by parameter: {}", counts(&coverage.parameters))),
-        );
+        if !coverage.parameters.is_empty() {
+            lines.push(format!("  runs by parameter: {}", counts(&coverage.parameters)));
+        }
 
         let gaps = [
             ("workloads never checked", &outlook.workloads_not_checked),
@@ -82,9 +83,11 @@ impl SearchReport {
             ("failpoints never reached", &outlook.failpoints_not_reached),
             ("cues never hit", &outlook.cues_not_hit),
         ];
-        lines.extend(
-            gaps.iter().filter(|(_, all)| !all.is_empty()).map(|(title, all)| format!("{title}: {}", names(all))),
-        );
+        for (title, all) in gaps {
+            if !all.is_empty() {
+                lines.push(format!("{title}: {}", names(all)));
+            }
+        }
         lines.extend(outlook.left_out.iter().map(|it| format!("left out: {}: {}", names(&it.what), it.why)));
 
         for (title, setbacks) in [
@@ -92,12 +95,9 @@ impl SearchReport {
             ("inconclusive", &coverage.inconclusive),
             ("could not be run", &coverage.errors),
         ] {
-            lines.extend(
-                setbacks
-                    .values()
-                    .take(MAX_SETBACKS)
-                    .map(|it| format!("{title}: {}, as in: {}", counted(it.runs, "run"), it.example)),
-            );
+            for setback in setbacks.values().take(MAX_SETBACKS) {
+                lines.push(format!("{title}: {}, as in: {}", counted(setback.runs, "run"), setback.example));
+            }
         }
 
         lines.push(format!(
@@ -136,23 +136,25 @@ impl SearchReport {
 
         let others: Vec<String> =
             signs.iter().flat_map(|sign: &Sign| &sign.symptoms).skip(1).map(ToString::to_string).collect();
-        lines.extend(
-            (!others.is_empty()).then(|| format!("  seen with it, or caused by the same faults: {}", names(&others))),
-        );
+        if !others.is_empty() {
+            lines.push(format!("  seen with it, or caused by the same faults: {}", names(&others)));
+        }
 
         let Some(small) = small else {
             let real = if self.simulated { "" } else { " --real" };
             let advice = format!("{} shrink {}{real}", program::name(), quoted(&first.run));
             lines.push(format!("  no smaller test has shown it in the time for shrinking; try: {advice}"));
-            lines.extend((number > 1).then(|| "  it may be a further sign of an earlier defect".to_owned()));
+            if number > 1 {
+                lines.push("  it may be a further sign of an earlier defect".to_owned());
+            }
             return lines;
         };
 
-        let (command, reliability) = match self.simulated {
-            true => ("sim", format!("always fails with its seed, and with {} others", small.tries)),
-            false => ("test", format!("has failed in {} runs", small.tries)),
+        let reliability = match small.reliability {
+            Reliability::Exact { other_seeds } => format!("always fails with its seed, and with {other_seeds} others"),
+            _ => format!("has failed in {} runs", small.tries),
         };
-        lines.push(format!("  small test: {} {command} {}", program::name(), quoted(&small.file)));
+        lines.push(format!("  small test: {} {} {}", program::name(), small.command, quoted(&small.file)));
         lines.push(format!(
             "    {}, {}, {:#}; {reliability}",
             small.spec.workload,

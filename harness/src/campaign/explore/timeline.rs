@@ -9,6 +9,7 @@ use grudge_nodes::replica::failpoint::Failpoint;
 use grudge_nodes::runtime::sim::{Activity, ActivityKind};
 
 use super::log_template;
+use crate::campaign::shrink::node_id;
 use crate::cluster::{Observation, ObservedRole};
 use crate::fault::{Fault, FaultKind, PartitionFault, PartitionShape};
 use crate::lab::{Observations, role_after};
@@ -61,7 +62,9 @@ fn of_steps(activity: Vec<Activity>) -> Vec<Happening> {
                 if let ReplicaEvent::Leading { epoch } | ReplicaEvent::Following { epoch, .. } = event {
                     push(What::Epoch(epoch));
                 }
-                role_after(&event).into_iter().for_each(|role| push(What::Cue(role_cue(role))));
+                if let Some(role) = role_after(&event) {
+                    push(What::Cue(role_cue(role)));
+                }
             }
             _ => {}
         }
@@ -137,5 +140,5 @@ fn victims(fault: &Fault) -> Vec<usize> {
 
 /// Returns the index of a node's name.
 fn index(name: &str) -> Option<usize> {
-    name.strip_prefix('n')?.parse::<usize>().ok()?.checked_sub(1)
+    (node_id(name)?.0 as usize).checked_sub(1)
 }

@@ -6,7 +6,9 @@ use std::time::Duration;
 use crate::nemesis::schedule::{RecordedFault, ReplayTrigger, TargetMode};
 use crate::nemesis::{Schedule, Step, Trigger};
 
-/// The time that is added to a run for each of its faults, beside a quarter of the time until the last.
+/// A replay may be slower, so one in so many parts of the time until the last fault is added to it.
+const SLOWDOWN_PART: u32 = 4;
+/// The time that is added besides for each fault.
 const SLACK: Duration = Duration::from_millis(250);
 
 /// A script, and the length of a run in which all its faults can come.
@@ -18,7 +20,8 @@ pub(super) struct LandmarkScript {
 /// Returns the script for a schedule that has only injected faults, from a run of that length.
 pub(super) fn script(schedule: &Schedule, recorded_time: Duration) -> LandmarkScript {
     let faults = &schedule.faults;
-    let delays = faults.last().map(|last| last.start_time() / 4 + SLACK * faults.len() as u32).unwrap_or_default();
+    let delays =
+        faults.last().map(|last| last.start_time() / SLOWDOWN_PART + SLACK * faults.len() as u32).unwrap_or_default();
     let time = recorded_time + Duration::from_secs(delays.as_secs_f64().ceil() as u64);
 
     let steps = schedule.script(ReplayTrigger::Landmarks, TargetMode::Drawn, time).into_iter().enumerate();

@@ -48,10 +48,13 @@ pub struct StoredRun {
 
 /// A verdict with the names of the checks that led to it, for comparing runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct VerdictSignature {
-    verdict: &'static str,
-    checkers: BTreeSet<String>,
-    violations: Findings,
+pub struct VerdictSignature(Signature);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Signature {
+    Valid,
+    Unknown { checks: BTreeSet<String> },
+    Invalid(Findings),
 }
 
 /// A test that repeats the faults of a recorded run.
@@ -86,6 +89,11 @@ pub(crate) struct ReplayTry {
     pub(crate) run: PathBuf,
     #[serde(flatten)]
     pub(crate) verdict: Verdict,
+}
+
+/// Opens the folder of a run that the user has named.
+pub(crate) fn open_run(path: &Path) -> Result<RunFolder, Failure> {
+    RunFolder::open(path).map_err(|error| Failure::BadArguments(format!("{error:#}")))
 }
 
 impl StoredRun {
@@ -207,36 +215,44 @@ impl VerdictSignature {
     /// Returns the signature of these check results.
     #[must_use]
     pub fn of(judgements: &[CheckRecord]) -> VerdictSignature {
-        let verdict = overall(judgements).name();
-        let same = judgements.iter().filter(|judged| !judged.finding && judged.verdict.name() == verdict);
-        let checkers = same.map(|judged| judged.checker.clone()).collect();
-        VerdictSignature { verdict, checkers, violations: Findings::of(judgements) }
+        VerdictSignature(match overall(judgements) {
+            Verdict::Valid => Signature::Valid,
+            Verdict::Invalid { .. } => Signature::Invalid(Findings::of(judgements)),
+            Verdict::Unknown { .. } => {
+                let undecided = judgements.iter().filter(|record| !record.finding && record.verdict != Verdict::Valid);
+                Signature::Unknown { checks: undecided.map(|record| record.checker.clone()).collect() }
+            }
+        })
     }
 
     /// Returns true if a check has found a violation.
     pub(crate) fn is_invalid(&self) -> bool {
-        !self.violations.is_valid()
+        matches!(self.0, Signature::Invalid(_))
     }
 
     /// Returns whether these check results have the same verdict and, unless it is `valid`, share a check that led to
     /// it. That check must have found the same anomaly or crash.
     #[must_use]
     pub fn reproduced_by(&self, judgements: &[CheckRecord]) -> bool {
-        let other = VerdictSignature::of(judgements);
-        if self.is_invalid() {
-            return self.violations.overlaps(&other.violations);
+        match (&self.0, VerdictSignature::of(judgements).0) {
+            (Signature::Valid, Signature::Valid) => true,
+            (Signature::Unknown { checks }, Signature::Unknown { checks: others }) => !checks.is_disjoint(&others),
+            (Signature::Invalid(findings), Signature::Invalid(others)) => findings.overlaps(&others),
+            _ => false,
         }
-        self.verdict == other.verdict && (self.verdict == "valid" || !self.checkers.is_disjoint(&other.checkers))
     }
 }
 
 impl fmt::Display for VerdictSignature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.verdict)?;
-        if self.verdict == Verdict::Valid.name() {
-            return Ok(());
+        let listed = |checks: BTreeSet<&str>| Vec::from_iter(checks).join(", ");
+        match &self.0 {
+            Signature::Valid => f.write_str("valid"),
+            Signature::Unknown { checks } => {
+                write!(f, "unknown ({})", listed(checks.iter().map(String::as_str).collect()))
+            }
+            Signature::Invalid(findings) => write!(f, "invalid ({})", listed(findings.names().collect())),
         }
-        write!(f, " ({})", self.checkers.iter().map(String::as_str).collect::<Vec<_>>().join(", "))
     }
 }
 

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use crate::campaign::replay::open_run;
 use crate::console::exit::Failure;
 use crate::finding::Findings;
 use crate::nemesis::schedule::{ReplayTrigger, TargetMode};
@@ -10,6 +11,17 @@ use crate::nemesis::{Schedule, Trigger};
 use crate::report::Results;
 use crate::spec::{self, TestSpec};
 use crate::store::RunFolder;
+
+/// The times of a script are rounded to so many milliseconds where runs are not timed more exactly.
+const ROUND_MILLIS: u64 = 10;
+
+/// The run whose test is to be shrunk.
+pub(crate) struct Original<'a> {
+    pub(crate) spec: &'a TestSpec,
+    pub(crate) schedule: &'a Schedule,
+    /// The second at which its violation showed, if that is known.
+    pub(crate) moment: Option<f64>,
+}
 
 /// A failed run, from its folder.
 #[derive(Debug)]
@@ -30,8 +42,12 @@ impl FailedRun {
     /// # Errors
     /// The folder holds no run, the run did not finish, or no check failed.
     pub fn read(folder: &Path) -> Result<FailedRun, Failure> {
-        let folder = RunFolder::open(folder).map_err(|error| Failure::BadArguments(format!("{error:#}")))?;
-        let results = Results::read(&folder)?;
+        let folder = open_run(folder)?;
+        FailedRun::of(&folder, &Results::read(&folder)?)
+    }
+
+    /// Reads the rest of a run with these results.
+    pub(crate) fn of(folder: &RunFolder, results: &Results) -> Result<FailedRun, Failure> {
         let kind = Findings::of(&results.judgements);
         if kind.is_valid() {
             let path = folder.path().display();
@@ -40,7 +56,7 @@ impl FailedRun {
         }
 
         let spec = TestSpec::read(&folder.test())?;
-        let schedule = results.faults_to_repeat(&folder)?;
+        let schedule = results.faults_to_repeat(folder)?;
         Ok(FailedRun { spec, schedule, kind, simulated: results.environment.simulated })
     }
 }
@@ -67,11 +83,15 @@ pub fn scripted(spec: &TestSpec, schedule: &Schedule) -> Vec<TestSpec> {
     scripts.into_iter().map(|script| TestSpec { faults: Vec::new(), script, ..spec.clone() }).collect()
 }
 
-/// Returns such tests for a world that does not repeat exactly: first the run's own script, if it has one, and all with round times.
-pub(crate) fn scripted_with_round_times(spec: &TestSpec, schedule: &Schedule) -> Vec<TestSpec> {
-    let own = (!spec.script.is_empty()).then(|| spec.clone());
+/// Returns such tests for a world that does not repeat exactly: first the run's own script, if it has one, and then the
+/// others with round times.
+pub(super) fn scripted_with_round_times(spec: &TestSpec, schedule: &Schedule) -> Vec<TestSpec> {
     let mut tests = Vec::new();
-    for test in own.into_iter().chain(scripted(spec, schedule).into_iter().map(with_round_times)) {
+    if !spec.script.is_empty() {
+        tests.push(spec.clone());
+    }
+
+    for test in scripted(spec, schedule).into_iter().map(with_round_times) {
         if !tests.contains(&test) {
             tests.push(test);
         }
@@ -79,12 +99,15 @@ pub(crate) fn scripted_with_round_times(spec: &TestSpec, schedule: &Schedule) ->
     tests
 }
 
-/// Rounds all times of a script to 10 ms. Real processes are not timed more exactly.
 fn with_round_times(mut spec: TestSpec) -> TestSpec {
-    let round = |time: &mut Duration| *time = Duration::from_millis((time.as_secs_f64() * 100.0).round() as u64 * 10);
+    let unit = Duration::from_millis(ROUND_MILLIS);
+    let round =
+        |time: &mut Duration| *time = Duration::from_millis(time.div_duration_f64(unit).round() as u64 * ROUND_MILLIS);
 
     for step in &mut spec.script {
-        [&mut step.hold, &mut step.gap, &mut step.within].into_iter().flatten().for_each(round);
+        for time in [&mut step.hold, &mut step.gap, &mut step.within].into_iter().flatten() {
+            round(time);
+        }
 
         for trigger in [&mut step.when].into_iter().chain(&mut step.until) {
             match trigger {

@@ -35,8 +35,12 @@ fn shorter_script(script: &[Step], missed: &[bool]) -> Option<Vec<Step>> {
 /// Takes the last repetition off a script, or its last step if that is not repeated.
 fn without_last_round(script: &[Step]) -> Option<Vec<Step>> {
     let (last, earlier) = script.split_last()?;
-    let fewer = (last.times() > 1).then(|| last.repeated(last.times() - 1));
-    Some(earlier.iter().cloned().chain(fewer).collect())
+
+    let mut shorter = earlier.to_vec();
+    if last.times() > 1 {
+        shorter.push(last.repeated(last.times() - 1));
+    }
+    Some(shorter)
 }
 
 impl Step {
@@ -54,7 +58,7 @@ impl Step {
             Some(Repeat::Group { steps, .. }) => Repeat::Group { times, steps },
             _ => Repeat::Step(times),
         };
-        Step { repeat: (times > 1).then_some(repeat), ..self.clone() }
+        Step { repeat: if times > 1 { Some(repeat) } else { None }, ..self.clone() }
     }
 }
 

@@ -3,18 +3,20 @@
 
 use std::time::Duration;
 
+use grudge_nodes::replica::NodeId;
 use jiff::SignedDuration;
 
+use super::node_id;
 use crate::cluster::FileStop;
 use crate::nemesis::{FailpointStop, NodeCondition, Step, Trigger};
 use crate::spec::TestSpec;
 
 /// Lists simpler tests.
-pub(crate) type Pass = fn(&TestSpec) -> Vec<TestSpec>;
+pub(super) type Pass = fn(&TestSpec) -> Vec<TestSpec>;
 
 /// All passes. Those that make later ones cheaper come first: a run that is half as long costs half as much and has
 /// lost half of its faults.
-pub(crate) const ALL: [Pass; 10] = [
+pub(super) const ALL: [Pass; 10] = [
     shorter_time,
     lower_rate,
     fewer_faults,
@@ -33,7 +35,7 @@ const ROUND_MILLIS: [u64; 11] = [0, 50, 100, 200, 500, 1_000, 2_000, 3_000, 5_00
 const MIN_NODES: usize = 3;
 
 /// Removes half of the faults, a quarter, …, one.
-pub(crate) fn fewer_faults(spec: &TestSpec) -> Vec<TestSpec> {
+pub(super) fn fewer_faults(spec: &TestSpec) -> Vec<TestSpec> {
     let count = spec.script.len();
     let mut candidates = Vec::new();
     let mut size = count;
@@ -98,7 +100,7 @@ fn fewer_keys(spec: &TestSpec) -> Vec<TestSpec> {
 }
 
 /// Leaves out one parameter of the system, or one option that presses harder.
-pub(crate) fn plainer_options(spec: &TestSpec) -> Vec<TestSpec> {
+pub(super) fn plainer_options(spec: &TestSpec) -> Vec<TestSpec> {
     let mut candidates = vec![
         TestSpec { value_size: None, ..spec.clone() },
         TestSpec { burst: None, lull: None, ..spec.clone() },
@@ -131,7 +133,9 @@ fn shorter_waits(spec: &TestSpec) -> Vec<TestSpec> {
     let max_hold = spec.script.iter().filter_map(|step| step.hold).max().unwrap_or_default();
     for hold in rounder_durations(max_hold) {
         let mut all = spec.clone();
-        all.script.iter_mut().for_each(|step| step.hold = step.hold.map(|old| old.min(hold)));
+        for step in &mut all.script {
+            step.hold = step.hold.map(|old| old.min(hold));
+        }
         candidates.push(all);
     }
 
@@ -227,8 +231,9 @@ fn simpler_steps(spec: &TestSpec) -> Vec<TestSpec> {
 
 /// Maps the node names of a step to those of a smaller cluster.
 fn within_nodes(step: &Step, nodes: usize) -> Step {
-    let rename = |name: &str| match name.trim_start_matches('n').parse::<usize>() {
-        Ok(number) if number > nodes => format!("n{}", (number - 1) % nodes + 1),
+    let nodes = nodes as u64;
+    let rename = |name: &str| match node_id(name) {
+        Some(NodeId(number)) if number > nodes => NodeId((number - 1) % nodes + 1).to_string(),
         _ => name.to_owned(),
     };
 

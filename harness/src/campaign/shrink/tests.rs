@@ -1,13 +1,15 @@
-//! Tests of shrinking with a runner that fails on a known condition, so that every simplification must be found.
+//! Tests of shrinking, most with a runner that fails on a known condition, so that every simplification must be found.
 
+use std::path::Path;
 use std::time::Duration;
 
 use jiff::SignedDuration;
 
-use super::{CandidateRunner, ShrinkSearch, passes, scripted};
+use super::{CandidateRunner, Goal, Origin, Original, ShrinkSearch, Shrinker, omissions, passes, scripted};
 use crate::console::exit::Failure;
 use crate::fault::{Fault, KillFault, PartitionFault, PartitionShape, PauseFault, Targets};
 use crate::finding::Findings;
+use crate::lab::Lab;
 use crate::nemesis::{FailpointStop, LeaderDiscovery, Schedule, Step, Trigger};
 use crate::report::CheckRecord;
 use crate::spec::TestSpec;
@@ -167,6 +169,75 @@ fn refused_candidates_are_skipped() {
 
     let tried = search.tried.to_string();
     assert!(search.tried.refused > 0 && tried.contains("refused (the first: `at 0ns: kill leader` needs"), "{tried}");
+}
+
+/// A runner that compares all candidates of a pass, and notes how many those were.
+struct Comparing {
+    runner: Fake,
+    compared: Vec<usize>,
+}
+
+impl CandidateRunner for Comparing {
+    fn still_fails(&mut self, candidate: &TestSpec) -> Result<Option<TestSpec>, Failure> {
+        self.runner.still_fails(candidate)
+    }
+
+    fn out_of_time(&self, length: SignedDuration) -> bool {
+        self.runner.out_of_time(length)
+    }
+
+    fn rivals(&self) -> usize {
+        usize::MAX
+    }
+
+    fn best_of(&mut self, rivals: &[TestSpec]) -> Result<Option<TestSpec>, Failure> {
+        self.compared.push(rivals.len());
+        self.runner.best_of(rivals)
+    }
+}
+
+#[test]
+fn a_single_pass_ends_with_its_first_comparison_that_finds_nothing() {
+    let test = TestSpec { script: long().script[4..7].to_vec(), ..long() };
+    let mut runner = Comparing { runner: Fake::new(|spec| kills(spec) == 1), compared: Vec::new() };
+
+    let small = ShrinkSearch::new(&mut runner, &|_| {}).shrink_by(&[omissions::candidates], test);
+    assert_eq!((small.script.len(), kills(&small)), (1, 1));
+    assert_eq!(runner.compared, [3, 2, 1]);
+}
+
+/// A short test that fails in simulation.
+const STALE_READ: &str = "system = 'raft'\nbugs = ['raft-stale-read']\nnodes = 3\nconcurrency = 12\nkeys = 1\n\
+                          rate = 40.0\ntime = '1500ms'\nseed = 1\n\
+                          [[script]]\nwhen = { at = '200ms' }\nfault = { partition = 'leader' }";
+
+/// Shrinks that test, and returns the text of the result's file.
+fn shrunk_stale_read(jobs: usize, origin: Origin, time: Duration) -> Option<String> {
+    let spec = TestSpec::parse(Path::new("test.toml"), STALE_READ).expect("a test");
+    let mut lab = Lab::simulator(Some(jobs));
+    let trial = lab.run_one(spec.clone()).expect("it runs");
+    let schedule = trial.schedule().expect("it is in memory");
+
+    let findings = Findings::of(trial.judgements());
+    assert!(!findings.is_valid(), "the planted bug shows");
+
+    let mut shrinker = Shrinker::new(lab, Goal::Findings(findings), origin, time);
+    shrinker.search(&Original { spec: &spec, schedule: &schedule, moment: None }, &|_| {}).expect("it can be run");
+    Some(shrinker.confirm(&|_| {}).expect("it can be run")?.text().expect("it can be written"))
+}
+
+#[test]
+fn the_small_test_does_not_depend_on_the_number_of_threads() {
+    let small = |jobs| shrunk_stale_read(jobs, Origin::Test { tries: 2 }, Duration::MAX).expect("it fails again");
+    assert_eq!(small(1), small(3));
+}
+
+#[test]
+fn without_time_only_a_search_gets_a_test_which_is_the_original() {
+    assert_eq!(shrunk_stale_read(1, Origin::Test { tries: 2 }, Duration::ZERO), None);
+
+    let original = shrunk_stale_read(1, Origin::Search, Duration::ZERO).expect("it fails with its seed");
+    assert!(original.contains("# failed in 1 of 1 runs") && original.contains("12 workers"), "{original}");
 }
 
 #[test]

@@ -4,9 +4,6 @@
 //! run also has that defect's symptom, or if that defect's faults alone cause it. Every discovery keeps its own run all
 //! the same, so a second defect that the same faults expose is not lost.
 
-mod episodic;
-mod exact;
-
 use std::path::Path;
 use std::time::Duration;
 
@@ -14,15 +11,19 @@ use serde::Serialize;
 
 use super::discovery::Discovery;
 use super::{Exploration, Progress};
-use crate::campaign::shrink::{Reliability, ShrunkTest};
+use crate::campaign::explain::odds;
+use crate::campaign::shrink::attempts::Attempts;
+use crate::campaign::shrink::{Goal, Origin, Original, Reliability, Shrinker};
 use crate::campaign::symptom::Symptom;
 use crate::console::exit::Failure;
 use crate::lab::{Budget, Lab};
-use crate::report::Results;
 use crate::report::explanation::{Explanation, Tries};
 use crate::spec::TestSpec;
 use crate::spec::require::Require;
-use crate::store::{self, RunFolder};
+use crate::store;
+
+/// Work that may take all the time leaves one in so many parts of it to the work that follows.
+const PART_LEFT_OVER: u32 = 3;
 
 /// A defect, as the report has it.
 #[derive(Serialize)]
@@ -57,19 +58,16 @@ pub(super) struct SmallTest {
     pub(super) file: String,
     /// The folder of a run in which it has failed.
     pub(super) run: String,
-    /// Its runs with other seeds.
+    /// Its runs, or those with other seeds if its own repeats exactly.
     pub(super) tries: Tries,
     pub(super) explanation: Option<Explanation>,
     #[serde(skip)]
     pub(super) spec: TestSpec,
-}
-
-/// The result of shrinking a discovery.
-struct Reduction {
-    spec: TestSpec,
-    folder: RunFolder,
-    tries: Tries,
-    explanation: Option<Explanation>,
+    #[serde(skip)]
+    pub(super) reliability: Reliability,
+    /// The command that runs it.
+    #[serde(skip)]
+    pub(super) command: &'static str,
 }
 
 /// Groups and shrinks the discoveries, within the budget. Files are written to `folder`.
@@ -91,18 +89,11 @@ pub(super) fn of(
         }
 
         // Most later discoveries are signs of the same defect, so the first gets the larger part of the time.
-        let share = if index + 1 == count { budget.left() } else { budget.left() / 3 * 2 };
+        let share = if index + 1 == count { budget.left() } else { larger_part(budget.left()) };
         (settings.on_progress)(Progress::Shrinking { symptom: discovery.symptom() });
-        let reduction = if share.is_zero() {
-            None
-        } else if lab.abilities().repeats_exactly {
-            exact::reduce(&discovery, lab, share, folder)?
-        } else {
-            episodic::reduce(&discovery, lab, Budget::of(share), folder)?
-        };
 
         let file = folder.join(format!("defect-{}.toml", defects.len() + 1));
-        let small = reduction.map(|reduction| SmallTest::write(reduction, &file, lab)).transpose()?;
+        let small = if share.is_zero() { None } else { SmallTest::find(&discovery, lab, share, &file, folder)? };
         defects.push(Defect { signs: vec![sign], small });
     }
 
@@ -127,12 +118,25 @@ fn find_same(
         if let Some(small) = &defect.small
             && lab.abilities().is_cheap
             && budget.fits(Duration::ZERO)
-            && exact::is_caused_by(discovery, &small.spec, lab)?
+            && is_caused_by(discovery, &small.spec, lab)?
         {
             return Ok(Some(index));
         }
     }
     Ok(None)
+}
+
+/// Returns true if the faults of a small test cause the symptom of a discovery, under its load.
+fn is_caused_by(discovery: &Discovery, small: &TestSpec, lab: &mut Lab) -> Result<bool, Failure> {
+    let TestSpec { nodes, script, parameters, time, .. } = small.clone();
+    let spec = TestSpec { nodes, script, parameters, time, faults: Vec::new(), ..discovery.spec.clone() };
+
+    let goal = Goal::Symptom(discovery.symptom().clone());
+    Ok(Attempts::with_other_seeds(lab, &goal).run_one(&spec)?.tries.failed > 0)
+}
+
+fn larger_part(time: Duration) -> Duration {
+    time - time / PART_LEFT_OVER
 }
 
 impl Sign {
@@ -149,27 +153,53 @@ impl Sign {
 }
 
 impl SmallTest {
-    fn write(
-        Reduction { mut spec, folder, tries, explanation }: Reduction,
+    /// Shrinks and explains a discovery in this time. Writes the test to `file`, and keeps its run below `store`.
+    fn find(
+        discovery: &Discovery,
+        lab: &mut Lab,
+        time: Duration,
         file: &Path,
-        lab: &Lab,
-    ) -> Result<SmallTest, Failure> {
-        let reliability = match lab.abilities().repeats_exactly {
-            true => Reliability::Simulated { other_seeds: tries },
-            false => Reliability::WhileChosen(tries),
-        };
+        store: &Path,
+    ) -> Result<Option<SmallTest>, Failure> {
+        let budget = Budget::of(time);
+        let symptom = discovery.symptom();
 
-        // It has few operations, and should be valid once the defect is mended. A number that the user has set stays.
+        // The result has few operations, and should be valid once the defect is mended. A number of the user stays.
+        let mut spec = discovery.spec.clone();
         if spec.require.ok == Require::default().ok {
             spec.require.ok = 1;
         }
 
-        let judgements = Results::read(&folder)?.judgements;
-        ShrunkTest { spec: spec.clone(), judgements, reliability }.write(file)?;
+        // Where runs can branch, the explanation needs runs of its own. Elsewhere those of the shrinking give it.
+        let can_branch = lab.abilities().can_branch;
+        let time = if can_branch { larger_part(time) } else { time };
+        let mut shrinker = Shrinker::new(lab.another(), Goal::Symptom(symptom.clone()), Origin::Search, time);
 
+        // The defect is reported with or without a small test.
+        let original = Original { spec: &spec, schedule: &discovery.schedule, moment: discovery.moment };
+        if let Err(failure) = shrinker.search(&original, &|_| {}) {
+            tracing::warn!("{symptom} could not be shrunk: {failure}");
+        }
+
+        let needs = shrinker.needs();
+        let Some(small) = shrinker.confirm(&|_| {})? else { return Ok(None) };
+        small.write(file)?;
+
+        let spec = small.spec().clone();
+        let command = small.command;
+        let reliability = small.reliability;
+        let tries = match reliability {
+            Reliability::Exact { other_seeds } => other_seeds,
+            _ => reliability.tries(),
+        };
+
+        let folder = small.keep_run(store)?;
+        let explanation = if can_branch { odds::of_test(&spec, symptom, lab, budget)? } else { needs };
         if let Some(explanation) = &explanation {
             explanation.attach_to(&folder)?;
         }
-        Ok(SmallTest { file: store::relative(file), run: store::relative(folder.path()), tries, explanation, spec })
+
+        let run = store::relative(folder.path());
+        Ok(Some(SmallTest { file: store::relative(file), run, tries, explanation, spec, reliability, command }))
     }
 }
