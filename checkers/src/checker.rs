@@ -20,7 +20,7 @@ use crate::verdict::{Verdict, Witness};
 use crate::verify::Proof;
 use crate::{counter, holders, ids, lease, pairs, session, set};
 
-/// A check of histories, by its name on a command line.
+/// A check of histories, by its name on a command line. The [`gate`](crate::gate) applies it to a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Checker {
     /// Linearizability by a model.
@@ -124,12 +124,14 @@ impl Checker {
     }
 
     /// Checks a history. The limits are those of a search for a linearization.
+    #[doc(hidden)]
     #[must_use]
     pub fn check(self, history: &History, limits: &Limits) -> Verdict {
         self.check_with_notes(history, limits).0
     }
 
     /// The same, with the measurements that the checker makes beside its verdict.
+    #[doc(hidden)]
     #[must_use]
     pub fn check_with_notes(self, history: &History, limits: &Limits) -> (Verdict, Vec<String>) {
         let Judgement { verdict, notes, .. } = self.judge(history, limits);
@@ -138,17 +140,23 @@ impl Checker {
 
     /// Checks a history that is already paired, and names the anomaly. The notes on transactions are those of
     /// [`transactions::check_with_strongest`].
+    #[doc(hidden)]
     #[must_use]
     pub fn diagnose(self, history: &PairedHistory<'_>, limits: &Limits) -> Diagnosis {
-        match self.method(&Assumptions::default()) {
+        self.diagnose_assuming(history, &Assumptions::default(), limits)
+    }
+
+    pub(crate) fn diagnose_assuming(self, history: &PairedHistory<'_>, assumptions: &Assumptions, limits: &Limits) -> Diagnosis {
+        match self.method(assumptions) {
             Method::Whole(check) => check(history, limits),
-            Method::Model(model) => Diagnosis::unnamed(model.check(history.history(), limits)),
+            Method::Model(model) => Diagnosis::unnamed(model.check_with(&assumptions.parameters(), history.history(), limits)),
             Method::Transactions(promise) => transactions::diagnose(history.history(), promise, limits),
         }
     }
 
     /// Checks a history while it is read. A damaged one is checked up to the damage; if that part is valid, the verdict is
     /// `unknown`.
+    #[doc(hidden)]
     pub fn judge(self, tape: &dyn Tape, limits: &Limits) -> Judgement {
         self.judge_with(&Parameters::default(), tape, limits)
     }
@@ -157,6 +165,7 @@ impl Checker {
     ///
     /// Reads that the parameters exempt are counted in a note, and the history may be `valid` without any other read.
     /// [`gate::judge`](crate::gate::judge) calls such a history `unknown`.
+    #[doc(hidden)]
     pub fn judge_with(self, parameters: &Parameters, tape: &dyn Tape, limits: &Limits) -> Judgement {
         Pass::whole(Criterion::Checker(self), tape, &parameters.into(), limits).in_order_of_time().judgement
     }
@@ -175,12 +184,14 @@ impl Checker {
     }
 
     /// Begins a check that is fed event by event.
+    #[doc(hidden)]
     #[must_use]
     pub fn begin(self, limits: &Limits) -> Box<dyn Checking> {
         self.begin_with(&Parameters::default(), limits)
     }
 
     /// The same with other parameters than the defaults.
+    #[doc(hidden)]
     #[must_use]
     pub fn begin_with(self, parameters: &Parameters, limits: &Limits) -> Box<dyn Checking> {
         self.begin_assuming(&parameters.into(), limits)

@@ -1,7 +1,8 @@
 //! The checks of a workload: required ones, which decide the verdict, and informational ones.
 //!
-//! A check takes events one by one through [`Checking`], as in `grudge check`. One that needs the whole history gets
-//! the run's own, without a copy and already paired. It returns a [`Diagnosis`], which names the anomaly.
+//! A check gets the run's history without a copy and already paired, and returns a [`Diagnosis`], which names the
+//! anomaly. That passes the [gate](grudge_checkers::gate), as in `grudge check`: an operation that the check does not
+//! know, or a history in which no answer could have been wrong, makes the verdict `unknown`.
 
 mod passed_over;
 
@@ -13,12 +14,14 @@ use std::time::Duration;
 
 use grudge_checkers::checker::Checker;
 use grudge_checkers::diagnosis::{Diagnosis, Violation};
-use grudge_checkers::history::{Event, History, Kind, Operation, Process};
+use grudge_checkers::gate::{Assumptions, RunGate, Scope};
+use grudge_checkers::history::{History, Operation, Process};
 use grudge_checkers::judgement::Checking;
 use grudge_checkers::linearizability::{self, Limits};
 use grudge_checkers::model::{Model, Named};
 use grudge_checkers::online::Watch;
 use grudge_checkers::paired::PairedHistory;
+use grudge_checkers::transactions::Isolation;
 use grudge_checkers::verdict::{Verdict, Witness};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -142,13 +145,43 @@ pub struct Check {
     /// If it compares final reads: set once every worker has made them.
     has_final_reads: Option<Arc<AtomicBool>>,
     watch: Option<Watch>,
-    /// The name of an operation that another check judges, and that this one does not get.
-    passed_over: Option<&'static str>,
+    /// The names of operations that change nothing that it checks.
+    passed_over: Vec<&'static str>,
+    /// What one of the library's checkers knows of the system beside its history.
+    assumptions: Assumptions,
+    property: Property,
+}
+
+/// What a check tests, as far as the options of a test depend on it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Property {
+    /// A level of isolation, which `consistency` chooses.
+    Isolation(Isolation),
+    /// Rules that hold under snapshot isolation with recent reads.
+    SnapshotRules,
+    /// That acknowledged writes are kept, as far as `max-loss` demands it.
+    Durability,
+    /// Something that no option concerns.
+    Other,
+}
+
+impl Property {
+    fn of(checker: Checker) -> Property {
+        match checker {
+            Checker::Transactions(promise) => Property::Isolation(promise.level),
+            _ if checker.needs_snapshots() => Property::SnapshotRules,
+            _ => Property::Other,
+        }
+    }
 }
 
 enum CheckMethod {
-    Streaming(Box<dyn Checking>),
-    Whole(WholeCheck),
+    /// One of the library's checkers.
+    Checker(Checker),
+    /// A search for a linearization by the model with this name.
+    Model { name: &'static str, scope: Scope, checking: Box<dyn Checking> },
+    /// A function. It has no scope if it looks for one kind of violation that no other operation can explain.
+    Whole { scope: Option<Scope>, check: WholeCheck },
 }
 
 type WholeCheck = Box<dyn FnOnce(&PairedHistory<'_>) -> Option<Diagnosis> + Send>;
@@ -169,7 +202,25 @@ impl Check {
         name: &str,
         check: impl FnOnce(&PairedHistory<'_>) -> Option<Diagnosis> + Send + 'static,
     ) -> Check {
-        Check::new(name.to_owned(), CheckMethod::Whole(Box::new(check)))
+        Check::new(name.to_owned(), CheckMethod::Whole { scope: None, check: Box::new(check) })
+    }
+
+    /// Does the same for a check that knows only some operations.
+    pub(crate) fn scoped(
+        name: &str,
+        scope: Scope,
+        check: impl FnOnce(&PairedHistory<'_>) -> Option<Diagnosis> + Send + 'static,
+    ) -> Check {
+        Check::new(name.to_owned(), CheckMethod::Whole { scope: Some(scope), check: Box::new(check) })
+    }
+
+    /// Creates a required check that differs from one of the library's checkers, but has the same operations.
+    pub(crate) fn variant(
+        name: &str,
+        checker: Checker,
+        check: impl FnOnce(&PairedHistory<'_>) -> Diagnosis + Send + 'static,
+    ) -> Check {
+        Check::scoped(name, Scope::Checker(checker), |history| Some(check(history))).testing(Property::of(checker))
     }
 
     /// Creates the check that `grudge check --model` has under that name, such as `cas-register`, `set` or
@@ -191,8 +242,7 @@ impl Check {
         let verdict = |result: Result<(), Witness>| {
             result.map_or_else(|witness| Verdict::Invalid { witness }, |()| Verdict::Valid)
         };
-        Check::paired(name, move |history| Diagnosis::unnamed(verdict(check(history.operations()))))
-            .unknown_if(nothing_succeeded)
+        Check::scoped(name, Scope::Any, move |history| Some(Diagnosis::unnamed(verdict(check(history.operations())))))
     }
 
     /// Creates the check of a workload that has none, so that its runs are not called valid.
@@ -202,7 +252,7 @@ impl Check {
 
     /// Creates a required check by one of the library's checkers.
     pub(crate) fn of(checker: Checker) -> Check {
-        Check::paired(&checker.title(), move |history| checker.diagnose(history, &Limits::default()))
+        Check::new(checker.title(), CheckMethod::Checker(checker)).testing(Property::of(checker))
     }
 
     /// Gives it another name in reports.
@@ -216,18 +266,32 @@ impl Check {
         &self.name
     }
 
+    /// Says what it tests.
+    pub(crate) fn testing(self, property: Property) -> Check {
+        Check { property, ..self }
+    }
+
+    pub(crate) fn property(&self) -> Property {
+        self.property
+    }
+
+    /// Returns what its checker knows of the system beside the history.
+    pub(crate) fn assumptions_mut(&mut self) -> &mut Assumptions {
+        &mut self.assumptions
+    }
+
     /// Creates a required check of linearizability.
     pub fn linearizable<M: Model + Send + 'static>(model: M, limits: Limits) -> Check {
-        Check::of_linearizability(model.name(), linearizability::begin(model, &limits))
+        Check::of_linearizability(model.name(), Scope::Any, linearizability::begin(model, &limits))
     }
 
     /// Does the same for one of the library's models, whose search is then not compiled a second time here.
     pub(crate) fn linearizable_as(model: Named, limits: Limits) -> Check {
-        Check::of_linearizability(model.name(), model.begin(&limits))
+        Check::of_linearizability(model.name(), Scope::Checker(Checker::Linearizable(model)), model.begin(&limits))
     }
 
-    pub(crate) fn of_linearizability(model: &str, checking: Box<dyn Checking>) -> Check {
-        Check::new(format!("linearizable {model}"), CheckMethod::Streaming(checking)).unknown_if(nothing_succeeded)
+    pub(crate) fn of_linearizability(name: &'static str, scope: Scope, checking: Box<dyn Checking>) -> Check {
+        Check::new(format!("linearizable {name}"), CheckMethod::Model { name, scope, checking })
     }
 
     fn new(name: String, method: CheckMethod) -> Check {
@@ -239,7 +303,9 @@ impl Check {
             doubts: Vec::new(),
             has_final_reads: None,
             watch: None,
-            passed_over: None,
+            passed_over: Vec::new(),
+            assumptions: Assumptions::default(),
+            property: Property::Other,
         }
     }
 
@@ -254,9 +320,12 @@ impl Check {
         Check { is_excused_by_faults: true, watch: None, ..self }
     }
 
-    /// Keeps the operations of that name from it, if it takes its events one by one.
-    pub(crate) fn passing_over(self, name: &'static str) -> Check {
-        Check { passed_over: Some(name), ..self }
+    /// Declares that the operations of that name change nothing that it checks. A model or a named check does not get
+    /// them; a function gets all operations.
+    #[must_use]
+    pub fn passing_over(mut self, name: &'static str) -> Check {
+        self.passed_over.push(name);
+        self
     }
 
     /// Leaves its verdict unknown unless the flag is set.
@@ -292,35 +361,50 @@ impl Check {
         Some((self.name.clone(), self.watch.take()?))
     }
 
-    fn finish(self, history: &PairedHistory<'_>) -> Option<CheckRecord> {
+    fn finish(self, gate: &RunGate<'_, '_>) -> Option<CheckRecord> {
+        let history = gate.history();
+        let passed_over = self.passed_over.as_slice();
         let lacks_final_reads = self.has_final_reads.is_some_and(|flag| !flag.load(Ordering::Relaxed));
-        let mut diagnosis = match self.method {
-            _ if lacks_final_reads => Diagnosis::unknown(NO_FINAL_READS),
-            CheckMethod::Streaming(mut checking) => {
-                // A counterexample is fetched by its positions, so the check must be fed from the same tape.
-                let events = RemainingEvents { history: history.history(), passed_over: self.passed_over };
-                events.iter().for_each(|event| drop(checking.push(event)));
-                Diagnosis::unnamed(checking.finish(&events).verdict)
+
+        // The scope is that of a diagnosis which has not passed the gate yet.
+        let (mut diagnosis, scope) = match self.method {
+            _ if lacks_final_reads => (Diagnosis::unknown(NO_FINAL_READS), None),
+            CheckMethod::Checker(checker) => (gate.diagnose(checker, &self.assumptions, passed_over), None),
+            CheckMethod::Model { name, scope, checking } => {
+                let events = RemainingEvents { history: history.history(), passed_over };
+                (linearize(name, checking, &events), Some(scope))
             }
-            CheckMethod::Whole(check) => check(history)?,
+            CheckMethod::Whole { scope, check } => (check(history)?, scope),
         };
 
-        // A doubt weakens only a valid verdict: a violation stands however little else the history proves.
+        // A doubt weakens only a valid verdict. It comes before the gate, since it knows more of the cause.
         if diagnosis.verdict == Verdict::Valid
             && let Some(reason) = self.doubts.iter().find_map(|doubt| doubt(history.history()))
         {
             diagnosis = Diagnosis::unknown(reason).with_notes(diagnosis.notes);
         }
 
-        let finding = self.informational || (self.is_excused_by_faults && follows_fault(&diagnosis.verdict, history));
-        if let Verdict::Invalid { witness } = &diagnosis.verdict
-            && let Some(model) = self.name.strip_prefix("linearizable ")
-            && let Some(name) = linearizability::anomaly_name(model, &Value::Null, witness, history.history())
-        {
-            diagnosis.detail = Some(name.to_owned());
+        if let Some(scope) = scope {
+            diagnosis = gate.admit(diagnosis, scope, passed_over);
         }
+
+        let finding = self.informational || (self.is_excused_by_faults && follows_fault(&diagnosis.verdict, history));
         Some(CheckRecord { finding, ..CheckRecord::new(&self.name, diagnosis) })
     }
+}
+
+/// Searches for a linearization by the model with that name, and names a violation.
+fn linearize(model: &str, mut checking: Box<dyn Checking>, events: &RemainingEvents<'_>) -> Diagnosis {
+    // A counterexample is fetched by its positions, so the check must be fed from the same tape.
+    for event in events.iter() {
+        checking.push(event);
+    }
+
+    let mut diagnosis = Diagnosis::unnamed(checking.finish(events).verdict);
+    if let Verdict::Invalid { witness } = &diagnosis.verdict {
+        diagnosis.detail = linearizability::anomaly_name(model, &Value::Null, witness, events).map(str::to_owned);
+    }
+    diagnosis
 }
 
 /// Returns true unless a verdict is valid, or a violation that was complete before the first fault began.
@@ -351,11 +435,9 @@ pub fn check_all(checks: Vec<Check>, history: &History) -> Vec<CheckRecord> {
 /// Runs checks on a history.
 #[must_use]
 pub fn check_paired(checks: Vec<Check>, history: &PairedHistory<'_>) -> Vec<CheckRecord> {
-    checks.into_iter().filter_map(|check| check.finish(history)).collect()
+    let gate = RunGate::new(history);
+    checks.into_iter().filter_map(|check| check.finish(&gate)).collect()
 }
 
-pub(crate) fn nothing_succeeded(history: &History) -> Option<String> {
-    let succeeded = |event: &Event| event.kind == Kind::Ok && event.process != Process::Nemesis;
-    let reason = "no operation succeeded, so there was nothing to check; the errors are in the history";
-    (!history.events.iter().any(succeeded)).then(|| reason.to_owned())
-}
+#[cfg(test)]
+mod tests;

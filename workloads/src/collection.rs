@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use grudge_checkers::checker::Checker;
 use grudge_checkers::diagnosis::Diagnosis;
 use grudge_checkers::history::{Event, Kind};
 use grudge_checkers::integrity::Shape;
@@ -69,7 +70,7 @@ fn behaviour(setup: &Setup<'_>, spec: CollectionSpec, checks: Vec<Check>) -> Beh
 
 /// Checks that no read sees one half of a pair without the other.
 fn check_pairs() -> Vec<Check> {
-    vec![Check::paired("read-atomic pairs", pairs::diagnose)]
+    vec![Check::variant("read-atomic pairs", Checker::Pairs, pairs::diagnose)]
 }
 
 /// Checks that no element is lost; whether local reads showed all of them is reported for information.
@@ -78,8 +79,8 @@ fn check_sets() -> Vec<Check> {
     let once = Arc::new(OnceLock::new());
     let strict =
         move |history: &PairedHistory<'_>| once.get_or_init(|| set::diagnose(history, LocalReads::AreJudged)).clone();
-    let local = Check::paired("set-full (local reads too)", strict.clone()).informational();
-    let required = Check::paired("set-full", move |history| match strict(history).verdict {
+    let local = Check::variant("set-full (local reads too)", Checker::Set, strict.clone()).informational();
+    let required = Check::variant("set-full", Checker::Set, move |history| match strict(history).verdict {
         // A history that is valid with its local reads is valid without them, too.
         Verdict::Valid => Diagnosis::valid(),
         _ => set::diagnose(history, LocalReads::MayBeStale),

@@ -4,9 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use grudge_checkers::diagnosis::Diagnosis;
 use grudge_checkers::history::{Event, Kind};
-use grudge_checkers::paired::PairedHistory;
 use serde_json::Value;
 
 use crate::check::Check;
@@ -66,9 +64,9 @@ impl FinalReads {
         }
     }
 
-    /// Creates a check of the last reads. They prove nothing if the run ended before the nodes had their time to agree.
-    pub(crate) fn check(&self, name: &str, check: fn(&PairedHistory<'_>) -> Diagnosis) -> Check {
-        Check::paired(name, check).after_final_reads(Arc::clone(&self.concluded))
+    /// Makes a check one of the last reads. They prove nothing if the run ended before the nodes had their time to agree.
+    pub(crate) fn checked_by(&self, check: Check) -> Check {
+        check.after_final_reads(Arc::clone(&self.concluded))
     }
 }
 

@@ -14,6 +14,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use grudge_checkers::checker::Checker;
 use grudge_checkers::history::{Event, Kind};
 use grudge_checkers::lease;
 use rand::{RngExt, SeedableRng};
@@ -45,8 +46,8 @@ pub(crate) const LEASES: WorkloadInfo = WorkloadInfo {
 
 /// Checks that no lease ends early; whether it ends in time is reported for information.
 fn checks() -> Vec<Check> {
-    let late = Check::paired("lease (ends)", |history| lease::diagnose_outlived(history, GRACE));
-    vec![Check::paired("lease", lease::diagnose), late.informational()]
+    let late = Check::variant("lease (ends)", Checker::Lease, |history| lease::diagnose_outlived(history, GRACE));
+    vec![Check::of(Checker::Lease), late.informational()]
 }
 
 /// The shortest and the longest time to live that is asked for, in seconds.

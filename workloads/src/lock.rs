@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use grudge_checkers::checker::Checker;
 use grudge_checkers::history::{Event, Kind, Outcome};
+use grudge_checkers::gate::Scope;
 use grudge_checkers::holders;
 use grudge_checkers::linearizability::Limits;
 use grudge_checkers::model::{Meaning, Model, Mutex as MutexModel, MutexOp, Named, Retold};
@@ -44,7 +46,8 @@ pub(crate) const UNFENCED: WorkloadInfo = WorkloadInfo {
     program: Program::PerProtocol,
     build: |setup| {
         let (main, liveness) = build(setup, FencingMode::Blind);
-        Behaviour { main, liveness, checks: vec![Check::linearizable(STRICT, Limits::default()), overlaps()] }
+        let strict = Check::of_linearizability(STRICT.name, Scope::Checker(Checker::Holders), STRICT.begin(&Limits::default()));
+        Behaviour { main, liveness, checks: vec![strict, overlaps()] }
     },
 };
 
@@ -59,7 +62,7 @@ fn build(setup: &Setup<'_>, mode: FencingMode) -> (Boxed<Invocation>, Boxed<Invo
 
 /// Reports times in which two clients believed to hold the same lock, and their consequences.
 fn overlaps() -> Check {
-    Check::paired("holders", |history| holders::diagnose(history, Duration::MAX)).informational()
+    Check::variant("holders", Checker::Holders, |history| holders::diagnose(history, Duration::MAX)).informational()
 }
 
 /// A mutex as its clients see it. A holder that learns from a proof, in its critical section or from a release that it

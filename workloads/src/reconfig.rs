@@ -41,7 +41,8 @@ pub(crate) const OPERATION: &str = "reconfig";
 const PAUSE_MS: Range<u64> = 100..1000;
 
 fn build(setup: &Setup<'_>) -> Behaviour {
-    let Behaviour { main, liveness, checks } = register::behaviour(setup, Reads::Linearizable, false);
+    let registers = register::behaviour(setup, Reads::Linearizable, false);
+    let Behaviour { main, liveness, mut checks } = registers.passing_over(OPERATION);
     let options = setup.options;
     let nodes = options.nodes();
 
@@ -50,8 +51,8 @@ fn build(setup: &Setup<'_>) -> Behaviour {
     let rng = ChaCha8Rng::seed_from_u64(!options.seed);
     let main = options.until_the_end(WithChanges { registers: main, rng, nodes, due }.boxed());
 
-    let checks = checks.into_iter().map(|check| check.passing_over(OPERATION));
-    Behaviour { main, liveness, checks: checks.chain([Check::paired("configurations", check)]).collect() }
+    checks.push(Check::paired("configurations", check));
+    Behaviour { main, liveness, checks }
 }
 
 /// Lets some workers change the voters. They do nothing else, so that no write without a quorum holds them up.

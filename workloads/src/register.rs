@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use grudge_checkers::history::{Event, History, Kind};
+use grudge_checkers::gate::Scope;
 use grudge_checkers::integrity::Shape;
 use grudge_checkers::linearizability::Limits;
 use grudge_checkers::model::{CasRegister, Meaning, Model, Named, RegisterRules, Retold};
@@ -98,7 +99,7 @@ pub(crate) fn behaviour(setup: &Setup<'_>, reads: Reads, may_be_stale: bool) -> 
 
         // Such reads may be stale, so only the updates decide the verdict.
         Reads::Synced | Reads::Local => vec![
-            Check::of_linearizability(UPDATES.name, UPDATES.begin(&Limits::default()))
+            Check::of_linearizability(UPDATES.name, Scope::Data(Shape::Registers), UPDATES.begin(&Limits::default()))
                 .watched_by(Watch::registers(online::Reads::Ignored)),
             all(INFORMATIONAL).informational(),
         ],

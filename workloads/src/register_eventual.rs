@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use grudge_checkers::checker::Checker;
 use grudge_checkers::integrity::Shape;
 use grudge_checkers::ladder::Level;
-use grudge_checkers::linearizability::Limits;
 use grudge_checkers::model::Named;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -73,8 +72,8 @@ fn build(setup: &Setup<'_>) -> Behaviour {
     let last = FinalReads::new(options, plan, |values| values.iter().all(|value| *value == values[0]));
     // One node cannot disagree with itself.
     let convergent =
-        last.check("convergent", |history| Checker::Level(Level::Convergent).diagnose(history, &Limits::default()));
-    let mut checks = Vec::from_iter((options.nodes != Some(1)).then_some(convergent));
+        last.checked_by(Check::of(Checker::Level(Level::Convergent)).renamed("convergent"));
+    let mut checks = if options.nodes == Some(1) { Vec::new() } else { vec![convergent] };
     checks.push(Check::linearizable_as(Named::Register, INFORMATIONAL).informational());
 
     let behaviour =

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use grudge_checkers::integrity::VersionScope;
 use grudge_checkers::transactions::Isolation;
 
+use crate::check::Property;
 pub use crate::client::Protocol;
 use crate::client::{ClientOption, Connect, Program, SqlIsolation, http};
 use crate::client_binding::ClientBinding;
@@ -175,6 +176,10 @@ pub fn find(name: &str, binding: impl Into<ClientBinding>, options: &Options) ->
     let of_protocol = binding.protocol().is_some_and(Protocol::numbers_writes).then_some(VersionScope::Global);
     let promise = options.versions.or(of_protocol);
 
+    for check in &mut checks {
+        check.assumptions_mut().has_one_version_counter = promise == Some(VersionScope::Global);
+    }
+
     // The versions of other client programs are checked too, but nothing is known of their promise. Those of Redis are
     // fencing tokens.
     if promise.is_some() || binding.protocol().is_none() {
@@ -185,26 +190,25 @@ pub fn find(name: &str, binding: impl Into<ClientBinding>, options: &Options) ->
     let overtime = options.overtime.clone();
     let workload = Workload { name: info.name, connect, program: info.program, main, overtime, liveness, checks };
     check_options(&workload, options)?;
-    check_client_options(&workload, &binding, options)?;
+    check_client_options(info, &workload, &binding, options)?;
     Ok(workload)
 }
 
 /// Refuses an option that the workload would ignore, so that nobody relies on it.
 fn check_options(workload: &Workload, options: &Options) -> Result<(), Unsupported> {
-    let has_check = |name: &str| workload.checks.iter().any(|check| check.name().starts_with(name));
+    let tests = |property| workload.checks.iter().any(|check| check.property() == property);
     let has_transactions =
         matches!(workload.program, Program::Transactions(_)) || workload.connect.honours(ClientOption::Isolation);
 
-    // The rules of these two are those of snapshot isolation with recent reads.
-    let has_rules = (has_check("bank") || has_check("monotonic")) && !has_check("atomic commit");
-    let has_level = |level: Isolation| has_check(level.name()) || (has_rules && level == Isolation::SnapshotIsolation);
+    let has_rules = tests(Property::SnapshotRules);
+    let has_level = |level| tests(Property::Isolation(level)) || (has_rules && level == Isolation::SnapshotIsolation);
 
     let applies = [
         ("isolation", options.clients.isolation.is_none() || has_transactions),
         ("misuse", !options.clients.misuse || matches!(workload.program, Program::Recipe { .. })),
         ("consistency", options.consistency.is_none_or(has_level)),
         ("local-reads", !(options.clients.local_reads && has_rules)),
-        ("max-loss", options.max_loss.is_none() || has_check(integrity::DURABILITY)),
+        ("max-loss", options.max_loss.is_none() || tests(Property::Durability)),
         ("no-compaction", !options.no_compaction || workload.name == watch::WATCH.name),
     ];
 
@@ -215,7 +219,7 @@ fn check_options(workload: &Workload, options: &Options) -> Result<(), Unsupport
 }
 
 /// Refuses an option that built-in clients would ignore. A client program gets all of them.
-fn check_client_options(workload: &Workload, binding: &ClientBinding, options: &Options) -> Result<(), Unsupported> {
+fn check_client_options(info: &WorkloadInfo, workload: &Workload, binding: &ClientBinding, options: &Options) -> Result<(), Unsupported> {
     let clients = options.clients;
     let chosen = [
         ("value-size", ClientOption::ValueSize, clients.value_size.is_some()),
@@ -235,10 +239,12 @@ fn check_client_options(workload: &Workload, binding: &ClientBinding, options: &
     // The single statement of a register's read is the same at every level.
     let is_serializable = clients.isolation.unwrap_or_default() == SqlIsolation::Serializable;
     let reads_at_standby = clients.local_reads && binding.protocol() == Some(Protocol::Postgres);
-    match reads_at_standby && is_serializable && !workload.name.starts_with(register::REGISTER.name) {
-        true => Err(Unsupported::SerializableStandby),
-        false => Ok(()),
+    let has_registers = info.like.unwrap_or(info.name) == register::REGISTER.name;
+    if reads_at_standby && is_serializable && !has_registers {
+        return Err(Unsupported::SerializableStandby);
     }
+
+    Ok(())
 }
 
 /// Returns the clients of a workload, without its generators and checks.
@@ -317,6 +323,20 @@ mod tests {
             ("bank", "consistency", Options { consistency: Some(Default::default()), ..options() }),
         ] {
             assert_eq!(find(name, Protocol::Etcd, &options).err(), Some(Unsupported::Inapplicable { name, option }));
+        }
+    }
+
+    #[test]
+    fn an_option_is_accepted_where_a_check_uses_it() {
+        let at = |level| Options { consistency: Some(level), ..options() };
+        for (name, options) in [
+            ("list-append", at(Isolation::ReadCommitted)),
+            ("adya-g2", at(Isolation::Serializable)),
+            ("bank", at(Isolation::SnapshotIsolation)),
+            ("monotonic", at(Isolation::SnapshotIsolation)),
+            ("set", Options { max_loss: Some(crate::workload::MaxLoss::Any), ..options() }),
+        ] {
+            assert_eq!(find(name, Protocol::Etcd, &options).err(), None, "{name}");
         }
     }
 

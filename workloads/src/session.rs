@@ -12,10 +12,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use grudge_checkers::checker::Checker;
 use grudge_checkers::history::{Event, Kind};
 use grudge_checkers::integrity::Shape;
 use grudge_checkers::online::Watch;
-use grudge_checkers::session;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -46,8 +46,8 @@ pub(crate) const SESSION: WorkloadInfo = WorkloadInfo {
 
 /// Checks that no session sees an older state after a newer one.
 fn checks() -> Vec<Check> {
-    let guarantees = Check::paired("session guarantees", session::diagnose).watched_by(Watch::sessions());
-    vec![guarantees, written_values(Shape::Registers)]
+    let guarantees = Check::of(Checker::Session).watched_by(Watch::sessions());
+    vec![guarantees, written_values(Shape::Registers).passing_over("hop")]
 }
 
 /// Share of each operation, of twenty; the rest are reconnections to another server.

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use grudge_checkers::checker::Checker;
 use grudge_checkers::history::{Event, History, Kind};
 use grudge_checkers::set;
 
@@ -35,7 +36,7 @@ pub(crate) const EVENTUAL_SETS: WorkloadInfo = WorkloadInfo {
 
 /// Checks that in the end every node has every element.
 fn checks() -> Vec<Check> {
-    vec![Check::paired("set-eventual", |history| set::diagnose_converged(history, end(history.history())))]
+    vec![Check::variant("set-eventual", Checker::Set, |history| set::diagnose_converged(history, end(history.history())))]
 }
 
 /// Sets that are read at a node in the end, for each of its workers.

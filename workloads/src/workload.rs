@@ -177,6 +177,13 @@ pub struct Behaviour {
     pub(crate) checks: Vec<Check>,
 }
 
+impl Behaviour {
+    /// Declares that the operations of that name change nothing that its checks look at.
+    pub(crate) fn passing_over(self, name: &'static str) -> Behaviour {
+        Behaviour { checks: self.checks.into_iter().map(|check| check.passing_over(name)).collect(), ..self }
+    }
+}
+
 /// Pause before a worker tries again in the liveness phase.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(50);
 

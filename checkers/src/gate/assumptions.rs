@@ -1,5 +1,7 @@
 //! What a user knows about a system, and its history does not say.
 
+use std::time::Duration;
+
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
@@ -25,6 +27,8 @@ pub struct Assumptions {
     pub has_one_version_counter: bool,
     /// True if Jepsen wrote the history. Its registers then hold 0 at first, and a read of `nil` has no result.
     pub is_jepsen: bool,
+    /// The time for which polls must bring nothing new before a log has ended; none for that of the checker `kafka`.
+    pub quiet_time: Option<Duration>,
     /// The first value of each key, where it is known. Reads of it are taken for reads of [`Assumptions::initial`].
     pub(crate) first_values: FxHashMap<String, Value>,
     /// True if the rules came as [`Parameters`]. Those define the model, so a read that they allow counts as checked.

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
-use super::{Assumptions, Criterion, Profile};
+use super::{Assumptions, Census, Criterion, Profile};
 use crate::history::{Event, Kind, Process, ReadError, Tape};
 
 /// The rewriting for one checker.
@@ -44,10 +44,23 @@ impl<'a> Canonical<'a> {
         Some(format!("a transaction writes the initial value {initial}, so its readers cannot be told apart"))
     }
 
+    /// Returns true if it may rewrite an event of a history with these contents.
+    pub(super) fn may_change(&self, census: &Census) -> bool {
+        if self.profile.has_steps {
+            return census.has_keys() || self.initial.is_some();
+        }
+        census.names().any(|name| self.may_rewrite(name))
+    }
+
     fn may_differ(&self, event: &Event) -> bool {
-        let is_alias = self.profile.has_registers && matches!(event.f.as_str(), "get" | "put" | "delete");
-        let has_capitals = || !self.profile.operations.is_empty() && event.f.bytes().any(|it| it.is_ascii_uppercase());
-        (is_alias || has_capitals() || !self.assumptions.first_values.is_empty()) && event.process != Process::Nemesis
+        self.may_rewrite(&event.f) && event.process != Process::Nemesis
+    }
+
+    /// Returns true if it may rewrite a client's operation of this name.
+    fn may_rewrite(&self, name: &str) -> bool {
+        let is_alias = self.profile.has_registers && matches!(name, "get" | "put" | "delete");
+        let has_capitals = || !self.profile.operations.is_empty() && name.bytes().any(|it| it.is_ascii_uppercase());
+        is_alias || has_capitals() || !self.assumptions.first_values.is_empty()
     }
 
     /// Gives an operation the name by which the checker knows it.

@@ -17,7 +17,7 @@ const FURTHER_NAMES: &str = "…";
 const SEARCHED_EVENTS: usize = 2000;
 
 /// The counts of the operations with one name.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct NameCount {
     name: String,
     calls: usize,
@@ -98,6 +98,25 @@ impl Census {
         &mut self.counts[place]
     }
 
+    /// Returns the counts without the operations of these names.
+    pub(super) fn without(&self, names: &[&str]) -> Census {
+        let counts = self.counts.iter().filter(|count| !names.contains(&count.name.as_str())).cloned().collect();
+        Census { counts, unused_fields: BTreeSet::new(), times: TimeWatch::default(), ..*self }
+    }
+
+    /// Returns the names of the operations.
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.counts.iter().map(|count| count.name.as_str())
+    }
+
+    pub(super) fn has_keys(&self) -> bool {
+        self.has_keys
+    }
+
+    pub(super) fn has_successes(&self) -> bool {
+        self.counts.iter().any(|count| count.succeeded > 0)
+    }
+
     pub(crate) fn has_versions(&self) -> bool {
         self.has_versions
     }
@@ -108,7 +127,7 @@ impl Census {
 
     /// Returns true if operations have succeeded, and the values by which they could be judged are missing.
     pub(crate) fn lacks_values(&self, profile: &Profile) -> bool {
-        profile.needs_values && !self.has_values && !self.has_versions && self.counts.iter().any(|it| it.succeeded > 0)
+        profile.needs_values && !self.has_values && !self.has_versions && self.has_successes()
     }
 
     /// Returns the place at which the order of the events contradicts their times, if the checker depends on it.
@@ -118,14 +137,7 @@ impl Census {
 
     /// Lets a judgement stand as far as the checker has looked, and notes what it has left out.
     pub(crate) fn admit(&self, mut judgement: Judgement, profile: &Profile, assumptions: &Assumptions) -> Judgement {
-        let unchecked = self.counts.iter().filter(|count| !profile.checks(&count.name));
-        let (harmless, foreign): (Vec<_>, Vec<_>) =
-            unchecked.partition(|count| profile.is_harmless(&count.name) || count.failed == count.calls);
-
-        // An operation that the checker does not know may explain a violation as well as hide one.
-        if !foreign.is_empty() {
-            let known = profile.operations.join("`, `");
-            let reason = format!("the history has {}, but this model knows only `{known}`", listed(&foreign));
+        if let Some(reason) = self.foreign_operations(profile) {
             return Judgement::bare(Verdict::Unknown { reason }, judgement.operations);
         }
 
@@ -135,14 +147,29 @@ impl Census {
             return Judgement::bare(Verdict::Unknown { reason }, judgement.operations);
         }
 
-        if !harmless.is_empty() {
-            judgement.notes.push(format!("left out: {}", listed(&harmless)));
+        let left_out: Vec<_> = self.counts.iter().filter(|count| !profile.checks(&count.name)).collect();
+        if !left_out.is_empty() {
+            judgement.notes.push(format!("left out: {}", listed(&left_out)));
         }
         judgement.notes.extend(self.notes(&judgement.verdict, profile, assumptions));
         judgement
     }
 
-    fn why_nothing_was_checked(&self, profile: &Profile, assumptions: &Assumptions) -> Option<String> {
+    /// Names the operations that the checker does not know. They may explain a violation as well as hide one.
+    pub(super) fn foreign_operations(&self, profile: &Profile) -> Option<String> {
+        let is_known = |name: &str| profile.checks(name) || profile.is_harmless(name);
+        let is_foreign = |count: &&NameCount| !is_known(&count.name) && count.failed != count.calls;
+        let foreign: Vec<_> = self.counts.iter().filter(is_foreign).collect();
+        if foreign.is_empty() {
+            return None;
+        }
+
+        let known = profile.operations.join("`, `");
+        Some(format!("the history has {}, but this model knows only `{known}`", listed(&foreign)))
+    }
+
+    /// Returns the reason why no answer could have been wrong, if that is so.
+    pub(super) fn why_nothing_was_checked(&self, profile: &Profile, assumptions: &Assumptions) -> Option<String> {
         let checked = self.counts.iter().filter(|count| profile.checks(&count.name));
         let observers = checked.clone().filter(|count| profile.observers.contains(&count.name.as_str()));
 
@@ -166,7 +193,10 @@ impl Census {
             "no transaction has read anything".to_owned()
         } else if profile.observers.is_empty() || observations > ignored || checks_versions {
             let has_updates = checked.map(|count| count.succeeded).sum::<usize>() > observations;
-            (has_updates && self.lacks_values(profile)).then(|| "no operation has a value".to_owned())?
+            if !has_updates || !self.lacks_values(profile) {
+                return None;
+            }
+            "no operation has a value".to_owned()
         } else if ignored > 0 {
             "every read returned null, which counts as no result unless `--null-reads empty` is given".to_owned()
         } else {
@@ -212,7 +242,9 @@ impl Census {
         }
 
         let mut unused = self.unused_fields();
-        unused.extend((self.has_keys && !profile.uses_keys).then(|| "key".to_owned()));
+        if self.has_keys && !profile.uses_keys {
+            unused.push("key".to_owned());
+        }
         if !unused.is_empty() {
             notes.push(format!("fields that were not used: {}", unused.join(", ")));
         }

@@ -5,11 +5,14 @@
 //! * Each operation is checked, or counted and named as left out. One that may matter makes the verdict `unknown`.
 //! * A history in which no answer could have been wrong is `unknown`, never `valid`.
 //! * An assumption or a field without an effect is named.
+//!
+//! [`judge`] is for a history that is read from a file, and [`RunGate`] for one in memory that has several checks.
 
 mod assumptions;
 mod canonical;
 mod census;
 mod profile;
+mod run;
 mod shortcut;
 mod time_jump;
 mod versions;
@@ -20,6 +23,7 @@ pub use assumptions::{Assumption, Assumptions};
 pub(crate) use canonical::Canonical;
 pub(crate) use census::Census;
 pub(crate) use profile::{OrderUse, Profile};
+pub use run::{RunGate, Scope};
 pub use time_jump::TimeJump;
 
 use crate::checker::Checker;
@@ -287,12 +291,10 @@ impl Pass {
         }
 
         let profile = criterion.profile();
-        let may_compare_keys =
-            assumptions.has_one_version_counter || !profile.assumptions.contains(&Assumption::OneVersionCounter);
-        if !may_compare_keys && versions::compares_keys(&judgement.verdict) {
+        if versions::is_in_doubt(&judgement.verdict, &profile, assumptions) {
             let mut by_values = Pass::whole(criterion, &versions::Unversioned(tape), assumptions, limits);
             if !matches!(by_values.judgement.verdict, Verdict::Invalid { .. }) {
-                let reason = versions::DOUBT.to_owned();
+                let reason = versions::doubt("`--one-version-counter`");
                 by_values.judgement = Judgement::bare(Verdict::Unknown { reason }, judgement.operations);
             }
             return Some(by_values);

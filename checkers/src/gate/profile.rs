@@ -2,6 +2,7 @@
 
 use super::Assumption;
 use crate::checker::Checker;
+use crate::integrity::Shape;
 use crate::ladder::Level;
 use crate::model::Named;
 use crate::transactions::{Inference, Kind, Promise, Scope};
@@ -27,6 +28,8 @@ pub(crate) struct Profile {
     pub(crate) has_steps: bool,
     /// True if the objects are registers, whose operations also have the names of a key-value store.
     pub(crate) has_registers: bool,
+    /// True if its rules are those of snapshot isolation with recent reads.
+    pub(crate) needs_snapshots: bool,
 }
 
 /// Operations that a checker does not check.
@@ -85,6 +88,7 @@ impl Profile {
             shows_all: false,
             has_steps: false,
             has_registers: false,
+            needs_snapshots: false,
         }
     }
 
@@ -116,6 +120,24 @@ impl Profile {
         Profile { shows_all: true, ..self }
     }
 
+    pub(crate) const fn needing_snapshots(self) -> Profile {
+        Profile { needs_snapshots: true, ..self }
+    }
+
+    /// Returns the profile of the checks of [`integrity`](crate::integrity).
+    pub(super) fn of_data(shape: Shape) -> Profile {
+        let operations: &[&str] = match shape {
+            Shape::Registers | Shape::EventualRegisters => &["read", "write", "cas"],
+            Shape::Sets => &["add", "insert", "read", "read-local"],
+            Shape::Pairs => &["write", "read"],
+            Shape::Transactions => &[],
+            Shape::Logs => &["send", "poll", "assign"],
+            Shape::Counters => &["increment", "read"],
+            Shape::Balances(_) => &["transfer", "read"],
+        };
+        Profile::of(operations).without_values()
+    }
+
     const fn of_registers(operations: &'static [&'static str]) -> Profile {
         let profile = Profile::of(operations).observed_by(&["read", "cas"]).assuming(REGISTER_ASSUMPTIONS);
         Profile { has_registers: true, ..profile }
@@ -136,6 +158,13 @@ impl Profile {
 }
 
 impl Checker {
+    /// Returns true if its rules hold only from snapshot isolation on, and only for reads that are recent.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needs_snapshots(self) -> bool {
+        self.profile().needs_snapshots
+    }
+
     pub(crate) fn profile(self) -> Profile {
         match self {
             Checker::Linearizable(model) => of_model(model),

@@ -26,6 +26,7 @@ use crate::history::{Operation, Outcome};
 
 pub(super) const PROFILE: Profile = Profile::of(&["transfer", "read", "read-local"])
     .passing_over(&["audit"])
+    .needing_snapshots()
     .assuming(&[Assumption::Initial, Assumption::Total]);
 
 /// Tells whether balances may be negative.

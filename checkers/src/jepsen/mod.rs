@@ -19,6 +19,7 @@ mod unordered_queue;
 use serde_json::Value;
 
 use self::kafka::LogRules;
+pub use self::kafka::have_messages_ceased;
 use crate::diagnosis::{Diagnosis, ViolationName};
 use crate::gate::{Assumptions, OrderUse, Profile};
 use crate::history::{History, Operation, by_key};
@@ -116,12 +117,14 @@ impl Workload {
 
     /// Checks a history. The verdict is `unknown` if it cannot be read or has no operation that could have shown a
     /// violation.
+    #[doc(hidden)]
     #[must_use]
     pub fn check(self, history: &History) -> Verdict {
         Diagnosis::of(history, |history| self.diagnose(history)).verdict
     }
 
     /// The same as [`Workload::check`] for a history that is already paired, with the name of the anomaly.
+    #[doc(hidden)]
     #[must_use]
     pub fn diagnose(self, history: &PairedHistory<'_>) -> Diagnosis {
         self.diagnose_assuming(history, &Assumptions::default())

@@ -16,7 +16,7 @@ use crate::diagnosis::ViolationName;
 use crate::gate::Profile;
 use crate::history::{Operation, Outcome};
 
-pub(super) const PROFILE: Profile = Profile::of(&["increment", "read"]).showing_all();
+pub(super) const PROFILE: Profile = Profile::of(&["increment", "read"]).needing_snapshots().showing_all();
 
 struct CounterValues<'h> {
     operation: Operation<'h>,

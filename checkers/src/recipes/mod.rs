@@ -75,6 +75,7 @@ impl Recipe {
 
     /// Checks a history, and returns the verdict with measurements. It is `unknown` if the history cannot be read or has
     /// no operation that could have shown a violation.
+    #[doc(hidden)]
     #[must_use]
     pub fn check(self, history: &History) -> (Verdict, Vec<String>) {
         let Diagnosis { verdict, notes, .. } = Diagnosis::of(history, |history| self.diagnose(history));
@@ -82,6 +83,7 @@ impl Recipe {
     }
 
     /// The same as [`Recipe::check`] for a history that is already paired, with the name of the anomaly.
+    #[doc(hidden)]
     #[must_use]
     pub fn diagnose(self, history: &PairedHistory<'_>) -> Diagnosis {
         let check = ALL[self.0].check;

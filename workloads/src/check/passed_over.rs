@@ -5,13 +5,13 @@ use grudge_checkers::history::{Event, History, ReadError, Tape};
 /// The events that a check gets. Their positions count only these, while each keeps its index.
 pub(super) struct RemainingEvents<'h> {
     pub(super) history: &'h History,
-    /// The name of the operations that are left out.
-    pub(super) passed_over: Option<&'static str>,
+    /// The names of the operations that are left out.
+    pub(super) passed_over: &'h [&'static str],
 }
 
 impl RemainingEvents<'_> {
     pub(super) fn iter(&self) -> impl Iterator<Item = &Event> {
-        self.history.events.iter().filter(|event| self.passed_over != Some(&event.f))
+        self.history.events.iter().filter(|event| !self.passed_over.contains(&event.f.as_str()))
     }
 }
 

@@ -6,6 +6,7 @@ mod max_loss;
 mod settle;
 
 use grudge_checkers::diagnosis::Diagnosis;
+use grudge_checkers::gate::Scope;
 use grudge_checkers::integrity::{self, Durability, Shape, VersionScope};
 use grudge_checkers::transactions::Isolation;
 use grudge_checkers::verdict::{Verdict, Witness};
@@ -13,12 +14,9 @@ use grudge_checkers::verdict::{Verdict, Witness};
 use self::ledger::Ledger;
 pub use self::max_loss::MaxLoss;
 use self::settle::{FinalPhase, SharedPhase};
-use crate::check::Check;
+use crate::check::{Check, Property};
 use crate::client::own_writes::{OWN_DELETION_MISSING, OWN_WRITE_MISSING};
 use crate::workload::{Behaviour, Setup};
-
-/// The name of the check that acknowledged writes are kept.
-pub(crate) const DURABILITY: &str = "durability";
 
 /// The age that the result of a read may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,8 +42,8 @@ impl Behaviour {
         let read_nodes = options.nodes().min(options.workers);
         let unread = options.nodes() - read_nodes;
         let repeats = reads == Freshness::MayBeStale && max_loss != Some(MaxLoss::Any);
-        let (main, liveness, phase) =
-            settle::wrap(main, liveness, repeats.then(|| Ledger::new(shape, read_nodes)), options.recovery());
+        let ledger = if repeats { Some(Ledger::new(shape, read_nodes)) } else { None };
+        let (main, liveness, phase) = settle::wrap(main, liveness, ledger, options.recovery());
 
         // The checks of transactions would call a lost commit a cycle, so this one comes before them.
         let is_first = matches!(shape, Shape::Transactions | Shape::Counters | Shape::Balances(_));
@@ -65,7 +63,7 @@ impl Behaviour {
 }
 
 fn durability(shape: Shape, max_loss: Option<MaxLoss>, unread_nodes: usize, phase: SharedPhase) -> Check {
-    let check = Check::optional(DURABILITY, move |history| {
+    let check = Check::scoped("durability", Scope::Data(shape), move |history| {
         // If the run ended before its liveness phase, another check says why.
         let FinalPhase { since, was_hurried } = phase.get();
         let mut durability = Durability::of(shape);
@@ -85,12 +83,13 @@ fn durability(shape: Shape, max_loss: Option<MaxLoss>, unread_nodes: usize, phas
         })
     });
 
+    let check = check.testing(Property::Durability);
     if max_loss == Some(MaxLoss::Any) { check.informational() } else { check }
 }
 
 /// Creates the check that no value is invented.
 pub(crate) fn written_values(shape: Shape) -> Check {
-    Check::paired("written values", move |history| integrity::written_values(shape, history))
+    Check::scoped("written values", Scope::Data(shape), move |history| Some(integrity::written_values(shape, history)))
 }
 
 /// Creates the check of versions. Without a promise it is informational, and compares only the writes of one key.

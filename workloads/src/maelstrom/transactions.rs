@@ -82,7 +82,7 @@ impl Generator<Invocation> for Transactions {
 /// Maelstrom lets that pass. No transaction writes 0, so no anomaly can hide behind it.
 fn check(checker: Checker) -> Check {
     let is_zero = |step: &Value| step[0] == "r" && step[2] == 0;
-    Check::paired(&checker.title(), move |history| {
+    Check::variant(&checker.title(), checker, move |history| {
         if !history.events().iter().filter_map(|event| event.value.as_array()).flatten().any(is_zero) {
             return checker.diagnose(history, &Limits::default());
         }

@@ -4,6 +4,7 @@ mod compose;
 mod each_key;
 mod generate;
 mod last_phase;
+mod last_reads;
 mod model;
 mod retry;
 #[cfg(test)]
@@ -13,11 +14,14 @@ use std::sync::{Arc, Mutex};
 
 use crate::check::Check;
 use crate::generator::Build;
+use crate::integrity::Freshness;
 use crate::workload::{Behaviour, RETRY_PAUSE, Setup};
 use each_key::NotingKeys;
 use generate::Scope;
 pub use generate::{Dice, Gen};
 use last_phase::LastPhase;
+pub use last_reads::Objects;
+use last_reads::WithLastReads;
 pub(crate) use model::Searched;
 pub use model::{Call, Model};
 use retry::{Shared, UntilFirstOk};
@@ -27,6 +31,9 @@ pub struct Plan {
     main: Gen,
     last: Option<Gen>,
     checks: Vec<Check>,
+    /// The objects whose integrity is checked.
+    objects: Option<Objects>,
+    passed_over: Vec<&'static str>,
 }
 
 impl Plan {
@@ -34,7 +41,7 @@ impl Plan {
     /// limits their rate, and its `--time` ends them.
     #[must_use]
     pub fn new(main: Gen) -> Plan {
-        Plan { main, last: None, checks: Vec::new() }
+        Plan { main, last: None, checks: Vec::new(), objects: None, passed_over: Vec::new() }
     }
 
     /// Sets what each worker does after the last fault has healed. It repeats each operation until that succeeds, and
@@ -53,23 +60,58 @@ impl Plan {
         self
     }
 
+    /// Adds the last reads and the checks that built-in workloads of data have.
+    ///
+    /// After the last phase, each key is read at each node, again if that misses a write and may yet catch up. The check
+    /// `durability` then finds acknowledged writes that are lost, and `written values` those that nobody has made.
+    /// Write each value once, as [`Dice::unique`] allows.
+    #[must_use]
+    pub fn with_integrity(self, objects: Objects) -> Plan {
+        Plan { objects: Some(objects), ..self }
+    }
+
+    /// Declares that the operations of that name change nothing that any of its checks looks at. Without that, a check
+    /// that does not know them is `unknown`.
+    #[must_use]
+    pub fn passing_over(mut self, name: &'static str) -> Plan {
+        self.passed_over.push(name);
+        self
+    }
+
     /// Makes the generators of one run, whose choices follow from its seed.
     #[must_use]
     pub fn build(mut self, setup: &Setup<'_>) -> Behaviour {
         let mut scope = Scope::of_run(setup.options);
         let main = NotingKeys::new(self.main.start(&mut scope), &scope).boxed();
         let main = Shared(Arc::new(Mutex::new(main)));
-        let liveness = match self.last {
+        let mut liveness = match self.last {
             Some(last) => last.until_ok().each_worker().start(&mut scope),
             None => UntilFirstOk::new(main.clone()).patient(RETRY_PAUSE).boxed(),
         };
 
-        if self.checks.is_empty() {
+        if self.objects.is_some() {
+            let reads = setup.options.shared_reads();
+            liveness = WithLastReads::new(liveness, scope.run, reads).patient(RETRY_PAUSE).boxed();
+        } else if self.checks.is_empty() {
             self.checks.push(Check::missing());
         }
 
         let liveness = LastPhase::new(liveness, setup.options.recovery());
-        self.checks.push(liveness.check());
-        Behaviour { main: setup.options.timed(main.boxed()), liveness: liveness.boxed(), checks: self.checks }
+        let of_last_phase = liveness.check();
+        let main = setup.options.timed(main.boxed());
+        let mut behaviour = Behaviour { main, liveness: liveness.boxed(), checks: self.checks };
+
+        // Nothing says that the reads of a user's system are recent.
+        if let Some(objects) = self.objects {
+            behaviour = behaviour.with_integrity(setup, objects.shape(), Freshness::MayBeStale);
+        }
+
+        for name in self.passed_over {
+            behaviour = behaviour.passing_over(name);
+        }
+
+        // This check comes last, so that no allowed loss of writes excuses it.
+        behaviour.checks.push(of_last_phase);
+        behaviour
     }
 }

@@ -93,9 +93,7 @@ impl Rounds {
         let main = options.paced(generator(Phase::Main));
         let liveness = generator(Phase::Liveness);
 
-        // A history without any success breaks no rule, but proves nothing either.
-        let check = Check::named(checker).unknown_if(crate::check::nothing_succeeded);
-        Behaviour { main, liveness, checks: vec![check, crate::integrity::own_writes()] }
+        Behaviour { main, liveness, checks: vec![Check::named(checker), crate::integrity::own_writes()] }
     }
 }
 

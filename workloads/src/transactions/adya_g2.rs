@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::phases::{self, TxnSource};
-use crate::check::Check;
+use crate::check::{Check, Property};
 use crate::client::Program;
 use crate::client::transaction::{Procedure, Transaction};
 use crate::integrity::Freshness;
@@ -32,7 +32,7 @@ fn build(setup: &Setup<'_>) -> Behaviour {
     let level = options.level();
 
     // Weaker levels permit the anomaly.
-    let check = Check::named("adya-g2").renamed(&format!("{level} predicates"));
+    let check = Check::named("adya-g2").renamed(&format!("{level} predicates")).testing(Property::Isolation(level));
     let check = if level.implies(Isolation::Serializable) { check } else { check.informational() };
 
     phases::behaviour(options, Inserts { drawn: 0 }, vec![check]).with_integrity(

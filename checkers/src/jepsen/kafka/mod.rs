@@ -15,7 +15,8 @@
 //! - *precommitted-read*: a transaction polled a message that it had sent itself;
 //! - *poll-skip*, *nonmonotonic-poll*: the next message that a process polled is not the next one of the log;
 //! - *nonmonotonic-send*: a message has a smaller offset than one that was acknowledged before it was sent;
-//! - *unseen*: an acknowledged message was never polled, though a consumer polled until nothing came.
+//! - *unseen*: an acknowledged message was never polled, though a consumer polled until nothing came, and
+//!   [messages had ceased](quiet) to arrive.
 //!
 //! Polls are compared across operations only if no process subscribes, since the system may then reassign partitions at
 //! any time, and within an operation only if it has no `rebalance-log`. Transactions may interleave, and cycles of them
@@ -23,7 +24,10 @@
 
 mod log;
 mod order;
+mod quiet;
 mod unseen;
+
+use std::time::Duration;
 
 use self::log::Logs;
 use super::WorkloadResult;
@@ -64,9 +68,15 @@ pub(super) fn judge<'h>(
     Ok(match rules {
         LogRules::OwnWorkload => result,
         _ => WorkloadResult {
-            violation: result.violation.or_else(|| unseen::violation(&logs)),
+            violation: result.violation.or_else(|| unseen::violation(&logs, assumptions.quiet_time.unwrap_or(quiet::USUAL_TIME))),
             undecided: unseen::doubt(&logs),
             ..result
         },
     })
+}
+
+/// Returns true if the last polls of logs have brought nothing new for this time, so that what they lack is missing.
+#[must_use]
+pub fn have_messages_ceased(operations: &[Operation<'_>], time: Duration) -> bool {
+    Logs::new(operations).is_ok_and(|logs| quiet::have_messages_ceased(&logs, time))
 }

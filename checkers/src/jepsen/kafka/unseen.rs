@@ -1,9 +1,12 @@
 //! Acknowledged messages that no poll has returned. They are missing only if a consumer has reached the end of their log.
 
+use std::time::Duration;
+
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::WorkloadViolation;
 use super::log::{Logs, Message};
+use super::quiet;
 use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Outcome, Process};
 
@@ -16,8 +19,13 @@ struct Consumer<'h> {
     empty_poll: Option<Operation<'h>>,
 }
 
-/// Finds a message that was acknowledged before the last poll of one of its consumers, which returned nothing.
-pub(super) fn violation<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>> {
+/// Finds a message that was acknowledged before the last poll of one of its consumers, which returned nothing. That
+/// counts only if no poll has brought anything new for `quiet_time`.
+pub(super) fn violation<'h>(logs: &Logs<'h>, quiet_time: Duration) -> Option<WorkloadViolation<'h>> {
+    if !quiet::have_messages_ceased(logs, quiet_time) {
+        return None;
+    }
+
     let ends = ends_of_logs(logs);
     unseen(logs).find_map(|(sent, Message { key, value, .. })| {
         let poll = ends.get(key).filter(|poll| sent.ret < Some(poll.call))?;
@@ -35,7 +43,8 @@ pub(super) fn violation<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>> {
 pub(super) fn doubt(logs: &Logs<'_>) -> Option<String> {
     let (sent, Message { key, value, .. }) = unseen(logs).next()?;
     Some(format!(
-        "{} of the acknowledged messages, such as {value} of {key} ({}), reached no consumer, and none polled to the end",
+        "{} of the acknowledged messages, such as {value} of {key} ({}), reached no consumer, but the polls ended \
+         too early to show that nothing more comes",
         unseen(logs).count(),
         sent.events()
     ))

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use grudge_checkers::checker::Checker;
 use grudge_checkers::diagnosis::Diagnosis;
-use grudge_checkers::history::{Event, Kind, Operation, Process};
-use grudge_checkers::linearizability::Limits;
+use grudge_checkers::history::{Event, Kind, Operation};
+use grudge_checkers::jepsen::have_messages_ceased;
 use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::verdict::Witness;
 use serde_json::{Value, json};
@@ -147,40 +146,22 @@ impl Generator<Invocation> for FinalPolls {
 pub(super) fn check(time: Duration) -> Check {
     Check::optional("final polls", move |history| {
         let lost = Diagnosis::invalid(Some("lost"), lost_end(history)?);
-        Some(if have_messages_ceased(history, time) { lost } else { Diagnosis::unknown(CUT_SHORT) })
+        let have_ceased = have_messages_ceased(history.operations(), quiet_time(time));
+        Some(if have_ceased { lost } else { Diagnosis::unknown(CUT_SHORT) })
     })
 }
 
-/// Creates the check of logs. That takes one empty poll for the end of a log, although a node may always answer so.
+/// Creates the check of logs.
 pub(super) fn check_of_logs(time: Duration) -> Check {
-    let checker: Checker = "kafka".parse().expect("the library has this checker");
-    Check::paired(&checker.title(), move |history| {
-        let diagnosis = checker.diagnose(history, &Limits::default());
-        let is_unproven = diagnosis.anomaly.as_deref() == Some("unseen") && !have_messages_ceased(history, time);
-        if is_unproven { Diagnosis::unknown(CUT_SHORT) } else { diagnosis }
-    })
+    let mut check = Check::named("kafka");
+    check.assumptions_mut().quiet_time = Some(quiet_time(time));
+    check
 }
 
-/// Returns true if the final polls have gone on for long after the last one that brought its process a new offset. A
-/// worker gives up after `time`, of which a part passes between its last poll and its deadline.
-fn have_messages_ceased(history: &PairedHistory<'_>, time: Duration) -> bool {
-    let mut highest: BTreeMap<(Process, &str), i64> = BTreeMap::new();
-    let mut quiet_since: Option<u64> = None;
-    let mut last_call = 0;
-
-    for operation in last_phase(history.operations()).iter().filter(|it| it.f() == "poll") {
-        let Some(end) = result(operation) else { continue };
-        last_call = operation.invoke.time;
-
-        let since = quiet_since.get_or_insert(last_call);
-        for (key, offset) in highest_offsets(&end.value) {
-            if raise(&mut highest, (operation.process(), key), offset) {
-                *since = end.time.max(*since);
-            }
-        }
-    }
-
-    quiet_since.is_some_and(|since| Duration::from_nanos(last_call.saturating_sub(since)) >= time / 2)
+/// Returns the time for which polls must bring nothing new. A worker gives up after `time`, of which a part passes
+/// between its last poll and its deadline.
+fn quiet_time(time: Duration) -> Duration {
+    time / 2
 }
 
 /// Records an offset of a key. Returns true if it is higher than all before it.

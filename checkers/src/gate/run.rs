@@ -1,0 +1,144 @@
+//! The gate for the history of a run, which is in memory and has several checks.
+//!
+//! Its events are counted once for all checks, and are copied only for a checker that needs them in another form. The
+//! rules on the order of time and on unused fields do not apply, since a runner has one clock and one schema.
+
+use std::cell::OnceCell;
+
+use super::{Assumptions, Canonical, Census, Criterion, Profile, versions};
+use crate::checker::Checker;
+use crate::diagnosis::Diagnosis;
+use crate::history::{Event, History};
+use crate::integrity::Shape;
+use crate::linearizability::Limits;
+use crate::paired::PairedHistory;
+use crate::verdict::Verdict;
+
+const NOTHING_SUCCEEDED: &str = "no operation succeeded, so there was nothing to check; the errors are in the history";
+
+/// The operations that a check knows.
+#[derive(Clone, Copy, Debug)]
+pub enum Scope {
+    /// Those that this checker declares.
+    Checker(Checker),
+    /// Those that write and read data of this shape.
+    Data(Shape),
+    /// All, whatever their names.
+    Any,
+}
+
+/// The gate that the checks of one run pass.
+pub struct RunGate<'g, 'h> {
+    history: &'g PairedHistory<'h>,
+    census: OnceCell<Census>,
+}
+
+impl<'g, 'h> RunGate<'g, 'h> {
+    /// Creates the gate for a history.
+    #[must_use]
+    pub fn new(history: &'g PairedHistory<'h>) -> Self {
+        RunGate { history, census: OnceCell::new() }
+    }
+
+    /// Returns the history.
+    #[must_use]
+    pub fn history(&self) -> &'g PairedHistory<'h> {
+        self.history
+    }
+
+    /// Checks the history without the operations whose names are `passed_over`.
+    #[must_use]
+    pub fn diagnose(&self, checker: Checker, assumptions: &Assumptions, passed_over: &[&str]) -> Diagnosis {
+        let criterion = Criterion::Checker(checker);
+        let canonical = Canonical::new(self.history.history(), &criterion, assumptions);
+        let census = self.census();
+        if !canonical.may_change(census) && !census.names().any(|name| passed_over.contains(&name)) {
+            return self.diagnose_canonical(checker, assumptions);
+        }
+
+        let mut rewriter = canonical.rewriter();
+        let mut rewritten = History::default();
+        for event in self.history.events() {
+            if !passed_over.contains(&event.f.as_str()) {
+                rewritten.events.push(rewriter.apply(event).clone());
+            }
+        }
+
+        match canonical.doubt() {
+            Some(reason) => Diagnosis::unknown(reason),
+            None => Diagnosis::of(&rewritten, |history| RunGate::new(history).diagnose_canonical(checker, assumptions)),
+        }
+    }
+
+    /// Lets the diagnosis of any other check stand as far as that has looked. The operations whose names are
+    /// `passed_over` change nothing that it checks.
+    #[must_use]
+    pub fn admit(&self, diagnosis: Diagnosis, scope: Scope, passed_over: &[&str]) -> Diagnosis {
+        let profile = match scope {
+            Scope::Checker(checker) => checker.profile(),
+            Scope::Data(shape) => Profile::of_data(shape),
+            Scope::Any => Profile::OF_PROGRAM,
+        };
+        admit(diagnosis, &self.census().without(passed_over), &profile, &Assumptions::default())
+    }
+
+    fn census(&self) -> &Census {
+        self.census.get_or_init(|| {
+            let mut census = Census::default();
+            for event in self.history.events() {
+                census.push(event);
+            }
+            census
+        })
+    }
+
+    /// Checks a history that has the form which the checker knows.
+    fn diagnose_canonical(&self, checker: Checker, assumptions: &Assumptions) -> Diagnosis {
+        let profile = checker.profile();
+        let mut diagnosis = checker.diagnose_assuming(self.history, assumptions, &Limits::default());
+        if versions::is_in_doubt(&diagnosis.verdict, &profile, assumptions) {
+            diagnosis = self.diagnose_values(checker, assumptions);
+        }
+
+        let criterion = Criterion::Checker(checker);
+        if let Some(name) = criterion.name_of_violation(&diagnosis.verdict, self.history.history(), assumptions) {
+            diagnosis.detail = name.detail;
+        }
+        admit(diagnosis, self.census(), &profile, assumptions)
+    }
+
+    /// Looks for a violation that the values show without the versions.
+    fn diagnose_values(&self, checker: Checker, assumptions: &Assumptions) -> Diagnosis {
+        let mut unversioned = History::default();
+        for event in self.history.events() {
+            unversioned.events.push(Event { version: None, ..event.clone() });
+        }
+
+        let limits = Limits::default();
+        let diagnosis = Diagnosis::of(&unversioned, |history| checker.diagnose_assuming(history, assumptions, &limits));
+        match diagnosis.verdict {
+            Verdict::Invalid { .. } => diagnosis,
+            _ => Diagnosis::unknown(versions::doubt("`versions = \"global\"` in the system's file")),
+        }
+    }
+}
+
+fn admit(diagnosis: Diagnosis, census: &Census, profile: &Profile, assumptions: &Assumptions) -> Diagnosis {
+    if let Some(reason) = census.foreign_operations(profile) {
+        return Diagnosis::unknown(format!("{reason}; if they make no difference, the plan can say so by `passing_over`"));
+    }
+
+    // A violation stands however little else the history proves.
+    if diagnosis.verdict != Verdict::Valid {
+        return diagnosis;
+    }
+
+    if !census.has_successes() {
+        return Diagnosis::unknown(NOTHING_SUCCEEDED).with_notes(diagnosis.notes);
+    }
+
+    match census.why_nothing_was_checked(profile, assumptions) {
+        Some(reason) => Diagnosis::unknown(reason).with_notes(diagnosis.notes),
+        None => diagnosis,
+    }
+}
