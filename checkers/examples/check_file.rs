@@ -7,13 +7,15 @@ use std::fs::File;
 use std::process::ExitCode;
 
 use grudge_checkers::checker::Checker;
+use grudge_checkers::gate::{self, Criterion, Request};
 use grudge_checkers::history::Recording;
 use grudge_checkers::verdict::Verdict;
 
 /// Checks a file of CSV, EDN or JSON lines. It is read event by event, so it may be larger than memory.
 fn check(file: &str, checker: Checker) -> Result<Verdict, Box<dyn Error>> {
     let recording = Recording::new(|| File::open(file), None)?;
-    Ok(checker.judge(&recording, &Default::default()).verdict)
+    let request = Request { criterion: Some(Criterion::Checker(checker)), ..Request::default() };
+    Ok(gate::judge(&recording, &request)?.judgement.verdict)
 }
 
 #[allow(clippy::print_stdout, reason = "it is a program")]

@@ -146,10 +146,17 @@ impl Checker {
         self.diagnose_assuming(history, &Assumptions::default(), limits)
     }
 
-    pub(crate) fn diagnose_assuming(self, history: &PairedHistory<'_>, assumptions: &Assumptions, limits: &Limits) -> Diagnosis {
+    pub(crate) fn diagnose_assuming(
+        self,
+        history: &PairedHistory<'_>,
+        assumptions: &Assumptions,
+        limits: &Limits,
+    ) -> Diagnosis {
         match self.method(assumptions) {
             Method::Whole(check) => check(history, limits),
-            Method::Model(model) => Diagnosis::unnamed(model.check_with(&assumptions.parameters(), history.history(), limits)),
+            Method::Model(model) => {
+                Diagnosis::unnamed(model.check_with(&assumptions.parameters(), history.history(), limits))
+            }
             Method::Transactions(promise) => transactions::diagnose(history.history(), promise, limits),
         }
     }

@@ -116,7 +116,7 @@ impl<'a, 'h> Counter<'a, 'h> {
         let out_of_bounds = self.out_of_bounds(initial);
 
         // Reads have to grow only if nothing is ever subtracted.
-        let decrease = self.changes.iter().all(|change| change.amount >= 0).then(|| self.decrease()).flatten();
+        let decrease = if self.changes.iter().all(|change| change.amount >= 0) { self.decrease() } else { None };
 
         [out_of_bounds, decrease].into_iter().flatten().min_by_key(|violation| violation.at)
     }

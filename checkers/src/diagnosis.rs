@@ -46,7 +46,7 @@ pub struct AnomalyName {
 }
 
 /// The name of a violation, and the field of a [`Diagnosis`] that holds it.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ViolationName {
     Anomaly(&'static str),
     Detail(&'static str),

@@ -21,6 +21,7 @@ use std::time::{Duration, Instant};
 
 use rustc_hash::FxHashMap;
 
+use crate::by_number;
 use crate::diagnosis::Diagnosis;
 use crate::history::{History, Operation, Outcome, Process, by_key};
 use crate::paired::PairedHistory;
@@ -135,7 +136,7 @@ fn ownerships<'h>(operations: Vec<Operation<'h>>) -> Vec<Ownership<'h>> {
         }
     }
 
-    ownerships.sort_by_key(Ownership::begin);
+    by_number::sort(&mut ownerships, Ownership::begin);
     ownerships
 }
 
@@ -185,7 +186,9 @@ fn overlaps<'h>(ownerships: &[Ownership<'h>], deadline: Option<Instant>) -> Opti
         // Answers may arrive out of the order of their tokens, so this one may be superseded already.
         match holding.range(rank..).next() {
             Some((_, later)) => report(place, *later, now),
-            None => drop(alone.insert(rank)),
+            None => {
+                alone.insert(rank);
+            }
         }
 
         holding.insert(rank);
@@ -197,7 +200,7 @@ fn overlaps<'h>(ownerships: &[Ownership<'h>], deadline: Option<Instant>) -> Opti
 
 /// Removes and returns the first, if the predicate holds for it.
 fn first_if<T: Ord>(all: &mut BTreeSet<T>, is_wanted: impl Fn(&T) -> bool) -> Option<T> {
-    all.first().is_some_and(is_wanted).then(|| all.pop_first())?
+    if all.first().is_some_and(is_wanted) { all.pop_first() } else { None }
 }
 
 /// Returns the outcome of an ownership after that position, and the operation that shows it.

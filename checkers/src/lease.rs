@@ -31,6 +31,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::by_number;
 use crate::diagnosis::{Diagnosis, ViolationName};
 use crate::history::{Event, History, Kind, Operation, Outcome, Process, by_key};
 use crate::paired::PairedHistory;
@@ -80,6 +81,7 @@ fn check_each<'h>(
     let clocks = clock_faults(history.events());
     let mut judged = 0;
     let mut violations = Vec::new();
+    let mut names = Vec::new();
     for (key, operations) in by_key(history.operations().to_vec()) {
         let lease = match Lease::of(&operations) {
             Ok(Some(lease)) => lease,
@@ -95,7 +97,10 @@ fn check_each<'h>(
             }
 
             judged += 1;
-            if let Some(violation) = judge(&lease, check) {
+
+            // Only the first violation of each name is reported.
+            if let Some(violation) = judge(&lease, check).filter(|violation| !names.contains(&violation.name)) {
+                names.push(violation.name);
                 let witness = Witness::of(key, violation.reason, violation.operations);
                 violations.push(violation.name.diagnosis(witness));
             }
@@ -208,7 +213,7 @@ impl<'h> Lease<'h> {
         }
 
         // A renewal that returns later may promise an earlier end, so each keeps the latest end promised so far.
-        lease.extensions.sort_by_key(|extension| extension.ret);
+        by_number::sort(&mut lease.extensions, |extension| extension.ret);
         let mut latest: Option<Extension<'h>> = None;
         for extension in &mut lease.extensions {
             match latest {

@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 
 mod bounds;
+mod by_number;
 pub mod checker;
 pub mod counter;
 pub mod diagnosis;

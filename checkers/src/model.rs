@@ -147,7 +147,17 @@ impl Retold<CasRegister> {
     #[must_use]
     #[inline(never)]
     pub fn begin(self, limits: &Limits) -> Box<dyn Checking> {
-        linearizability::begin(self, limits)
+        let object = AnyRegister::of(&self.model.rules, true);
+        linearizability::begin_retold(self, object, limits)
+    }
+}
+
+impl Retold<Mutex> {
+    /// Does the same for a mutex.
+    #[must_use]
+    #[inline(never)]
+    pub fn begin(self, limits: &Limits) -> Box<dyn Checking> {
+        linearizability::begin_retold(self, Mutex, limits)
     }
 }
 

@@ -244,7 +244,9 @@ fn bars(events: &[Event]) -> (Vec<Process>, Vec<Bar<'_>>) {
         match (event.kind, last) {
             (Kind::Invoke, last) => {
                 let row = last.map_or(processes.len(), |bar| bar.row);
-                processes.extend((row == processes.len()).then_some(event.process));
+                if row == processes.len() {
+                    processes.push(event.process);
+                }
                 bars.push(Bar { row, call: column, invoke: event, end: None, gap: None });
             }
             // The time of its effect is unknown, if it has one.

@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::by_number;
 use crate::history::{Event, Operation, Process};
 use crate::mentions::{self, Mention};
 
@@ -61,7 +62,7 @@ impl Witness {
 
     /// Copies these events, in the history's order, each once.
     pub(crate) fn of_events(key: Option<&str>, reason: String, mut events: Vec<&Event>) -> Witness {
-        events.sort_by_key(|event| event.index);
+        by_number::sort(&mut events, |event| event.index);
         events.dedup_by_key(|event| event.index);
         Witness { key: key.map(str::to_owned), reason, events: events.into_iter().cloned().collect() }
     }

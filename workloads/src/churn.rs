@@ -43,7 +43,7 @@ fn build(setup: &Setup<'_>) -> Behaviour {
     let last = FinalReads::new(setup.options, || vec![Invocation::new("members")], |views| agree(views.iter()));
     let checks = vec![
         Check::optional("joins and leaves last", lasting),
-        last.check("one group in the end", agreement),
+        last.checked_by(Check::paired("one group in the end", agreement)),
         members::no_phantoms(setup.options),
     ];
 

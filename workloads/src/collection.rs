@@ -237,7 +237,9 @@ impl Generator<Invocation> for CollectionRecovery {
 
         match (event.kind, event.f == READ_LOCAL) {
             (Kind::Ok, false) if event.f == self.spec.put => pending.put = None,
-            (Kind::Ok, false) => drop(self.reads.finish(now, worker)),
+            (Kind::Ok, false) => {
+                self.reads.finish(now, worker);
+            }
             (Kind::Fail | Kind::Info, true) => pending.local_reads.clear(),
             (Kind::Fail | Kind::Info, false) if now >= pending.local_from && self.spec.reads.contains(&READ_LOCAL) => {
                 pending.local_from = now + LOCAL_READS_PAUSE;
@@ -317,11 +319,19 @@ mod tests {
             let faulty = self.calls > LAST_CORRECT_CALL;
 
             match self.bug {
-                StoreBug::Forgets if faulty && !values.is_empty() => drop(values.remove(0)),
-                StoreBug::Stale if faulty && !self.calls.is_multiple_of(3) => drop(values.pop()),
-                StoreBug::StaleLocally if faulty && invocation.f == "read-local" => drop(values.pop()),
+                StoreBug::Forgets if faulty && !values.is_empty() => {
+                    values.remove(0);
+                }
+                StoreBug::Stale if faulty && !self.calls.is_multiple_of(3) => {
+                    values.pop();
+                }
+                StoreBug::StaleLocally if faulty && invocation.f == "read-local" => {
+                    values.pop();
+                }
                 StoreBug::Invents if faulty => values.push(now.subsec_nanos().into()),
-                StoreBug::Halves if faulty => drop(values.pop()),
+                StoreBug::Halves if faulty => {
+                    values.pop();
+                }
                 _ => {}
             }
 

@@ -64,7 +64,7 @@ impl FinalReads {
         }
     }
 
-    /// Makes a check one of the last reads. They prove nothing if the run ended before the nodes had their time to agree.
+    /// Ties a check to the last reads. They prove nothing if the run ended before the nodes had their time to agree.
     pub(crate) fn checked_by(&self, check: Check) -> Check {
         check.after_final_reads(Arc::clone(&self.concluded))
     }

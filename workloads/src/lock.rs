@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use grudge_checkers::checker::Checker;
-use grudge_checkers::history::{Event, Kind, Outcome};
 use grudge_checkers::gate::Scope;
+use grudge_checkers::history::{Event, Kind, Outcome};
 use grudge_checkers::holders;
 use grudge_checkers::linearizability::Limits;
 use grudge_checkers::model::{Meaning, Model, Mutex as MutexModel, MutexOp, Named, Retold};
@@ -46,7 +46,8 @@ pub(crate) const UNFENCED: WorkloadInfo = WorkloadInfo {
     program: Program::PerProtocol,
     build: |setup| {
         let (main, liveness) = build(setup, FencingMode::Blind);
-        let strict = Check::of_linearizability(STRICT.name, Scope::Checker(Checker::Holders), STRICT.begin(&Limits::default()));
+        let strict =
+            Check::of_linearizability(STRICT.name, Scope::Checker(Checker::Holders), STRICT.begin(&Limits::default()));
         Behaviour { main, liveness, checks: vec![strict, overlaps()] }
     },
 };
@@ -147,8 +148,12 @@ impl LockOwners {
     fn note(&self, worker: Worker, state: &LockState) {
         let mut claims = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match state {
-            LockState::Free => drop(claims.remove(&worker)),
-            LockState::Holding { .. } => drop(claims.insert(worker, state.clone())),
+            LockState::Free => {
+                claims.remove(&worker);
+            }
+            LockState::Holding { .. } => {
+                claims.insert(worker, state.clone());
+            }
         }
     }
 
@@ -309,8 +314,12 @@ impl Generator<Invocation> for LockRecovery {
         // A lock counts as taken from the invocation on, so that workers do not compete for it.
         if let Some(key) = &event.key {
             match (event.kind, event.f.as_str()) {
-                (Kind::Invoke, _) | (Kind::Ok, "acquire") => drop(self.taken.insert(key.clone())),
-                _ => drop(self.taken.remove(key)),
+                (Kind::Invoke, _) | (Kind::Ok, "acquire") => {
+                    self.taken.insert(key.clone());
+                }
+                _ => {
+                    self.taken.remove(key);
+                }
             }
         }
 

@@ -33,7 +33,7 @@ pub(crate) const MEMBERS: WorkloadInfo = WorkloadInfo {
         let last = FinalReads::new(setup.options, move || vec![read()], agree);
         let checks = vec![
             Check::optional("failure detection", move |history| completeness(history, group)),
-            last.check("all alive in the end", accuracy),
+            last.checked_by(Check::paired("all alive in the end", accuracy)),
             no_phantoms(setup.options),
         ];
         Behaviour {

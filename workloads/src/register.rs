@@ -15,8 +15,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use grudge_checkers::history::{Event, History, Kind};
 use grudge_checkers::gate::Scope;
+use grudge_checkers::history::{Event, History, Kind};
 use grudge_checkers::integrity::Shape;
 use grudge_checkers::linearizability::Limits;
 use grudge_checkers::model::{CasRegister, Meaning, Model, Named, RegisterRules, Retold};
@@ -324,8 +324,12 @@ impl Generator<Invocation> for RegisterRecovery {
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
         let Some(worker) = worker.filter(|_| event.kind == Kind::Ok) else { return };
         match event.f.as_str() {
-            "read" => drop(self.reads.finish(now, worker)),
-            _ => drop(self.finished.insert(worker)),
+            "read" => {
+                self.reads.finish(now, worker);
+            }
+            _ => {
+                self.finished.insert(worker);
+            }
         }
     }
 }
@@ -456,7 +460,9 @@ mod tests {
         for (position, event) in history.events.iter().enumerate().filter(|(_, event)| event.kind == Kind::Invoke) {
             let key = event.key.clone().expect("every call has a key");
             match event.f.as_str() {
-                "read" => drop(last_read.insert(key, position)),
+                "read" => {
+                    last_read.insert(key, position);
+                }
                 _ => writes.entry(key).or_default().push(position),
             }
         }
@@ -477,7 +483,9 @@ mod tests {
         for event in updates {
             let key = event.key.clone().expect("every call has a key");
             match (event.kind, event.process) {
-                (Kind::Info, _) => drop(doubtful.insert(key)),
+                (Kind::Info, _) => {
+                    doubtful.insert(key);
+                }
                 (Kind::Invoke, Process::Client(process)) => {
                     late += usize::from(doubtful.contains(&key));
                     writers.entry(key).or_default().insert(process % 3);

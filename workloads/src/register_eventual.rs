@@ -71,8 +71,7 @@ fn build(setup: &Setup<'_>) -> Behaviour {
 
     let last = FinalReads::new(options, plan, |values| values.iter().all(|value| *value == values[0]));
     // One node cannot disagree with itself.
-    let convergent =
-        last.checked_by(Check::of(Checker::Level(Level::Convergent)).renamed("convergent"));
+    let convergent = last.checked_by(Check::of(Checker::Level(Level::Convergent)).renamed("convergent"));
     let mut checks = if options.nodes == Some(1) { Vec::new() } else { vec![convergent] };
     checks.push(Check::linearizable_as(Named::Register, INFORMATIONAL).informational());
 

@@ -219,7 +219,12 @@ fn check_options(workload: &Workload, options: &Options) -> Result<(), Unsupport
 }
 
 /// Refuses an option that built-in clients would ignore. A client program gets all of them.
-fn check_client_options(info: &WorkloadInfo, workload: &Workload, binding: &ClientBinding, options: &Options) -> Result<(), Unsupported> {
+fn check_client_options(
+    info: &WorkloadInfo,
+    workload: &Workload,
+    binding: &ClientBinding,
+    options: &Options,
+) -> Result<(), Unsupported> {
     let clients = options.clients;
     let chosen = [
         ("value-size", ClientOption::ValueSize, clients.value_size.is_some()),

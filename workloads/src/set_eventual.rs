@@ -36,7 +36,9 @@ pub(crate) const EVENTUAL_SETS: WorkloadInfo = WorkloadInfo {
 
 /// Checks that in the end every node has every element.
 fn checks() -> Vec<Check> {
-    vec![Check::variant("set-eventual", Checker::Set, |history| set::diagnose_converged(history, end(history.history())))]
+    vec![Check::variant("set-eventual", Checker::Set, |history| {
+        set::diagnose_converged(history, end(history.history()))
+    })]
 }
 
 /// Sets that are read at a node in the end, for each of its workers.
@@ -154,7 +156,9 @@ impl Generator<Invocation> for SpreadRecovery {
         let Some(pending) = self.open.get_mut(&worker) else { return };
 
         match (self.known.learn(event), event.kind) {
-            (Some(true), _) => drop(self.reads.finish(now, worker)),
+            (Some(true), _) => {
+                self.reads.finish(now, worker);
+            }
             (None, Kind::Ok) => pending.put = None,
             (None, Kind::Invoke) => {}
             // The operation has not succeeded, or the read has missed elements.

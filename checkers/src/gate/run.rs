@@ -125,7 +125,9 @@ impl<'g, 'h> RunGate<'g, 'h> {
 
 fn admit(diagnosis: Diagnosis, census: &Census, profile: &Profile, assumptions: &Assumptions) -> Diagnosis {
     if let Some(reason) = census.foreign_operations(profile) {
-        return Diagnosis::unknown(format!("{reason}; if they make no difference, the plan can say so by `passing_over`"));
+        return Diagnosis::unknown(format!(
+            "{reason}; if they make no difference, the plan can say so by `passing_over`"
+        ));
     }
 
     // A violation stands however little else the history proves.

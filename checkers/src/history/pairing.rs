@@ -4,6 +4,7 @@ use rustc_hash::FxHashMap;
 
 use super::operation::{HistoryError, completes, mismatch, no_call, overlap};
 use super::{Event, Kind, Operation, Process};
+use crate::by_number;
 
 /// The pending calls of a history, and nothing else of it.
 #[derive(Debug, Default)]
@@ -62,7 +63,7 @@ impl Pairing {
     /// Returns the invocations without a completion, with their positions, in order.
     fn into_open_calls(self) -> Vec<(usize, Box<Event>)> {
         let mut open: Vec<_> = self.open.into_values().collect();
-        open.sort_unstable_by_key(|(call, _)| *call);
+        by_number::sort(&mut open, |(call, _)| *call);
         open
     }
 }

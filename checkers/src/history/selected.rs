@@ -39,7 +39,9 @@ impl Tape for SelectedTape<'_> {
         let mut picked = Vec::new();
         let mut position = 0;
         self.play(&mut |event| {
-            picked.extend((positions.get(picked.len()) == Some(&position)).then(|| event.clone()));
+            if positions.get(picked.len()) == Some(&position) {
+                picked.push(event.clone());
+            }
             position += 1;
         })?;
         Ok(picked)

@@ -30,8 +30,12 @@ impl WrittenValues {
         }
 
         match event.kind {
-            Kind::Invoke => drop(self.open.insert(event.process, (position, event.value.clone()))),
-            Kind::Fail | Kind::Info => drop(self.open.remove(&event.process)),
+            Kind::Invoke => {
+                self.open.insert(event.process, (position, event.value.clone()));
+            }
+            Kind::Fail | Kind::Info => {
+                self.open.remove(&event.process);
+            }
             Kind::Ok => {
                 let call = self.open.remove(&event.process);
                 let is_pair = |value: &Value| value.as_array().is_some_and(|pair| pair.len() == 2);

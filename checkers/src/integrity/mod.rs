@@ -27,6 +27,10 @@ pub use written::written_values;
 /// Replaces a `valid` diagnosis if a read shows a value that nobody wrote. Checks that only compare what was read do
 /// not notice one.
 pub(crate) fn unless_invented(diagnosis: Diagnosis, shape: Shape, history: &PairedHistory<'_>) -> Diagnosis {
-    let invented = matches!(diagnosis.verdict, Verdict::Valid).then(|| written_values(shape, history));
-    invented.filter(|invented| invented.anomaly.is_some()).unwrap_or(diagnosis)
+    if diagnosis.verdict != Verdict::Valid {
+        return diagnosis;
+    }
+
+    let invented = written_values(shape, history);
+    if invented.anomaly.is_some() { invented } else { diagnosis }
 }

@@ -36,11 +36,15 @@ impl Tolerance {
 
                 // A fault that was refused has not happened.
                 let was_refused = event.kind == Kind::Fail && event.value["unproven"] != true;
-                windows.extend((!was_refused).then_some(start..=event.time));
+                if !was_refused {
+                    windows.push(start..=event.time);
+                }
             }
         }
 
-        windows.extend((open > 0).then_some(start..=u64::MAX));
+        if open > 0 {
+            windows.push(start..=u64::MAX);
+        }
         Tolerance(windows)
     }
 

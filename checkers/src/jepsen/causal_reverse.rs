@@ -13,6 +13,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
 use super::{WorkloadResult, WorkloadViolation, malformed, unexpected};
+use crate::by_number;
 use crate::diagnosis::ViolationName;
 use crate::gate::Profile;
 use crate::history::{Operation, Outcome};
@@ -37,7 +38,7 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
 
     let mut acknowledged: Vec<&Operation<'h>> =
         writes.values().copied().filter(|write| write.outcome() == Outcome::Ok).collect();
-    acknowledged.sort_unstable_by_key(|write| write.ret);
+    by_number::sort(&mut acknowledged, |write| write.ret);
 
     let reads = operations.iter().filter(|it| it.f() == "read" && it.outcome() == Outcome::Ok);
     let mut checked = 0;

@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use super::snapshots::{self, Sighting};
 use super::{WorkloadResult, WorkloadViolation, malformed};
+use crate::by_number;
 use crate::diagnosis::ViolationName;
 use crate::gate::{OrderUse, Profile};
 use crate::history::{Operation, Outcome};
@@ -57,7 +58,7 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
     let checked = groups.values().map(Vec::len).sum();
     for reads in groups.values_mut() {
         // Without a fork the snapshots form a chain of subsets, so it is enough to compare neighbours by size.
-        reads.sort_by_key(|read| read.seen.len());
+        by_number::sort(reads, |read| read.seen.len());
         for pair in reads.windows(2) {
             let [less, more] = pair else { continue };
             if let Some(violation) = fork(less, more)? {

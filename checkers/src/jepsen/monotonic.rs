@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use super::snapshots::{self, Sighting};
 use super::{WorkloadResult, WorkloadViolation, malformed, unexpected};
+use crate::by_number;
 use crate::diagnosis::ViolationName;
 use crate::gate::Profile;
 use crate::history::{Operation, Outcome};
@@ -61,7 +62,7 @@ fn lost_update<'h>(all: &[CounterValues<'h>]) -> Option<WorkloadViolation<'h>> {
 /// Finds an operation that saw less than one that had returned before it began.
 fn backwards<'h>(by_call: &[CounterValues<'h>]) -> Option<WorkloadViolation<'h>> {
     let mut by_return: Vec<_> = by_call.iter().collect();
-    by_return.sort_by_key(|it| it.operation.ret);
+    by_number::sort(&mut by_return, |it| it.operation.ret);
     let mut returned = by_return.into_iter().peekable();
     let mut highest = BTreeMap::new();
 

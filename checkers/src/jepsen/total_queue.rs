@@ -14,6 +14,7 @@ use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::{WorkloadResult, WorkloadViolation, unexpected};
+use crate::by_number;
 use crate::diagnosis::ViolationName;
 use crate::gate::Profile;
 use crate::history::{Operation, Outcome};
@@ -41,7 +42,9 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
             ("enqueue", outcome) => {
                 let element = elements.entry(operation.invoke.value.to_string()).or_default();
                 element.added += 1;
-                element.acknowledged.extend((outcome == Outcome::Ok).then_some(*operation));
+                if outcome == Outcome::Ok {
+                    element.acknowledged.push(*operation);
+                }
             }
             ("dequeue", Outcome::Ok) if value.is_null() => empty = Some(operation.call),
             ("dequeue", Outcome::Ok) => delivered.push((operation, value)),
@@ -76,7 +79,7 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
 
     let missing = elements.into_values().flat_map(|element| element.acknowledged.into_iter().skip(element.taken));
     let mut missing: Vec<Operation<'h>> = missing.collect();
-    missing.sort_unstable_by_key(|operation| operation.call);
+    by_number::sort(&mut missing, |operation| operation.call);
 
     // An element may still be in the queue, unless that was found empty after the acknowledgement.
     let is_lost = |operation: &&Operation<'h>| operation.ret < empty;

@@ -12,6 +12,7 @@
 use rustc_hash::FxHashMap;
 
 use super::{WorkloadResult, WorkloadViolation, unexpected};
+use crate::by_number;
 use crate::diagnosis::ViolationName;
 use crate::gate::Profile;
 use crate::history::{Operation, Outcome};
@@ -35,7 +36,7 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
     }
 
     // By the time that the n-th dequeue of an element returns, n enqueues of it must have begun.
-    out.sort_unstable_by_key(|(operation, _)| operation.ret);
+    by_number::sort(&mut out, |(operation, _)| operation.ret);
     let mut taken: FxHashMap<String, usize> = FxHashMap::default();
     let violation = out.iter().find_map(|(operation, value)| {
         let count = taken.entry(value.to_string()).or_default();

@@ -78,7 +78,9 @@ mod tests {
             let old = values[key][rng.random_range(0..values[key].len())].clone();
             let (f, value) =
                 [("cas", json!([old, new])), ("write", json!(new)), ("read", old)][rng.random_range(1..6) / 2].clone();
-            values[key].extend((f != "read").then(|| json!(new)));
+            if f != "read" {
+                values[key].push(json!(new));
+            }
 
             let process = Process::Client(rng.random_range(0..4));
             let key = Some(key.to_string());

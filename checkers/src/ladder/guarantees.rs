@@ -132,7 +132,9 @@ impl Guarantee {
             if moment == CallEvent::Call(at) {
                 let before = heads.get(&place).copied().filter(|_| self.after.has(call));
                 match (before, call.happened) {
-                    (Some(before), true) => drop(waiting.insert(at, before)),
+                    (Some(before), true) => {
+                        waiting.insert(at, before);
+                    }
                     (Some(before), false) => order.uses.push((at, before)),
                     (None, _) => {}
                 }

@@ -180,7 +180,9 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
                         seen.write = Some(*write);
                         self.of[*write] = Some(*version);
                     }
-                    _ => drop(self.gap.get_or_insert(seen.shown)),
+                    _ => {
+                        self.gap.get_or_insert(seen.shown);
+                    }
                 }
             }
         }

@@ -40,7 +40,9 @@ impl KeyCalls<'_> {
 
         // The check has read the same events, and has reported any damage.
         let mut pairing = Pairing::default();
-        let _ = self.tape.play(&mut |event| drop(pairing.push(event, &mut of_key)));
+        let _ = self.tape.play(&mut |event| {
+            let _ = pairing.push(event, &mut of_key);
+        });
         pairing.finish(of_key);
     }
 }

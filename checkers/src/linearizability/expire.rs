@@ -3,9 +3,10 @@
 use rustc_hash::FxHashMap;
 
 use super::budget::{Budget, BudgetExhausted};
+use super::containers;
 use super::key_history::{KeyHistory, ModelCall};
-use super::{by_number, containers};
-use crate::models::{Datum, Family, Model};
+use crate::by_number;
+use crate::models::{Algorithms, Datum, Family, Model};
 
 /// An error that prevents a result.
 #[derive(Debug)]
@@ -57,11 +58,11 @@ pub(super) fn expire<M: Model>(
         return Ok(Vec::new());
     }
 
-    if model.family().is_container() {
+    if const { M::ALGORITHMS.include(Algorithms::Containers) } && model.family().is_container() {
         containers::expire(model, calls, budget)?;
     }
 
-    if model.family() != Family::Register {
+    if const { !M::ALGORITHMS.include(Algorithms::Registers) } || model.family() != Family::Register {
         return Ok(Vec::new());
     }
 

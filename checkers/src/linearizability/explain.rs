@@ -1,17 +1,16 @@
 //! Explains why a few operations have no linearization.
 //!
 //! The operations form a [history graph](crate::graph) of real-time and reads-from edges. The model adds the edges that
-//! follow from it ([`Model::forced`]), until none is new or there is a cycle. The shortest cycle is the explanation.
+//! follow from it ([`forced`](crate::model::Model::forced)), until none is new or there is a cycle. The shortest cycle is the explanation.
 
 use std::collections::VecDeque;
 
 use petgraph::visit::EdgeRef;
 
-use super::key_history::{KeyHistory, ModelCall};
 use super::selected_events::SelectedEvents;
+use super::told_calls::{IllegalCall, ToldCall, ToldCalls};
 use crate::graph::{Access, HistoryGraph, Relation};
 use crate::history::Operation;
-use crate::models::{Model, Story};
 
 /// A sentence for the user, and an operation that it mentions beside those of the counterexample.
 pub(super) struct Explanation<'t> {
@@ -20,41 +19,26 @@ pub(super) struct Explanation<'t> {
 }
 
 /// Returns the positions of the events that an explanation of these calls may mention.
-pub(super) fn positions<M: Model>(model: &M, history: &KeyHistory<M>, calls: &[ModelCall<M::Op>]) -> Vec<u32> {
-    let beside = calls.iter().filter_map(|call| later_source(model, history, call));
-    let selected = calls.iter().chain(beside).map(|call| (call.start, call.ret));
-    selected.chain(history.failed_writes.iter().copied()).flat_map(|(start, ret)| [start, ret]).collect()
-}
-
-/// Returns the first other call that produces what this one observes.
-fn later_source<'p, M: Model>(
-    model: &M,
-    history: &'p KeyHistory<M>,
-    call: &ModelCall<M::Op>,
-) -> Option<&'p ModelCall<M::Op>> {
-    let observed = model.observes(&call.op)?;
-    history.calls.iter().find(|other| other.start != call.start && model.produces(&other.op) == Some(observed))
+pub(super) fn positions(told: &ToldCalls<'_>) -> Vec<u32> {
+    let beside = (0..told.calls.len()).filter_map(|at| told.narrator.later_source(at)).map(|(source, _)| source);
+    let selected = told.calls.iter().copied().chain(beside).map(|call| (call.start, call.ret));
+    selected.chain(told.failed_writes.iter().copied()).flat_map(|(start, ret)| [start, ret]).collect()
 }
 
 /// Explains why these calls have no linearization. Their events are among the selected ones.
-pub(super) fn explain<'t, M: Model>(
-    model: &M,
-    history: &KeyHistory<M>,
-    calls: &[ModelCall<M::Op>],
-    selected: &'t SelectedEvents,
-) -> Explanation<'t> {
-    let operations: Option<Vec<Operation<'t>>> = calls.iter().map(|call| selected.operation(call)).collect();
+pub(super) fn explain<'t>(told: &ToldCalls<'_>, selected: &'t SelectedEvents) -> Explanation<'t> {
+    let calls = told.calls.as_slice();
+    let operations: Option<Vec<Operation<'t>>> = calls.iter().map(|call| selected.at(call.start, call.ret)).collect();
     let Some(operations) = operations else {
         let reason = "its operations have no legal order, but the history ended too early when it was read again";
         return Explanation { reason: reason.to_owned(), mentioned: None };
     };
 
-    let happened = happened(model, calls);
-    let explainer = Explainer { model, history, calls, happened, operations, selected };
+    let happened = happened(calls);
+    let explainer = Explainer { told, calls, happened, operations, selected };
     explainer.unproduced_value().unwrap_or_else(|| {
         // For texts, the state before the illegal call explains most.
-        let holds_text = calls.first().is_some_and(|call| model.text(&call.op).is_some());
-        let in_turn = if holds_text { explainer.only_order() } else { None };
+        let in_turn = if told.holds_text { explainer.only_order() } else { None };
         let by_cycle = || explainer.cycle().map(|cycle| explainer.explain_cycle(&cycle));
         let reason = in_turn.or_else(by_cycle).unwrap_or_else(|| explainer.no_legal_order());
 
@@ -71,12 +55,12 @@ pub(super) fn explain<'t, M: Model>(
 
 /// Marks the calls that certainly happened: they returned, or one of these observed a value that only they can have
 /// produced.
-fn happened<M: Model>(model: &M, calls: &[ModelCall<M::Op>]) -> Vec<bool> {
+fn happened(calls: &[ToldCall]) -> Vec<bool> {
     let mut happened: Vec<bool> = calls.iter().map(|call| call.must).collect();
     loop {
         let sources = calls.iter().zip(&happened).filter(|(_, happened)| **happened).filter_map(|(call, _)| {
-            let observed = model.observes(&call.op)?;
-            let mut made = (0..calls.len()).filter(|&at| model.produces(&calls[at].op) == Some(observed));
+            let observed = call.observes?;
+            let mut made = (0..calls.len()).filter(|&at| calls[at].produces == Some(observed));
             made.next().filter(|_| made.next().is_none())
         });
 
@@ -84,14 +68,15 @@ fn happened<M: Model>(model: &M, calls: &[ModelCall<M::Op>]) -> Vec<bool> {
         if more.is_empty() {
             return happened;
         }
-        more.into_iter().for_each(|source| happened[source] = true);
+        for source in more {
+            happened[source] = true;
+        }
     }
 }
 
-struct Explainer<'a, 't, M: Model> {
-    model: &'a M,
-    history: &'a KeyHistory<M>,
-    calls: &'a [ModelCall<M::Op>],
+struct Explainer<'a, 't> {
+    told: &'a ToldCalls<'a>,
+    calls: &'a [ToldCall],
     /// True for the calls that certainly happened; nothing follows from the others.
     happened: Vec<bool>,
     /// The calls as operations of the history.
@@ -114,25 +99,24 @@ enum StepReason {
     Forced(String),
 }
 
-impl<'t, M: Model> Explainer<'_, 't, M> {
+impl<'t> Explainer<'_, 't> {
     /// Explains an observation of a value that no call can have produced.
     fn unproduced_value(&self) -> Option<Explanation<'t>> {
-        let data = &self.history.data;
+        let data = self.told.data;
         let orphan = self.calls.iter().enumerate().find(|(at, call)| {
-            let Some(datum) = self.model.observes(&call.op) else { return false };
-            let made =
-                |other: &ModelCall<M::Op>| self.model.produces(&other.op) == Some(datum) && other.start < call.end;
+            let Some(datum) = call.observes else { return false };
+            let made = |other: &ToldCall| other.produces == Some(datum) && other.start < call.end;
             let others = self.calls.iter().enumerate().filter(|(other, _)| other != at);
-            let initial = self.model.initially(&self.history.init) == Some(datum);
+            let initial = self.told.initial == Some(datum);
             call.must && !initial && !others.map(|(_, other)| other).any(made)
         });
 
         let (at, call) = orphan?;
-        let text = data.text(self.model.observes(&call.op)?);
+        let text = data.text(call.observes?);
 
         // A write that came too late or that failed shows the reader where the value came from.
-        let later = later_source(self.model, self.history, call)
-            .and_then(|later| Some((self.selected.operation(later)?, self.effect(later))));
+        let later = self.told.narrator.later_source(at);
+        let later = later.and_then(|(later, effect)| Some((self.selected.at(later.start, later.ret)?, effect)));
         let (rest, mentioned) = match (later, self.failed_write(&text, call.end)) {
             (_, Some(failed)) => {
                 (format!("the {} of {text} by process {} had failed", failed.f(), failed.process()), Some(failed))
@@ -149,7 +133,7 @@ impl<'t, M: Model> Explainer<'_, 't, M> {
     /// call of the counterexample began.
     fn failed_source(&self) -> Option<Operation<'t>> {
         let read = self.calls.iter().max_by_key(|call| call.start)?;
-        let text = self.history.data.text(self.model.observes(&read.op)?);
+        let text = self.told.data.text(read.observes?);
         let failed = self.failed_write(&text, read.end).filter(|failed| failed.f() == "write")?;
 
         let mut others = self.calls.iter().filter(|call| call.start != read.start);
@@ -158,7 +142,7 @@ impl<'t, M: Model> Explainer<'_, 't, M> {
 
     /// Finds the last failed write of this value that was invoked before that position.
     fn failed_write(&self, text: &str, before: u32) -> Option<Operation<'t>> {
-        let earlier = self.history.failed_writes.iter().filter(|(start, _)| *start < before);
+        let earlier = self.told.failed_writes.iter().filter(|(start, _)| *start < before);
         let failed = earlier.filter_map(|&(start, ret)| self.selected.at(start, ret));
         let mut written = failed.map(|operation| (operation.invoke.value.to_string(), operation));
         written.rfind(|(written, _)| written == text).map(|(_, operation)| operation)
@@ -166,7 +150,6 @@ impl<'t, M: Model> Explainer<'_, 't, M> {
 
     /// Finds the shortest cycle of operations that have to come before each other.
     fn cycle(&self) -> Option<Vec<CycleStep>> {
-        let ops: Vec<M::Op> = self.calls.iter().map(|call| call.op.clone()).collect();
         let mut steps = self.known_steps();
         loop {
             if let Some(cycle) = shortest_cycle(self.calls.len(), &steps) {
@@ -175,8 +158,7 @@ impl<'t, M: Model> Explainer<'_, 't, M> {
 
             // There is no cycle yet, so the model derives further edges from the order that is known so far.
             let before = reachable(self.calls.len(), &steps);
-            let story = Story { ops: &ops, happened: &self.happened, before: &before };
-            let forced = self.model.forced(&story, &self.history.data);
+            let forced = self.told.narrator.forced(&self.happened, &before);
             let new = forced.into_iter().filter(|forced| !before[forced.from][forced.to]);
             let count = steps.len();
 
@@ -197,9 +179,9 @@ impl<'t, M: Model> Explainer<'_, 't, M> {
         let mut graph = HistoryGraph::new(&self.operations);
         let mut calls = self.calls.iter().zip(&self.happened);
         graph.add_reads_from(|_| {
-            let Some((ModelCall { op, .. }, happened)) = calls.next() else { return Access::default() };
-            let observes = self.model.observes(op).filter(|_| *happened);
-            Access { produces: self.model.produces(op), observes }
+            let Some((call, happened)) = calls.next() else { return Access::default() };
+            let observes = call.observes.filter(|_| *happened);
+            Access { produces: call.produces, observes }
         });
 
         let edges = graph.graph().edge_references().filter_map(|edge| {
@@ -213,8 +195,8 @@ impl<'t, M: Model> Explainer<'_, 't, M> {
         });
 
         // An observer of the initial value need not have read from a call that produced the same value.
-        let initial = self.model.initially(&self.history.init);
-        let from_initial = |to: usize| initial.is_some() && self.model.observes(&self.calls[to].op) == initial;
+        let initial = self.told.initial;
+        let from_initial = |to: usize| initial.is_some() && self.calls[to].observes == initial;
         edges.filter(|step| !(matches!(step.why, StepReason::ReadsFrom) && from_initial(step.to))).collect()
     }
 
@@ -243,7 +225,7 @@ impl<'t, M: Model> Explainer<'_, 't, M> {
             }
             _ => {
                 let chain: Vec<String> = steps.iter().map(|step| self.describe_step(step)).collect();
-                let observes = |at: &usize| self.calls[*at].must && self.model.observes(&self.calls[*at].op).is_some();
+                let observes = |at: &usize| self.calls[*at].must && self.calls[*at].observes.is_some();
                 let last = (0..self.calls.len()).filter(observes).max_by_key(|&at| self.calls[at].end);
                 let last = last.unwrap_or(last_call);
                 return format!("{}, and no order is legal: {}", self.describe(last), chain.join("; "));
@@ -267,60 +249,44 @@ impl<'t, M: Model> Explainer<'_, 't, M> {
         if let Some(reason) = self.only_order() {
             return reason;
         }
-        let start = self.model.show(&self.history.init, &self.history.data);
+        let start = self.told.narrator.initial_state();
         let descriptions: Vec<String> = (0..self.calls.len()).map(|at| self.describe(at)).collect();
         format!("initially {start}, and no order of these operations is legal: {}", descriptions.join("; "))
     }
 
     /// Describes the first illegal call and the state before it, if only one order is possible.
     fn only_order(&self) -> Option<String> {
-        let in_turn = |pair: &[ModelCall<M::Op>]| pair[0].must && pair[0].end < pair[1].start;
+        let in_turn = |pair: &[ToldCall]| pair[0].must && pair[0].end < pair[1].start;
         if !self.calls.windows(2).all(in_turn) {
             return None;
         }
 
-        let mut state = self.history.init.clone();
-        for (at, call) in self.calls.iter().enumerate() {
-            let Some(next) = self.model.step(&state, &call.op) else {
-                let found = self.model.show(&state, &self.history.data);
-                let since =
-                    at.checked_sub(1).map_or("initially".to_owned(), |at| format!("after {}", self.describe(at)));
-                return Some(format!("{}, although {found} {since}", self.describe(at)));
-            };
-            state = next;
-        }
-
-        None
+        let IllegalCall { at, state } = self.told.narrator.first_illegal()?;
+        let since = at.checked_sub(1).map_or("initially".to_owned(), |at| format!("after {}", self.describe(at)));
+        Some(format!("{}, although {state} {since}", self.describe(at)))
     }
 
     /// True if both replaced the same value.
     fn replaced_the_same(&self, one: usize, other: usize) -> bool {
-        let one = &self.calls[one].op;
-        let other = &self.calls[other].op;
-        let observed = self.model.observes(one);
-        let both_produce = self.model.produces(one).and(self.model.produces(other)).is_some();
-        observed.is_some() && observed == self.model.observes(other) && both_produce
+        let one = &self.calls[one];
+        let other = &self.calls[other];
+        let observed = one.observes;
+        let both_produce = one.produces.is_some() && other.produces.is_some();
+        observed.is_some() && observed == other.observes && both_produce
     }
 
     fn explain_replaced_once(&self, at: usize) -> String {
-        let found = self.model.observes(&self.calls[at].op);
-        let found = found.map_or_else(String::new, |found| self.history.data.text(found).to_string());
+        let found = self.calls[at].observes;
+        let found = found.map_or_else(String::new, |found| self.told.data.text(found).to_string());
         format!("{found} was there only once, so only one of them can have found it")
     }
 
     fn describe(&self, at: usize) -> String {
-        describe(&self.operations[at], &self.effect(&self.calls[at]))
+        describe(&self.operations[at], &self.told.narrator.effect(at))
     }
 
     fn short(&self, at: usize) -> String {
-        format!("[{}: {}]", self.operations[at].process(), self.effect(&self.calls[at]))
-    }
-
-    /// Describes the whole operation, even if minimising the counterexample forgot a part of it.
-    fn effect(&self, call: &ModelCall<M::Op>) -> String {
-        let whole = self.history.calls.binary_search_by_key(&call.start, |call| call.start);
-        let op = whole.map_or(&call.op, |at| &self.history.calls[at].op);
-        self.model.show_op(op, &self.history.data)
+        format!("[{}: {}]", self.operations[at].process(), self.told.narrator.effect(at))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::by_number;
+use crate::by_number;
 use crate::history::{Operation, Outcome, Process};
 use crate::models::{Data, Family, Meaning, Model};
 
@@ -24,6 +24,14 @@ pub(super) struct ModelCall<Op> {
     /// True if it certainly happened, so that a linearization must contain it.
     pub(super) must: bool,
 }
+
+/// A replacement for the name of a model and for [`Model::read`].
+pub(super) struct Retelling<Op> {
+    pub(super) name: &'static str,
+    pub(super) read: Box<ReadFn<Op>>,
+}
+
+type ReadFn<Op> = dyn Fn(&Operation<'_>, &mut Data) -> Result<Meaning<Op>, String> + Send;
 
 /// The calls of one key, in the order in which they were made, and the initial state.
 pub(super) struct KeyHistory<M: Model> {
@@ -66,15 +74,19 @@ impl<M: Model> KeyHistory<M> {
         by_number::sort(&mut self.calls, |call| call.start);
     }
 
-    /// Adds an operation.
-    pub(super) fn push(&mut self, model: &M, operation: &Operation<'_>) {
+    /// Adds an operation, as the retelling reads it if there is one.
+    pub(super) fn push(&mut self, model: &M, retelling: Option<&Retelling<M::Op>>, operation: &Operation<'_>) {
         if self.unreadable.is_some() {
             return;
         }
 
         let start = position(operation.call);
         let ret = operation.ret.map_or(NEVER, position);
-        let meaning = model.read(operation, &mut self.data);
+        let meaning = match retelling {
+            Some(retelling) => (retelling.read)(operation, &mut self.data),
+            None => model.read(operation, &mut self.data),
+        };
+
         let (op, must) = match meaning {
             Ok(Meaning::Must(op)) => (op, true),
             Ok(Meaning::May(op)) => (op, false),
@@ -87,7 +99,8 @@ impl<M: Model> KeyHistory<M> {
                 return;
             }
             Err(reason) => {
-                self.unreadable = Some(format!("{}: the model {} {reason}", operation.events(), model.name()));
+                let name = retelling.map_or(model.name(), |retelling| retelling.name);
+                self.unreadable = Some(format!("{}: the model {name} {reason}", operation.events()));
                 return;
             }
         };

@@ -14,7 +14,7 @@ use super::budget::SharedBudget;
 use super::key_history::{KeyHistory, ModelCall};
 use super::search::SearchResult;
 use super::shrink::{calls_as_of, search_part};
-use crate::models::{Family, Model};
+use crate::models::{Algorithms, Family, Model};
 
 /// Length of the first suffix; no more calls than this are taken as they are.
 const INITIAL_SUFFIX: usize = 64;
@@ -27,8 +27,12 @@ pub(super) fn localize<M: Model>(
     calls: Vec<ModelCall<M::Op>>,
     shared: &SharedBudget,
 ) -> Vec<ModelCall<M::Op>> {
+    if const { !M::ALGORITHMS.include(Algorithms::Registers) } || model.family() != Family::Register {
+        return calls;
+    }
+
     let mut size = INITIAL_SUFFIX;
-    while model.family() == Family::Register && size < calls.len() {
+    while size < calls.len() {
         if let Some(mut part) = closed_suffix(model, &calls, calls.len() - size) {
             match search_part(model, &history.init, &mut part, shared) {
                 Ok(SearchResult::Stuck { blocker }) => return calls_as_of(model, &part, part[blocker].end),

@@ -127,7 +127,9 @@ impl<M: Model> Minimizer<'_, M> {
             let weaker = if self.lacks_partner(number, &rest) { None } else { rest.get_mut(&number) };
             match weaker.and_then(|call| Some((self.model.weaken(&call.op)?, call))) {
                 Some((weaker, call)) => call.op = weaker,
-                None => drop(rest.remove(&number)),
+                None => {
+                    rest.remove(&number);
+                }
             }
         }
     }

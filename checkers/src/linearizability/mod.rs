@@ -7,7 +7,6 @@
 
 mod anomaly;
 mod budget;
-mod by_number;
 mod choices;
 mod containers;
 #[cfg(test)]
@@ -26,6 +25,7 @@ mod search;
 mod selected_events;
 mod shrink;
 mod texts;
+mod told_calls;
 mod violation;
 
 use std::time::{Duration, Instant};
@@ -33,13 +33,14 @@ use std::time::{Duration, Instant};
 use rustc_hash::FxHashMap;
 
 pub use self::anomaly::anomaly_name;
+use crate::by_number;
 use crate::history::{Event, History, HistoryError, Operation, Pairing, Tape};
 use crate::judgement::{Checking, Judgement};
-use crate::models::Model;
+use crate::models::{Model, Retold};
 use crate::verdict::{Verdict, Witness};
 use budget::SharedBudget;
 use decide::{KeyOutcome, KeyResult, UndecidedKey};
-use key_history::KeyHistory;
+use key_history::{KeyHistory, Retelling};
 use violation::KeyViolation;
 
 /// Time and memory limits of a check.
@@ -80,9 +81,22 @@ pub fn judge<M: Model>(history: &History, model: &M, limits: &Limits) -> Judgeme
 /// Begins a check that is fed event by event. It stores a few bytes per operation, and no event.
 #[must_use]
 pub fn begin<M: Model + Send + 'static>(model: M, limits: &Limits) -> Box<dyn Checking> {
-    let keys = KeyHistories::default();
-    let pairing = Pairing::default();
-    Box::new(LinearizabilityChecker { model, keys, pairing, error: None, limits: *limits })
+    begin_with(model, KeyHistories::default(), limits)
+}
+
+/// Begins the check of a retold model with the algorithms that are compiled for `object`, which behaves like it.
+pub(crate) fn begin_retold<R, M>(retold: Retold<R>, object: M, limits: &Limits) -> Box<dyn Checking>
+where
+    R: Model + Send + 'static,
+    M: Model<Op = R::Op> + Send + 'static,
+{
+    let name = retold.name;
+    let retelling = Retelling { name, read: Box::new(move |operation, data| Model::read(&retold, operation, data)) };
+    begin_with(object, KeyHistories { retelling: Some(retelling), ..KeyHistories::default() }, limits)
+}
+
+fn begin_with<M: Model + Send + 'static>(model: M, keys: KeyHistories<M>, limits: &Limits) -> Box<dyn Checking> {
+    Box::new(LinearizabilityChecker { model, keys, pairing: Pairing::default(), error: None, limits: *limits })
 }
 
 struct LinearizabilityChecker<M: Model> {
@@ -120,11 +134,12 @@ struct KeyHistories<M: Model> {
     keyless: Option<usize>,
     keys: Vec<UndecidedKey<M>>,
     operations: usize,
+    retelling: Option<Retelling<M::Op>>,
 }
 
 impl<M: Model> Default for KeyHistories<M> {
     fn default() -> Self {
-        KeyHistories { places: FxHashMap::default(), keyless: None, keys: Vec::new(), operations: 0 }
+        KeyHistories { places: FxHashMap::default(), keyless: None, keys: Vec::new(), operations: 0, retelling: None }
     }
 }
 
@@ -136,14 +151,16 @@ impl<M: Model> KeyHistories<M> {
         let place = known.unwrap_or_else(|| {
             let place = self.keys.len();
             match key {
-                Some(key) => drop(self.places.insert(key.into(), place)),
+                Some(key) => {
+                    self.places.insert(key.into(), place);
+                }
                 None => self.keyless = Some(place),
             }
 
             self.keys.push(UndecidedKey { name: key.map(str::to_owned), history: Box::new(KeyHistory::new(model)) });
             place
         });
-        self.keys[place].history.push(model, operation);
+        self.keys[place].history.push(model, self.retelling.as_ref(), operation);
     }
 
     fn judge(mut self, model: &M, tape: &dyn Tape, limits: &Limits) -> Judgement {

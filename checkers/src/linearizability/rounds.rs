@@ -14,9 +14,10 @@ use std::time::Duration;
 
 use rayon::prelude::*;
 
+use super::Limits;
 use super::budget::{BudgetExhausted, SharedBudget};
 use super::decide::{AbandonedSearch, KeyResult, UndecidedKey};
-use super::{Limits, by_number};
+use crate::by_number;
 use crate::judgement::Decider;
 use crate::models::Model;
 

@@ -184,7 +184,7 @@ pub(super) fn search_part<M: Model>(
     part: &mut Vec<ModelCall<M::Op>>,
     shared: &SharedBudget,
 ) -> Result<SearchResult, BudgetExhausted> {
-    drop(expire(model, part, &mut shared.budget())?);
+    expire(model, part, &mut shared.budget())?;
     if let Some(found) = locks::find(model, init, part, &mut shared.budget())? {
         return Ok(found);
     }

@@ -2,11 +2,13 @@
 
 use super::budget::SharedBudget;
 use super::containers::{self, ContainerContradiction};
+use super::explain::{self, Explanation};
 use super::key_history::{self, KeyHistory, ModelCall};
 use super::selected_events::SelectedEvents;
-use super::{explain, localize, minimize, shrink};
+use super::told_calls::ToldCalls;
+use super::{localize, minimize, shrink};
 use crate::history::Tape;
-use crate::models::Model;
+use crate::models::{Algorithms, Model};
 use crate::verdict::Witness;
 
 /// A key that is not linearizable.
@@ -38,7 +40,9 @@ impl<M: Model> KeyViolation<M> {
         let deadline = shared.deadline();
         let calls = match self.contradiction {
             Some(_) => self.calls,
-            None if model.family().is_container() => containers::shrink(model, &self.history, self.calls, deadline),
+            None if const { M::ALGORITHMS.include(Algorithms::Containers) } && model.family().is_container() => {
+                containers::shrink(model, &self.history, self.calls, deadline)
+            }
             None => {
                 // Each stage is more thorough than the one before, and affordable only on the fewer calls that it
                 // leaves.
@@ -49,8 +53,8 @@ impl<M: Model> KeyViolation<M> {
         };
 
         // The check stored no events, so those of the counterexample are read from the history again.
-        let positions = explain::positions(model, &self.history, &calls);
-        let selected = match SelectedEvents::read(tape, positions.into_iter()) {
+        let told = ToldCalls::new(model, &self.history, &calls);
+        let selected = match SelectedEvents::read(tape, explain::positions(&told).into_iter()) {
             Ok(selected) => selected,
             Err(error) => {
                 let reason = format!("its operations cannot be linearized, but cannot be shown: {error}");
@@ -59,25 +63,36 @@ impl<M: Model> KeyViolation<M> {
         };
 
         let explanation = match &self.contradiction {
-            Some(contradiction) => containers::explain(model, &self.history, contradiction, &selected),
-            None => explain::explain(model, &self.history, &calls, &selected),
-        };
-
-        // Completions after the last return that counts prove nothing.
-        let last = key_history::last_return(&calls).map_or(usize::MAX, |last| last as usize);
-        let mut events = Vec::new();
-        for operation in calls.iter().filter_map(|call| selected.operation(call)) {
-            events.push(operation.invoke);
-            if operation.ret.is_some_and(|ret| ret <= last) {
-                events.extend(operation.completion);
+            Some(contradiction) if const { may_contradict(M::ALGORITHMS) } => {
+                containers::explain(model, &self.history, contradiction, &selected)
             }
-        }
-
-        if let Some(beside) = &explanation.mentioned {
-            events.push(beside.invoke);
-            events.extend(beside.completion);
-        }
-
-        Witness::of_events(self.key.as_deref(), explanation.reason, events)
+            _ => explain::explain(&told, &selected),
+        };
+        show(self.key.as_deref(), &told, &selected, explanation)
     }
+}
+
+/// Returns true if one of these algorithms can find a [`ContainerContradiction`].
+const fn may_contradict(algorithms: Algorithms) -> bool {
+    algorithms.include(Algorithms::Containers) || algorithms.include(Algorithms::Sets)
+}
+
+/// Collects the events that an explanation rests on.
+fn show(key: Option<&str>, told: &ToldCalls<'_>, selected: &SelectedEvents, explanation: Explanation<'_>) -> Witness {
+    // Completions after the last return that counts prove nothing.
+    let last = told.last_return().map_or(usize::MAX, |last| last as usize);
+    let mut events = Vec::new();
+    for operation in told.calls.iter().filter_map(|call| selected.at(call.start, call.ret)) {
+        events.push(operation.invoke);
+        if operation.ret.is_some_and(|ret| ret <= last) {
+            events.extend(operation.completion);
+        }
+    }
+
+    if let Some(beside) = &explanation.mentioned {
+        events.push(beside.invoke);
+        events.extend(beside.completion);
+    }
+
+    Witness::of_events(key, explanation.reason, events)
 }

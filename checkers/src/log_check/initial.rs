@@ -130,12 +130,17 @@ fn collect(
         values.operations += 1;
         if let Some(value) = model.produces(&step) {
             values.written.insert(value);
-            values.overwritten = values.overwritten.into_iter().chain(has_succeeded.then_some(log.op(op).end)).min();
+            if has_succeeded {
+                let end = log.op(op).end;
+                values.overwritten = Some(values.overwritten.map_or(end, |earlier| earlier.min(end)));
+            }
         }
 
         // A compare-and-set of unknown outcome may have found its value, but does not prove that it was there.
         if let Some(value) = model.observes(&step) {
-            values.proven.extend(has_succeeded.then_some(value));
+            if has_succeeded {
+                values.proven.insert(value);
+            }
             let earliest = values.found.entry(value).or_insert(i64::MAX);
             *earliest = log.op(op).start.min(*earliest);
         }

@@ -70,7 +70,9 @@ impl Trial<'_> {
         }
 
         // Only causes can contradict the clocks.
-        if let Some(cycle) = log.has_causes().then(|| Timeline::tight(log, &order).err()).flatten() {
+        if log.has_causes()
+            && let Err(cycle) = Timeline::tight(log, &order)
+        {
             let places: Vec<String> = cycle.iter().rev().take(8).map(|op| log.place(*op)).collect();
             return self.undecided(format!(
                 "the causes contradict the times, by which each of these comes before the next and the last before the \

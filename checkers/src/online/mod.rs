@@ -176,7 +176,9 @@ impl<T> KeyMap<T> {
 
     fn set(&mut self, key: Option<&str>, value: T) {
         match key {
-            Some(key) => drop(self.named.insert(key.into(), value)),
+            Some(key) => {
+                self.named.insert(key.into(), value);
+            }
             None => self.keyless = Some(value),
         }
     }

@@ -43,7 +43,9 @@ pub(super) fn check<'h>(history: &History, operations: &[Operation<'h>]) -> Resu
     for operation in operations {
         match operation.f() {
             "publish" if operation.outcome() == Outcome::Fail => {}
-            "publish" => drop(published.insert(argument(operation)?)),
+            "publish" => {
+                published.insert(argument(operation)?);
+            }
             "cached" | "compare" => copies.extend(answer::<CachedConfig>(operation)?.map(|copy| (copy, *operation))),
             _ => return Err(unexpected(operation, "`publish`, `cached` or `compare`")),
         }

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 use super::outcome::{RecipeResult, answer, argument, named, succeeded};
+use crate::by_number;
 use crate::diagnosis::Diagnosis;
 use crate::gate::Profile;
 use crate::history::{History, Operation};
@@ -79,7 +80,9 @@ pub(super) fn check<'h>(_: &History, operations: &[Operation<'h>]) -> Result<Rec
             }
 
             // Operations come in the order of their calls, so the last proof of a hold replaces the others.
-            "prove" if succeeded(operation) => drop(proofs.insert(argument(operation)?, *operation)),
+            "prove" if succeeded(operation) => {
+                proofs.insert(argument(operation)?, *operation);
+            }
             "prove" | "reenter" | "exit" | "release" | "crash" => {}
             _ => return Err(unexpected(operation, "`acquire`, `prove`, `reenter`, `exit`, `release` or `crash`")),
         }
@@ -100,7 +103,7 @@ pub(super) fn check<'h>(_: &History, operations: &[Operation<'h>]) -> Result<Rec
             holds.push(ProvenHold { request, grant, acquire, proof });
         }
     }
-    holds.sort_by_key(|hold| hold.acquire.ret);
+    by_number::sort(&mut holds, |hold| hold.acquire.ret);
 
     let mut locks = BTreeMap::<u64, LockHolds<'_, 'h>>::new();
     let violation = holds

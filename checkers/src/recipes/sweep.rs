@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use super::calm::Calm;
 use super::outcome::{RecipeResult, answer, argument, named, precedes, succeeded};
+use crate::by_number;
 use crate::diagnosis::Diagnosis;
 use crate::gate::{OrderUse, Profile};
 use crate::history::{History, Operation, Outcome, Process};
@@ -73,7 +74,7 @@ pub(super) fn check<'h>(history: &History, operations: &[Operation<'h>]) -> Resu
         let mut updates = updates.into_iter().peekable();
 
         // An update can explain an answer if it was called before that answer came.
-        sightings.sort_by_key(|sighting| sighting.operation.ret);
+        by_number::sort(&mut sightings, |sighting| sighting.operation.ret);
         for Sighting { is_there, operation } in sightings {
             while let Some(update) = updates.next_if(|update| Some(update.call) < operation.ret) {
                 node.update(update)?;
@@ -161,7 +162,9 @@ impl<'h> NodeState<'h> {
                 self.children.remove(&argument(&update)?);
                 self.may_be_emptied = true;
             }
-            "add-child" if succeeded(&update) => drop(self.children.insert(argument(&update)?, update)),
+            "add-child" if succeeded(&update) => {
+                self.children.insert(argument(&update)?, update);
+            }
             "touch" if succeeded(&update) => self.renewal = Some(update),
             _ => {}
         }

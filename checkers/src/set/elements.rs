@@ -172,7 +172,9 @@ impl<'h> SetElements<'h> {
 
             let read_number = ReadNumber { judged: is_judged.then_some(judged.len()), all: all.len() };
             set.read(operation, &numbers, &refused, read_number)?;
-            judged.extend(is_judged.then_some(*operation));
+            if is_judged {
+                judged.push(*operation);
+            }
             all.push(*operation);
         }
 

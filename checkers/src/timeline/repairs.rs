@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::by_number;
 use crate::checker::Checker;
 use crate::history::{History, Operation, Outcome};
 use crate::linearizability::Limits;
@@ -35,7 +36,7 @@ impl Repairs {
         }
 
         let mut answered: Vec<_> = operations.iter().filter(|it| it.outcome() == Outcome::Ok).collect();
-        answered.sort_by_key(|operation| operation.ret);
+        by_number::sort(&mut answered, |operation| operation.ret);
         let (misfit, order) =
             answered.iter().rev().find_map(|it| Some((it.call, order_without(history, it, checker)?))).unzip();
         let reads = answered.iter().filter(|operation| operation.invoke.value.is_null());

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::Kind;
 use super::txn_store::{Key, Micro, MicroAction, NEVER, Position, Txn, TxnRecord, TxnStore, number};
+use crate::by_number;
 use crate::history::{Event, HistoryError, Kind as Ending, Outcome, Process, rules};
 
 /// Collects transactions until the history ends or an event cannot be read.
@@ -160,7 +161,7 @@ impl TxnCollector {
     pub(super) fn finish(mut self) -> (TxnStore, Option<String>) {
         // Sorting makes the result independent of the hash map's order.
         let mut open: Vec<PendingTxn> = self.open.drain().map(|(_, open)| open).collect();
-        open.sort_unstable_by_key(|open| open.txn);
+        by_number::sort(&mut open, |open| open.txn);
 
         for PendingTxn { txn, writes, .. } in open {
             self.store_writes(txn, &writes);

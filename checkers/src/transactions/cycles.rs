@@ -109,7 +109,9 @@ pub(super) fn cycles(graph: &Graph, txns: &[TxnRecord], cyclic: &[Vec<u32>]) -> 
 fn count(seen: &mut BTreeMap<Anomaly, FoundCycles>, found: BTreeMap<Anomaly, Steps>) {
     for (anomaly, steps) in found {
         match seen.get_mut(&anomaly) {
-            None => drop(seen.insert(anomaly, FoundCycles { components: 1, shortest: steps })),
+            None => {
+                seen.insert(anomaly, FoundCycles { components: 1, shortest: steps });
+            }
             Some(known) => {
                 known.components += 1;
                 if steps.len() < known.shortest.len() {

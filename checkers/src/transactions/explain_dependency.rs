@@ -54,7 +54,7 @@ impl TxnExplainer<'_> {
         let shown = |place: u32| store.codes.show(order.list[place as usize]);
         let unseen_append = |txn: Txn| {
             let mut appended = self.writes(txn, key).filter(|value| !order.list.contains(value));
-            order.unseen.contains(&txn).then(|| appended.next()).flatten()
+            if order.unseen.contains(&txn) { appended.next() } else { None }
         };
 
         match relation {
@@ -157,7 +157,11 @@ impl TxnExplainer<'_> {
                 }
 
                 // The initial state precedes every version, without a pair that says so.
-                let written = has_read(INITIAL_VERSION, from.txn).then(|| self.writes(to.txn, key).last()).flatten()?;
+                if !has_read(INITIAL_VERSION, from.txn) {
+                    return None;
+                }
+
+                let written = self.writes(to.txn, key).last()?;
                 Some(format!(
                     "{one} read {name} before anything was written, and {other} wrote {}",
                     store.codes.show(written)

@@ -352,7 +352,9 @@ impl ListCheck<'_, '_> {
         }
 
         let writer = |place: u32| self.order.writes.get(list[place as usize]);
-        if let Some(write) = (aborted < base.len).then(|| writer(aborted)).flatten() {
+        if aborted < base.len
+            && let Some(write) = writer(aborted)
+        {
             anomalies.record(Class::G1a, at, || {
                 (vec![txn, write.txn], format!("{}, but T2 appended {} and failed", found(), shown(aborted)))
             });

@@ -130,7 +130,9 @@ pub(super) fn run(facts: &Facts, scope: Scope, has_snapshots: bool, limits: Solv
                     schedule.apply(next);
                     break;
                 }
-                None => drop(choices.pop()),
+                None => {
+                    choices.pop();
+                }
             }
         }
     }

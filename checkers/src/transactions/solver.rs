@@ -209,7 +209,9 @@ impl Solver<'_> {
                         return true;
                     }
                 }
-                None => drop(self.choices.pop()),
+                None => {
+                    self.choices.pop();
+                }
             }
         }
 

@@ -84,7 +84,9 @@ impl WriteIndex {
                     return Err(DuplicateWrite { key, value, by: [write.txn, known.txn] });
                 }
                 Some(_) if aborted(write.txn) => {}
-                _ => drop(by_value.insert(value, write)),
+                _ => {
+                    by_value.insert(value, write);
+                }
             }
         }
 

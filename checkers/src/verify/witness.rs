@@ -148,7 +148,9 @@ impl<'a> WitnessCheck<'a> {
 
             let Some(number) = kept.iter().copied().find(needs_outside) else { break };
             match self.object.forget(&self.operations[number].0) {
-                Some(event) => drop(weakened.insert(number, event)),
+                Some(event) => {
+                    weakened.insert(number, event);
+                }
                 None => {
                     kept.remove(&number);
                     outside.push(number);

@@ -146,13 +146,32 @@ const SENT: [(u64, &str, &str, &str); 3] = [
     (0, "send", "[[:send 1 9]]", "ok [[:send 1 [2 9]]]"),
 ];
 const POLLED_FIRST: (u64, &str, &str, &str) = (1, "poll", "[[:poll]]", "ok [[:poll {1 [[0 7]]}]]");
+const POLLED_NOTHING: (u64, &str, &str, &str) = (1, "poll", "[[:poll]]", "ok [[:poll {}]]");
 const POLLED_ALL: (u64, &str, &str, &str) = (2, "poll", "[[:poll]]", "ok [[:poll {1 [[0 7] [1 8] [2 9]]}]]");
 
 #[test]
 fn a_message_is_unseen_only_if_a_consumer_has_reached_the_end() {
     let file = edn(&SENT) + &edn(&[POLLED_FIRST, (1, "poll", "[[:poll]]", "fail")]);
     assert_judged(&file, None, "unknown", "2 of the acknowledged messages");
-    assert_judged(&(file + &edn(&[(1, "poll", "[[:poll]]", "ok [[:poll {}]]")])), None, "invalid", "unseen");
+    assert_judged(&(file.clone() + &edn(&[POLLED_NOTHING])), None, "unknown", "too early");
+    assert_judged(&(file + &edn(&[POLLED_NOTHING; 10])), None, "invalid", "unseen");
+}
+
+#[test]
+fn a_log_has_not_ended_while_messages_arrive() {
+    let second_message = (1, "poll", "[[:poll]]", "ok [[:poll {1 [[1 8]]}]]");
+    let polls =
+        |quiet| [&[POLLED_FIRST][..], &[POLLED_NOTHING; 30], &[second_message], &vec![POLLED_NOTHING; quiet]].concat();
+
+    // An event comes every 100 ms, so 20 polls take four seconds.
+    let timed = |quiet| {
+        let file = edn(&SENT) + &edn(&polls(quiet));
+        let lines =
+            file.lines().zip(1_u64..).map(|(line, at)| format!("{{:time {}, {}\n", at * 100_000_000, &line[1..]));
+        lines.collect::<String>()
+    };
+    assert_judged(&timed(20), None, "unknown", "too early");
+    assert_judged(&timed(30), None, "invalid", "unseen");
 }
 
 #[test]

@@ -124,7 +124,9 @@ impl Ledger {
 impl KeyLedger {
     fn complete(&mut self, write: &PendingWrite, end: &Event) {
         match end.kind {
-            Kind::Fail => drop(self.values.remove(&write.digest)),
+            Kind::Fail => {
+                self.values.remove(&write.digest);
+            }
             Kind::Ok => {
                 self.winners.clear();
                 if self.update != Update::Adds {

@@ -74,7 +74,9 @@ impl FinalPolls {
         pass.paused_until = now + PAUSE;
         match (is_whole, pass.empty_polls < MAX_EMPTY_POLLS) {
             (true, _) => {}
-            (false, true) => drop(self.polling.insert(worker, pass)),
+            (false, true) => {
+                self.polling.insert(worker, pass);
+            }
             (false, false) => self.backlog(now, worker).groups.push_back(pass.logs),
         }
     }
@@ -109,7 +111,9 @@ impl Generator<Invocation> for FinalPolls {
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
         let Some(worker) = worker.filter(|_| event.kind != Kind::Invoke) else { return };
         let polled = self.logs.learn(event);
-        self.recovered.extend((event.kind == Kind::Ok).then_some(worker));
+        if event.kind == Kind::Ok {
+            self.recovered.insert(worker);
+        }
 
         let Some(mut pass) = self.polling.remove(&worker) else { return };
         match (event.kind, event.f.as_str()) {

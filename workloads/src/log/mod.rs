@@ -158,9 +158,13 @@ impl Generator<Invocation> for LogGenerator {
         self.logs.learn(event);
 
         match (event.kind, event.f.as_str()) {
-            (Kind::Ok, "assign") => drop(self.assigned.insert(worker)),
+            (Kind::Ok, "assign") => {
+                self.assigned.insert(worker);
+            }
             // The client may have lost its positions with its connection.
-            (Kind::Fail | Kind::Info, _) => drop(self.assigned.remove(&worker)),
+            (Kind::Fail | Kind::Info, _) => {
+                self.assigned.remove(&worker);
+            }
             _ => {}
         }
     }

@@ -208,7 +208,9 @@ impl<G> ReadsAfterFaults<G> {
 
     fn note_fault(&mut self, change: &FaultChange) {
         match change {
-            FaultChange::Began(fault) => drop(self.before_faults.insert(*fault, self.recent.keys.clone())),
+            FaultChange::Began(fault) => {
+                self.before_faults.insert(*fault, self.recent.keys.clone());
+            }
             FaultChange::Ended(fault) => {
                 let before = self.before_faults.remove(fault).unwrap_or_default();
                 self.nodes.iter_mut().for_each(|node| node.keys.extend(before.iter().chain(&self.recent.keys)));
@@ -296,7 +298,9 @@ impl Generator<Invocation> for FinalReads {
         let Some(worker) = worker.filter(|_| event.kind == Kind::Ok) else { return };
         match self.reads.finish(now, worker) {
             Some(batch) => self.keys.lock().read_in_the_end.get_or_insert_default().extend(batch),
-            None if self.writers.contains(&worker) => drop(self.recovered.insert(worker)),
+            None if self.writers.contains(&worker) => {
+                self.recovered.insert(worker);
+            }
             // An operation of the main phase may end in this one.
             None => {}
         }

@@ -120,8 +120,12 @@ impl Generator<Invocation> for Registers {
 
     fn update(&mut self, _: Duration, worker: Option<Worker>, event: &Event) {
         match FaultChange::of(event) {
-            Some(FaultChange::Began(fault)) => drop(self.faults.insert(fault)),
-            Some(FaultChange::Ended(fault)) => drop(self.faults.remove(&fault)),
+            Some(FaultChange::Began(fault)) => {
+                self.faults.insert(fault);
+            }
+            Some(FaultChange::Ended(fault)) => {
+                self.faults.remove(&fault);
+            }
             None => {}
         }
 
@@ -175,7 +179,9 @@ fn check_refusals(history: &PairedHistory<'_>) -> Option<Diagnosis> {
     history.operations().iter().find(|operation| answers::is_refused_cas(operation))?;
 
     let mut checking = WITH_REFUSALS.begin(&Limits::default());
-    history.events().iter().for_each(|event| drop(checking.push(event)));
+    for event in history.events() {
+        checking.push(event);
+    }
 
     match checking.finish(history.history()).verdict {
         Verdict::Valid => Some(Diagnosis::valid()),

@@ -93,7 +93,9 @@ impl Generator<Invocation> for Phases {
         let is_last = self.phases.len() == 1;
         let Some(phase) = self.phases.front_mut() else { return Next::Done };
         match phase.next(now, worker) {
-            Next::Done if !is_last => drop(self.done.insert(worker)),
+            Next::Done if !is_last => {
+                self.done.insert(worker);
+            }
             next => return next,
         }
 

@@ -40,7 +40,9 @@ impl Group {
         for copy in self.copies.iter_mut().filter(|copy| !copy.done.contains(&worker)) {
             match copy.generator.next(now, worker) {
                 Next::Op(operation) => return Some(Next::Op(operation.on(copy.key.clone()))),
-                Next::Done => drop(copy.done.insert(worker)),
+                Next::Done => {
+                    copy.done.insert(worker);
+                }
                 later => return Some(later),
             }
         }

@@ -82,8 +82,12 @@ impl Generator<Invocation> for LastPhase {
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
         match (worker, event.kind) {
-            (Some(worker), Kind::Ok) => drop(self.served.insert(worker)),
-            (Some(worker), Kind::Fail | Kind::Info) => drop(self.served.remove(&worker)),
+            (Some(worker), Kind::Ok) => {
+                self.served.insert(worker);
+            }
+            (Some(worker), Kind::Fail | Kind::Info) => {
+                self.served.remove(&worker);
+            }
             _ => {}
         }
         self.progress.update(now, worker, event);

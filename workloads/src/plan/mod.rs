@@ -3,6 +3,8 @@
 mod compose;
 mod each_key;
 mod generate;
+#[cfg(test)]
+mod integrity_tests;
 mod last_phase;
 mod last_reads;
 mod model;

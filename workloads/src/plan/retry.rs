@@ -44,7 +44,9 @@ impl Generator<Invocation> for UntilOk {
         {
             match event.kind {
                 Kind::Invoke => {}
-                Kind::Ok => drop(self.unfinished.remove(&worker)),
+                Kind::Ok => {
+                    self.unfinished.remove(&worker);
+                }
                 Kind::Fail | Kind::Info => attempt.is_running = false,
             }
         }

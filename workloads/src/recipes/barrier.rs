@@ -72,7 +72,9 @@ impl Recipe for Barrier {
 
         match call.f {
             "raise" => store.put(&path, true.into()).await?,
-            "lower" => drop(store.delete(&path).await?),
+            "lower" => {
+                store.delete(&path).await?;
+            }
             "wait" => return Ok(wait(store, &path, misuse).await?.then_some(Value::Null)),
             _ => return Err(Outcome::fail("unsupported")),
         }

@@ -210,7 +210,9 @@ impl<L: LockRecipe> Recipe for Holder<L> {
             _ if self.depth == 0 || *value != self.hold => return Err(Outcome::fail("not-held")),
 
             // An ephemeral node lasts as long as its session, so a live session proves that the lock is still held.
-            "prove" => drop(store.confirm().await?),
+            "prove" => {
+                store.confirm().await?;
+            }
 
             // Entering again only counts, and needs no request.
             "reenter" => self.depth += 1,

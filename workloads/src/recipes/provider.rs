@@ -58,8 +58,12 @@ impl Provider {
             ("crash", None) => {}
             (_, None) => return Err(Outcome::fail("not-registered")),
 
-            ("prove", _) => drop(store.confirm().await?),
-            ("deregister", Some(own)) => drop(store.delete(&own.path).await?),
+            ("prove", _) => {
+                store.confirm().await?;
+            }
+            ("deregister", Some(own)) => {
+                store.delete(&own.path).await?;
+            }
             ("crash", _) => store.abandon(),
             _ => return Err(Outcome::fail("unsupported")),
         }

@@ -1,6 +1,7 @@
 //! Puts a contradiction into words.
 
 use super::GraphSearch;
+use crate::by_number;
 use crate::graph::{ANY_SKEW, OpId, Relation};
 use crate::history::Operation;
 use crate::verdict::Witness;
@@ -12,7 +13,7 @@ impl GraphSearch<'_> {
         let key = first_key.filter(|_| operations.iter().all(|operation| operation.key() == first_key));
 
         let mut by_start: Vec<usize> = (0..ops.len()).collect();
-        by_start.sort_by_key(|at| operations[*at].call);
+        by_number::sort(&mut by_start, |at| operations[*at].call);
 
         let deeds = by_start.iter().map(|at| {
             let operation = &operations[*at];

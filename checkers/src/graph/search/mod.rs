@@ -20,6 +20,7 @@ pub(crate) use objects::Objects;
 use objects::Role;
 
 use super::{HappenedBefore, NEVER, OpId};
+use crate::by_number;
 use crate::linearizability::Limits;
 
 /// The most operations of a counterexample.
@@ -107,7 +108,7 @@ impl<'o> GraphSearch<'o> {
         // A part of the keys can only refute the history, but does so with a far smaller search.
         if by_key.len() > 1 {
             let mut parts: Vec<Vec<OpId>> = by_key.into_values().collect();
-            parts.sort_by_key(Vec::len);
+            by_number::sort(&mut parts, Vec::len);
             parts.insert(0, self.of_same_keys(&self.suspects));
 
             let for_parts = bounds.share(0.5);

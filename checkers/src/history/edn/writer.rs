@@ -85,7 +85,9 @@ fn value<W: Write>(sink: &mut W, value: &Value) -> io::Result<()> {
                         Value::String(head) if at == 0 && is_step(items) => PendingPart::Step(head),
                         item => PendingPart::Value(item),
                     });
-                    rest.extend((at > 0).then_some(PendingPart::Text(" ")));
+                    if at > 0 {
+                        rest.push(PendingPart::Text(" "));
+                    }
                 }
             }
             PendingPart::Value(Value::Object(members)) => {
@@ -93,7 +95,9 @@ fn value<W: Write>(sink: &mut W, value: &Value) -> io::Result<()> {
                 rest.push(PendingPart::Text("}"));
                 for (at, (key, member)) in members.iter().enumerate().rev() {
                     rest.push(PendingPart::Member(key, member));
-                    rest.extend((at > 0).then_some(PendingPart::Text(", ")));
+                    if at > 0 {
+                        rest.push(PendingPart::Text(", "));
+                    }
                 }
             }
         }

@@ -87,7 +87,9 @@ impl<'de> Visitor<'de> for FileSeed<'_> {
         while let Some(name) = members.next_key::<String>()? {
             match &*name {
                 "data" => members.next_value_seed(FileSeed(self.0))?,
-                _ => drop(members.next_value::<IgnoredAny>()?),
+                _ => {
+                    members.next_value::<IgnoredAny>()?;
+                }
             }
         }
 

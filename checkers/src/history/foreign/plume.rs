@@ -91,7 +91,9 @@ pub(super) fn read(source: &mut dyn BufRead) -> ForeignHistory {
             }
 
             // A write that was rolled back is kept, so that a read of it is recognized as an aborted read.
-            None if is_write => drop(history.push(SessionTransaction { session, committed: false, steps: vec![step] })),
+            None if is_write => {
+                history.push(SessionTransaction { session, committed: false, steps: vec![step] });
+            }
             None => {}
         }
 

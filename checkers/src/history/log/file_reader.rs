@@ -289,7 +289,7 @@ impl Collector {
         } else {
             LoggedOp { part, outcome: status.kind(), ..call }
         };
-        let id = (part == Part::Call).then(|| self.contents.add_causes(mapped)).flatten();
+        let id = if part == Part::Call { self.contents.add_causes(mapped) } else { None };
         self.contents.add(op, &self.details, id);
         Ok(())
     }

@@ -41,7 +41,9 @@ fn record(span: &Value, resource: &Value) -> Map<String, Value> {
     record.insert("status".to_owned(), status.into());
 
     let links: Vec<Value> = items(&span["links"]).map(|link| link["spanId"].clone()).collect();
-    record.extend((!links.is_empty()).then(|| ("links".to_owned(), links.into())));
+    if !links.is_empty() {
+        record.insert("links".to_owned(), links.into());
+    }
 
     // A mapping that names `status` means the attribute, if there is one.
     record.extend(pairs(&span["attributes"]));

@@ -68,7 +68,9 @@ pub(super) fn judge<'h>(
     Ok(match rules {
         LogRules::OwnWorkload => result,
         _ => WorkloadResult {
-            violation: result.violation.or_else(|| unseen::violation(&logs, assumptions.quiet_time.unwrap_or(quiet::USUAL_TIME))),
+            violation: result
+                .violation
+                .or_else(|| unseen::violation(&logs, assumptions.quiet_time.unwrap_or(quiet::USUAL_TIME))),
             undecided: unseen::doubt(&logs),
             ..result
         },

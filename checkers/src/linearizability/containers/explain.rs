@@ -3,6 +3,7 @@
 use super::super::explain::{self, Explanation};
 use super::super::key_history::{KeyHistory, ModelCall};
 use super::super::selected_events::SelectedEvents;
+use super::super::told_calls::ToldCalls;
 use super::contents::{Contents, ValueLifetime};
 use super::{ContainerContradiction, ContradictionKind};
 use crate::models::{Family, Model};
@@ -20,7 +21,7 @@ pub(in super::super) fn explain<'t, M: Model>(
     let reason = match &contradiction.0 {
         ContradictionKind::Value(of_value) => match of_value[..] {
             [put, one, other, ..] => explainer.taken_twice(put, one, other),
-            _ => return explain::explain(model, history, &calls, selected),
+            _ => return explain::explain(&ToldCalls::new(model, history, &calls), selected),
         },
         ContradictionKind::Element(of_element) => explainer.element(of_element),
         ContradictionKind::Contents(contents) => explainer.contents(contents),

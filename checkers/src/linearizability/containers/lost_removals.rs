@@ -17,6 +17,7 @@ use rustc_hash::FxHashMap;
 
 use super::super::budget::{Budget, BudgetExhausted};
 use super::contents::{ContainerPart, Contents, Span, ValueLifetime};
+use crate::by_number;
 use crate::models::Family;
 
 /// Maximum number of times that new deadlines lead to further deadlines.
@@ -41,7 +42,7 @@ impl<'a> IndeterminateRemovals<'a> {
     /// Assigns removals of unknown outcome to the values that have a deadline. None if there are too few.
     pub(super) fn assign(&self, budget: &mut Budget<'_>) -> Result<Option<Contents>, BudgetExhausted> {
         let mut assigned = self.contents.clone();
-        assigned.lost.sort_unstable_by_key(|lost| lost.start);
+        by_number::sort(&mut assigned.lost, |lost| lost.start);
         let mut before = Vec::new();
         for _ in 0..MAX_ROUNDS {
             let mut due = self.deadlines(&assigned, budget)?;

@@ -28,8 +28,9 @@ use std::time::{Duration, Instant};
 
 use super::budget::{Budget, BudgetExhausted, SharedBudget};
 use super::key_history::{KeyHistory, ModelCall};
+use crate::by_number;
 use crate::judgement::Decider;
-use crate::models::{Family, Model};
+use crate::models::{Algorithms, Family, Model};
 use contents::{ContainerPart, Contents, ContentsError};
 use lost_removals::IndeterminateRemovals;
 
@@ -106,8 +107,11 @@ fn minimize_deadline(shared: &SharedBudget) -> Instant {
 /// Checks a key, if its object is a container.
 pub(super) fn judge<M: Model>(model: &M, history: &KeyHistory<M>, shared: &SharedBudget) -> (Decider, ContainerResult) {
     match model.family() {
-        Family::Set => (Decider::Set, set::judge(model, history, shared)),
-        _ => judge_calls(model, &history.calls, shared),
+        Family::Set if const { M::ALGORITHMS.include(Algorithms::Sets) } => {
+            (Decider::Set, set::judge(model, history, shared))
+        }
+        _ if const { M::ALGORITHMS.include(Algorithms::Containers) } => judge_calls(model, &history.calls, shared),
+        _ => (Decider::Search, ContainerResult::NotOfThisKind),
     }
 }
 
@@ -200,6 +204,6 @@ fn refuted(contents: &Contents, parts: Vec<ContainerPart>, order: OrderFn, share
 
     let parts = quickxplain::quickxplain(parts, minimize_deadline(shared), contradict);
     let mut contents = contents.part(&parts);
-    contents.values.sort_by_key(|value| value.put.end);
+    by_number::sort(&mut contents.values, |value| value.put.end);
     ContainerResult::Refuted(ContainerContradiction(ContradictionKind::Contents(contents)))
 }

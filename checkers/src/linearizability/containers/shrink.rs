@@ -9,12 +9,12 @@ use std::time::Instant;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::budget::{Budget, BudgetExhausted, SharedBudget};
-use super::super::by_number;
 use super::super::key_history::{KeyHistory, ModelCall, last_return};
 use super::super::search::{SearchResult, search};
 use super::super::shrink::{MEMORY_PER_ATTEMPT, calls_as_of};
 use super::quickxplain::quickxplain;
 use super::{ContainerResult, judge_calls};
+use crate::by_number;
 use crate::models::{Access, Datum, Model};
 
 /// Maximum number of calls that are searched at once, which finds the earliest violation. More calls are first checked

@@ -53,7 +53,11 @@ pub(super) trait Bits: Clone + Eq + Send + 'static {
         words.flat_map(|(at, &word)| {
             let mut rest = word;
             std::iter::from_fn(move || {
-                let bit = (rest != 0).then(|| rest.trailing_zeros())?;
+                if rest == 0 {
+                    return None;
+                }
+
+                let bit = rest.trailing_zeros();
 
                 // This clears the lowest bit that is set.
                 rest &= rest - 1;

@@ -65,7 +65,7 @@ use frontier::{Configuration, Frontier};
 use path::{BEGINNING, CallUse, PathTree};
 use plan::Plan;
 use rebuild::RebuiltOrder;
-use states::{ModelStates, StateCache, StateStore};
+use states::{ModelObject, Object, StateCache, StateStore};
 use time_reserve::TimeReserve;
 use window::{PendingWindow, UncountedMode};
 
@@ -96,35 +96,33 @@ pub(super) fn search<M: Model>(
     shared: &SharedBudget,
 ) -> SearchResult {
     let mut budget = shared.budget();
-
-    // Sets of slots are arrays where the window allows it, so that copying a configuration allocates nothing.
     match Plan::new(model, calls, &mut budget) {
-        Ok(plan) => match plan.width {
-            0..=64 => refine::<M, [u64; 1]>(model, init, calls, plan, shared),
-            65..=128 => refine::<M, [u64; 2]>(model, init, calls, plan, shared),
-            129..=256 => refine::<M, [u64; 4]>(model, init, calls, plan, shared),
-            _ => refine::<M, Box<[u64]>>(model, init, calls, plan, shared),
-        },
+        Ok(plan) => search_planned(plan, &ModelObject { model, init, calls }, shared),
         Err(exhausted) => SearchResult::GaveUp { exhausted, prefix: Vec::new() },
     }
 }
 
+/// Does the rest of the search, which is compiled once for all models.
+fn search_planned(plan: Plan, object: &dyn Object, shared: &SharedBudget) -> SearchResult {
+    // Sets of slots are arrays where the window allows it, so that copying a configuration allocates nothing.
+    match plan.width {
+        0..=64 => refine::<[u64; 1]>(plan, object, shared),
+        65..=128 => refine::<[u64; 2]>(plan, object, shared),
+        129..=256 => refine::<[u64; 4]>(plan, object, shared),
+        _ => refine::<Box<[u64]>>(plan, object, shared),
+    }
+}
+
 /// Searches with more and more kinds of crashed calls counted, until the result is certain.
-fn refine<M: Model, B: Bits>(
-    model: &M,
-    init: &M::State,
-    calls: &[ModelCall<M::Op>],
-    mut plan: Plan,
-    shared: &SharedBudget,
-) -> SearchResult {
+fn refine<B: Bits>(mut plan: Plan, object: &dyn Object, shared: &SharedBudget) -> SearchResult {
     let mut widths = BEAM_WIDTHS.into_iter();
     let mut width = widths.next().unwrap_or(usize::MAX);
     loop {
         let ran = {
             let mut budget = shared.budget();
-            let store = ModelStates::new(model, calls, init, &plan, &mut budget);
+            let store = object.states(&plan, &mut budget);
             store.and_then(|mut store| {
-                let ran = run::<B>(&plan, &mut store, width, &mut budget);
+                let ran = run::<B>(&plan, &mut *store, width, &mut budget);
                 if let Ok(RunResult::Exhausted { exhausted: BudgetExhausted::Time, .. }) = ran {
                     free_in_background(store.into_states());
                 }
@@ -134,8 +132,7 @@ fn refine<M: Model, B: Bits>(
 
         // The order is rebuilt even after a limit was reached, so that a prefix can be reported.
         let grace = shared.with_grace_and_memory();
-        let rebuild =
-            |uses: &[CallUse], ranks| rebuild::rebuild::<M, B>(model, init, calls, &plan, uses, ranks, &grace);
+        let rebuild = |uses: &[CallUse], ranks| rebuild::rebuild::<B>(object, &plan, uses, ranks, &grace);
         match ran {
             Ok(RunResult::Through { uses }) => match rebuild(&uses, plan.returns.len()) {
                 RebuiltOrder { order, cut_short: Some(exhausted), .. } => {
@@ -202,7 +199,7 @@ fn run<B: Bits>(
         if let Err(exhausted) = search.pass(rank, budget) {
             let uses = search.paths.to(search.frontier.all[0].path);
             if exhausted == BudgetExhausted::Time {
-                free_in_background([search.frontier, search.between, search.next]);
+                free_in_background(Box::new([search.frontier, search.between, search.next]));
             }
             return Ok(RunResult::Exhausted { exhausted, uses, rank });
         }
@@ -219,7 +216,7 @@ fn run<B: Bits>(
 }
 
 /// Frees memory on another thread: millions of small allocations take long to free, and the time is over.
-fn free_in_background<T: Send + 'static>(garbage: T) {
+fn free_in_background(garbage: Box<dyn Send>) {
     // If no thread can be started, the memory is freed at once.
     drop(std::thread::Builder::new().spawn(move || drop(garbage)));
 }

@@ -7,15 +7,13 @@
 //! are placed where the search removed them from the owed ones.
 
 use super::super::budget::{Budget, BudgetExhausted, SharedBudget};
-use super::super::key_history::ModelCall;
 use super::bits::Bits;
 use super::frontier::Configuration;
 use super::path::{BEGINNING, CallUse};
 use super::plan::Plan;
-use super::states::{ModelStates, StateCache};
+use super::states::{Object, StateCache};
 use super::used;
 use super::window::{PendingWindow, UncountedMode};
-use crate::models::Model;
 
 const NONE: u32 = u32::MAX;
 
@@ -30,22 +28,20 @@ pub(super) struct RebuiltOrder {
 }
 
 /// Orders the calls according to these uses, up to the return with this rank.
-pub(super) fn rebuild<M: Model, B: Bits>(
-    model: &M,
-    init: &M::State,
-    calls: &[ModelCall<M::Op>],
+pub(super) fn rebuild<B: Bits>(
+    object: &dyn Object,
     plan: &Plan,
     uses: &[CallUse],
     ranks: usize,
     shared: &SharedBudget,
 ) -> RebuiltOrder {
     let budget = &mut shared.budget();
-    let rebuilt = ModelStates::new(model, calls, init, plan, budget).and_then(|mut store| {
+    let rebuilt = object.states(plan, budget).and_then(|mut store| {
         let none = B::none(plan.width.div_ceil(64));
         let mut rebuilder = Rebuilder {
             plan,
             window: PendingWindow::<B>::new(plan, UncountedMode::Counted, budget)?,
-            states: StateCache::new(&mut store, plan),
+            states: StateCache::new(&mut *store, plan),
             now: Configuration { owed: none.clone(), left: none, state: 0, cost: 0, path: BEGINNING },
             clock: 0,
             matched: Vec::with_capacity(uses.len()),

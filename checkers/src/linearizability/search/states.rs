@@ -24,6 +24,27 @@ pub(super) trait StateStore {
 
     /// Keeps only these states, which are sorted, and renumbers them by their index among them.
     fn keep(&mut self, numbers: &[u32], budget: &mut Budget<'_>);
+
+    /// Gives up the states, so that another thread can free them.
+    fn into_states(self: Box<Self>) -> Box<dyn Send>;
+}
+
+/// An object with its calls, independent of its model.
+pub(super) trait Object {
+    /// Returns a store that has the initial state as number 0.
+    fn states(&self, plan: &Plan, budget: &mut Budget<'_>) -> Result<Box<dyn StateStore + '_>, BudgetExhausted>;
+}
+
+pub(super) struct ModelObject<'a, M: Model> {
+    pub(super) model: &'a M,
+    pub(super) init: &'a M::State,
+    pub(super) calls: &'a [ModelCall<M::Op>],
+}
+
+impl<M: Model> Object for ModelObject<'_, M> {
+    fn states(&self, plan: &Plan, budget: &mut Budget<'_>) -> Result<Box<dyn StateStore + '_>, BudgetExhausted> {
+        Ok(Box::new(ModelStates::new(self.model, self.calls, self.init, plan, budget)?))
+    }
 }
 
 /// The result of an operation in a state.
@@ -41,7 +62,7 @@ pub(super) enum TransitionKind {
     Elsewhere,
 }
 
-pub(super) struct ModelStates<'a, M: Model> {
+struct ModelStates<'a, M: Model> {
     model: &'a M,
     calls: &'a [ModelCall<M::Op>],
     /// For each kind, one of its calls.
@@ -58,7 +79,7 @@ const STATE_OVERHEAD: usize = 32;
 
 impl<'a, M: Model> ModelStates<'a, M> {
     /// Stores the initial state as number 0.
-    pub(super) fn new(
+    fn new(
         model: &'a M,
         calls: &'a [ModelCall<M::Op>],
         init: &M::State,
@@ -92,10 +113,6 @@ impl<'a, M: Model> ModelStates<'a, M> {
         }
 
         Ok(self.states.insert_full(state).0 as u32)
-    }
-
-    pub(super) fn into_states(self) -> IndexSet<M::State, FxBuildHasher> {
-        self.states
     }
 
     fn op(&self, kind: u32) -> &'a M::Op {
@@ -138,6 +155,10 @@ impl<M: Model> StateStore for ModelStates<'_, M> {
 
         budget.release_bytes(self.heap - heap);
         self.heap = heap;
+    }
+
+    fn into_states(self: Box<Self>) -> Box<dyn Send> {
+        Box::new(self.states)
     }
 }
 

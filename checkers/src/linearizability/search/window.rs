@@ -189,7 +189,11 @@ impl<'p, B: Bits> PendingWindow<'p, B> {
     pub(super) fn of_kind(&self, kind: u32) -> impl Iterator<Item = u32> {
         let mut at = self.first[kind as usize];
         std::iter::from_fn(move || {
-            let slot = (at != NONE).then_some(at)?;
+            if at == NONE {
+                return None;
+            }
+
+            let slot = at;
             at = self.next[slot as usize];
             Some(slot)
         })

@@ -109,7 +109,9 @@ fn revisions<'a, 'h>(writes: &'a [WatchedWrite<'h>], parts: &[StreamPart]) -> Re
     let mut open = FxHashMap::<_, Vec<_>>::default();
     for write in writes {
         match write.revision {
-            Some(revision) => drop(known.insert(revision, write)),
+            Some(revision) => {
+                known.insert(revision, write);
+            }
             None => open.entry(write.changes.clone()).or_default().push(write),
         }
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::by_number;
 use crate::history::{Event, History, Process, ReadError, Tape};
 use crate::verdict::Witness;
 
@@ -97,7 +98,7 @@ impl TimestampViolation {
 
     fn witness(self, events: Vec<Event>) -> Witness {
         let mut history = History { events };
-        history.events.sort_by_key(|event| event.index);
+        by_number::sort(&mut history.events, |event| event.index);
         history.events.dedup_by_key(|event| event.index);
         Witness { key: None, reason: self.reason, events: history.events }
     }

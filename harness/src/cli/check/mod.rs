@@ -189,7 +189,7 @@ impl<'a> Task<'a> {
     /// Returns the error for a file that is not understood, with a mapping that may fit it.
     fn misfit(&self, file: usize, problem: &str) -> Failure {
         let mapping = &self.readings.of_log.mapping;
-        let proposal = self.args.mapping.is_none().then(|| self.survey(file).proposal(mapping)).flatten();
+        let proposal = if self.args.mapping.is_none() { self.survey(file).proposal(mapping) } else { None };
         let advice = proposal.map(|toml| {
             let toml = toml.lines().map(escaped).collect::<Vec<_>>().join("\n");
             format!("\nThis mapping may fit. Correct it, save it, and name the file with --mapping:\n\n{toml}")

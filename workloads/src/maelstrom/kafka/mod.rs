@@ -113,8 +113,12 @@ impl Generator<Invocation> for Traffic {
     fn update(&mut self, _: Duration, worker: Option<Worker>, event: &Event) {
         let Some(worker) = worker else { return };
         match (event.kind, event.f.as_str()) {
-            (Kind::Info, _) => drop(self.assigned.remove(&worker)),
-            (Kind::Ok, "assign") => drop(self.assigned.insert(worker)),
+            (Kind::Info, _) => {
+                self.assigned.remove(&worker);
+            }
+            (Kind::Ok, "assign") => {
+                self.assigned.insert(worker);
+            }
             (Kind::Ok, "send") => {
                 if let Some(end) = self.ends.lock().get_mut(sent_key(event)) {
                     *end = sent_offset(event).unwrap_or(-1).max(*end);

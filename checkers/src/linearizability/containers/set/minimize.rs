@@ -91,7 +91,9 @@ impl ElementMinimizer<'_> {
 
                 match (weaker, rest.get_mut(&place)) {
                     (Some(weaker), Some(operation)) => operation.what = weaker,
-                    _ => drop(rest.remove(&place)),
+                    _ => {
+                        rest.remove(&place);
+                    }
                 }
             }
         }

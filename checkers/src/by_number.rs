@@ -1,18 +1,19 @@
 //! Sorting by a number.
 //!
-//! The standard library's sorts are compiled for each element type, and each model has its own types. So only the
-//! numbers are sorted, which is compiled once, and the items are moved afterwards. A closure in a generic function is a
-//! type of its own for each model, too, which is why this checker's other sorts stand in plain functions.
+//! The standard library's sorts are large, and are compiled anew for each element type and each closure. So only the
+//! numbers are sorted, which is compiled once for each type of number, and the items are moved afterwards.
 
 /// Sorts by a number; the sort is stable.
-pub(super) fn sort<T>(items: &mut [T], number: impl Fn(&T) -> u32) {
+pub(crate) fn sort<T, N: Ord>(items: &mut [T], number: impl Fn(&T) -> N) {
     if !items.is_sorted_by_key(&number) {
         arrange(items, places(items.iter().map(number).collect()));
     }
 }
 
 /// Moves each item to its place.
-pub(super) fn arrange<T>(items: &mut [T], mut places: Vec<u32>) {
+pub(crate) fn arrange<T>(items: &mut [T], mut places: Vec<u32>) {
+    assert_eq!(items.len(), places.len(), "each item has one place");
+
     for at in 0..items.len() {
         // Each swap puts one item in its final place, so there are fewer swaps than items.
         while places[at] as usize != at {
@@ -24,7 +25,7 @@ pub(super) fn arrange<T>(items: &mut [T], mut places: Vec<u32>) {
 }
 
 /// Returns, for each number, its index in sorted order.
-pub(super) fn places<N: Ord>(numbers: Vec<N>) -> Vec<u32> {
+pub(crate) fn places<N: Ord>(numbers: Vec<N>) -> Vec<u32> {
     let mut order: Vec<(N, u32)> = numbers.into_iter().zip(0..).collect();
 
     // The original index breaks ties, which makes the unstable sort stable.
