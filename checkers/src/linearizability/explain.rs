@@ -1,7 +1,8 @@
 //! Explains why a few operations have no linearization.
 //!
 //! The operations form a [history graph](crate::graph) of real-time and reads-from edges. The model adds the edges that
-//! follow from it ([`forced`](crate::model::Model::forced)), until none is new or there is a cycle. The shortest cycle is the explanation.
+//! follow from it ([`forced`](crate::model::Model::forced)), until none is new or there is a cycle. The shortest
+//! cycle is the explanation.
 
 use std::collections::VecDeque;
 

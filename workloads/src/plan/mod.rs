@@ -64,8 +64,8 @@ impl Plan {
 
     /// Adds the last reads and the checks that built-in workloads of data have.
     ///
-    /// After the last phase, each key is read at each node, again if that misses a write and may yet catch up. The check
-    /// `durability` then finds acknowledged writes that are lost, and `written values` those that nobody has made.
+    /// After the last phase, each key is read at each node, again if that misses a write and may yet catch up. The
+    /// check `durability` then finds acknowledged writes that are lost, and `written values` those that nobody has made.
     /// Write each value once, as [`Dice::unique`] allows.
     #[must_use]
     pub fn with_integrity(self, objects: Objects) -> Plan {
