@@ -1,5 +1,6 @@
 //! A series: one test with many seeds, and its failures grouped by their fingerprints.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
@@ -8,8 +9,9 @@ use std::time::Duration;
 use grudge_checkers::verdict::Verdict;
 
 use crate::console::exit::Failure;
+use crate::console::stop::{self, Stopper};
 use crate::finding::Findings;
-use crate::lab::{Abilities, Budget, Campaign, Job, Lab, Trial};
+use crate::lab::{Abilities, Job, Lab, Trial};
 use crate::report::{CheckRecord, Triage};
 use crate::spec::TestSpec;
 use crate::store::RunFolder;
@@ -73,13 +75,15 @@ pub(crate) struct FailureGroup<'a> {
 struct Progress<'a> {
     series: &'a Series<'a>,
     abilities: Abilities,
-    /// The seeds that have not begun.
-    seeds: Range<u64>,
+    /// Starts no further seed, and cuts short those that are under way.
+    stopper: Stopper,
+    /// Starts no further seed either, but lets those end that are under way.
+    has_given_up: &'a Cell<bool>,
     results: SeriesResults,
     errors_in_a_row: usize,
     /// The number of runs that were not valid, by fingerprint.
     failures: BTreeMap<String, usize>,
-    has_violation: bool,
+    has_stopped: bool,
 }
 
 /// The result of a seed, with its run unless that is valid.
@@ -91,18 +95,29 @@ struct Examined {
 impl Series<'_> {
     /// Runs the seeds. Ctrl-C ends the series early.
     pub(crate) fn run(&self, lab: &mut Lab, seeds: Range<u64>) -> Result<SeriesResults, Failure> {
+        let (stopper, stop) = stop::pair();
+        let has_given_up = Cell::new(false);
         let mut progress = Progress {
             series: self,
             abilities: lab.abilities(),
-            seeds,
+            stopper,
+            has_given_up: &has_given_up,
             results: SeriesResults::default(),
             errors_in_a_row: 0,
             failures: BTreeMap::new(),
-            has_violation: false,
+            has_stopped: false,
         };
 
-        lab.run(&mut progress, Budget::UNLIMITED)?;
+        let jobs = seeds.take_while(|_| !has_given_up.get()).map(|seed| self.job(seed));
+        lab.run_each_until(&stop, jobs, examine, |job, outcome| match outcome {
+            Ok(examined) => progress.count_run(examined),
+            Err(failure) => progress.count_error(job.spec.seed, failure),
+        })?;
         Ok(progress.results)
+    }
+
+    fn job(&self, seed: u64) -> Job {
+        Job { arguments: self.arguments.clone(), ..Job::from(TestSpec { seed, ..self.spec.clone() }) }
     }
 }
 
@@ -140,6 +155,33 @@ impl SeriesResults {
 }
 
 impl Progress<'_> {
+    /// Counts a seed that has a verdict, and keeps its run if that is wanted.
+    fn count_run(&mut self, Examined { mut result, failed }: Examined) -> Result<(), Failure> {
+        self.errors_in_a_row = 0;
+
+        // The first failure has cut the other runs short, so they are `unknown` for no reason of their own.
+        if self.has_stopped && matches!(result.verdict, Verdict::Unknown { .. }) {
+            return Ok(());
+        }
+
+        let mut judgements = Vec::new();
+        if let Some(trial) = failed {
+            judgements = trial.judgements().to_vec();
+            if self.count_failure(result.triage.as_ref()) {
+                result.folder = Some(trial.keep(self.series.store)?.folder);
+            }
+        }
+
+        if self.series.until_failure && matches!(result.verdict, Verdict::Invalid { .. }) {
+            self.has_stopped = true;
+            self.stopper.stop();
+        }
+
+        (self.series.on_result)(&result, &judgements);
+        self.results.runs.push(result);
+        Ok(())
+    }
+
     /// Counts a seed that could not be run. That ends the series if the other seeds would fare no better.
     fn count_error(&mut self, seed: u64, failure: Failure) -> Result<(), Failure> {
         if self.abilities.repeats_exactly || matches!(failure, Failure::BadArguments(_)) {
@@ -152,7 +194,7 @@ impl Progress<'_> {
 
         self.errors_in_a_row += 1;
         if self.errors_in_a_row == MAX_ERRORS_IN_A_ROW {
-            self.seeds.start = self.seeds.end;
+            self.has_given_up.set(true);
         }
         Ok(())
     }
@@ -179,49 +221,6 @@ fn examine(trial: Trial) -> Result<Examined, Failure> {
         digest: trial.digest()?,
     };
 
-    let failed = (result.verdict != Verdict::Valid).then_some(trial);
+    let failed = if result.verdict == Verdict::Valid { None } else { Some(trial) };
     Ok(Examined { result, failed })
-}
-
-impl<'a> Campaign for Progress<'a> {
-    type Essence = Examined;
-
-    fn next(&mut self) -> Option<Job> {
-        let spec = TestSpec { seed: self.seeds.next()?, ..self.series.spec.clone() };
-        Some(Job { arguments: self.series.arguments.clone(), ..Job::from(spec) })
-    }
-
-    fn examiner(&self) -> impl FnOnce(Trial) -> Result<Examined, Failure> + Send + use<'a> {
-        examine
-    }
-
-    fn absorb(&mut self, job: Job, outcome: Result<Examined, Failure>) -> Result<(), Failure> {
-        let Examined { mut result, failed } = match outcome {
-            Ok(examined) => examined,
-            Err(failure) => return self.count_error(job.spec.seed, failure),
-        };
-        self.errors_in_a_row = 0;
-
-        // The first failure has cut the other runs short, so they are `unknown` for no reason of their own.
-        if self.is_over() && matches!(result.verdict, Verdict::Unknown { .. }) {
-            return Ok(());
-        }
-
-        let mut judgements = Vec::new();
-        if let Some(trial) = failed {
-            judgements = trial.judgements().to_vec();
-            if self.count_failure(result.triage.as_ref()) {
-                result.folder = Some(trial.keep(self.series.store)?.folder);
-            }
-        }
-
-        (self.series.on_result)(&result, &judgements);
-        self.has_violation |= matches!(result.verdict, Verdict::Invalid { .. });
-        self.results.runs.push(result);
-        Ok(())
-    }
-
-    fn is_over(&self) -> bool {
-        self.series.until_failure && self.has_violation
-    }
 }

@@ -1,6 +1,7 @@
 //! `grudge test`: runs a cluster with faults under load and checks the history.
 
 use std::ops::Range;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -59,6 +60,9 @@ pub(super) struct TestArgs {
     /// Print results.json instead of the summary
     #[arg(long, help_heading = heading::OUTPUT)]
     json: bool,
+    /// Write the path of the run's folder to this file, for the command that has started this one
+    #[arg(long, value_name = "FILE", hide = true)]
+    name_folder_in: Option<PathBuf>,
 }
 
 impl TestArgs {
@@ -95,6 +99,9 @@ pub(super) fn run(args: &TestArgs) -> Result<Exit, Failure> {
 
     let row = args.row_of(&spec);
     let FinishedRun { results, folder } = run::test_with(spec, args.spec.unsupported(), row, deployment, &args.store)?;
+    if let Some(file) = &args.name_folder_in {
+        store::write(file, folder.path().as_os_str().as_bytes())?;
+    }
 
     terminal::print(&if args.json { results.to_json()? } else { terminal::summary(&results, Some(folder.path())) });
     Ok(Exit::from(&results.verdict))

@@ -2,10 +2,12 @@
 //!
 //! A sandbox contains a whole process and not a part of one, so each run needs its own.
 
-use std::fs::File;
+use std::ffi::OsString;
+use std::fs::{self, File};
 use std::io::{Read, Seek};
+use std::os::unix::ffi::OsStringExt;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, ExitStatus, Output};
 use std::time::{Duration, Instant};
 
@@ -13,12 +15,11 @@ use anyhow::{Context, anyhow};
 use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use tempfile::NamedTempFile;
 
-use super::{Job, test_file};
+use super::Job;
+use super::scratch::Scratch;
 use crate::console::exit::Failure;
 use crate::console::logging;
-use crate::report::Results;
 use crate::run::runner::recovery;
 use crate::run::{FinishedRun, subprocess};
 use crate::spec::{self, TestSpec};
@@ -29,11 +30,16 @@ const TIME_FACTOR: u32 = 3;
 /// A process is killed if it takes so much longer than its test may.
 const TIME_MARGIN: Duration = Duration::from_secs(600);
 
+/// The beginning of the name of the folder that a run shares with its process.
+const SCRATCH_PREFIX: &str = ".test-";
+/// The files there: the test for the process, and the path of the run folder from it.
+const TEST_FILE: &str = "test.toml";
+const FOLDER_FILE: &str = "folder";
+
 /// A run that is under way. It is killed when this is dropped, and when the thread that started it ends.
 pub(super) struct ChildRun {
     process: Child,
-    store: PathBuf,
-    _test_file: NamedTempFile,
+    scratch: Scratch,
     stdout: File,
     stderr: File,
     pub(super) began: Instant,
@@ -44,23 +50,21 @@ pub(super) struct ChildRun {
 }
 
 impl ChildRun {
-    /// Installs what a test needs, and starts it. Its run folder is created in `store`, which others may share.
-    /// With `has_log`, it writes to our standard error.
-    pub(super) fn start(job: &Job, store: &Path, has_log: bool) -> Result<ChildRun, Failure> {
-        // A download may take longer than any run.
-        let system = job.spec.configured_system()?;
-        system.install()?;
-
+    /// Starts a test whose system is installed, and has this patience. Its run folder is created in `store`, which
+    /// others may share. With `has_log`, it writes to our standard error.
+    pub(super) fn start(job: &Job, patience: Duration, store: &Path, has_log: bool) -> Result<ChildRun, Failure> {
         let advice = || format!("cannot write {}: {}", store.display(), store::ADVICE);
-        std::fs::create_dir_all(store).with_context(advice)?;
+        let scratch = Scratch::create(store, SCRATCH_PREFIX).with_context(advice)?;
 
-        let test_file = test_file::create(store).with_context(advice)?;
-        job.spec.write(test_file.path())?;
+        let spec = with_programs_in(store, &job.spec)?;
+        let test_file = scratch.path().join(TEST_FILE);
+        spec.write(&test_file)?;
 
         let stdout = tempfile::tempfile_in(store).with_context(advice)?;
         let stderr = tempfile::tempfile_in(store).with_context(advice)?;
 
-        let mut command = subprocess::command_for_file(&job.spec, test_file.path(), store)?;
+        let mut command = subprocess::command_for_file(&spec, &test_file, store)?;
+        command.arg("--name-folder-in").arg(scratch.path().join(FOLDER_FILE));
         command.args(&job.arguments).stdout(stdout.try_clone().with_context(advice)?);
         if has_log {
             command.args(logging::flags());
@@ -76,12 +80,11 @@ impl ChildRun {
 
         Ok(ChildRun {
             process: command.spawn().context("cannot start `grudge test`")?,
-            store: store.to_owned(),
-            _test_file: test_file,
+            scratch,
             stdout,
             stderr,
             began: Instant::now(),
-            limit: time_limit(&job.spec, system.patience),
+            limit: time_limit(&spec, patience),
             is_interrupted: false,
             has_hung: false,
         })
@@ -126,10 +129,9 @@ impl ChildRun {
         let output = Output { status, stdout: contents(&mut self.stdout)?, stderr: contents(&mut self.stderr)? };
         let results = subprocess::results(&output)?;
 
-        // Other runs of the same test may have begun in the same second.
-        let is_own = |folder: &RunFolder| Results::read(folder).is_ok_and(|it| it.started == results.started);
-        let folder = RunFolder::begun_at(&self.store, &results.test, results.started).find(is_own);
-        Ok(FinishedRun { folder: folder.context("a run has left no folder")?, results })
+        let path = fs::read(self.scratch.path().join(FOLDER_FILE)).context("a run has not named its folder")?;
+        let folder = RunFolder::open(Path::new(&OsString::from_vec(path)))?;
+        Ok(FinishedRun { folder, results })
     }
 }
 
@@ -140,6 +142,16 @@ impl Drop for ChildRun {
             let _ = self.process.kill().and_then(|()| self.process.wait());
         }
     }
+}
+
+/// Writes the bundled programs of a test to the store, and returns the test with their paths. Its run records those
+/// paths for a replay, so they must not lead into the scratch folder.
+fn with_programs_in(store: &Path, spec: &TestSpec) -> Result<TestSpec, Failure> {
+    spec.lay_clients_beside(&store.join(TEST_FILE))?;
+
+    let mut spec = spec.clone();
+    spec.system = spec.system.described(store)?;
+    Ok(spec)
 }
 
 /// Returns the time after which the process of a test counts as hung. Its nodes may need their patience to start, and

@@ -10,10 +10,10 @@ use anyhow::Context;
 
 use super::child::ChildRun;
 use super::load::{self, MachineLoad, Ticks};
-use super::{Budget, Campaign, Folders, Job, Trial};
+use super::scratch::Scratch;
+use super::{Budget, Campaign, Folders, Installations, Job, Trial};
 use crate::console::exit::Failure;
 use crate::console::interrupt;
-use crate::linux::locked_folder::LockedFolder;
 use crate::spec;
 use crate::store;
 
@@ -29,11 +29,12 @@ const SCRATCH_PREFIX: &str = ".running-";
 /// The clusters of this machine.
 pub(super) struct Clusters {
     folders: Folders,
-    /// It is created for the first run that needs it.
+    /// The folder for runs that are not kept. It is created for the first of them, and removed with the lab and the last.
     scratch: Option<Arc<Scratch>>,
     /// The number of runs at a time; as many as the machine carries if absent.
     jobs: Option<usize>,
     load: MachineLoad,
+    pub(super) installations: Installations,
     started: u64,
     /// The time that the last run took beyond its main phase.
     overhead: Duration,
@@ -42,9 +43,6 @@ pub(super) struct Clusters {
     /// Set if the runs write to standard error.
     pub(super) has_log: bool,
 }
-
-/// The folder for runs that are not kept. It is removed with the lab and the last of those runs.
-struct Scratch(LockedFolder);
 
 /// A store for one run, which is removed when this is dropped.
 pub(super) struct TemporaryStore {
@@ -73,11 +71,25 @@ struct RunningJob {
 
 impl Clusters {
     pub(super) fn new(jobs: Option<usize>, folders: Folders) -> Clusters {
-        let load = MachineLoad::new();
-        Clusters { folders, scratch: None, jobs, load, started: 0, overhead: Duration::ZERO, widest: 0, has_log: false }
+        Clusters {
+            folders,
+            scratch: None,
+            jobs,
+            load: MachineLoad::new(),
+            installations: Installations::default(),
+            started: 0,
+            overhead: Duration::ZERO,
+            widest: 0,
+            has_log: false,
+        }
     }
 
-    pub(super) fn run(&mut self, campaign: &mut impl Campaign, budget: Budget) -> Result<(), Failure> {
+    /// Creates clusters with the same folders and the same number of jobs.
+    pub(super) fn another(&self) -> Clusters {
+        Clusters::new(self.jobs, self.folders.clone())
+    }
+
+    pub(super) fn run(&mut self, campaign: &mut impl Campaign, mut budget: Budget) -> Result<(), Failure> {
         let mut running: Vec<RunningJob> = Vec::new();
         let mut has_time = true;
 
@@ -88,7 +100,7 @@ impl Clusters {
             }
 
             if !is_over && has_time && self.has_room(running.len()) {
-                match self.next_that_fits(campaign, budget) {
+                match self.next_that_fits(campaign, &mut budget) {
                     Offer::Job(job) => {
                         running.extend(self.start(*job, campaign)?);
                         self.widest = self.widest.max(running.len());
@@ -115,10 +127,10 @@ impl Clusters {
     }
 
     /// Skips the tests of a campaign that would not end within the budget.
-    fn next_that_fits(&self, campaign: &mut impl Campaign, budget: Budget) -> Offer {
+    fn next_that_fits(&self, campaign: &mut impl Campaign, budget: &mut Budget) -> Offer {
         for _ in 0..MAX_SKIPPED {
             let Some(job) = campaign.next() else { return Offer::None };
-            if budget.fits(spec::to_std(job.spec.time) + self.overhead) {
+            if budget.admit(spec::to_std(job.spec.time) + self.overhead) {
                 return Offer::Job(Box::new(job));
             }
         }
@@ -142,10 +154,18 @@ impl Clusters {
             }
         };
 
-        match ChildRun::start(&job, &path, self.has_log) {
+        match self.spawn(&job, &path) {
             Ok(child) => Ok(Some(RunningJob { job, child, store, ticks: load::ticks(), had_company: false })),
             Err(failure) => campaign.absorb(job, Err(failure)).map(|()| None),
         }
+    }
+
+    fn spawn(&mut self, job: &Job, store: &Path) -> Result<ChildRun, Failure> {
+        // A download may take longer than any run, so it must not count towards the time limit of one.
+        let system = job.spec.configured_system()?;
+        self.installations.install(&system)?;
+
+        ChildRun::start(job, system.patience, store, self.has_log)
     }
 
     fn temporary_store(&mut self, parent: &Path) -> anyhow::Result<TemporaryStore> {
@@ -153,13 +173,13 @@ impl Clusters {
         let scratch = match &self.scratch {
             Some(scratch) => Arc::clone(scratch),
             None => {
-                let folder = fs::create_dir_all(parent).and_then(|()| LockedFolder::create(parent, SCRATCH_PREFIX));
-                Arc::clone(self.scratch.insert(Arc::new(Scratch(folder.with_context(advice)?))))
+                let scratch = Scratch::create(parent, SCRATCH_PREFIX).with_context(advice)?;
+                Arc::clone(self.scratch.insert(Arc::new(scratch)))
             }
         };
 
         self.started += 1;
-        let path = scratch.0.path().join(self.started.to_string());
+        let path = scratch.path().join(self.started.to_string());
         fs::create_dir(&path).with_context(advice)?;
         Ok(TemporaryStore { path, _scratch: scratch })
     }
@@ -197,12 +217,6 @@ impl RunningJob {
     /// Asks it to end early. One whose folder stays may take its time, since its report is wanted.
     fn interrupt(&mut self) {
         self.child.interrupt(if self.store.is_some() { TIME_TO_END } else { Duration::MAX });
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        self.0.remove();
     }
 }
 

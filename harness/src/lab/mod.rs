@@ -9,10 +9,11 @@ mod budget;
 mod child;
 mod clusters;
 mod crowding;
+mod installations;
 mod load;
+mod scratch;
 mod sequence;
 mod simulator;
-mod test_file;
 #[cfg(test)]
 mod tests;
 mod trial;
@@ -23,13 +24,16 @@ use std::path::{Path, PathBuf};
 use anyhow::anyhow;
 
 use crate::console::exit::Failure;
+use crate::console::stop::{self, Stop};
 use crate::fault::BackendKind;
 use crate::run::sim;
 pub(crate) use crate::run::sim::{Branch, Study};
 use crate::spec::TestSpec;
+use crate::system::System;
 pub(crate) use abilities::Abilities;
 pub use budget::Budget;
 use clusters::Clusters;
+pub(crate) use installations::Installations;
 pub use load::all_cores;
 use sequence::Sequence;
 use simulator::Simulator;
@@ -87,9 +91,6 @@ pub(crate) enum Folders {
 
 /// A place that runs tests.
 pub(crate) struct Lab {
-    backend: BackendKind,
-    jobs: Option<usize>,
-    folders: Folders,
     world: World,
 }
 
@@ -111,10 +112,10 @@ impl Lab {
     pub(crate) fn new(backend: BackendKind, jobs: Option<usize>, folders: Folders) -> Lab {
         let world = match backend {
             BackendKind::Simulation => World::Simulator(Simulator::new(jobs.unwrap_or_else(all_cores))),
-            BackendKind::Processes => World::Clusters(Box::new(Clusters::new(jobs, folders.clone()))),
+            BackendKind::Processes => World::Clusters(Box::new(Clusters::new(jobs, folders))),
             BackendKind::Hosts => unreachable!("commands refuse to run many tests on hosts"),
         };
-        Lab { backend, jobs, folders, world }
+        Lab { world }
     }
 
     /// Creates the simulator, which needs no store.
@@ -129,7 +130,11 @@ impl Lab {
 
     /// Creates another lab with the same settings.
     pub(crate) fn another(&self) -> Lab {
-        Lab::new(self.backend, self.jobs, self.folders.clone())
+        let world = match &self.world {
+            World::Simulator(simulator) => World::Simulator(Simulator::new(simulator.jobs)),
+            World::Clusters(clusters) => World::Clusters(Box::new(clusters.another())),
+        };
+        Lab { world }
     }
 
     /// Lets its runs write to standard error as a single run does. They are silent otherwise, since there are so many.
@@ -143,11 +148,21 @@ impl Lab {
 
     /// Returns what decides which faults and options a test may have here.
     pub(crate) fn backend(&self) -> BackendKind {
-        self.backend
+        match self.world {
+            World::Simulator(_) => BackendKind::Simulation,
+            World::Clusters(_) => BackendKind::Processes,
+        }
     }
 
     pub(crate) fn abilities(&self) -> Abilities {
-        Abilities::of(self.backend)
+        Abilities::of(self.backend())
+    }
+
+    /// Notes that the caller has installed a system. The lab installs any other before its first run.
+    pub(crate) fn note_installed(&mut self, system: &System) {
+        if let World::Clusters(clusters) = &mut self.world {
+            clusters.installations.note(system);
+        }
     }
 
     /// Returns the most runs that were under way at a time.
@@ -180,10 +195,26 @@ impl Lab {
         examine: impl Fn(Trial) -> Result<T, Failure> + Sync,
         absorb: impl FnMut(Job, Result<T, Failure>) -> Result<ControlFlow<()>, Failure>,
     ) -> Result<(), Failure> {
-        self.run(&mut Sequence::new(tests.into_iter().map(Into::into), &examine, absorb), budget)
+        self.run(&mut Sequence::new(tests.into_iter().map(Into::into), &examine, absorb, None), budget)
     }
 
-    /// Runs such tests, and returns the essence of each that has ended in time.
+    /// Runs such tests until `stop`. Unlike a break, that does not discard the runs that are under way: they are cut
+    /// short, and absorbed if they have a verdict on what has happened so far.
+    ///
+    /// # Errors
+    /// That of `absorb`, or the lab itself cannot work.
+    pub(crate) fn run_each_until<T: Send>(
+        &mut self,
+        stop: &Stop,
+        jobs: impl Iterator<Item = Job>,
+        examine: impl Fn(Trial) -> Result<T, Failure> + Sync,
+        mut absorb: impl FnMut(Job, Result<T, Failure>) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let absorb = |job, outcome| absorb(job, outcome).map(ControlFlow::Continue);
+        self.run(&mut Sequence::new(jobs, &examine, absorb, Some(stop.clone())), Budget::UNLIMITED)
+    }
+
+    /// Runs tests that do not depend on each other, and returns the essence of each that has ended in time.
     ///
     /// # Errors
     /// That of the first test that could not be run or examined.
@@ -210,7 +241,21 @@ impl Lab {
             return simulator.run_one(&test.into());
         }
 
-        let trial = self.collect([test], Budget::UNLIMITED, Ok)?.pop();
+        let (_, never) = stop::pair();
+        let trial = self.run_one_until(&never, test.into())?;
         Ok(trial.ok_or_else(|| anyhow!("the run was interrupted before it had a verdict"))?)
+    }
+
+    /// Runs one test, which `stop` or Ctrl-C cuts short. Returns `None` if that came before it had a verdict.
+    ///
+    /// # Errors
+    /// It cannot be run.
+    pub(crate) fn run_one_until(&mut self, stop: &Stop, job: Job) -> Result<Option<Trial>, Failure> {
+        let mut trial = None;
+        self.run_each_until(stop, std::iter::once(job), Ok, |_, outcome| {
+            trial = Some(outcome?);
+            Ok(())
+        })?;
+        Ok(trial)
     }
 }

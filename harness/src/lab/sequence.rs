@@ -4,18 +4,20 @@ use std::ops::ControlFlow;
 
 use super::{Campaign, Job, Trial};
 use crate::console::exit::Failure;
+use crate::console::stop::Stop;
 
 /// Tests, with what is done with their runs.
 pub(super) struct Sequence<'e, Jobs, Examine, Absorb> {
     jobs: Jobs,
     examine: &'e Examine,
     absorb: Absorb,
-    is_over: bool,
+    stop: Option<Stop>,
+    has_broken_off: bool,
 }
 
 impl<'e, Jobs, Examine, Absorb> Sequence<'e, Jobs, Examine, Absorb> {
-    pub(super) fn new(jobs: Jobs, examine: &'e Examine, absorb: Absorb) -> Self {
-        Sequence { jobs, examine, absorb, is_over: false }
+    pub(super) fn new(jobs: Jobs, examine: &'e Examine, absorb: Absorb, stop: Option<Stop>) -> Self {
+        Sequence { jobs, examine, absorb, stop, has_broken_off: false }
     }
 }
 
@@ -37,14 +39,14 @@ where
     }
 
     fn absorb(&mut self, job: Job, outcome: Result<T, Failure>) -> Result<(), Failure> {
-        // A run that was cut short says nothing.
-        if !self.is_over {
-            self.is_over = (self.absorb)(job, outcome)?.is_break();
+        // A run that a break has cut short says nothing.
+        if !self.has_broken_off {
+            self.has_broken_off = (self.absorb)(job, outcome)?.is_break();
         }
         Ok(())
     }
 
     fn is_over(&self) -> bool {
-        self.is_over
+        self.has_broken_off || self.stop.as_ref().is_some_and(Stop::requested)
     }
 }

@@ -51,19 +51,19 @@ impl Simulator {
         Ok(Trial::simulated(job.spec.clone(), run?))
     }
 
-    pub(super) fn run(&self, campaign: &mut impl Campaign, budget: Budget) -> Result<(), Failure> {
+    pub(super) fn run(&self, campaign: &mut impl Campaign, mut budget: Budget) -> Result<(), Failure> {
         if self.jobs > 1 {
             return self.run_on_threads(campaign, budget);
         }
 
-        while let Some(job) = next_job(campaign, budget) {
+        while let Some(job) = next_job(campaign, &mut budget) {
             let outcome = self.run_one(&job).and_then(campaign.examiner());
             campaign.absorb(job, outcome)?;
         }
         Ok(())
     }
 
-    fn run_on_threads(&self, campaign: &mut impl Campaign, budget: Budget) -> Result<(), Failure> {
+    fn run_on_threads(&self, campaign: &mut impl Campaign, mut budget: Budget) -> Result<(), Failure> {
         let (task_sender, tasks) = mpsc::channel();
         let tasks = Mutex::new(tasks);
         let (done_sender, results) = mpsc::channel();
@@ -82,7 +82,7 @@ impl Simulator {
                 let has_room = running < self.jobs && waiting.len() < MAX_AHEAD * self.jobs;
 
                 // Threads get their work first, so that none is idle while a result is absorbed.
-                if has_room && let Some(job) = next_job(campaign, budget) {
+                if has_room && let Some(job) = next_job(campaign, &mut budget) {
                     if threads == running {
                         thread::Builder::new()
                             .spawn_scoped(scope, || self.work(&tasks, &done_sender))
@@ -123,8 +123,8 @@ impl Simulator {
 }
 
 /// Draws a test if there is time left. The length of the test does not count, since it is simulated.
-fn next_job(campaign: &mut impl Campaign, budget: Budget) -> Option<Job> {
-    if campaign.is_over() || !budget.fits(Duration::ZERO) {
+fn next_job(campaign: &mut impl Campaign, budget: &mut Budget) -> Option<Job> {
+    if campaign.is_over() || !budget.admit(Duration::ZERO) {
         return None;
     }
     campaign.next()

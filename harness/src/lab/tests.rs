@@ -52,6 +52,34 @@ fn nothing_starts_without_time() {
 }
 
 #[test]
+fn a_first_run_that_is_owed_starts_without_time() {
+    for jobs in [1, 2] {
+        let budget = Budget::of(Duration::ZERO).with_first_run();
+        let seeds = Lab::simulator(Some(jobs)).collect(tests(0..9), budget, seed_of);
+        assert_eq!(seeds.expect("nothing has failed"), [0], "{jobs} jobs");
+    }
+}
+
+#[test]
+fn results_end_at_a_stop_with_any_jobs() {
+    for jobs in [1, 3] {
+        let (stopper, stop) = stop::pair();
+        let mut seeds = Vec::new();
+        let absorb = |_, seed: Result<u64, Failure>| {
+            seeds.push(seed?);
+            if seeds.len() == 4 {
+                stopper.stop();
+            }
+            Ok(())
+        };
+
+        let mut lab = Lab::simulator(Some(jobs));
+        lab.run_each_until(&stop, tests(0..u64::MAX).map(Job::from), seed_of, absorb).expect("all can be simulated");
+        assert_eq!(seeds, [0, 1, 2, 3], "{jobs} jobs");
+    }
+}
+
+#[test]
 #[should_panic(expected = "on another thread")]
 fn a_panic_reaches_the_campaign() {
     let panic = |_| -> Result<(), Failure> { panic!("on another thread") };

@@ -13,6 +13,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use jiff::Timestamp;
 
+use crate::linux::disk::DATA;
+
 /// The name of [`RunFolder::lanes`].
 pub(crate) const LANES: &str = "nodes.csv";
 
@@ -34,13 +36,6 @@ impl RunFolder {
         fs::create_dir(folder.nodes()).with_context(advice)?;
         point_latest(&folder.path).with_context(advice)?;
         Ok(folder)
-    }
-
-    /// Returns the folders of the runs of a test that began in the same second as that time.
-    pub(crate) fn begun_at(store: &Path, test: &str, time: Timestamp) -> impl Iterator<Item = RunFolder> {
-        let family = store.join(test);
-        let existing = (1..).map_while(move |attempt| family.join(timestamped_name(time, attempt)).canonicalize().ok());
-        existing.map(|path| RunFolder { path })
     }
 
     /// Opens the folder of an earlier run.
@@ -105,6 +100,15 @@ impl RunFolder {
         self.path.join("nodes")
     }
 
+    /// Returns the folders with the data of its nodes.
+    pub(crate) fn data_folders(&self) -> Vec<PathBuf> {
+        let nodes = fs::read_dir(self.nodes()).into_iter().flatten().flatten();
+        let folders = nodes.map(|node| node.path().join(DATA));
+
+        // A node may have left a link that leads out of the store, as its data or as one of the two folders above.
+        folders.filter(|data| data.is_dir() && !data.ancestors().take(3).any(Path::is_symlink)).collect()
+    }
+
     /// Returns the path of the roles, failpoints and log lines of the nodes over time.
     #[must_use]
     pub fn lanes(&self) -> PathBuf {
@@ -153,7 +157,9 @@ pub(crate) fn find(store: &Path) -> StoreContents {
         let subfolders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
         open.extend(subfolders.map(|entry| path.join(entry.file_name())));
 
-        found.suites.extend(is_suite(&folder).then_some(path));
+        if is_suite(&folder) {
+            found.suites.push(path);
+        }
     }
 
     found
@@ -230,12 +236,17 @@ fn advice(place: &Path) -> String {
     format!("cannot write the store below {}: choose another folder with --store DIR", place.display())
 }
 
+/// The longest name of a folder on Linux. A longer file is no former link, and is not read.
+const MAX_NAME_BYTES: u64 = 255;
+
 /// Follows each `latest` in a path that is a file with the name of a folder beside it. Git without `core.symlinks`, and
 /// Python's `zipfile`, make such a file of the link when a store is copied.
 pub(crate) fn follow_latest(path: PathBuf) -> PathBuf {
     let target = |link: &Path| {
-        let is_short_file = link.metadata().is_ok_and(|it| it.is_file() && it.len() <= 255);
-        let name = is_short_file.then(|| fs::read_to_string(link))?.ok()?;
+        if !link.metadata().is_ok_and(|it| it.is_file() && it.len() <= MAX_NAME_BYTES) {
+            return None;
+        }
+        let name = fs::read_to_string(link).ok()?;
 
         // Only the plain name of a folder beside it counts, not a path that leads elsewhere.
         Some(link.with_file_name(&name)).filter(|run| run.file_name() == Some(name.as_ref()) && run.is_dir())

@@ -1,6 +1,5 @@
 //! Runs one test of a suite.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::outcome::TestOutcome;
@@ -8,37 +7,8 @@ use super::run::INTERRUPTED;
 use super::{SuiteTest, WhenMissing};
 #[doc(hidden)]
 pub use crate::campaign::released::run_suite_test as run;
-use crate::console::exit::Failure;
 use crate::console::stop::Stop;
-use crate::lab::{Budget, Campaign, Job, Lab, Trial};
-
-/// A test, until it is started, and then its run.
-struct SingleTest<'a> {
-    job: Option<Job>,
-    stop: &'a Stop,
-    outcome: Option<Result<Trial, Failure>>,
-}
-
-impl<'a> Campaign for SingleTest<'a> {
-    type Essence = Trial;
-
-    fn next(&mut self) -> Option<Job> {
-        self.job.take()
-    }
-
-    fn examiner(&self) -> impl FnOnce(Trial) -> Result<Trial, Failure> + Send + use<'a> {
-        Ok
-    }
-
-    fn absorb(&mut self, _: Job, outcome: Result<Trial, Failure>) -> Result<(), Failure> {
-        self.outcome = Some(outcome);
-        Ok(())
-    }
-
-    fn is_over(&self) -> bool {
-        self.stop.requested()
-    }
-}
+use crate::lab::{Installations, Job, Lab};
 
 /// Runs a test, and keeps its run in `store`. After `stop`, it ends early with a verdict on what has happened so far.
 pub(crate) fn run_in(
@@ -48,17 +18,14 @@ pub(crate) fn run_in(
     store: &Path,
     stop: &Stop,
 ) -> TestOutcome {
-    if let Err(error) = test.spec.configured_system().and_then(|system| system.installed()) {
-        let reason = error.to_string();
-        return match when_missing {
-            WhenMissing::Fail => TestOutcome::Broken { reason },
-            WhenMissing::Skip => TestOutcome::Skipped { reason },
-        };
+    match test.spec.configured_system().and_then(|system| system.installed().map(|()| system)) {
+        Ok(system) => lab.note_installed(&system),
+        Err(error) if when_missing == WhenMissing::Skip => return TestOutcome::Skipped { reason: error.to_string() },
+        Err(error) => return TestOutcome::Broken { reason: error.to_string() },
     }
 
     let arguments = test.fault_set.iter().flat_map(|set| ["--faults".to_owned(), set.clone()]).collect();
-    let mut single = SingleTest { job: Some(Job { arguments, ..Job::from(test.spec.clone()) }), stop, outcome: None };
-    let trial = lab.run(&mut single, Budget::UNLIMITED).and_then(|()| single.outcome.transpose());
+    let trial = lab.run_one_until(stop, Job { arguments, ..Job::from(test.spec.clone()) });
 
     match trial.and_then(|trial| trial.map(|trial| trial.keep(store)).transpose()) {
         Ok(Some(run)) => TestOutcome::of(&run.results, &test.expect),
@@ -69,10 +36,9 @@ pub(crate) fn run_in(
 
 /// Installs the releases of these tests. One that cannot be installed is reported here, and by each of its tests.
 pub(crate) fn install_releases(tests: &[SuiteTest]) {
-    let mut tried = BTreeSet::new();
+    let mut tried = Installations::default();
     for system in tests.iter().flat_map(|test| test.spec.configured_system()) {
-        let releases: Vec<_> = system.used_releases().cloned().collect();
-        if tried.insert((system.name.clone(), releases, system.used_images()))
+        if tried.note(&system)
             && let Err(error) = system.install()
         {
             tracing::warn!("{error}");
