@@ -68,12 +68,13 @@ def newest_run(store: Path) -> Path:
 
 def simulated_failure(grudge: str, bug: str, folder: Path) -> Path | None:
     """Runs the scenario of a bug's hunt with one seed after the other, and returns the first run that fails."""
-    text = (HARNESS / "hunts" / f"{bug}.toml").read_text()
-    scenario = tomllib.loads(text)["sim"]
-    system = tomllib.loads((HARNESS / "tests/regressions" / f"{bug}.toml").read_text())["system"]
+    row = HARNESS / "planted" / bug
+    text = (row / "row.toml").read_text()
+    scenario = tomllib.loads(text)["hunt"]["sim"]
+    system = tomllib.loads((row / "test.toml").read_text())["system"]
 
     defaults = "".join(f"{key} = {value}\n" for key, value in HUNT_DEFAULTS.items() if key not in scenario)
-    own = text.split("[real]")[0].replace("[sim]", "").replace("[sim.", "[")
+    own = text.split("[hunt.sim]")[1].split("[hunt.real]")[0].replace("[hunt.sim.", "[")
     (folder / "test.toml").write_text(f"system = '{system}'\nbugs = ['{bug}']\n{defaults}{own}")
 
     faults = [] if scenario.keys() & {"faults", "script"} else ["--faults", "usual"]
@@ -187,7 +188,7 @@ def main() -> None:
     options = parser.parse_args()
     options.store.mkdir(parents=True, exist_ok=True)
 
-    bugs = sorted(file.stem for file in HARNESS.glob("hunts/*.toml"))
+    bugs = sorted(row.name for row in HARNESS.glob("planted/*"))
     names = options.only or (ROWS if options.mode == "museum" else bugs)
 
     print("| defect | finding | steps | says that it failed in | failed again | drawn | drawn in the original |")

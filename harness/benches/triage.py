@@ -37,7 +37,7 @@ def is_failure(triage: dict[str, str] | None) -> bool:
 
 
 def simulated_shapes(grudge: str, bug: str, seeds: int) -> Counter[str]:
-    script = HARNESS / "tests/regressions" / f"{bug}.toml"
+    script = HARNESS / "planted" / bug / "test.toml"
     with tempfile.TemporaryDirectory() as store:
         sweep = grudge_json(grudge, "sim", script, "--seeds", f"0..{seeds}", "--jobs", "1", "--store", store)
     return Counter({it["triage"]["shape"]: len(it["seeds"]) for it in sweep["failures"] if is_failure(it["triage"])})
@@ -90,7 +90,7 @@ def main() -> None:
     parser.add_argument("--store", type=Path, default=Path("store/triage"))
     options = parser.parse_args()
 
-    files = HARNESS.glob("tests/regressions/*.toml" if options.mode == "planted" else "museum/*")
+    files = HARNESS.glob("planted/*" if options.mode == "planted" else "museum/*")
     names = options.only or sorted(file.stem for file in files)
 
     def shapes(name: str) -> Counter[str]:

@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use grudge_nodes::replica::bugs::Bug;
 
-use super::hunt::Hunt;
-use super::hunt::real::{self, RealOutcome};
-use super::hunt::report::{BugRow, ControlRow};
+use super::hunt::report::{BugRow, ControlRow, RealOutcome};
 use super::hunt::round::{self, HuntRound};
 use super::hunt::scenario::BugScenario;
+use super::hunt::{self, Hunt};
 use super::shrink::{ExactRunner, RepeatingRunner};
 use super::suite::outcome::TestOutcome;
 use super::suite::{Suite, SuiteTest, WhenMissing, child};
@@ -97,7 +96,7 @@ pub fn hunt_on_processes(
     budget: Duration,
     store: &Path,
 ) -> Result<Option<RealOutcome>, Failure> {
-    real::hunt_in(Lab::clusters(1, store), bug, scenario, seed, budget)
+    hunt::single_round(&mut Lab::clusters(1, store), bug, scenario, seed, budget)
 }
 
 impl Suite {

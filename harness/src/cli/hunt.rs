@@ -11,16 +11,15 @@ use jiff::{SignedDuration, Timestamp};
 use super::shrink;
 use crate::campaign::hunt::report::{self, BugRow, HuntReport};
 use crate::campaign::hunt::scenario::BugScenario;
-use crate::campaign::hunt::{Hunt, real, table};
+use crate::campaign::hunt::{Hunt, single_round, table};
+use crate::campaign::suite::museum::planted;
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::names::value_name;
 use crate::console::status::StatusLine;
-use crate::fault::BackendKind;
 use crate::finding::Findings;
 use crate::lab::{self, Lab};
 use crate::report::terminal;
-use crate::run::sim;
 use crate::spec::{self, fresh_seed};
 use crate::store;
 
@@ -82,7 +81,7 @@ pub(super) fn run(args: &HuntArgs) -> Result<Exit, Failure> {
         known.extend(baseline.found());
     }
 
-    let scenarios: Vec<(Bug, BugScenario)> = selected_bugs(&args.bugs).map(|bug| (bug, BugScenario::of(bug))).collect();
+    let scenarios = scenarios_of(&args.bugs)?;
     let hunt = Hunt {
         seed: args.seed.unwrap_or_else(fresh_seed),
         rounds: args.rounds,
@@ -94,6 +93,9 @@ pub(super) fn run(args: &HuntArgs) -> Result<Exit, Failure> {
     let status = StatusLine::new("starting");
     let mut simulator = Lab::simulator(Some(hunt.jobs));
 
+    // Clusters compete for the processors, so they run one at a time.
+    let mut clusters = Lab::clusters(1, &args.store.join("real"));
+
     let mut bugs = Vec::new();
     for (bug, scenario) in &scenarios {
         let name = value_name(bug);
@@ -102,8 +104,7 @@ pub(super) fn run(args: &HuntArgs) -> Result<Exit, Failure> {
         })?;
         if args.real && !interrupt::requested() {
             status.set_step(format!("{name}: on real processes"));
-            let clusters = Lab::clusters(1, &args.store.join("real"));
-            row.real = real::hunt_in(clusters, *bug, scenario, hunt.seed, args.real_budget.unsigned_abs())?;
+            row.real = single_round(&mut clusters, *bug, scenario, hunt.seed, args.real_budget.unsigned_abs())?;
         }
 
         // An interrupted hunt does not count as a miss.
@@ -131,9 +132,20 @@ pub(super) fn run(args: &HuntArgs) -> Result<Exit, Failure> {
     print_report(&report, args.json, &known)
 }
 
-/// Returns the named bugs in the order of their declaration, or all if none is named.
-fn selected_bugs(bugs: &[Bug]) -> impl Iterator<Item = Bug> {
-    Bug::value_variants().iter().copied().filter(move |bug| bugs.is_empty() || bugs.contains(bug))
+/// Returns the named bugs with their scenarios in the order of their declaration, or all if none is named.
+fn scenarios_of(named: &[Bug]) -> Result<Vec<(Bug, BugScenario)>, Failure> {
+    let mut scenarios = Vec::new();
+    for &bug in Bug::value_variants().iter().filter(|bug| named.is_empty() || named.contains(bug)) {
+        if let Some(scenario) = planted::scenario(bug) {
+            scenarios.push((bug, scenario));
+        } else if named.contains(&bug) {
+            let name = value_name(&bug);
+            return Err(Failure::BadArguments(format!(
+                "`{name}` has no row that says how to hunt it: search for it with `explore SYSTEM --bug {name}`"
+            )));
+        }
+    }
+    Ok(scenarios)
 }
 
 /// Prints the report, and returns the exit code. The bugs in `known` were found by earlier hunts.
@@ -159,13 +171,14 @@ fn save_reduced_test(
     folder: &Path,
 ) -> Result<(), Failure> {
     let Some(find) = row.rounds.iter().find_map(|round| round.found.as_ref()) else { return Ok(()) };
-    let spec = scenario.sim.spec(Some(row.bug), row.bug, find.seed, BackendKind::Simulation);
-    let run = sim::run(&spec)?;
-    let kind = Findings::of(&run.judgements);
+    let mut lab = Lab::simulator(None);
+    let spec = scenario.sim.spec(Some(row.bug), row.bug, find.seed, lab.backend());
+    let trial = lab.run_one(spec.clone())?;
+    let findings = Findings::of(trial.judgements());
     let name = value_name(&row.bug);
 
-    let lab = Lab::simulator(None);
-    match shrink::in_simulation(lab, &spec, &run.schedule, kind, shrink::DEFAULT_SEEDS, budget.unsigned_abs())? {
+    match shrink::in_simulation(lab, &spec, &trial.schedule()?, findings, shrink::DEFAULT_SEEDS, budget.unsigned_abs())?
+    {
         Some(small) => store::write(&folder.join(format!("{name}.toml")), small.text()?.as_bytes())?,
         None => terminal::print_error(&format!(
             "{name}: the violation could not be reproduced from its recorded faults, so it was not shrunk"

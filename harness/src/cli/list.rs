@@ -148,12 +148,10 @@ fn systems(files: &[PathBuf]) -> Result<Vec<System>, Failure> {
 /// Lists the releases of a system, if it has any.
 fn releases(system: &System) -> Option<ListItem> {
     let listed: Vec<String> = system.listed_releases().iter().map(ToString::to_string).collect();
-    (!listed.is_empty()).then(|| ListItem {
-        kind: "releases",
-        name: system.name.clone(),
-        about: listed.join(" "),
-        here: None,
-    })
+    if listed.is_empty() {
+        return None;
+    }
+    Some(ListItem { kind: "releases", name: system.name.clone(), about: listed.join(" "), here: None })
 }
 
 fn parameters(system: &System) -> Vec<ListItem> {

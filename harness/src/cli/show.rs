@@ -14,7 +14,7 @@ Example:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLE)]
 pub(super) struct ShowArgs {
-    /// A system, a script, a suite or a row of the museum, as `grudge list` names it, or a program of one
+    /// A system, a script, a suite, a row of the museum or a planted bug, as `grudge list` names it, or a program of one
     #[arg(value_name = "NAME", value_parser = PossibleValuesParser::new(BundledFile::all().map(|file| file.name)))]
     name: String,
 }

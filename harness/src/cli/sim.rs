@@ -4,7 +4,6 @@ use std::cell::Cell;
 use std::fmt::Write as _;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
@@ -14,6 +13,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::spec_args::SpecArgs;
+use super::test::ControlArgs;
 use super::{heading, shrink};
 use crate::campaign::series::{FailureGroup, SeedResult, Series, SeriesResults};
 use crate::console::exit::{Exit, Failure};
@@ -47,9 +47,11 @@ files or threads.";
 pub(super) struct SimArgs {
     #[command(flatten)]
     spec: SpecArgs,
+    #[command(flatten)]
+    control: ControlArgs,
     /// Run every seed from A to B-1, in parallel
-    #[arg(long, value_name = "A..B", conflicts_with = "seed")]
-    seeds: Option<SeedRange>,
+    #[arg(long, value_name = "A..B", value_parser = spec::parse_seeds, conflicts_with = "seed")]
+    seeds: Option<Range<u64>>,
     /// Number of seeds to run in parallel [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
@@ -65,23 +67,13 @@ pub(super) struct SimArgs {
     json: bool,
 }
 
-/// A range of seeds, as the command line writes it.
-#[derive(Clone, Debug)]
-struct SeedRange(Range<u64>);
-
-impl FromStr for SeedRange {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<SeedRange, String> {
-        spec::parse_seeds(text).map(SeedRange)
-    }
-}
-
 pub(super) fn run(args: &SimArgs) -> Result<Exit, Failure> {
-    let spec = args.spec.resolve(BackendKind::Simulation, None)?;
+    let mut spec = args.spec.resolve(BackendKind::Simulation, None)?;
+    args.control.apply_to(&mut spec);
+
     match &args.seeds {
         None => run_single(args, &spec),
-        Some(SeedRange(seeds)) => run_sweep(args, &spec, seeds.clone()),
+        Some(seeds) => run_sweep(args, &spec, seeds.clone()),
     }
 }
 
@@ -282,9 +274,9 @@ mod tests {
 
     #[test]
     fn a_range_of_seeds_is_not_empty() {
-        assert_eq!("3..7".parse::<SeedRange>().map(|SeedRange(range)| range), Ok(3..7));
+        assert_eq!(spec::parse_seeds("3..7"), Ok(3..7));
         for text in ["7..3", "3..3", "3", "a..b", "..4"] {
-            assert!(text.parse::<SeedRange>().is_err(), "{text}");
+            assert!(spec::parse_seeds(text).is_err(), "{text}");
         }
     }
 

@@ -117,7 +117,8 @@ pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
     report.file = Some(file.display().to_string());
 
     if let Some(museum) = &mut report.museum {
-        museum.machine = format!("{}, {} at a time", atlas::hardware(), counted(args.jobs.get(), "test"));
+        let world = if args.sim { ", under `--sim`" } else { "" };
+        museum.machine = format!("{}, {} at a time{world}", atlas::hardware(), counted(args.jobs.get(), "test"));
         museum.check_evidence(&mut report.tests, &folder);
     }
 

@@ -15,6 +15,7 @@ use super::heading;
 use super::hosts_args::HostsArgs;
 use super::spec_args::SpecArgs;
 use crate::campaign::series::{SeedError, SeedResult, Series};
+use crate::campaign::suite::museum::planted;
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::names::counted;
@@ -38,6 +39,8 @@ Examples:
 pub(super) struct TestArgs {
     #[command(flatten)]
     pub(super) spec: SpecArgs,
+    #[command(flatten)]
+    control: ControlArgs,
     /// Run every seed from A to B-1 on this machine, and keep the runs that are not valid
     #[arg(long, value_name = "A..B", value_parser = spec::parse_seeds, conflicts_with = "seed")]
     seeds: Option<Range<u64>>,
@@ -65,23 +68,43 @@ pub(super) struct TestArgs {
     name_folder_in: Option<PathBuf>,
 }
 
+// The option of `grudge test` and `grudge sim` that turns the test of a planted bug into its control. A doc comment here
+// would become the description of those commands.
+#[derive(Debug, Args)]
+pub(super) struct ControlArgs {
+    /// Disable the planted bugs of the test, to see that it is valid without them
+    #[arg(long, conflicts_with = "bugs", help_heading = heading::SYSTEM)]
+    without_bugs: bool,
+}
+
+impl ControlArgs {
+    pub(super) fn apply_to(&self, spec: &mut TestSpec) {
+        if self.without_bugs {
+            spec.bugs.clear();
+        }
+    }
+}
+
 impl TestArgs {
     /// Returns the requested test, and its deployment.
     pub(super) fn requested_test(&self) -> Result<(TestSpec, Deployment), Failure> {
         let deployment = Deployment::of(self.hosts.inventory()?, self.network)?;
-        let spec = self.spec.resolve(deployment.backend(), deployment.hosts())?;
+        let mut spec = self.spec.resolve(deployment.backend(), deployment.hosts())?;
+        self.control.apply_to(&mut spec);
         Ok((spec, deployment))
     }
 
-    /// Returns the row of the museum that a test comes from, unless another system has replaced that of the row.
+    /// Returns the row that a test comes from, unless another system has replaced that of the row.
     fn row_of(&self, spec: &TestSpec) -> Option<ExhibitFiles> {
         let word = &self.spec.system;
         let without_release = if Path::new(word).is_file() { word } else { Version::split_off(word).0 };
 
         // The test itself can be run without its description.
-        let named = ExhibitFiles::named(Path::new(without_release)).unwrap_or_else(|error| {
-            tracing::warn!("the run is not judged as a row of the museum: {error}");
-            None
+        let named = planted::named(Path::new(word)).or_else(|| {
+            ExhibitFiles::named(Path::new(without_release)).unwrap_or_else(|error| {
+                tracing::warn!("the run is not judged as a row of the museum: {error}");
+                None
+            })
         });
         named.or_else(|| ExhibitFiles::with_test(spec)).filter(|row| row.exhibit.system == spec.system.name())
     }

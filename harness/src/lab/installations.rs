@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::console::exit::Failure;
-use crate::packages::image::ImageName;
+use crate::packages::ImageName;
 use crate::system::{System, Version};
 
 /// The systems that need no further installation.

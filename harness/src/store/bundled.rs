@@ -1,5 +1,5 @@
 //! Files that are part of this program, so that it needs no others at runtime: systems, scripts, suites, the rows of
-//! the museum, and the programs that these start.
+//! the museum and of the planted bugs, and the programs that these start.
 //!
 //! To add a script or suite, put a file into `harness/scripts` or `harness/suites`, and its name into [`SCRIPTS`] or
 //! [`SUITES`]. Its first line is a comment that describes it in one sentence; `grudge list` prints it.
@@ -34,11 +34,12 @@ const SCRIPTS: &[(&str, &str)] = files!["scripts":
 ];
 
 /// Suites of tests.
-const SUITES: &[(&str, &str)] =
-    files!["suites": "small.toml", "locks.toml", "others.toml", "nightly.toml", "atlas.toml", "museum.toml"];
+const SUITES: &[(&str, &str)] = files!["suites": "small.toml", "locks.toml", "others.toml", "nightly.toml", "atlas.toml", "museum.toml", "planted.toml"];
 
 /// The rows of the museum, a folder each.
 static MUSEUM: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/museum");
+/// The rows of the planted bugs, a folder each.
+static PLANTED: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/planted");
 
 /// The files in the folder of a row: its description, and its test.
 pub(crate) const ROW_FILE: &str = "row.toml";
@@ -59,6 +60,8 @@ pub enum BundledKind {
     Row,
     /// A program of a built-in system.
     Program,
+    /// The test of the row of a planted bug.
+    Planted,
 }
 
 /// A file that is part of this program.
@@ -89,17 +92,15 @@ impl BundledFile {
         let scripts = SCRIPTS.iter().map(beside(BundledKind::Script));
         let suites = SUITES.iter().map(beside(BundledKind::Suite));
 
-        let rows = MUSEUM.dirs().filter_map(|folder| {
-            let name = folder.path().to_str()?;
-            Some(BundledFile { kind: BundledKind::Row, name, text: row_file(name, ROW_TEST_FILE)? })
-        });
+        let rows = row_tests(&MUSEUM, BundledKind::Row);
+        let planted = row_tests(&PLANTED, BundledKind::Planted);
         let programs = systems::programs().map(|program| BundledFile {
             kind: BundledKind::Program,
             name: program.path,
             text: program.text,
         });
 
-        systems.chain(scripts).chain(suites).chain(rows).chain(programs)
+        systems.chain(scripts).chain(suites).chain(rows).chain(programs).chain(planted)
     }
 
     /// Returns all files of one kind.
@@ -114,9 +115,10 @@ impl BundledFile {
         BundledFile::of(kind).find(|file| word == Path::new(file.name) || word.ends_with(file.path()))
     }
 
-    /// Finds a script or a row of the museum in the same way.
+    /// Finds a script, or the test of a row, in the same way.
     pub(crate) fn find_test(word: &Path) -> Option<BundledFile> {
-        BundledFile::find(BundledKind::Script, word).or_else(|| BundledFile::find(BundledKind::Row, word))
+        let kinds = [BundledKind::Script, BundledKind::Row, BundledKind::Planted];
+        kinds.into_iter().find_map(|kind| BundledFile::find(kind, word))
     }
 
     /// Returns its path in the project's repository.
@@ -127,6 +129,7 @@ impl BundledFile {
             BundledKind::Script => format!("harness/scripts/{}.toml", self.name),
             BundledKind::Suite => format!("harness/suites/{}.toml", self.name),
             BundledKind::Row => format!("harness/museum/{}/{ROW_TEST_FILE}", self.name),
+            BundledKind::Planted => format!("harness/planted/{}/{ROW_TEST_FILE}", self.name),
             BundledKind::Program => format!("nodes/systems/{}", self.name),
             BundledKind::Client => format!("harness/scripts/{}", self.name),
         }
@@ -142,6 +145,19 @@ impl BundledFile {
 /// Returns the text of a file of a row of the museum.
 pub(crate) fn row_file(row: &str, file: &str) -> Option<&'static str> {
     MUSEUM.get_file(Path::new(row).join(file))?.contents_utf8()
+}
+
+/// Returns the text of a file of the row of a planted bug.
+pub(crate) fn planted_file(bug: &str, file: &str) -> Option<&'static str> {
+    PLANTED.get_file(Path::new(bug).join(file))?.contents_utf8()
+}
+
+/// Returns the tests of the rows in a folder.
+fn row_tests(rows: &'static Dir<'static>, kind: BundledKind) -> impl Iterator<Item = BundledFile> {
+    rows.dirs().filter_map(move |row| {
+        let text = row.get_file(row.path().join(ROW_TEST_FILE))?.contents_utf8()?;
+        Some(BundledFile { kind, name: row.path().to_str()?, text })
+    })
 }
 
 /// Writes the bundled client programs that a command line starts from `{here}` into a folder.

@@ -1,4 +1,5 @@
-//! Two short rows of the museum, installation included. The nightly workflow runs them all.
+//! Two short rows of the museum, installation included, and one of a planted bug. The nightly workflow runs all
+//! rows of the museum.
 
 use std::path::Path;
 
@@ -30,4 +31,22 @@ fn a_defect_is_found_and_its_repaired_release_is_valid() {
 #[test]
 fn a_trade_off_is_found_and_its_safe_setting_is_valid() {
     row_is_found("nats-7564", "nats@2.12.1");
+}
+
+#[test]
+fn a_planted_bug_is_found_in_simulation_and_its_control_is_valid() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let run = |line: &str| command(folder.path(), line).output().expect("it was built");
+
+    let suite = run("suite planted --sim --only raft-stale-read-");
+    assert_eq!(suite.status.code(), Some(0), "{}", printed(&suite));
+
+    let page = std::fs::read_to_string(folder.path().join("store/suite-sim-planted/latest/museum.md"));
+    let page = page.expect("the suite has written its page");
+    assert!(page.contains("| `grudge sim raft-stale-read` | 1 of 1 |"), "{page}");
+
+    for (line, code) in [("sim raft-stale-read", 1), ("sim raft-stale-read --without-bugs", 0)] {
+        let output = run(line);
+        assert_eq!(output.status.code(), Some(code), "{line}: {}", printed(&output));
+    }
 }

@@ -1,9 +1,8 @@
-//! Tests that the script of each planted bug still finds it, and finds nothing when the bug is off.
+//! Tests that the row of each planted bug still finds it, and finds nothing when the bug is off.
 //!
-//! The scripts are made by the shrinker, not by hand: `grudge hunt --shrink 2m` leaves one for each bug beside its
-//! report, and `grudge sim harness/tests/regressions/BUG.toml` runs one.
+//! The tests of the rows are made by the shrinker, not by hand: `grudge hunt --shrink 2m` leaves one for each bug beside
+//! its report, and `grudge sim BUG` runs one.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
@@ -22,7 +21,7 @@ const SEEDS: u64 = 40;
 const MAX_FAULTS: usize = 6;
 
 pub fn tests() -> Vec<Test> {
-    let mut tests = vec![Test::new("every_bug_has_a_script_and_every_script_a_bug", scripts_match_bugs)];
+    let mut tests = Vec::new();
 
     for &bug in Bug::value_variants() {
         let name = value_name(&bug);
@@ -33,12 +32,15 @@ pub fn tests() -> Vec<Test> {
     tests
 }
 
-fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/regressions")
+fn file(bug: Bug) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("planted").join(value_name(&bug)).join("test.toml")
 }
 
-fn file(bug: Bug) -> PathBuf {
-    folder().join(format!("{}.toml", value_name(&bug)))
+/// Returns the findings that the row of a bug expects.
+fn expected(bug: Bug) -> Result<FailureKind, Failed> {
+    let row: toml::Table = std::fs::read_to_string(file(bug).with_file_name("row.toml"))?.parse()?;
+    let names = row["expect"].as_array().ok_or("`expect` is no list")?;
+    Ok(names.iter().filter_map(toml::Value::as_str).collect())
 }
 
 fn script(bug: Bug) -> TestSpec {
@@ -51,28 +53,14 @@ fn simulate(script: &TestSpec, seed: u64) -> FailureKind {
     FailureKind::of(&shrink::simulate(&spec).unwrap_or_else(|error| panic!("seed {seed}: {error}")))
 }
 
-fn scripts_match_bugs() -> Result<(), Failed> {
-    let mut scripts = BTreeSet::new();
-    for entry in std::fs::read_dir(folder())? {
-        scripts.insert(entry?.path().file_stem().expect("a file has a name").to_string_lossy().into_owned());
-    }
-
-    let bugs: BTreeSet<String> = Bug::value_variants().iter().map(value_name).collect();
-    assert_eq!(scripts, bugs);
-    Ok(())
-}
-
-/// Runs the script as its header says, with its own seed.
+/// Runs the test with its own seed, which must show every finding that the row expects.
 fn is_found(bug: Bug) -> Result<(), Failed> {
     let script = script(bug);
-    assert_eq!(script.bugs, [bug]);
     assert!(script.faults.is_empty(), "a script draws no random faults");
     assert!(script.script.len() <= MAX_FAULTS, "the script has {} faults", script.script.len());
 
-    let recorded = shrink::recorded_failure(&std::fs::read_to_string(file(bug))?);
-    assert!(!recorded.is_valid(), "the file does not say which check failed");
-
-    let finds = |seed| recorded.within(&simulate(&script, seed));
+    let expected = expected(bug)?;
+    let finds = |seed| expected.within(&simulate(&script, seed));
     if finds(script.seed) {
         return Ok(());
     }
@@ -82,7 +70,7 @@ fn is_found(bug: Bug) -> Result<(), Failed> {
         Some(seed) => format!("set `seed = {seed}` there, which does"),
         None => format!("none of {SEEDS} others does; shrink a new find of the bug"),
     };
-    Err(format!("seed {} of {} does not break {recorded}: {advice}", script.seed, file(bug).display()).into())
+    Err(format!("seed {} of {} does not break {expected}: {advice}", script.seed, file(bug).display()).into())
 }
 
 fn is_not_found_when_off(bug: Bug) -> Result<(), Failed> {

@@ -1,19 +1,25 @@
 //! A benchmark of grudge itself: how many of the planted bugs its tests find, and how fast.
 //!
-//! A bug's [scenario] is the test that should find it. A [round] runs it in simulation with one seed after the other,
-//! on all cores, until a run is invalid or the time limit is reached; several rounds with other seeds give a median.
-//! The control row runs the same scenarios without bugs: an invalid run there is a false positive. On request, the bugs
-//! are also hunted on [real processes](real), as far as the required faults exist there.
+//! The row of a bug has its [scenario], the test that should find it. A [round] runs it with one seed after the other,
+//! until a run is invalid or the time limit is reached; several rounds with other seeds give a median. The control row
+//! runs the same scenarios without bugs: an invalid run there is a false positive. A lab whose runs are costly gets a
+//! [single round](single_round).
 //!
 //! The [report] is stored, and a later hunt that misses a bug that an earlier one found fails.
 
-pub mod real;
 pub mod report;
 pub mod round;
 pub mod scenario;
 pub mod table;
 #[cfg(test)]
 mod tests;
+
+/// The paths of earlier releases.
+#[doc(hidden)]
+pub mod real {
+    pub use super::report::RealOutcome;
+    pub use crate::campaign::released::hunt_on_processes as hunt;
+}
 
 use std::time::{Duration, Instant};
 
@@ -28,12 +34,14 @@ use crate::console::interrupt;
 use crate::finding::Findings;
 use crate::lab::{Budget, Lab};
 use crate::spec::TestSpec;
-use report::{BugRow, ControlRow, FalsePositive};
+use report::{BugRow, ControlRow, FalsePositive, RealOutcome};
 use round::HuntRound;
 use scenario::BugScenario;
 
 /// The random stream for the control row's seeds; that of a bug is its number.
 const CONTROL_STREAM: u64 = u64::MAX;
+/// The distance between the first seeds of rounds. No round has time for so many runs, so they share no seed.
+const SEEDS_OF_A_ROUND: u64 = 1 << 20;
 /// The control row has so many times the runs that the hardest bug needed.
 const CONTROL_FACTOR: u64 = 10;
 /// The minimum number of runs of the control row.
@@ -127,9 +135,36 @@ impl Hunt {
     }
 }
 
+/// Hunts a bug in one round, with the seeds from `first_seed` on. Returns `None` if Ctrl-C interrupted it.
+pub(crate) fn single_round(
+    lab: &mut Lab,
+    bug: Bug,
+    scenario: &BugScenario,
+    first_seed: u64,
+    budget: Duration,
+) -> Result<Option<RealOutcome>, Failure> {
+    let test = match scenario.test_for(lab.abilities()) {
+        Ok(test) => test,
+        Err(because) => return Ok(Some(RealOutcome::Impossible { because: because.to_owned() })),
+    };
+
+    let backend = lab.backend();
+    let tests = (first_seed..).map(|seed| test.spec(Some(bug), bug, seed, backend));
+    let HuntRound { found, runs, seconds, .. } = round::until_invalid(lab, tests, Budget::of(budget).with_first_run())?;
+
+    // Ctrl-C reaches the run too, so its result says nothing about the bug.
+    if interrupt::requested() {
+        return Ok(None);
+    }
+    Ok(Some(match found {
+        Some(find) => RealOutcome::Found { find, runs, seconds },
+        None => RealOutcome::Missed { runs, seconds },
+    }))
+}
+
 /// Returns the first of a round's consecutive seeds, far from those of other rounds.
 fn first_seed(rng: &mut ChaCha8Rng) -> u64 {
-    u64::from(rng.random::<u32>()) << 20
+    u64::from(rng.random::<u32>()) * SEEDS_OF_A_ROUND
 }
 
 /// Returns the faults that a run needs in order to fail, in words.

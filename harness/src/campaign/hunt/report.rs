@@ -8,7 +8,6 @@ use grudge_nodes::replica::bugs::Bug;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::real::RealOutcome;
 use super::round::{Detection, HuntRound};
 use super::scenario::BugScenario;
 use crate::console::names::value_name;
@@ -63,6 +62,33 @@ pub struct BugRow {
     /// The result on real processes, if requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub real: Option<RealOutcome>,
+}
+
+/// The result of a single round for one bug, as `--real` makes it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "outcome", rename_all = "kebab-case")]
+pub enum RealOutcome {
+    /// A run was invalid.
+    Found {
+        /// The invalid run.
+        find: Detection,
+        /// Number of runs, including that one.
+        runs: u64,
+        /// Duration in seconds.
+        seconds: f64,
+    },
+    /// No run was invalid within the time limit.
+    Missed {
+        /// Number of runs.
+        runs: u64,
+        /// Duration in seconds.
+        seconds: f64,
+    },
+    /// The bug cannot be found in the lab of that round.
+    Impossible {
+        /// The reason.
+        because: String,
+    },
 }
 
 /// The scenarios without bugs, which measure false positives.

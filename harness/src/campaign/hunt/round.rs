@@ -43,14 +43,18 @@ impl Detection {
     /// Returns the failed checks of a run, if there are any.
     #[must_use]
     pub fn of(seed: u64, judgements: &[CheckRecord]) -> Option<Detection> {
-        let kind = Findings::of(judgements);
+        let findings = Findings::of(judgements);
+        if findings.is_valid() {
+            return None;
+        }
+
         let reason = judgements.iter().filter(|judged| !judged.finding).find_map(|judged| match &judged.verdict {
             Verdict::Invalid { witness } => witness.reason.lines().next().map(str::to_owned),
             _ => None,
         });
 
-        let checkers = kind.names().map(str::to_owned).collect();
-        (!kind.is_valid()).then(|| Detection { seed, checkers, reason: reason.unwrap_or_default() })
+        let checkers = findings.names().map(str::to_owned).collect();
+        Some(Detection { seed, checkers, reason: reason.unwrap_or_default() })
     }
 }
 

@@ -1,14 +1,15 @@
-//! The scenarios: for each planted bug, the test that should find it. One file per bug, in `harness/hunts/`.
+//! The scenarios: for each planted bug, the test that should find it. It is the table `[hunt]` of the bug's
+//! [row](crate::campaign::suite::museum::planted).
 
 use std::time::Duration;
 
 use grudge_nodes::replica::bugs::Bug;
-use include_dir::{Dir, include_dir};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
-use crate::console::names::value_name;
+use crate::campaign::suite::museum::planted;
 use crate::fault::BackendKind;
+use crate::lab::Abilities;
 use crate::nemesis::{FaultSelector, FaultSet, Step};
 use crate::spec::{self, Overrides, TestSpec};
 use crate::system::SystemRef;
@@ -71,9 +72,17 @@ fn scenario_options<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Overri
 
 impl BugScenario {
     /// Returns the scenario of a bug.
+    ///
+    /// # Panics
+    /// The bug is not one of the built-in replicas.
     #[must_use]
     pub fn of(bug: Bug) -> BugScenario {
-        toml::from_str(text(bug)).expect("a test reads every recipe")
+        planted::scenario(bug).expect("every built-in bug has a row in harness/planted")
+    }
+
+    /// Returns the test for a lab with these abilities, or the reason why the bug cannot be found there.
+    pub(super) fn test_for(&self, abilities: Abilities) -> Result<&ScenarioTest, &str> {
+        if abilities.runs_programs { self.real() } else { Ok(&self.sim) }
     }
 
     /// Returns the test on real processes.
@@ -127,18 +136,12 @@ impl ScenarioTest {
     }
 }
 
-/// Returns the text of a bug's scenario file.
-fn text(bug: Bug) -> &'static str {
-    static FOLDER: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/hunts");
-    let file = FOLDER.get_file(format!("{}.toml", value_name(&bug)));
-    file.and_then(|file| file.contents_utf8()).expect("every bug has a file in harness/hunts")
-}
-
 #[cfg(test)]
 mod tests {
     use clap::ValueEnum;
 
     use super::*;
+    use crate::console::names::value_name;
 
     #[test]
     fn a_scenario_has_defaults_of_its_own() {
@@ -162,15 +165,14 @@ mod tests {
     fn every_bug_has_a_valid_scenario() {
         for bug in Bug::value_variants() {
             let name = value_name(bug);
-            let scenario: BugScenario =
-                toml::from_str(text(*bug)).unwrap_or_else(|error| panic!("hunts/{name}.toml: {error}"));
+            let scenario = BugScenario::of(*bug);
             let replica = SystemRef::from(bug.protocol()).replica();
             let real = scenario.real().ok().map(|setup| (setup, BackendKind::Processes));
 
             for (setup, backend) in [Some((&scenario.sim, BackendKind::Simulation)), real].into_iter().flatten() {
                 let spec = setup.spec(Some(*bug), *bug, 1, backend);
                 let checked = spec.check().and_then(|()| spec.check_faults(backend, replica));
-                assert!(checked.is_ok(), "hunts/{name}.toml, {backend:?}: {checked:?}");
+                assert!(checked.is_ok(), "planted/{name}/row.toml, {backend:?}: {checked:?}");
             }
         }
     }

@@ -5,19 +5,19 @@ use std::fmt::Write as _;
 use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
 use owo_colors::OwoColorize;
 
-use super::real::RealOutcome;
-use super::report::{BugRow, ControlRow, HuntReport};
+use super::report::{BugRow, ControlRow, HuntReport, RealOutcome};
 use crate::console::names::{counted, value_name};
 
 /// Renders the whole report: a row per bug, the control row, and all false positives.
 #[must_use]
 pub fn text(report: &HuntReport) -> String {
-    let real = report.bugs.iter().any(|row| row.real.is_some());
     let mut table = Table::new();
     table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Dynamic);
 
     let mut head = vec!["bug", "found", "workload", "faults", "failed check", "runs", "time"];
-    head.extend(real.then_some("on real processes"));
+    if report.bugs.iter().any(|row| row.real.is_some()) {
+        head.push("on real processes");
+    }
     table.set_header(head);
 
     for row in &report.bugs {

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use grudge_nodes::replica::bugs::Bug;
 
-use super::Hunt;
-use super::report::{BugRow, ControlRow, FalsePositive, HuntReport, found_before};
+use super::report::{BugRow, ControlRow, FalsePositive, HuntReport, RealOutcome, found_before};
 use super::round::{Detection, HuntRound, SeedSweep};
 use super::scenario::BugScenario;
-use super::table;
+use super::{Hunt, single_round, table};
 use crate::campaign::trials::Budget;
 use crate::fault::BackendKind;
+use crate::lab::Lab;
 
 const HUNT: Hunt = Hunt { seed: 7, rounds: 2, budget: Duration::from_secs(60), jobs: 2 };
 
@@ -51,7 +51,7 @@ fn the_seed_found_does_not_depend_on_the_number_of_jobs() {
     let scenario = BugScenario::of(Bug::ZabEpochBeforeLog);
     let spec = |seed: u64| {
         // The bug is enabled in every third run only.
-        let on = seed.is_multiple_of(3).then_some(Bug::ZabEpochBeforeLog);
+        let on = if seed.is_multiple_of(3) { Some(Bug::ZabEpochBeforeLog) } else { None };
         scenario.sim.spec(on, Bug::ZabEpochBeforeLog, seed, BackendKind::Simulation)
     };
 
@@ -70,6 +70,13 @@ fn a_round_ends_when_its_time_is_over() {
     let spec = |seed| scenario.sim.spec(None, Bug::ZabLogHole, seed, BackendKind::Simulation);
     let round = sweep.until_invalid(spec, Budget::of(Duration::ZERO)).expect("a sweep");
     assert_eq!((round.found, round.runs), (None, 0));
+}
+
+#[test]
+fn a_single_round_has_one_run_however_short_its_time() {
+    let bug = Bug::ZabContainerEarly;
+    let outcome = single_round(&mut Lab::simulator(Some(1)), bug, &BugScenario::of(bug), 1, Duration::ZERO);
+    assert!(matches!(outcome, Ok(Some(RealOutcome::Found { runs: 1, .. }))), "{outcome:?}");
 }
 
 #[test]

@@ -82,15 +82,17 @@ impl Changes {
     /// Renders a heading and a list, for a terminal and for Markdown.
     #[must_use]
     pub fn text(&self) -> String {
-        let lists = [
+        let mut lists = vec![
             ("new", &self.new),
             ("mended", &self.mended),
             ("still failing", &self.still_failing),
             ("slower", &self.slower),
         ];
+        if !self.not_hit.is_empty() {
+            lists.push(("not hit tonight, and perhaps not mended", &self.not_hit));
+        }
 
-        let not_hit = (!self.not_hit.is_empty()).then_some(("not hit tonight, and perhaps not mended", &self.not_hit));
-        let lines = lists.into_iter().chain(not_hit).map(|(title, names)| {
+        let lines = lists.into_iter().map(|(title, names)| {
             format!("- {title}: {}\n", if names.is_empty() { "none".to_owned() } else { names.join(", ") })
         });
         format!("Since {}:\n{}", self.since.strftime("%Y-%m-%d %H:%M UTC"), lines.collect::<String>())

@@ -40,6 +40,7 @@ use super::reproduce::{self, TestSource};
 use super::seeds::SeedSetting;
 use super::{ExcludedTests, Expect, Suite, SuiteTest, WhenMissing};
 use crate::console::exit::Failure;
+use crate::console::names::quoted;
 use crate::fault::BackendKind;
 use crate::lab::{self, Abilities};
 use crate::nemesis::FaultSet;
@@ -106,7 +107,10 @@ impl Faults {
 
     /// Returns its text, unless that names each fault.
     fn as_set(&self) -> Option<String> {
-        (!matches!(self.menu, FaultSet::These(_))).then(|| self.text.clone())
+        match self.menu {
+            FaultSet::These(_) => None,
+            _ => Some(self.text.clone()),
+        }
     }
 }
 
@@ -168,13 +172,14 @@ impl Suite {
             return Err(invalid(&"`budget` must be more than 0"));
         }
 
-        if !Abilities::of(backend).runs_programs && (file.atlas.is_some() || file.museum.is_some()) {
-            return Err(invalid(&"an [atlas] or a [museum] is measured on real processes: leave out --sim"));
+        if !Abilities::of(backend).runs_programs && file.atlas.is_some() {
+            return Err(invalid(&"an [atlas] is measured on real processes: leave out --sim"));
         }
 
         let mut reader = Reader {
             backend,
             folder: path.parent().unwrap_or(Path::new("")),
+            is_on_disk: path.is_file(),
             file: &file,
             rng: ChaCha8Rng::seed_from_u64(seed),
             tests: Vec::new(),
@@ -243,6 +248,8 @@ fn unknown(path: &Path, error: io::Error) -> String {
 struct Reader<'a> {
     backend: BackendKind,
     folder: &'a Path,
+    /// Set unless the suite comes with grudge.
+    is_on_disk: bool,
     file: &'a File,
     rng: ChaCha8Rng,
     tests: Vec<SuiteTest>,
@@ -362,35 +369,53 @@ impl Reader<'_> {
 
     /// Adds the runs of each row of a `[museum]`, and those of its control.
     fn museum(&mut self, settings: &MuseumSettings) -> Result<Museum, String> {
-        let folder = settings.rows.as_ref().map(|rows| self.folder.join(rows));
-        let rows = ExhibitFiles::read_all(folder.as_deref())?;
+        let mut rows = settings.read_rows(self.folder, self.is_on_disk)?;
+        let verb = Abilities::of(self.backend).command;
+        for row in &mut rows {
+            row.exhibit.command = format!("grudge {verb} {}", quoted(&row.source.display().to_string()));
+        }
         let museum = settings.museum(rows.iter().map(|row| row.exhibit.clone()).collect())?;
 
         let earlier = self.tests.len();
-        for ExhibitFiles { exhibit, source, test, control } in rows {
-            let tests = [
-                (RunRole::Test, "run", test, exhibit.expectation(), settings.runs),
-                (RunRole::Control, "control", control, Expect::Valid, settings.controls),
-            ];
-            for (role, word, spec, expect, runs) in tests {
-                let draft = Draft {
-                    name: format!("{}-{word}", slug(&exhibit.name)),
-                    from: TestSource::File { path: source.clone(), system: None },
-                    spec,
-                    expect,
-                    fault_set: None,
-                    museum: Some(MuseumRun::new(&exhibit.name, role)),
-                };
-                let first = self.tests.len();
-                self.add_test(draft, Some(&SeedSetting::New(runs)))?;
-
-                for test in &mut self.tests[first..] {
-                    test.again = format!("{} --seed {}", exhibit.command_of(role), test.spec.seed);
-                }
-            }
+        for row in rows {
+            self.row(row, settings)?;
         }
         museum::spread(&mut self.tests[earlier..]);
         Ok(museum)
+    }
+
+    /// Adds the runs of one row.
+    fn row(&mut self, row: ExhibitFiles, settings: &MuseumSettings) -> Result<(), String> {
+        let ExhibitFiles { exhibit, test, control, .. } = row;
+        let abilities = Abilities::of(self.backend);
+        if exhibit.needs_steps() && !abilities.can_branch {
+            let because = "only the check `replicas` finds it, which needs --sim".to_owned();
+            self.left_out.push(ExcludedTests { what: exhibit.name, because });
+            return Ok(());
+        }
+
+        let tests = [
+            (RunRole::Test, "run", test, exhibit.expectation(), settings.runs),
+            (RunRole::Control, "control", control, Expect::Valid, settings.controls),
+        ];
+        for (role, word, spec, expect, runs) in tests {
+            // The test of a planted bug has a seed that is known to find it, wherever a seed repeats its run.
+            let seeds = match exhibit.is_planted() && abilities.repeats_exactly {
+                true => SeedSetting::These(vec![spec.seed]),
+                false => SeedSetting::New(runs),
+            };
+
+            let draft = Draft {
+                name: format!("{}-{word}", slug(&exhibit.name)),
+                from: TestSource::Row { command: exhibit.command_of(role) },
+                spec,
+                expect,
+                fault_set: None,
+                museum: Some(MuseumRun::new(&exhibit.name, role)),
+            };
+            self.add_test(draft, Some(&seeds))?;
+        }
+        Ok(())
     }
 
     /// Returns the argument that names a system on a command line, and its default test with these options.

@@ -13,6 +13,8 @@ pub(super) enum TestSource {
     System(PathBuf),
     /// A test file, and the system that replaces its own, if any.
     File { path: PathBuf, system: Option<PathBuf> },
+    /// The test of a row, or its control, with the whole command but for the seed.
+    Row { command: String },
 }
 
 /// Builds the command. `verb` is `test` or `sim`.
@@ -21,6 +23,7 @@ pub(super) fn command(verb: &str, source: &TestSource, spec: &TestSpec) -> Strin
     let test = match source {
         TestSource::System(path) | TestSource::File { path, system: None } => word(path),
         TestSource::File { path, system: Some(system) } => format!("{} --system {}", word(path), word(system)),
+        TestSource::Row { command } => return format!("{command} --seed {}", spec.seed),
     };
 
     format!("{} {verb} {test} {}", program::name(), spec.arguments())

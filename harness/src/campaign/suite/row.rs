@@ -103,7 +103,7 @@ impl TestRow {
 
     /// Adds the checksum of its test, if that has run.
     pub(crate) fn with_checksum(self, test: &SuiteTest, checksums: &mut Checksums) -> TestRow {
-        TestRow { checksum: self.run.is_some().then(|| checksums.of(&test.spec)), ..self }
+        TestRow { checksum: self.run.as_ref().map(|_| checksums.of(&test.spec)), ..self }
     }
 
     /// Compares its outcome with the expected one.

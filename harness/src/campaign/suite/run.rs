@@ -54,9 +54,14 @@ impl SuiteRunner {
             let begun = Instant::now();
 
             // If a test does not fit into the budget, a later, shorter one may.
-            let outcome = (!stop.requested() && budget.fits(length(test))).then(|| perform(test));
-            let row = outcome.map(|outcome| TestRow::new(test, outcome, Some(begun.elapsed())));
-            Ok(ControlFlow::Continue(row.inspect(&on_end)))
+            if stop.requested() || !budget.fits(length(test)) {
+                return Ok(ControlFlow::Continue(None));
+            }
+
+            let outcome = perform(test);
+            let row = TestRow::new(test, outcome, Some(begun.elapsed()));
+            on_end(&row);
+            Ok(ControlFlow::Continue(Some(row)))
         })?;
 
         let whole = jiff::SignedDuration::try_from(self.budget.unwrap_or_default()).unwrap_or_default();

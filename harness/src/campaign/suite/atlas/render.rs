@@ -123,7 +123,10 @@ impl AtlasRow {
         });
 
         let lines: String = lines.collect();
-        (!lines.is_empty()).then(|| format!("\n### {} {}\n\n{lines}", self.system, self.workload))
+        if lines.is_empty() {
+            return None;
+        }
+        Some(format!("\n### {} {}\n\n{lines}", self.system, self.workload))
     }
 
     /// Returns its cells in a table with so many columns for faults.
@@ -199,7 +202,9 @@ impl Atlas {
     pub(super) fn svg(&self) -> String {
         // The latencies of a cold JVM and of a native program do not compare, and a picture has no room to say so.
         let mut rows = self.cells();
-        rows.iter_mut().for_each(|row| drop(row.pop()));
+        for row in &mut rows {
+            row.pop();
+        }
 
         // SVG has no tables, so the width of each column is estimated from its longest text.
         let mut edges = vec![0];

@@ -2,9 +2,12 @@
 //!
 //! A [row](Exhibit) is a folder with a description and a test. A suite with a table `[museum]` runs each test and each
 //! control several times. The runs are [counted](tally) by row, and [written](page) as a page.
+//!
+//! The [planted] bugs of the built-in replicas are rows, too.
 
 mod explored;
 mod page;
+pub(crate) mod planted;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -19,7 +22,6 @@ use serde::{Deserialize, Serialize};
 use super::outcome::{Expect, TestOutcome, TestStatus};
 use super::report::SuiteReport;
 use super::{Suite, SuiteTest};
-use crate::linux::disk::DATA;
 pub(super) use crate::spec::exhibit::ExhibitFiles;
 pub use crate::spec::exhibit::{Exhibit, ExhibitKind, PublicReport, RunRole};
 use crate::store::{self, RunFolder};
@@ -30,7 +32,7 @@ pub use tally::MuseumRun;
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct MuseumSettings {
-    /// The folder with the folders of the rows; those that come with grudge if absent.
+    /// The folder with the folders of the rows, or `planted`; the museum that comes with grudge if absent.
     pub rows: Option<PathBuf>,
     /// The number of runs of each test.
     pub runs: u32,
@@ -75,6 +77,20 @@ pub struct Museum {
 }
 
 impl MuseumSettings {
+    /// Reads the rows that it names, in the order of their names. `folder` is that of the suite, and `is_on_disk` is
+    /// set if the suite is a file there.
+    pub(super) fn read_rows(&self, folder: &Path, is_on_disk: bool) -> Result<Vec<ExhibitFiles>, String> {
+        let Some(rows) = &self.rows else { return ExhibitFiles::read_all(None) };
+
+        // A folder of the user takes precedence over the rows with the same name.
+        let own = folder.join(rows);
+        let is_own = is_on_disk && own.is_dir();
+        if rows == Path::new(planted::ROWS) && !is_own {
+            return Ok(planted::all());
+        }
+        ExhibitFiles::read_all(Some(&own))
+    }
+
     /// Returns the museum with these rows.
     pub(super) fn museum(&self, rows: Vec<Exhibit>) -> Result<Museum, String> {
         if !(1..=self.runs).contains(&self.hits) || self.controls == 0 {
@@ -122,7 +138,7 @@ pub(crate) fn remove_data(test: &SuiteTest, outcome: &TestOutcome, folder: &Path
     }
 
     let Ok(run) = RunFolder::open(&folder.join(test.spec.name()).join("latest")) else { return };
-    for data in fs::read_dir(run.nodes()).into_iter().flatten().flatten().map(|node| node.path().join(DATA)) {
+    for data in run.data_folders() {
         if let Err(error) = fs::remove_dir_all(&data) {
             tracing::warn!("cannot remove {}: {error}", data.display());
         }
@@ -137,7 +153,6 @@ pub(super) fn write_page(report: &SuiteReport, file: &Path) -> Result<()> {
 /// Writes the page to the further place that the suite names. That outlasts this run, so only a run of all tests
 /// replaces it.
 pub(crate) fn publish(suite: &Suite, report: &SuiteReport) -> Result<()> {
-    let was_run = |outcome: &TestOutcome| !matches!(outcome, TestOutcome::NotRun { .. } | TestOutcome::Skipped { .. });
-    let is_complete = report.tests.iter().filter(|test| was_run(&test.outcome)).count() == suite.tests.len();
+    let is_complete = report.tests.iter().filter(|test| test.outcome.was_run()).count() == suite.tests.len();
     suite.museum_page.as_ref().filter(|_| is_complete).map_or(Ok(()), |page| write_page(report, page))
 }

@@ -14,6 +14,10 @@ The command of a row installs its release, runs the test, and ends with exit cod
 runs the repaired release or the safe setting, and ends with 0. *Hits* are the runs that showed the expected finding.
 *Time* is the median of the whole command in those runs, without the installation.";
 
+const METHOD_OF_PLANTED: &str = "\
+The command of a row runs the test with its bug, and ends with exit code 1 if that shows. With the option under *control*
+it runs the same test without the bug. *Hits* are the runs that showed the expected finding, and *time* is their median.";
+
 const TITLES: &str = "| system | release | report | what goes wrong | command | hits | time | control | clean |";
 const ALIGNMENTS: &str = "|---|---|---|---|---|---:|---:|---|---:|";
 
@@ -26,10 +30,16 @@ pub(super) fn markdown(museum: &Museum, report: &SuiteReport) -> String {
         |exhibit: &&Exhibit| report.tests.iter().flat_map(|test| &test.museum).any(|run| run.row == exhibit.name);
     let rows: Vec<&Exhibit> = museum.rows.iter().filter(was_run).collect();
 
+    let (introduction, method) = match museum.rows.iter().any(Exhibit::is_planted) {
+        true => {
+            (format!("The planted bugs of the built-in replicas: {}.", counted(rows.len(), "row")), METHOD_OF_PLANTED)
+        }
+        false => (introduction(&rows), METHOD),
+    };
+
     let mut page = format!(
-        "# The museum\n\n{}\n\n{METHOD}\n\n\
+        "# The museum\n\n{introduction}\n\n{method}\n\n\
          Written by `grudge suite {} --seed {}` on {},\nwith {}.\n",
-        introduction(&rows),
         quoted(report.file.as_ref().unwrap_or(&report.suite)),
         report.seed,
         report.started.strftime("%Y-%m-%d"),
@@ -72,9 +82,10 @@ pub(super) fn introduction(rows: &[&Exhibit]) -> String {
 
 /// Renders the cells of a row that do not depend on its runs.
 pub(super) fn description(exhibit: &Exhibit) -> String {
+    let without_release = if exhibit.is_planted() { "built in" } else { "installed" };
     let cells = [
         text(&exhibit.system),
-        exhibit.release.as_ref().map_or("installed", |release| release.as_str()).to_owned(),
+        exhibit.release.as_ref().map_or(without_release, |release| release.as_str()).to_owned(),
         exhibit.report.as_ref().map_or_else(|| "none known".to_owned(), link),
         text(&exhibit.wrong),
         code(&exhibit.command),
@@ -103,7 +114,15 @@ fn line(exhibit: &Exhibit, tests: &[TestRow], explored: Option<&ExploredRows>) -
 /// Escapes a text for a cell.
 fn text(plain: &str) -> String {
     let one_line = plain.split_whitespace().collect::<Vec<_>>().join(" ");
-    one_line.chars().flat_map(|c| [MARKUP.contains(c).then_some('\\'), Some(c)]).flatten().collect()
+
+    let mut escaped = String::new();
+    for character in one_line.chars() {
+        if MARKUP.contains(character) {
+            escaped.push('\\');
+        }
+        escaped.push(character);
+    }
+    escaped
 }
 
 /// Formats a command for a cell.

@@ -52,12 +52,15 @@ impl MuseumRun {
 
     /// Returns the end of a verdict that needs an explanation.
     pub(in crate::campaign::suite) fn remark(&self) -> Option<&'static str> {
-        let remarks = [
-            (self.is_allowed_miss, "a miss that its row allows"),
-            (self.lacks_evidence, "but no log has the row's `evidence` or its `precondition`"),
-            (self.has_evidence_as_control, "but a log has the row's `evidence`, which is thus only a `precondition`"),
-        ];
-        remarks.into_iter().find_map(|(applies, remark)| applies.then_some(remark))
+        if self.is_allowed_miss {
+            Some("a miss that its row allows")
+        } else if self.lacks_evidence {
+            Some("but no log has the row's `evidence` or its `precondition`")
+        } else if self.has_evidence_as_control {
+            Some("but a log has the row's `evidence`, which is thus only a `precondition`")
+        } else {
+            None
+        }
     }
 }
 
