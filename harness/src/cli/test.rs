@@ -72,7 +72,7 @@ pub(super) struct TestArgs {
 // would become the description of those commands.
 #[derive(Debug, Args)]
 pub(super) struct ControlArgs {
-    /// Disable the planted bugs of the test, to see that it is valid without them
+    /// Disable the planted bugs of the test, to see that it finds no violation without them
     #[arg(long, conflicts_with = "bugs", help_heading = heading::SYSTEM)]
     without_bugs: bool,
 }

@@ -35,7 +35,7 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use super::atlas::AtlasSettings;
-use super::museum::{self, ExhibitFiles, Museum, MuseumRun, MuseumSettings, RunRole};
+use super::museum::{self, ExhibitFiles, Museum, MuseumRun, MuseumSettings, RunRole, planted};
 use super::reproduce::{self, TestSource};
 use super::seeds::SeedSetting;
 use super::{ExcludedTests, Expect, Suite, SuiteTest, WhenMissing};
@@ -386,14 +386,13 @@ impl Reader<'_> {
 
     /// Adds the runs of one row.
     fn row(&mut self, row: ExhibitFiles, settings: &MuseumSettings) -> Result<(), String> {
-        let ExhibitFiles { exhibit, test, control, .. } = row;
-        let abilities = Abilities::of(self.backend);
-        if exhibit.needs_steps() && !abilities.can_branch {
-            let because = "only the check `replicas` finds it, which needs --sim".to_owned();
-            self.left_out.push(ExcludedTests { what: exhibit.name, because });
+        if let Some(because) = planted::obstacle(&row, self.backend) {
+            self.left_out.push(ExcludedTests { what: row.exhibit.name, because });
             return Ok(());
         }
 
+        let ExhibitFiles { exhibit, test, control, .. } = row;
+        let abilities = Abilities::of(self.backend);
         let tests = [
             (RunRole::Test, "run", test, exhibit.expectation(), settings.runs),
             (RunRole::Control, "control", control, Expect::Valid, settings.controls),

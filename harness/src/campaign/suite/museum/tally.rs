@@ -25,7 +25,8 @@ pub struct MuseumRun {
     /// Set if it is a control whose logs have the row's evidence, which then does not tell the defect.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_evidence_as_control: bool,
-    /// Set if it lacks the finding, which the other runs of its row make up for.
+    /// Set if it lacks the finding, which the other runs of its row make up for, or if it is an inconclusive control of
+    /// a planted bug.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_allowed_miss: bool,
 }
@@ -52,7 +53,9 @@ impl MuseumRun {
 
     /// Returns the end of a verdict that needs an explanation.
     pub(in crate::campaign::suite) fn remark(&self) -> Option<&'static str> {
-        if self.is_allowed_miss {
+        if self.is_allowed_miss && self.role == RunRole::Control {
+            Some("without a violation, which is enough for the control of a planted bug")
+        } else if self.is_allowed_miss {
             Some("a miss that its row allows")
         } else if self.lacks_evidence {
             Some("but no log has the row's `evidence` or its `precondition`")
@@ -92,7 +95,8 @@ fn is_run_of(test: &TestRow, exhibit: &Exhibit, role: RunRole) -> bool {
 
 fn is_success(test: &TestRow) -> bool {
     let lacks_evidence = test.museum.as_ref().is_some_and(|run| run.lacks_evidence);
-    TestStatus::of(&test.outcome, &test.expect) == TestStatus::AsExpected && !lacks_evidence
+    let is_excused = test.museum.as_ref().is_some_and(|run| run.role == RunRole::Control && run.is_allowed_miss);
+    is_excused || TestStatus::of(&test.outcome, &test.expect) == TestStatus::AsExpected && !lacks_evidence
 }
 
 /// Returns true if a test has found a violation that its row does not expect, which may be a new defect.
@@ -130,6 +134,13 @@ impl Museum {
 
             for test in tests.iter_mut().filter(|test| is_run_of(test, exhibit, RunRole::Test) && !is_success(test)) {
                 let is_allowed = are_allowed && !has_other_finding(test);
+                test.museum.iter_mut().for_each(|run| run.is_allowed_miss = is_allowed);
+            }
+
+            // The test of a planted bug was reduced until it just fails. Without the bug it may have too few operations
+            // for a verdict, or never reach a fault.
+            for test in tests.iter_mut().filter(|test| is_run_of(test, exhibit, RunRole::Control)) {
+                let is_allowed = exhibit.is_planted() && matches!(test.outcome, TestOutcome::Unknown { .. });
                 test.museum.iter_mut().for_each(|run| run.is_allowed_miss = is_allowed);
             }
         }

@@ -15,7 +15,9 @@ use serde::de::IgnoredAny;
 use super::{Exhibit, ExhibitFiles, ExhibitKind};
 use crate::campaign::hunt::scenario::BugScenario;
 use crate::console::names::value_name;
+use crate::fault::BackendKind;
 use crate::finding::{CheckId, Finding};
+use crate::lab::Abilities;
 use crate::spec::{Overrides, TestSpec};
 use crate::store::bundled::{self, BundledFile, BundledKind, ROW_FILE};
 
@@ -81,7 +83,7 @@ fn row_of(file: BundledFile) -> ExhibitFiles {
         expect,
         evidence: None,
         precondition: None,
-        identified_by: Some("The same test is valid without the planted bug.".to_owned()),
+        identified_by: Some("Without the planted bug, the same test finds no violation.".to_owned()),
         steps: test.script.len(),
         command: format!("grudge test {}", file.name),
         control: CONTROL.to_owned(),
@@ -89,14 +91,23 @@ fn row_of(file: BundledFile) -> ExhibitFiles {
     ExhibitFiles { exhibit, source: file.name.into(), test, control }
 }
 
+/// Returns the reason why a row cannot find its planted bug with this backend, if there is one. Any other row that
+/// cannot be run is a mistake in its suite.
+pub(in crate::campaign::suite) fn obstacle(row: &ExhibitFiles, backend: BackendKind) -> Option<String> {
+    if !row.exhibit.is_planted() {
+        return None;
+    }
+
+    let needs_steps = row.exhibit.expect.iter().all(|finding| *finding.check() == CheckId::Replicas);
+    if needs_steps && !Abilities::of(backend).can_branch {
+        return Some("only the check `replicas` finds its bug, which needs --sim".to_owned());
+    }
+    row.test.check_faults(backend, row.test.system.replica()).err().map(|failure| failure.to_string())
+}
+
 impl Exhibit {
     /// Returns true if it is the row of a planted bug.
     pub(in crate::campaign::suite) fn is_planted(&self) -> bool {
         self.control == CONTROL
-    }
-
-    /// Returns true if its finding shows only to a check that sees every step of the nodes.
-    pub(in crate::campaign::suite) fn needs_steps(&self) -> bool {
-        self.expect.iter().all(|finding| *finding.check() == CheckId::Replicas)
     }
 }

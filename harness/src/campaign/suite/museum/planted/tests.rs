@@ -4,12 +4,16 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
+use std::time::Duration;
 
 use clap::ValueEnum;
+use jiff::Timestamp;
 
 use super::*;
 use crate::campaign::suite::Suite;
-use crate::fault::BackendKind;
+use crate::campaign::suite::outcome::TestOutcome;
+use crate::campaign::suite::report::{SuiteReport, TestRow};
+use crate::console::exit::Exit;
 
 /// If this variable is set, the test of the catalogue writes its tables instead of comparing them.
 const REWRITE: &str = "GRUDGE_REWRITE_DOCS";
@@ -115,8 +119,29 @@ fn a_simulated_suite_runs_each_test_and_its_control_with_the_seed_of_the_row() {
 }
 
 #[test]
-fn a_row_that_only_the_check_of_the_replicas_finds_is_left_out_on_real_processes() {
-    let suite = Suite::read(Path::new("planted"), 1).expect("all rows can run on real processes");
-    assert!(suite.left_out.iter().any(|excluded| excluded.what == "raft-vote-lost"));
-    assert!(!suite.tests.iter().any(|test| test.name.starts_with("raft-vote-lost-")));
+fn rows_that_need_the_simulator_are_left_out_on_real_processes() {
+    let suite = Suite::read(Path::new("planted"), 1).expect("the other rows can run on real processes");
+
+    // Only the check of the replicas finds the first, and the second waits for a message.
+    for row in ["raft-vote-lost", "raft-member-no-noop"] {
+        assert!(suite.left_out.iter().any(|excluded| excluded.what == row), "{row}");
+        assert!(!suite.tests.iter().any(|test| test.name.starts_with(row)), "{row}");
+    }
+}
+
+#[test]
+fn a_control_may_be_inconclusive_but_not_invalid() {
+    let suite = Suite::read_for(BackendKind::Simulation, Path::new("planted"), 1).expect("all rows can be simulated");
+    let control = suite.tests.iter().find(|test| test.name.contains("-control-")).expect("each row has one");
+
+    let exit_after = |outcome| {
+        let rows = vec![TestRow::new(control, outcome, None)];
+        let mut report = SuiteReport::new(&suite, None, Timestamp::UNIX_EPOCH, Duration::ZERO, rows);
+        report.allow_misses();
+        report.exit()
+    };
+
+    let invalid = TestOutcome::Invalid { check: "liveness".to_owned(), anomaly: None, reason: String::new() };
+    assert_eq!(exit_after(TestOutcome::Unknown { reason: String::new() }), Exit::Valid);
+    assert_eq!(exit_after(invalid), Exit::Invalid);
 }
