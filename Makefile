@@ -36,14 +36,14 @@ export PATH := $(HOME)/.cargo/bin:$(PATH)
 demo build install package: export GRUDGE_COMMIT := $(shell git describe --always --dirty --exclude='*' 2>/dev/null)
 
 GRUDGE := target/release/grudge
-# Not optimized, and without the clients of databases and Parquet.
+# Not optimized, and without the features that the demo does not need.
 DEMO_GRUDGE := target/demo/grudge
 DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
 
 .PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-maelstrom bench-network bench-replicas bench-runner bench-shrink bench-triage fuzz alone build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
-	cargo build --profile demo --locked -p grudge --bin grudge --no-default-features
+	cargo build --profile demo --locked -p grudge --bin grudge --no-default-features --features zab
 	./$(DEMO_GRUDGE) $(DEMO)
 
 bench: build bench-checkers bench-clock bench-disk
@@ -96,9 +96,9 @@ fuzz: cargo
 	GRUDGE_CASES=$(CASES) cargo test -p grudge-checkers --profile fast --locked --test checkers -- --nocapture fuzz:: ladder:: \
 	  | awk '/^fuzz /{cases += $$3} {print; fflush()} END {print cases " cases"}'
 
-# After a change of nodes/proto/: the Rust code that is generated from it.
+# After a change of nodes/etcd/proto/: the Rust code that is generated from it.
 proto: cargo
-	cargo run -p grudge-nodes --locked --features generate --example generate-etcd-api
+	cargo run -p grudge-nodes-etcd --locked --features generate --example generate-etcd-api
 
 build: cargo
 	cargo build --release --locked --bin grudge

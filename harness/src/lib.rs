@@ -15,13 +15,12 @@ pub mod console;
 #[doc(hidden)]
 pub mod fault;
 mod finding;
+#[cfg(feature = "hosts")]
 #[doc(hidden)]
 pub mod fuzzing;
 #[doc(hidden)]
 pub mod host;
 mod lab;
-#[doc(hidden)]
-pub mod linux;
 #[doc(hidden)]
 pub mod nemesis;
 #[doc(hidden)]
@@ -37,7 +36,6 @@ pub mod spec;
 pub mod store;
 #[doc(hidden)]
 pub mod system;
-mod tasks;
 
 #[doc(hidden)]
 pub use api::become_harness_if_asked;
@@ -47,6 +45,9 @@ pub use grudge_checkers::{
     history::{Event, Kind as EventKind, Operation, Outcome as OperationOutcome},
     verdict::{Verdict, Witness},
 };
+#[doc(hidden)]
+pub use grudge_linux as linux;
+use grudge_linux::tasks;
 #[doc(inline)]
 pub use grudge_nodes::{
     replica::{NodeId, request_id::RequestId},
@@ -59,7 +60,7 @@ pub use grudge_workloads::{
     client::{Role, Target},
     generator::{Generator, Next, Worker},
     operation::{Invocation, Outcome},
-    plan::{Call, Dice, Gen, Model, Plan},
+    plan::{Call, Dice, Gen, Model, Objects, Plan},
     workload::{Behaviour, Options, Setup, WorkloadInfo as Workload},
 };
 #[doc(hidden)]

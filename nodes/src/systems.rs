@@ -42,9 +42,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 /// Returns the text of a system's file.
 #[must_use]
 pub fn text(name: &str) -> Option<&'static str> {
-    let own =
-        || own_replicas::added().iter().find(|added| added.replica.name == name).map(|added| added.system.as_str());
-    FOLDER.get_file(format!("{name}.toml")).map_or_else(own, |file| file.contents_utf8())
+    FOLDER.get_file(format!("{name}.toml")).map_or_else(|| own_replicas::system(name), |file| file.contents_utf8())
 }
 
 /// A client program or script of a built-in system.

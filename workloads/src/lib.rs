@@ -4,7 +4,7 @@
 //! the main phase and one for the liveness phase, the [clients](client::Connect) of a protocol, and its [checks](check).
 
 // Some of the code that clients share is used only by those of databases.
-#![cfg_attr(not(feature = "databases"), allow(dead_code, unused_imports))]
+#![cfg_attr(not(all(feature = "databases", feature = "etcd")), allow(dead_code, unused_imports))]
 
 mod bank;
 pub mod check;

@@ -66,11 +66,7 @@ pub const TARGETS: &[Target] = &[
     // The harness.
     Target { name: "test_file", run: harness::test_file, samples: || files(&["harness/scripts"], "toml") },
     Target { name: "system_file", run: harness::system_file, samples: || files(&["nodes/systems"], "toml") },
-    Target {
-        name: "suite_file",
-        run: harness::suite_file,
-        samples: || files(&["harness/suites", "harness/hunts"], "toml"),
-    },
+    Target { name: "suite_file", run: harness::suite_file, samples: || files(&["harness/suites"], "toml") },
     Target {
         name: "command_line",
         run: harness::command_line,

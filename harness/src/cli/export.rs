@@ -67,7 +67,13 @@ pub(super) fn plot(args: &PlotArgs) -> Result<Exit, Failure> {
     }
 
     let drawn = HistoryPlots::of(input.whole()?).map_err(|error| input.invalid(error))?;
-    let picture = if extension == "png" { drawn.png()? } else { drawn.svg(&drawn.plots).into_bytes() };
+    let picture = match extension == "png" {
+        #[cfg(feature = "png")]
+        true => drawn.png()?,
+        #[cfg(not(feature = "png"))]
+        true => return Err(Failure::left_out("the font for PNG", "png")),
+        false => drawn.svg(&drawn.plots).into_bytes(),
+    };
     replace(&file, &input, |sink| Ok(sink.write_all(&picture)?))
 }
 

@@ -13,6 +13,7 @@ use crate::console::exit::{Exit, Failure};
 use crate::console::{heading, logging, program};
 use crate::report::terminal::{self, print_error};
 
+#[cfg(feature = "hosts")]
 mod agent;
 mod bisect;
 mod check;
@@ -147,6 +148,7 @@ enum Command {
     Man(completions::ManArgs),
     /// Run the node of a remote host; reads requests from standard input
     #[command(hide = true)]
+    #[cfg(feature = "hosts")]
     Agent(agent::AgentArgs),
     /// Run one client; reads operations from standard input
     #[command(hide = true)]
@@ -231,6 +233,7 @@ fn dispatch(command: Command) -> Result<Exit, Failure> {
         Command::Doctor(args) => doctor::run(&args),
         Command::Completions(args) => completions::completions(&args),
         Command::Man(args) => completions::man(&args),
+        #[cfg(feature = "hosts")]
         Command::Agent(args) => agent::run(&args),
         Command::Client(args) => client::run(&args),
         Command::Clock => clock::run(),

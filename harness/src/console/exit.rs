@@ -49,6 +49,13 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// Refuses something that needs a feature which this build does not have.
+    pub(crate) fn left_out(what: &str, feature: &str) -> Failure {
+        Failure::BadArguments(format!(
+            "this build lacks {what}: build it with the feature `{feature}` of the crate `grudge`"
+        ))
+    }
+
     /// Returns the matching exit code.
     #[must_use]
     pub fn exit(&self) -> Exit {

@@ -1,6 +1,6 @@
 //! Failpoints: a replica of a built-in protocol stops itself when it reaches one.
 //!
-//! The file `halt` in a node's data folder arms it (see `nodes/src/runtime/driver/halt.rs`). A node has stopped when
+//! The file `halt` in a node's data folder arms it (see `nodes/core/src/runtime/driver/halt.rs`). A node has stopped when
 //! its file is gone and all its threads are in state T. A process may have read the file just before it was removed,
 //! and stop later. So every node that was armed is watched for a while, and resumed if no fault waits for it.
 

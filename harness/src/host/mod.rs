@@ -18,23 +18,40 @@
 //!
 //! Hosts are reached by [`ssh`], which also uploads this program.
 
+#[cfg(feature = "hosts")]
 pub mod address;
+#[cfg(feature = "hosts")]
 mod agent;
+#[cfg(feature = "hosts")]
 mod agent_client;
+#[cfg(feature = "hosts")]
 mod interfaces;
 pub mod inventory;
+#[cfg(feature = "hosts")]
 pub(crate) mod messages;
+#[cfg(feature = "hosts")]
 mod provision;
+#[cfg(feature = "hosts")]
 mod remote_cluster;
+#[cfg(feature = "hosts")]
 pub mod ssh;
+#[cfg(feature = "hosts")]
 pub mod upload;
+#[cfg(feature = "hosts")]
 mod workspace;
 
 pub use crate::cluster::HostError;
+#[cfg(feature = "hosts")]
 pub use address::Interface;
+#[cfg(feature = "hosts")]
 pub use agent::serve;
+#[cfg(feature = "hosts")]
 pub use agent_client::Agent;
+#[cfg(feature = "hosts")]
 pub use messages::Handshake;
+#[cfg(feature = "hosts")]
 pub use provision::{ProvisionError, provision_hosts};
+#[cfg(feature = "hosts")]
 pub use remote_cluster::{RemoteCluster, RemoteHost};
+#[cfg(feature = "hosts")]
 pub use workspace::{Workspace, WorkspaceError};

@@ -12,6 +12,7 @@ use super::inventory::Inventory;
 use super::ssh::{SshError, SshHost, reach};
 use super::upload::{GrudgeBinary, UploadError};
 use super::{Agent, Handshake, HostError, RemoteHost};
+use crate::console::exit::Failure;
 use crate::tasks::{self, try_join_all};
 
 /// Time that a failed agent has to report the reason.
@@ -37,6 +38,29 @@ pub enum ProvisionError {
     /// Their addresses do not make a cluster.
     #[error(transparent)]
     Address(#[from] AddressError),
+}
+
+impl From<SshError> for Failure {
+    fn from(error: SshError) -> Failure {
+        match error {
+            SshError::Config(message) => Failure::BadArguments(message),
+            SshError::NoSsh(_) | SshError::NoRoom(_) | SshError::Unreachable(_) => Failure::Harness(error.into()),
+        }
+    }
+}
+
+impl From<ProvisionError> for Failure {
+    fn from(error: ProvisionError) -> Failure {
+        match error {
+            ProvisionError::Ssh(error) => error.into(),
+            ProvisionError::Address(AddressError::Several { .. } | AddressError::Unfit { .. }) => {
+                Failure::BadArguments(error.to_string())
+            }
+            ProvisionError::Upload(_)
+            | ProvisionError::Agent { .. }
+            | ProvisionError::Address(AddressError::None { .. }) => Failure::Harness(error.into()),
+        }
+    }
 }
 
 /// Provisions the hosts of an inventory, in their order. `network` is that of the cluster; needed only if several are

@@ -28,7 +28,7 @@ impl Abilities {
                 can_branch: true,
                 runs_programs: false,
                 command: "sim",
-                folder_prefix: "sim-",
+                folder_prefix: backend.folder_prefix(),
             },
             BackendKind::Processes | BackendKind::Hosts => Abilities {
                 repeats_exactly: false,
@@ -36,7 +36,7 @@ impl Abilities {
                 can_branch: false,
                 runs_programs: true,
                 command: "test",
-                folder_prefix: "",
+                folder_prefix: backend.folder_prefix(),
             },
         }
     }

@@ -13,6 +13,7 @@ use jiff::Timestamp;
 
 use super::clusters::TemporaryStore;
 use super::crowding;
+pub(crate) use crate::cluster::role_after;
 use crate::console::exit::Failure;
 use crate::fault::FaultKind;
 use crate::nemesis::Schedule;
@@ -20,7 +21,6 @@ use crate::report::{self, CheckRecord, FaultSpan, Triage};
 use crate::run::FinishedRun;
 use crate::run::runner::history_file;
 use crate::run::sim::SimulatedRun;
-pub(crate) use crate::run::sim::role as role_after;
 use crate::spec::TestSpec;
 use crate::store::file_calls::{self, FileCallRow};
 use crate::store::lanes::{self, LaneEvent};

@@ -9,10 +9,9 @@ use crate::cluster::client::ClientPool;
 use crate::cluster::{self, Cluster, NodeObserver};
 use crate::console::exit::Failure;
 use crate::fault::{BackendKind, FaultKind};
-use crate::host::address::AddressError;
 use crate::host::inventory::Inventory;
-use crate::host::ssh::SshError;
-use crate::host::{ProvisionError, RemoteCluster, provision_hosts};
+#[cfg(feature = "hosts")]
+use crate::host::{RemoteCluster, provision_hosts};
 use crate::linux::sandbox::Network;
 use crate::nemesis::Backend;
 
@@ -93,6 +92,7 @@ impl Deployment {
     }
 
     /// Starts a cluster.
+    #[cfg_attr(not(feature = "hosts"), allow(unused_variables))]
     pub(crate) async fn up(
         &self,
         spec: cluster::ClusterSpec,
@@ -104,6 +104,9 @@ impl Deployment {
                 Ok(RunningCluster::Local(Arc::new(cluster)))
             }
 
+            #[cfg(not(feature = "hosts"))]
+            Deployment::Hosts { .. } => Err(Failure::left_out("SSH", "hosts")),
+            #[cfg(feature = "hosts")]
             Deployment::Hosts { inventory, network } => {
                 let hosts = provision_hosts(inventory, *network).await?;
                 let cluster = RemoteCluster::up(spec, kinds, hosts).await.map_err(anyhow::Error::from)?;
@@ -118,6 +121,7 @@ pub(crate) enum RunningCluster {
     /// In namespaces.
     Local(Arc<Cluster>),
     /// On hosts.
+    #[cfg(feature = "hosts")]
     Remote(Arc<RemoteCluster>),
 }
 
@@ -126,6 +130,7 @@ impl RunningCluster {
     pub(crate) fn observer(&self) -> &NodeObserver {
         match self {
             RunningCluster::Local(cluster) => cluster.observer(),
+            #[cfg(feature = "hosts")]
             RunningCluster::Remote(remote) => remote.observer(),
         }
     }
@@ -134,14 +139,17 @@ impl RunningCluster {
     pub(crate) async fn running_version(&self) -> Option<String> {
         match self {
             RunningCluster::Local(cluster) => cluster.running_version().await,
+            #[cfg(feature = "hosts")]
             RunningCluster::Remote(_) => None,
         }
     }
 
     /// Registers the client processes, if faults can hit them there.
     pub(crate) async fn set_clients(&self, clients: ClientPool) {
-        if let RunningCluster::Local(cluster) = self {
-            cluster.set_clients(clients).await;
+        match self {
+            RunningCluster::Local(cluster) => cluster.set_clients(clients).await,
+            #[cfg(feature = "hosts")]
+            RunningCluster::Remote(_) => {}
         }
     }
 
@@ -149,6 +157,7 @@ impl RunningCluster {
     pub(crate) fn fault_backend(&self) -> Arc<dyn Backend> {
         match self {
             RunningCluster::Local(cluster) => Arc::clone(cluster) as _,
+            #[cfg(feature = "hosts")]
             RunningCluster::Remote(remote) => Arc::clone(remote) as _,
         }
     }
@@ -160,6 +169,7 @@ impl RunningCluster {
                 Some(cluster) => return cluster.down().await,
                 None => "cluster",
             },
+            #[cfg(feature = "hosts")]
             RunningCluster::Remote(remote) => match Arc::into_inner(remote) {
                 Some(remote) => return remote.down().await,
                 None => "fleet",
@@ -168,28 +178,5 @@ impl RunningCluster {
 
         // The sandbox stops it when this program ends.
         tracing::error!("the {held} is still in use; this is a bug in grudge");
-    }
-}
-
-impl From<SshError> for Failure {
-    fn from(error: SshError) -> Failure {
-        match error {
-            SshError::Config(message) => Failure::BadArguments(message),
-            SshError::NoSsh(_) | SshError::NoRoom(_) | SshError::Unreachable(_) => Failure::Harness(error.into()),
-        }
-    }
-}
-
-impl From<ProvisionError> for Failure {
-    fn from(error: ProvisionError) -> Failure {
-        match error {
-            ProvisionError::Ssh(error) => error.into(),
-            ProvisionError::Address(AddressError::Several { .. } | AddressError::Unfit { .. }) => {
-                Failure::BadArguments(error.to_string())
-            }
-            ProvisionError::Upload(_)
-            | ProvisionError::Agent { .. }
-            | ProvisionError::Address(AddressError::None { .. }) => Failure::Harness(error.into()),
-        }
     }
 }

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use grudge_nodes::kind::ReplicaKind;
+use grudge_nodes::kind::{ReplicaCode, ReplicaKind};
 use grudge_workloads::client::{ClientOption, ClientOptions, Program};
 use grudge_workloads::client_binding::ClientBinding;
 use grudge_workloads::generator::{Overtime, Rhythm};
@@ -325,11 +325,13 @@ impl TestSpec {
         self.check_faults(backend, system.replica)?;
         self.check_leaders(system.leaders())?;
 
-        if let Some(protocol) = system.protocol.filter(|protocol| !protocol.is_compiled()) {
-            return Err(Failure::BadArguments(format!(
-                "this grudge was built without the feature `databases`, so it has no client for {protocol}: use the \
-                 one of `make build` or `make install`"
-            )));
+        if let Some(replica) = system.replica {
+            replica.check_compiled().map_err(|left_out| Failure::BadArguments(left_out.to_string()))?;
+        }
+        if let Some(protocol) = system.protocol
+            && let Some(feature) = protocol.missing_feature()
+        {
+            return Err(Failure::left_out(&format!("the client for {protocol}"), feature));
         }
 
         let workload = self.workload_to_run(system.client_binding())?;

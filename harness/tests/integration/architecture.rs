@@ -92,9 +92,10 @@ fn generated_code_matches_the_proto_files() {
         std::fs::read(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
     };
 
-    let sources = ["election", "etcd", "lock", "mvcc"].map(|name| read(&format!("nodes/proto/{name}.proto"))).concat();
+    let sources =
+        ["election", "etcd", "lock", "mvcc"].map(|name| read(&format!("nodes/etcd/proto/{name}.proto"))).concat();
     let wanted = format!("{:08x}\n", crc32fast::hash(&sources));
-    for folder in ["nodes/src/frontends/etcd/api", "workloads/src/client/etcd/api"] {
+    for folder in ["nodes/etcd/src/api", "workloads/src/client/etcd/api"] {
         let found = read(&format!("{folder}/proto.crc32"));
         assert_eq!(String::from_utf8_lossy(&found), wanted, "{folder} is older than nodes/proto: run `make proto`");
     }

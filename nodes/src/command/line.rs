@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, value_parser};
 
-use super::{NodeArgs, ZooFileArgs};
+use super::NodeArgs;
 use crate::kind::ReplicaKind;
+use crate::replica::bugs::Bug;
 
 const FILE: &str = "file";
 /// The options in whose place the file has keys.
@@ -36,6 +37,21 @@ pub enum NodeLine {
     Options(Box<NodeArgs>),
     /// A `zoo.cfg` describes it.
     ZooFile(ZooFileArgs),
+}
+
+/// The arguments of `grudge node zab FILE`.
+#[derive(Clone, Debug)]
+#[cfg_attr(not(feature = "zab"), allow(dead_code))]
+pub struct ZooFileArgs {
+    pub(super) file: PathBuf,
+    /// Keys that take precedence over those of the file.
+    pub(super) settings: Vec<(String, String)>,
+    pub(super) bugs: Vec<Bug>,
+    pub(super) join: bool,
+    pub(super) cluster: String,
+    pub(super) events: Option<PathBuf>,
+    pub(super) peer_secret_file: Option<PathBuf>,
+    pub(super) snapshot_piece: u32,
 }
 
 impl Args for NodeLine {

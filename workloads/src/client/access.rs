@@ -1,19 +1,15 @@
 //! The credentials and the encryption with which clients connect.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
 use std::{fmt, io};
 
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 
 use super::error::token;
+use super::tls;
 
 /// Everything besides an address that a client needs to connect.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,18 +76,10 @@ impl Access {
 
     /// Begins TLS on a connection, if it is configured.
     pub(super) async fn secure(&self, stream: TcpStream, alpn: Option<&str>) -> Result<Stream, String> {
-        let Some(tls) = &self.tls else { return Ok(Box::new(stream)) };
-
-        let (mut config, name) = tls.load().map_err(|_| "tls-files-unreadable")?;
-        config.alpn_protocols.extend(alpn.map(Vec::from));
-
-        // Without a configured name, the certificate has to be issued for the node's IP address.
-        let peer = stream.peer_addr().map_err(io_token)?;
-        let name = name.unwrap_or(peer.ip().into());
-
-        let connector = TlsConnector::from(Arc::new(config));
-        let encrypted = connector.connect(name, stream).await.map_err(io_token)?;
-        Ok(Box::new(encrypted))
+        match &self.tls {
+            Some(tls) => tls.secure(stream, alpn).await,
+            None => Ok(Box::new(stream)),
+        }
     }
 }
 
@@ -103,44 +91,6 @@ impl Tls {
     pub fn check(&self) -> Result<(), String> {
         self.load().map(drop).map_err(|cause| format!("`tls`: {cause}"))
     }
-
-    /// Reads the files. Returns the configuration, and the name that servers must have if there is one.
-    fn load(&self) -> Result<(ClientConfig, Option<ServerName<'static>>), String> {
-        let mut roots = RootCertStore::empty();
-        for certificate in certificates(&self.ca)? {
-            roots.add(certificate).map_err(|error| unusable(&self.ca, error))?;
-        }
-
-        #[allow(deprecated, reason = "ring has no post-quantum algorithms, but builds much faster than aws-lc")]
-        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-        let builder = builder
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
-            .with_root_certificates(roots);
-
-        let config = match (&self.cert, &self.key) {
-            (None, None) => builder.with_no_client_auth(),
-            (Some(cert), Some(file)) => {
-                let key = PrivateKeyDer::from_pem_file(file).map_err(|error| unusable(file, error))?;
-                builder.with_client_auth_cert(certificates(cert)?, key).map_err(|error| unusable(cert, error))?
-            }
-            _ => return Err("`cert` and `key` can only be used together".to_owned()),
-        };
-
-        let name = self.name.clone().map(ServerName::try_from).transpose();
-        Ok((config, name.map_err(|_| "`name` is not a host name")?))
-    }
-}
-
-/// Reads the certificates of a PEM file, which must have at least one.
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all: Vec<_> =
-        CertificateDer::pem_file_iter(file).and_then(Iterator::collect).map_err(|error| unusable(file, error))?;
-    if all.is_empty() { Err(unusable(file, "it has no certificate in PEM format")) } else { Ok(all) }
-}
-
-fn unusable(file: &Path, cause: impl fmt::Display) -> String {
-    format!("cannot use {}: {cause}", file.display())
 }
 
 /// Connects without encryption. The error is a short token.
@@ -152,7 +102,7 @@ pub(super) async fn tcp(address: SocketAddr) -> Result<TcpStream, String> {
 
 /// Turns an error of a connection into a short token.
 pub(super) fn io_token(error: io::Error) -> String {
-    match error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>()) {
+    match tls::cause(&error) {
         Some(cause) => token(&format!("tls {cause}")),
         None => token(&error.kind().to_string()),
     }

@@ -6,6 +6,7 @@ mod contain;
 pub mod coordinator;
 mod effect;
 mod error;
+#[cfg(feature = "etcd")]
 pub mod etcd;
 pub mod http;
 mod leader;
@@ -29,6 +30,8 @@ mod session;
 #[cfg(feature = "databases")]
 mod sql;
 mod tasks;
+#[cfg_attr(not(feature = "tls"), path = "tls_left_out.rs")]
+mod tls;
 pub mod transaction;
 pub mod transcript;
 pub(crate) mod watch;

@@ -8,15 +8,15 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::own::OwnProtocol;
 use super::protocol_info::ProtocolInfo;
-use super::{Connect, Membership, Program, etcd, maelstrom, nats, rest, zookeeper};
+use super::{Connect, Membership, Program, maelstrom, nats, rest, zookeeper};
 
-/// Selects the protocol of a database, or only its name in a build without the feature `databases`.
-macro_rules! database {
-    ($name:literal, $info:path) => {{
-        #[cfg(feature = "databases")]
+/// Selects a protocol, or only its name in a build without its feature.
+macro_rules! optional {
+    ($name:literal, $info:path, $feature:literal) => {{
+        #[cfg(feature = $feature)]
         const INFO: ProtocolInfo = $info;
-        #[cfg(not(feature = "databases"))]
-        const INFO: ProtocolInfo = ProtocolInfo { is_compiled: false, ..ProtocolInfo::named($name) };
+        #[cfg(not(feature = $feature))]
+        const INFO: ProtocolInfo = ProtocolInfo { missing_feature: Some($feature), ..ProtocolInfo::named($name) };
         INFO
     }};
 }
@@ -49,13 +49,13 @@ protocols! {
     /// ZooKeeper's client protocol.
     ZooKeeper = zookeeper::PROTOCOL,
     /// The etcd v3 gRPC API.
-    Etcd = etcd::PROTOCOL,
+    Etcd = optional!("etcd", super::etcd::PROTOCOL, "etcd"),
     /// The protocol of Redis, of a server or of a sentinel.
-    Redis = database!("redis", super::redis::PROTOCOL),
+    Redis = optional!("redis", super::redis::PROTOCOL, "databases"),
     /// The protocol of PostgreSQL.
-    Postgres = database!("postgres", super::sql::postgres::PROTOCOL),
+    Postgres = optional!("postgres", super::sql::postgres::PROTOCOL, "databases"),
     /// The protocol of MySQL and MariaDB.
-    MySql = database!("mysql", super::sql::mysql::PROTOCOL),
+    MySql = optional!("mysql", super::sql::mysql::PROTOCOL, "databases"),
     /// The key-value store of Consul's HTTP API.
     Consul = rest::consul::PROTOCOL,
     /// Eureka's REST API.
@@ -122,10 +122,16 @@ impl Protocol {
         (self.info().clients)(workload, program)
     }
 
-    /// Returns false for the protocol of a database in a build without the feature `databases`.
+    /// Returns false if this build leaves its clients out.
     #[must_use]
     pub fn is_compiled(self) -> bool {
-        self.info().is_compiled
+        self.missing_feature().is_none()
+    }
+
+    /// Returns the feature that this build would need for its clients, if it leaves them out.
+    #[must_use]
+    pub fn missing_feature(self) -> Option<&'static str> {
+        self.info().missing_feature
     }
 
     /// Returns the workload of a test that names none, if the protocol has a choice of its own.

@@ -10,8 +10,8 @@ type MakeClients = fn(workload: &str, Program) -> Option<Arc<dyn Connect>>;
 pub(super) struct ProtocolInfo {
     /// Its name in files.
     pub(super) name: &'static str,
-    /// False if this build leaves its clients out.
-    pub(super) is_compiled: bool,
+    /// The feature for want of which this build leaves its clients out.
+    pub(super) missing_feature: Option<&'static str>,
     /// Returns the clients of a workload, or none if the protocol does not support it.
     pub(super) clients: MakeClients,
     /// Returns the command line of the standard client program. `one` is the address of one node, and `all` those of
@@ -36,7 +36,7 @@ impl ProtocolInfo {
     pub(super) const fn named(name: &'static str) -> ProtocolInfo {
         ProtocolInfo {
             name,
-            is_compiled: true,
+            missing_feature: None,
             clients: |_, _| None,
             command_line: |_, _| String::new(),
             usual_workload: None,

@@ -5,6 +5,7 @@ pub(super) mod lanes;
 pub(super) mod odds;
 mod operations;
 pub(crate) mod picture;
+#[cfg(feature = "png")]
 mod png;
 mod shapes;
 

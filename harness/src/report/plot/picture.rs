@@ -3,20 +3,21 @@
 use anyhow::{Result, ensure};
 use grudge_checkers::history::History;
 use maud::html;
-use noto_sans_mono_bitmap::FontWeight;
 
 use super::frame::{Plot, TimeAxis, WIDTH, band_colour};
-use super::png::{Canvas, INK, Point};
 use super::{of_operations, seconds};
 use crate::report::summary;
 
-const MARGIN: u32 = 16;
+/// The colour of text.
+pub(super) const INK: &str = "#1d2430";
+
+pub(super) const MARGIN: u32 = 16;
 const CAPTION: u32 = 30;
 
 /// The plots of any history, with the kinds of its faults.
 pub(crate) struct HistoryPlots {
     pub plots: [Plot; 3],
-    kinds: Vec<String>,
+    pub(super) kinds: Vec<String>,
 }
 
 impl HistoryPlots {
@@ -56,46 +57,24 @@ impl HistoryPlots {
         };
         picture.into_string()
     }
-
-    /// Draws the same picture of all its plots as a PNG.
-    pub(crate) fn png(&self) -> Result<Vec<u8>> {
-        let layout = Layout::of(&self.plots);
-        let mut canvas = Canvas::new(layout.width, layout.height)?;
-        let at_margin = |y: u32| Point { x: f64::from(MARGIN), y: f64::from(y) };
-
-        for Row { plot, caption_baseline, top } in layout.rows {
-            let mut pen = canvas.text(at_margin(caption_baseline), &plot.title, FontWeight::Bold);
-            for (name, colour) in &plot.legend {
-                pen = canvas.legend_entry(pen, colour, name);
-            }
-            canvas.plot(at_margin(top), plot);
-        }
-
-        let mut pen = Point { x: 0.0, y: f64::from(layout.legend_baseline) };
-        for kind in &self.kinds {
-            pen = canvas.legend_entry(pen, &band_colour(kind), &kind.escape_default().to_string());
-        }
-
-        canvas.encode()
-    }
 }
 
 /// The places of plots below each other, each with a caption above it, and of the legend of faults below them all.
-struct Layout<'a> {
-    rows: Vec<Row<'a>>,
-    legend_baseline: u32,
-    width: u32,
-    height: u32,
+pub(super) struct Layout<'a> {
+    pub rows: Vec<Row<'a>>,
+    pub legend_baseline: u32,
+    pub width: u32,
+    pub height: u32,
 }
 
-struct Row<'a> {
-    plot: &'a Plot,
-    caption_baseline: u32,
-    top: u32,
+pub(super) struct Row<'a> {
+    pub plot: &'a Plot,
+    pub caption_baseline: u32,
+    pub top: u32,
 }
 
 impl Layout<'_> {
-    fn of(plots: &[Plot]) -> Layout<'_> {
+    pub(super) fn of(plots: &[Plot]) -> Layout<'_> {
         let mut rows = Vec::new();
         let mut top = CAPTION;
         for plot in plots {

@@ -4,11 +4,9 @@ use anyhow::{Context, Result};
 use noto_sans_mono_bitmap::{FontWeight, RasterHeight, get_raster, get_raster_width};
 use tiny_skia::{Color, LineCap, LineJoin, Paint, PathBuilder, Pixmap, PixmapPaint, Rect, Transform};
 
-use super::frame::{FOOT, GREY, Plot, WIDTH};
+use super::frame::{FOOT, GREY, Plot, WIDTH, band_colour};
+use super::picture::{HistoryPlots, INK, Layout, MARGIN, Row};
 use super::shapes::{Segment, Stroke};
-
-/// The colour of text.
-pub(super) const INK: &str = "#1d2430";
 
 /// The pixels of a PNG for each unit of the SVG.
 const SCALE: f32 = 2.0;
@@ -16,35 +14,59 @@ const GLYPH_HEIGHT: RasterHeight = RasterHeight::Size32;
 /// The pixels from the top of a glyph to its baseline.
 const ASCENT: i32 = 24;
 
+impl HistoryPlots {
+    /// Draws all its plots as a PNG, in the layout of the SVG.
+    pub(crate) fn png(&self) -> Result<Vec<u8>> {
+        let layout = Layout::of(&self.plots);
+        let mut canvas = Canvas::new(layout.width, layout.height)?;
+        let at_margin = |y: u32| Point { x: f64::from(MARGIN), y: f64::from(y) };
+
+        for Row { plot, caption_baseline, top } in layout.rows {
+            let mut pen = canvas.text(at_margin(caption_baseline), &plot.title, FontWeight::Bold);
+            for (name, colour) in &plot.legend {
+                pen = canvas.legend_entry(pen, colour, name);
+            }
+            canvas.plot(at_margin(top), plot);
+        }
+
+        let mut pen = Point { x: 0.0, y: f64::from(layout.legend_baseline) };
+        for kind in &self.kinds {
+            pen = canvas.legend_entry(pen, &band_colour(kind), &kind.escape_default().to_string());
+        }
+
+        canvas.encode()
+    }
+}
+
 /// A place in the picture, in the units of the SVG.
 #[derive(Clone, Copy)]
-pub(super) struct Point {
+struct Point {
     pub x: f64,
     pub y: f64,
 }
 
 impl Point {
-    pub(super) fn plus(self, x: f64, y: f64) -> Point {
+    fn plus(self, x: f64, y: f64) -> Point {
         Point { x: self.x + x, y: self.y + y }
     }
 }
 
 /// A picture on a white background.
-pub(super) struct Canvas(Pixmap);
+struct Canvas(Pixmap);
 
 impl Canvas {
-    pub(super) fn new(width: u32, height: u32) -> Result<Canvas> {
+    fn new(width: u32, height: u32) -> Result<Canvas> {
         let mut pixels = Pixmap::new(width * SCALE as u32, height * SCALE as u32).context("the picture is empty")?;
         pixels.fill(Color::WHITE);
         Ok(Canvas(pixels))
     }
 
-    pub(super) fn encode(self) -> Result<Vec<u8>> {
+    fn encode(self) -> Result<Vec<u8>> {
         Ok(self.0.encode_png()?)
     }
 
     /// Draws a plot with its upper left corner there.
-    pub(super) fn plot(&mut self, corner: Point, plot: &Plot) {
+    fn plot(&mut self, corner: Point, plot: &Plot) {
         let height = f64::from(plot.height - FOOT);
         let grid = colour(GREY, 0.3);
 
@@ -70,13 +92,13 @@ impl Canvas {
     }
 
     /// Draws a coloured square and a name after `pen`, and returns the place after them.
-    pub(super) fn legend_entry(&mut self, pen: Point, fill: &str, name: &str) -> Point {
+    fn legend_entry(&mut self, pen: Point, fill: &str, name: &str) -> Point {
         self.rectangle(pen.plus(16.0, -8.0), 8.0, 8.0, colour(fill, 1.0));
         self.text(pen.plus(28.0, 0.0), name, FontWeight::Regular)
     }
 
     /// Writes ASCII text on the baseline at `pen`, and returns the place after it.
-    pub(super) fn text(&mut self, mut pen: Point, text: &str, weight: FontWeight) -> Point {
+    fn text(&mut self, mut pen: Point, text: &str, weight: FontWeight) -> Point {
         let advance = get_raster_width(weight, GLYPH_HEIGHT) as f64 / f64::from(SCALE);
 
         for character in text.chars() {

@@ -37,7 +37,6 @@ use grudge_checkers::paired::OperationPositions;
 use grudge_checkers::verdict::Verdict;
 use grudge_nodes::runtime::sim::{Activity, Violation};
 
-pub(crate) use crate::cluster::role_after as role;
 use crate::console::exit::Failure;
 use crate::nemesis::Schedule;
 use crate::report::{CheckRecord, overall};

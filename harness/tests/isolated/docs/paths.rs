@@ -9,7 +9,7 @@ use super::page::Page;
 const FOLDERS: [&str; 8] =
     [".ci/", ".github/actions/", "checkers/", "docs/", "harness/", "nodes/src/", "nodes/systems/", "workloads/"];
 /// The files that the reader of a page creates.
-const CREATED: [&str; 2] = ["nodes/src/protocols/replication/push.rs", "nodes/systems/push.toml"];
+const CREATED: [&str; 2] = ["nodes/protocols/src/replication/push.rs", "nodes/systems/push.toml"];
 /// Folders at the root that are no part of the repository.
 const UNTRACKED: [&str; 3] = [".git", "target", "store"];
 

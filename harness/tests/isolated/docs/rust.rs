@@ -9,8 +9,7 @@ mod own_protocol;
 mod own_test;
 
 /// Each page with the file that has its blocks.
-const COPIES: [(&str, &str); 3] = [
-    ("docs/new-protocol.md", "nodes/src/service/tests/push.rs"),
+const COPIES: [(&str, &str); 2] = [
     ("docs/own-protocol.md", "harness/tests/isolated/docs/rust/own_protocol.rs"),
     ("docs/rust.md", "harness/tests/isolated/docs/rust/own_test.rs"),
 ];

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail, ensure};
@@ -10,10 +10,10 @@ use anyhow::{Context, anyhow, bail, ensure};
 use super::properties::{self, Property};
 use super::settings::{Key, SERVER_IDS, ServerSettings, ServiceSettings, number};
 use super::{ALL_INTERFACES, ZooServer, resolve};
+use crate::command::ZooFileArgs;
 use crate::command::process::Process;
 use crate::protocols::zab::{Member, ZabConfig};
 use crate::replica::NodeId;
-use crate::replica::bugs::Bug;
 use crate::stores::znode::ZkConfig;
 
 /// ZooKeeper's defaults.
@@ -23,20 +23,6 @@ const SNAP_COUNT: u32 = 100_000;
 const FLAG_VARIABLES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
 /// The folder in which Apache ZooKeeper keeps its data.
 const APACHE_FOLDER: &str = "version-2";
-
-/// The arguments of `grudge node zab FILE`.
-#[derive(Clone, Debug)]
-pub struct ZooFileArgs {
-    pub(in crate::command) file: PathBuf,
-    /// Keys that take precedence over those of the file.
-    pub(in crate::command) settings: Vec<(String, String)>,
-    pub(in crate::command) bugs: Vec<Bug>,
-    pub(in crate::command) join: bool,
-    pub(in crate::command) cluster: String,
-    pub(in crate::command) events: Option<PathBuf>,
-    pub(in crate::command) peer_secret_file: Option<PathBuf>,
-    pub(in crate::command) snapshot_piece: u32,
-}
 
 impl ZooFileArgs {
     /// Reads the file, and `myid` in its data directory.

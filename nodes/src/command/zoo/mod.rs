@@ -2,6 +2,7 @@
 
 mod file;
 mod jaas;
+mod options;
 mod properties;
 mod settings;
 
@@ -9,10 +10,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 
 use anyhow::Context;
 
-pub use file::ZooFileArgs;
-pub(super) use properties::Property;
-pub(super) use settings::{Key, ServiceSettings};
-
+use self::settings::ServiceSettings;
 use super::process::{self, Process};
 use crate::frontends::zookeeper::{self, AllowedCommands, FourLetterCommand, Listeners, SecureListener};
 use crate::runtime::driver::{self, StopReason};

@@ -1,3 +1,3 @@
-//! The API's types and clients, generated from `nodes/proto/` by `make proto`.
+//! The API's types and clients, generated from `nodes/etcd/proto/` by `make proto`.
 
 include!("api/etcd.rs");

@@ -15,8 +15,9 @@ mod session;
 mod workers;
 
 use grudge_nodes::command::NodeArgs;
-use grudge_nodes::kind::ReplicaVisitor;
+use grudge_nodes::kind::{ReplicaCode, ReplicaVisitor};
 use grudge_nodes::replica::Time;
+#[cfg(feature = "replicas")]
 use grudge_nodes::replica::replicated_log::ReplicatedLog;
 use grudge_nodes::service::{HttpReplica, Launcher};
 use grudge_workloads::workload::Workload;
@@ -95,12 +96,14 @@ impl<'a> ReplicaTest<'a> {
 impl ReplicaVisitor for &ReplicaTest<'_> {
     type Output = Result<Setup, Failure>;
 
+    #[cfg(feature = "replicas")]
     fn etcd<L: ReplicatedLog>(self) -> Self::Output {
-        builtin::start_etcd::<L>(self)
+        builtin::etcd::start::<L>(self)
     }
 
+    #[cfg(feature = "zab")]
     fn zookeeper(self) -> Self::Output {
-        builtin::start_zookeeper(self)
+        builtin::zookeeper::start(self)
     }
 
     fn http(self, launcher: Launcher) -> Self::Output {

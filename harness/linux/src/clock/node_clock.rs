@@ -1,0 +1,122 @@
+//! The clock that all programs of a node share, as those of a real machine do.
+//!
+//! A process that executes a program gets a new vDSO, and with it true time. But each program begins by setting up its
+//! thread-local storage, before it can read a clock. That system call is [stopped](crate::seccomp) until the
+//! program has the parameters of its node. They outlive the node's processes, so a restart continues its clock.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use nix::libc;
+use procfs::KernelVersion;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{Mutex as Gate, OwnedMutexGuard};
+
+use super::param_block::{ClockTimes, ParamBlock};
+use super::{MAX_COARSE_LAG, raw_clock};
+use crate::seccomp::{Call, Rule};
+
+/// The system call with which a program begins. Where clocks cannot be changed, no call has this number.
+#[cfg(target_arch = "x86_64")]
+const FIRST_CALL: libc::c_long = libc::SYS_arch_prctl;
+#[cfg(not(target_arch = "x86_64"))]
+const FIRST_CALL: libc::c_long = -1;
+/// Its first argument (arch_prctl(2)).
+const ARCH_SET_FS: i32 = 0x1002;
+
+/// The clock of one node. Clones share it.
+#[derive(Clone, Default)]
+pub struct NodeClock {
+    parameters: Arc<Mutex<ParamBlock>>,
+    /// Programs that begin wait for it.
+    gate: Arc<Gate<()>>,
+}
+
+/// A node whose clock is changed together with those of its processes.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct WholeNode {
+    /// The first process of its container, if it is up. All descendants of that are changed.
+    pub(super) init: Option<i32>,
+    pub(super) parameters: ParamBlock,
+}
+
+impl NodeClock {
+    /// Returns the calls that [`NodeClock::pass_on`] needs to see. Before Linux 5.5, a stopped call cannot continue.
+    pub fn rule() -> Option<Rule> {
+        let can_continue = KernelVersion::current().is_ok_and(|kernel| kernel >= KernelVersion::new(5, 5, 0));
+        can_continue.then_some(Rule::With { number: FIRST_CALL, index: 0, value: ARCH_SET_FS })
+    }
+
+    /// Gives this clock to the caller, if that is a program that begins. It blocks while the clock is being changed.
+    pub fn pass_on(&self, call: &Call) {
+        if call.number != FIRST_CALL {
+            return;
+        }
+
+        let _entered = self.gate.blocking_lock();
+        let parameters = self.parameters().clone();
+        if parameters.is_right_from(&ClockTimes::of_each(raw_clock::now)) {
+            return;
+        }
+
+        // A program that is missed here is changed a little later, or the fault has no receipt.
+        if let Err(error) = install(call.thread.cast_signed(), &parameters) {
+            tracing::debug!("a new program does not get the clock of its node: {error}");
+        }
+    }
+
+    /// Keeps programs from beginning, so that none misses a change or is changed by two at once.
+    pub async fn hold_new_programs(&self) -> OwnedMutexGuard<()> {
+        Arc::clone(&self.gate).lock_owned().await
+    }
+
+    /// Describes the node for a change.
+    pub fn whole_node(&self, init: Option<i32>) -> WholeNode {
+        WholeNode { init, parameters: self.parameters().clone() }
+    }
+
+    /// Takes over the result of a change.
+    pub fn follow(&self, changed: WholeNode) {
+        *self.parameters() = changed.parameters;
+    }
+
+    /// Returns the time until its monotonic clocks are right, if they were slowed down and are still ahead.
+    pub fn catching_up(&self) -> Option<Duration> {
+        let described = self.parameters().describe(&ClockTimes::of_each(raw_clock::now));
+        let left = described.catching_up.filter(|left| *left > 0)?;
+        Some(Duration::from_nanos((left + MAX_COARSE_LAG).unsigned_abs()))
+    }
+
+    fn parameters(&self) -> MutexGuard<'_, ParamBlock> {
+        self.parameters.lock().expect("the mutex is not poisoned")
+    }
+}
+
+/// Installs the hook in a process that waits in its first system call, and so need not be stopped.
+#[cfg(target_arch = "x86_64")]
+fn install(pid: i32, parameters: &ParamBlock) -> Result<(), String> {
+    use std::sync::LazyLock;
+
+    use nix::unistd::Pid;
+    use procfs::process::Process;
+
+    use super::hook::Hook;
+    use super::target::TargetProcess;
+
+    static HOOK: LazyLock<Result<Hook, String>> = LazyLock::new(Hook::for_this_kernel);
+
+    // Some runtimes make the same call in each new thread, whose process has its clock already.
+    let stat = Process::new(pid).and_then(|process| process.stat()).map_err(|error| error.to_string())?;
+    if stat.num_threads > 1 {
+        return Ok(());
+    }
+
+    // A call that a tracer has interrupted is seen twice, and the program may be running at the second time.
+    let target = TargetProcess::new(Pid::from_raw(pid), HOOK.as_ref().map_err(Clone::clone)?)?;
+    if target.param_block()? == *parameters { Ok(()) } else { target.set_params(parameters) }
+}
+
+#[cfg(not(target_arch = "x86_64"))]
+fn install(_: i32, _: &ParamBlock) -> Result<(), String> {
+    Err(super::UNSUPPORTED.to_owned())
+}

@@ -1,0 +1,193 @@
+//! The file system of a node that runs a container image.
+//!
+//! The image is the lower layer of one overlay, whose upper layer is the node's own. Each volume is a folder in the
+//! node's data. Of the machine the node sees only the kernel's folders, and what its system's file refers to.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use nix::sys::stat::{Mode, umask};
+use serde::{Deserialize, Serialize};
+
+use super::Machine;
+use super::files::{self, HOSTS, OF_KERNEL};
+use crate::disk::{DATA, Layer, MACHINE_FOLDER};
+use crate::rooted;
+
+/// The search path of an image that sets none, as in Docker.
+const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// An unpacked image, and the way in which its commands are run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Image {
+    /// The folder with its files.
+    pub root: PathBuf,
+    /// Its environment variables.
+    pub environment: BTreeMap<String, String>,
+    /// The variables that its commands inherit. Their values may be secrets, so they are not written here.
+    pub inherited: Vec<String>,
+    /// The user of its commands, unless the system names another.
+    pub user: Option<String>,
+    /// The working folder of its commands.
+    pub folder: PathBuf,
+    /// The folders that are the node's data.
+    pub volumes: Vec<PathBuf>,
+    /// The name of the layer with the node's changes outside these. Releases with the same name share it.
+    pub layer: PathBuf,
+    /// Files and folders of the machine that the node can read.
+    pub shown: Vec<PathBuf>,
+}
+
+impl Image {
+    /// Gives the calling process, which has a mount namespace of its own, the files of the image.
+    pub(super) fn set_up(&self, machine: &Machine) -> io::Result<()> {
+        // Engines set this mask, and images rely on it.
+        umask(Mode::from_bits_truncate(0o022));
+
+        let root = NewRoot(machine.scratch.join("root"));
+        fs::create_dir_all(&root.0)?;
+        self.mount_overlay(machine, &root.0)?;
+
+        // A machine empties this folder when it starts. `/tmp` stays on the disk, where images keep data by default.
+        let run = Path::new("/run");
+        let lower = rooted::resolve(&self.root, run)?;
+        if lower.is_dir() {
+            files::overlay(&lower, &Layer::of(run, &machine.memory()), &root.point(&lower, run)?)?;
+        }
+
+        for folder in OF_KERNEL.map(Path::new) {
+            files::bind_with_mounts(folder, &root.point(folder, folder)?)?;
+        }
+        let shared_memory = machine.memory().join("shm");
+        fs::create_dir_all(&shared_memory)?;
+        fs::set_permissions(&shared_memory, fs::Permissions::from_mode(0o1777))?;
+        root.show(&shared_memory, Path::new("/dev/shm"))?;
+
+        // A folder comes before those below it.
+        for volume in &self.volumes {
+            root.show(&self.volume(volume, machine)?, volume)?;
+        }
+        for path in &self.shown {
+            if fs::read_dir(rooted::resolve(&self.root, path)?).is_ok_and(|mut entries| entries.next().is_some()) {
+                let path = path.display();
+                return Err(io::Error::other(format!(
+                    "the machine's {path} would hide that of the image: move the system's file"
+                )));
+            }
+            files::bind_read_only(path, &root.point(path, path)?)?;
+        }
+
+        let scratch = machine.scratch.parent().expect("it lies in the cluster's");
+        root.show(scratch, scratch)?;
+        root.show(&machine.own_folder(), &machine.home)?;
+        if let Some(hosts) = machine.own_hosts()? {
+            root.show(&hosts, Path::new(HOSTS))?;
+        }
+
+        // Engines let every user listen on the low ports. The setting belongs to the node's network namespace.
+        drop(fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0"));
+
+        files::change_root(&root.0)?;
+        fs::create_dir_all(&self.folder)
+    }
+
+    /// Gives a command the image's environment instead of the machine's.
+    pub(super) fn set_environment(&self, command: &mut Command, home: &Path) {
+        command.env_clear().env("PATH", DEFAULT_PATH).env("HOME", home);
+        command.envs(nix::unistd::gethostname().map(|name| ("HOSTNAME", name)));
+        command.envs(&self.environment);
+        command.envs(self.inherited.iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
+    }
+
+    /// Mounts the image with the node's changes.
+    fn mount_overlay(&self, machine: &Machine, place: &Path) -> io::Result<()> {
+        let mount = |store: &Path| files::overlay(&self.root, &Layer::of_root(&self.layer, store), place);
+        if machine.has_disk_layer && mount(&machine.disk().join(MACHINE_FOLDER)).is_ok() {
+            return Ok(());
+        }
+
+        mount(&machine.memory()).map_err(|error| {
+            io::Error::other(format!("cannot mount an overlay of {}, which images need: {error}", self.root.display()))
+        })?;
+        if machine.has_disk_layer { files::warn_of_memory(Path::new("/")) } else { Ok(()) }
+    }
+
+    /// Returns the folder of a volume in the node's data. A new one gets what the image has there, as in Docker.
+    fn volume(&self, volume: &Path, machine: &Machine) -> io::Result<PathBuf> {
+        let data = machine.own_folder().join(DATA);
+        let folder = rooted::resolve(&data, volume)?;
+        if folder.exists() {
+            return Ok(folder);
+        }
+
+        let content = rooted::resolve(&self.root, volume)?;
+        fs::create_dir_all(&folder)?;
+        if content.is_dir() {
+            copy_entries(&content, &folder)?;
+        }
+
+        // A loss of power shall hit the running system, and not its installation.
+        for folder in folder.ancestors().take_while(|folder| folder.starts_with(&data)) {
+            File::open(folder)?.sync_all()?;
+        }
+        Ok(folder)
+    }
+}
+
+/// The root of a node while it is built.
+struct NewRoot(PathBuf);
+
+impl NewRoot {
+    /// Creates the place at which a file or folder can be mounted as `path`. Links of the image stay inside of it.
+    fn point(&self, source: &Path, path: &Path) -> io::Result<PathBuf> {
+        let place = rooted::resolve(&self.0, path)?;
+        if source.is_dir() {
+            fs::create_dir_all(&place)?;
+        } else if !place.exists() {
+            fs::create_dir_all(place.parent().expect("it lies below the root"))?;
+            File::create(&place)?;
+        }
+        Ok(place)
+    }
+
+    fn show(&self, source: &Path, path: &Path) -> io::Result<()> {
+        let shown = self.point(source, path).and_then(|place| files::show(source, &place));
+        shown.map_err(|error| io::Error::other(format!("cannot mount {} in the image: {error}", path.display())))
+    }
+}
+
+/// Copies the entries of a folder durably into an empty one, and gives each its owner and permissions.
+fn copy_entries(from: &Path, to: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(from)? {
+        let original = entry?.path();
+        let copy = to.join(original.file_name().expect("an entry has a name"));
+
+        if original.is_symlink() {
+            symlink(fs::read_link(&original)?, copy)?;
+        } else if original.is_dir() {
+            fs::create_dir(&copy)?;
+            copy_entries(&original, &copy)?;
+        } else {
+            fs::copy(&original, &copy)?;
+            finish_copy(&original, &copy)?;
+        }
+    }
+    finish_copy(from, to)
+}
+
+fn finish_copy(original: &Path, copy: &Path) -> io::Result<()> {
+    let original = fs::metadata(original)?;
+    let kept_bits = if original.is_dir() { 0o3777 } else { 0o777 };
+
+    // An ordinary user cannot change owners. The run's folder must get no setuid programs.
+    drop(lchown(copy, Some(original.uid()), Some(original.gid())));
+    fs::set_permissions(copy, fs::Permissions::from_mode(original.mode() & kept_bits))?;
+
+    let copy = File::open(copy)?;
+    drop(copy.set_modified(original.modified()?));
+    copy.sync_all()
+}

@@ -1,0 +1,166 @@
+//! `grudge container`: the first process of a container. It sets the container up, starts the node's commands and reaps
+//! orphans, as init does on a machine.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::iter;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use nix::fcntl::{FcntlArg, FdFlag, fcntl};
+use nix::sched::{CloneFlags, setns, unshare};
+use nix::sys::prctl;
+use nix::unistd::{getpid, sethostname};
+use rustix::process::{Pid, WaitOptions, WaitStatus, wait};
+
+use super::logs::LogFiles;
+use super::user::User;
+use super::{Container, Ended, GivenFile, InitReport, Launch, files, is_crash_signal};
+use crate::sandbox::{kill_descendants, mount_proc};
+
+/// The distance between the first process ids of two successive containers of a node.
+const PID_STRIDE: usize = 1_000;
+/// The number of containers after which the ids repeat. The last ones stay below the kernel's default limit of 32,768.
+const PID_CYCLE: usize = 30;
+
+/// Runs the commands until the first of them ends. The end of this process kills the others. Writes a report of each
+/// event to `reports`.
+///
+/// # Errors
+/// The harness no longer reads the reports.
+pub fn run(launch: &Launch, mut reports: File) -> io::Result<()> {
+    // Commands must not inherit it: the harness takes its end for the end of the container.
+    fcntl(&reports, FcntlArg::F_SETFD(FdFlag::FD_CLOEXEC))?;
+
+    let last = match start_all(launch) {
+        Err(error) => InitReport::Failed(error.to_string()),
+        Ok(Err(not_started)) => not_started,
+        Ok(Ok((commands, logs))) => {
+            write(&mut reports, &InitReport::Started)?;
+            let (command, status) = logs.follow_during(|| wait_for_first(&commands))?;
+            if let Some(folder) = &launch.synced {
+                rustix::fs::syncfs(File::open(folder)?)?;
+            }
+            InitReport::Ended(Ended { command, status, left: count_others(launch)? })
+        }
+    };
+
+    if launch.is_bare {
+        kill_descendants();
+    }
+    write(&mut reports, &last)
+}
+
+/// Sets the container up and starts its commands. Returns their process ids, or the one that cannot be started.
+fn start_all(launch: &Launch) -> io::Result<Result<(Vec<i32>, LogFiles), InitReport>> {
+    let folder = std::env::current_dir()?;
+    match launch.inside {
+        _ if launch.is_bare => prctl::set_child_subreaper(true)?,
+        Some(init) => join(init)?,
+        None => create_container(launch)?,
+    }
+
+    // The same path, now that other file systems are mounted above it.
+    let image = launch.image.as_ref();
+    std::env::set_current_dir(image.map_or(&folder, |image| &image.folder))?;
+    launch.files.iter().try_for_each(GivenFile::install)?;
+
+    let user = launch.user.as_deref().or_else(|| image?.user.as_deref()).map(User::named).transpose()?;
+    if let Some(user) = &user {
+        let volumes = image.iter().flat_map(|image| &image.volumes).filter(|_| !launch.owned.is_empty());
+        launch.owned.iter().chain(volumes).try_for_each(|path| user.own(path))?;
+    }
+
+    let logs = LogFiles::at_their_end(launch.logs.clone());
+    let start = |line: &Vec<String>| {
+        let mut command = Command::new(&line[0]);
+        if let Some(image) = image {
+            image.set_environment(&mut command, user.as_ref().map_or(Path::new("/root"), User::home));
+        }
+        if let Some(user) = user.clone().filter(|user| !user.is_root()) {
+            // SAFETY: this process has one thread, so its child may allocate.
+            unsafe { command.pre_exec(move || user.assume()) };
+        }
+
+        let child = command.args(&line[1..]).process_group(0).spawn();
+        child.map(|child| i32::try_from(child.id()).expect("the kernel's numbers fit")).map_err(|error| {
+            InitReport::NotStarted { program: PathBuf::from(&line[0]), errno: error.raw_os_error().unwrap_or_default() }
+        })
+    };
+    Ok(launch.commands.iter().map(start).collect::<Result<_, _>>().map(|commands| (commands, logs)))
+}
+
+/// Enters the other namespaces of a running container, in whose PID namespace this process was started.
+fn join(init: i32) -> io::Result<()> {
+    // The mount namespace comes last, since it has another `/proc`.
+    for namespace in ["ipc", "uts", "mnt"] {
+        setns(File::open(format!("/proc/{init}/ns/{namespace}"))?, CloneFlags::empty())?;
+    }
+    Ok(())
+}
+
+fn create_container(launch: &Launch) -> io::Result<()> {
+    unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWIPC | CloneFlags::CLONE_NEWUTS)?;
+    if let Some(machine) = &launch.machine {
+        machine.name.iter().try_for_each(sethostname)?;
+        match &launch.image {
+            Some(image) => image.set_up(machine)?,
+            None => files::set_up(machine)?,
+        }
+    }
+
+    // Programs find each other there, by the process ids inside the container.
+    mount_proc()?;
+    skip_earlier_pids(launch.predecessors);
+    Ok(())
+}
+
+/// Lets the next process get an id that those of the last container did not have, as on a machine that kept running.
+/// Otherwise a restarted server would find its own id in its old PID file, and take itself for a second instance.
+fn skip_earlier_pids(predecessors: usize) {
+    let last = predecessors % PID_CYCLE * PID_STRIDE;
+    if last > 0
+        && let Err(error) = fs::write("/proc/sys/kernel/ns_last_pid", last.to_string())
+    {
+        // The line goes to the node's log, where it explains a server that refuses to start.
+        let _ =
+            writeln!(io::stderr(), "grudge: this kernel repeats process ids after a restart (ns_last_pid: {error})");
+    }
+}
+
+/// Reaps processes until one of these ends; returns its index and its status. If a signal has ended a start script,
+/// and the server that it left behind has crashed meanwhile, the status is that of the server.
+fn wait_for_first(commands: &[i32]) -> io::Result<(usize, i32)> {
+    loop {
+        // Not nix's wait, which returns an error for a death by a real-time signal, after the process was reaped.
+        let first = wait(WaitOptions::empty())?;
+        let others = iter::from_fn(|| wait(WaitOptions::NOHANG).ok().flatten());
+        let ended: Vec<(Pid, WaitStatus)> = first.into_iter().chain(others).collect();
+
+        let index_of = |pid: Pid| commands.iter().position(|command| *command == pid.as_raw_nonzero().get());
+        let Some((index, status)) = ended.iter().find_map(|(pid, status)| Some((index_of(*pid)?, *status))) else {
+            continue;
+        };
+
+        let has_crashed = |status: &WaitStatus| status.terminating_signal().is_some_and(is_crash_signal);
+        let crash = ended.iter().map(|(_, status)| *status).find(has_crashed).filter(|_| status.signaled());
+        return Ok((index, crash.unwrap_or(status).as_raw()));
+    }
+}
+
+/// Counts the other processes in the container.
+fn count_others(launch: &Launch) -> io::Result<usize> {
+    if launch.is_bare {
+        return Ok(Container { init: getpid(), main: getpid() }.processes().map_err(io::Error::other)?.len());
+    }
+
+    let all = procfs::process::all_processes().map_err(io::Error::other)?;
+    Ok(all.flatten().filter(|process| process.pid != 1 && process.stat().is_ok()).count())
+}
+
+fn write(reports: &mut File, report: &InitReport) -> io::Result<()> {
+    let mut line = serde_json::to_vec(report)?;
+    line.push(b'\n');
+    reports.write_all(&line)
+}

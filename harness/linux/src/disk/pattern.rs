@@ -1,0 +1,136 @@
+//! Patterns for the paths of a node's files.
+
+use std::fmt;
+use std::path::Path;
+
+use glob::{MatchOptions, Pattern};
+use serde::{Deserialize, Serialize};
+
+/// A pattern of the shell, in which `**` stands for any folders. It matches the end of a path, or a whole path if it
+/// begins with `/`, `{data}/` or `{home}/`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct FilePattern {
+    text: String,
+    compiled: Pattern,
+}
+
+impl FilePattern {
+    /// Returns the pattern for all files.
+    #[must_use]
+    pub fn any() -> FilePattern {
+        FilePattern::known("*")
+    }
+
+    /// Compiles a pattern that is known to be valid.
+    pub fn known(text: &str) -> FilePattern {
+        text.to_owned().try_into().expect("the pattern is valid")
+    }
+
+    /// Returns a pattern for a file and those like it: its folder and name, with `*` for each word that has a digit.
+    pub(super) fn text_for(path: &Path) -> String {
+        let names: Vec<_> = path.iter().filter(|name| *name != "/").map(|name| name.to_string_lossy()).collect();
+        let last: Vec<String> = names[names.len().saturating_sub(2)..].iter().map(|name| generalized(name)).collect();
+        if last.is_empty() { "*".to_owned() } else { last.join("/") }
+    }
+
+    /// Returns true if it matches a path that is absolute, or relative to the node's folder.
+    pub(super) fn matches(&self, path: &Path) -> bool {
+        let options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
+        let has_its_root = match self.text.chars().next() {
+            Some('/') => path.is_absolute(),
+            Some('{') => path.is_relative(),
+            _ => true,
+        };
+        has_its_root && self.compiled.matches_path_with(path.strip_prefix("/").unwrap_or(path), options)
+    }
+}
+
+/// Replaces the words with digits in a name, and characters that a pattern cannot have.
+fn generalized(name: &str) -> String {
+    const SEPARATORS: [char; 3] = ['.', '-', '_'];
+
+    let mut pattern = String::new();
+    for part in name.split_inclusive(SEPARATORS) {
+        let word = part.trim_end_matches(SEPARATORS);
+        pattern.push_str(if word.chars().all(|c| c.is_ascii_alphabetic()) { word } else { "*" });
+        pattern.push_str(&part[word.len()..]);
+    }
+    pattern
+}
+
+impl TryFrom<String> for FilePattern {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<FilePattern, String> {
+        let whole = match (text.strip_prefix("{data}/"), text.strip_prefix("{home}/").or(text.strip_prefix('/'))) {
+            _ if text == "{data}" => "data".to_owned(),
+            (Some(rest), _) => format!("data/{rest}"),
+            (None, Some(rest)) => rest.to_owned(),
+            (None, None) => format!("**/{text}"),
+        };
+
+        // At the end, `**` would match folders only.
+        let whole = if whole.ends_with("**") { whole + "/*" } else { whole };
+        let invalid = |why: &str| format!("`{text}` is not a pattern for files, such as `wal/*.log`: {why}");
+        if whole.is_empty() || whole.ends_with('/') {
+            return Err(invalid("it has no name of a file"));
+        }
+        if whole.contains('{') {
+            return Err(invalid("braces can only be `{data}/` or `{home}/` at its beginning"));
+        }
+
+        let compiled = Pattern::new(&whole).map_err(|error| invalid(error.msg))?;
+        Ok(FilePattern { text, compiled })
+    }
+}
+
+impl From<FilePattern> for String {
+    fn from(pattern: FilePattern) -> String {
+        pattern.text
+    }
+}
+
+impl fmt::Display for FilePattern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn matches(pattern: &str, path: &str) -> bool {
+        FilePattern::known(pattern).matches(Path::new(path))
+    }
+
+    #[test]
+    fn a_pattern_matches_the_end_of_a_path() {
+        assert!(matches("db.tmp", "data/member/snap/db.tmp") && matches("db.tmp", "db.tmp"));
+        assert!(matches("snap/*", "/var/lib/snap/1") && matches("snap/**", "data/snap/old/1"));
+        assert!(!matches("snap/*", "data/snap/old/1") && !matches("db", "data/old-db"));
+    }
+
+    #[test]
+    fn a_pattern_with_a_root_matches_whole_paths() {
+        assert!(matches("{data}/*", "data/wal") && matches("{home}/*", "conf") && matches("/var/*", "/var/db"));
+        assert!(!matches("{data}/wal", "data/data/wal") && !matches("/db", "/var/db"));
+        assert!(!matches("{home}/**", "/var/db") && !matches("/data/wal", "data/wal") && matches("{data}", "data"));
+    }
+
+    #[test]
+    fn the_pattern_for_a_file_matches_its_successors() {
+        let text = FilePattern::text_for(Path::new("data/member/wal/000a-0001.wal"));
+        assert_eq!(text, "wal/*-*.wal");
+        assert!(matches(&text, "data/member/wal/000b-0fff.wal"));
+        assert!(matches(&FilePattern::text_for(Path::new("/$G/{a}[1]")), "/$G/{a}[1]"));
+    }
+
+    #[test]
+    fn a_pattern_that_can_match_nothing_is_refused() {
+        for text in ["", "wal/", "{id}.log", "a**b", "[a"] {
+            FilePattern::try_from(text.to_owned()).expect_err(text);
+        }
+    }
+}

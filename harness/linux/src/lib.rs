@@ -1,0 +1,15 @@
+//! The mechanisms of Linux on which clusters and faults are built. They know nothing of tests, histories or verdicts.
+
+pub mod clock;
+pub mod container;
+pub mod disk;
+pub mod locked_folder;
+pub mod net;
+pub mod programs;
+pub mod resting_thread;
+pub mod rooted;
+pub mod sandbox;
+pub mod seccomp;
+pub mod tasks;
+pub mod thread_stopper;
+pub mod traceless;

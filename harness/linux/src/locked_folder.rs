@@ -1,0 +1,84 @@
+//! Temporary folders that are locked while they are in use. One that a killed process has left is removed by the next.
+
+use std::fs::{self, File, Permissions, TryLockError};
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+/// The file in such a folder that is locked while its owner lives.
+const LOCK: &str = "lock";
+
+/// A folder with its lock. Its owner removes it, since the last to end may be another process than the one that drops it.
+#[derive(Debug)]
+pub struct LockedFolder {
+    path: PathBuf,
+    /// The kernel releases the lock however its holders end.
+    _lock: File,
+}
+
+impl LockedFolder {
+    /// Creates a folder in `parent` whose name begins with `prefix`, and removes such folders that no process uses.
+    pub fn create(parent: &Path, prefix: &str) -> io::Result<LockedFolder> {
+        // Otherwise another process could take the new folder for an abandoned one, before it is locked.
+        let turn = File::open(parent)?;
+        turn.lock()?;
+        remove_abandoned(parent, prefix);
+
+        // Some servers run as another user, who must be able to reach their data. The umask applies, as for any folder.
+        let permissions = Permissions::from_mode(0o777);
+        let path = tempfile::Builder::new().prefix(prefix).permissions(permissions).tempdir_in(parent)?.keep();
+
+        let lock = File::create(path.join(LOCK))?;
+        lock.lock()?;
+        Ok(LockedFolder { path, _lock: lock })
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Removes the folder with all that is in it.
+    pub fn remove(&self) {
+        remove(&self.path);
+    }
+}
+
+fn remove_abandoned(parent: &Path, prefix: &str) {
+    let entries = fs::read_dir(parent).into_iter().flatten().flatten();
+    let ours = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix));
+
+    for folder in ours.map(|entry| entry.path()) {
+        match File::open(folder.join(LOCK)).map(|lock| lock.try_lock()) {
+            Ok(Ok(())) => remove(&folder),
+            Ok(Err(TryLockError::WouldBlock)) => {}
+            Ok(Err(TryLockError::Error(error))) | Err(error) => {
+                tracing::debug!("cannot remove {}: {error}", folder.display());
+            }
+        }
+    }
+}
+
+fn remove(folder: &Path) {
+    if let Err(error) = fs::remove_dir_all(folder) {
+        tracing::warn!("cannot remove {}: {error}", folder.display());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_folder_that_no_process_uses_is_removed() {
+        let parent = tempfile::tempdir().expect("a temporary folder");
+        let create = || LockedFolder::create(parent.path(), "run-").expect("it is created");
+        let in_use = create();
+
+        let abandoned = parent.path().join("run-old");
+        fs::create_dir_all(abandoned.join("1")).expect("it is created");
+        fs::write(abandoned.join(LOCK), "").expect("it is written");
+
+        let _next = create();
+        assert_eq!([in_use.path().exists(), abandoned.exists()], [true, false]);
+    }
+}

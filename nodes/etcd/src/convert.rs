@@ -1,0 +1,163 @@
+//! Conversion between the messages of the API and the types of the key-value store.
+
+use tonic::Status;
+
+use super::api::etcdserverpb as wire;
+use super::api::mvccpb;
+use super::error::status;
+use grudge_nodes_raft::kv::api::{
+    Consistency, Error, KeySpan, KvDeleteRequest, KvDeleteResponse, KvPair, KvPutRequest, KvPutResponse,
+    KvRangeRequest, KvRangeResponse, KvTxnRequest, KvTxnResponse, OpResponse, Operand, Projection, Relation,
+    RevisionFilter, SortDirection, SortField, TxnCondition, TxnOp,
+};
+
+pub fn range(request: wire::RangeRequest) -> KvRangeRequest {
+    // As in etcd 3.4, an unknown way to sort counts as the default.
+    let order = request.sort_order();
+    let target = request.sort_target();
+
+    KvRangeRequest {
+        filter: RevisionFilter {
+            min_mod: request.min_mod_revision,
+            max_mod: request.max_mod_revision,
+            min_create: request.min_create_revision,
+            max_create: request.max_create_revision,
+        },
+        span: KeySpan::from_wire(request.key, request.range_end),
+        limit: request.limit,
+        revision: request.revision,
+        consistency: if request.serializable { Consistency::Serializable } else { Consistency::Linearizable },
+        projection: match (request.count_only, request.keys_only) {
+            (true, _) => Projection::CountOnly,
+            (false, true) => Projection::KeysOnly,
+            (false, false) => Projection::Full,
+        },
+        order: match order {
+            wire::range_request::SortOrder::None => SortDirection::None,
+            wire::range_request::SortOrder::Ascend => SortDirection::Ascend,
+            wire::range_request::SortOrder::Descend => SortDirection::Descend,
+        },
+        target: match target {
+            wire::range_request::SortTarget::Key => SortField::Key,
+            wire::range_request::SortTarget::Version => SortField::Version,
+            wire::range_request::SortTarget::Create => SortField::Create,
+            wire::range_request::SortTarget::Mod => SortField::Mod,
+            wire::range_request::SortTarget::Value => SortField::Value,
+        },
+    }
+}
+
+pub fn put(request: wire::PutRequest) -> KvPutRequest {
+    KvPutRequest {
+        key: request.key,
+        value: request.value,
+        lease: request.lease,
+        prev_kv: request.prev_kv,
+        ignore_value: request.ignore_value,
+        ignore_lease: request.ignore_lease,
+    }
+}
+
+pub fn delete_range(request: wire::DeleteRangeRequest) -> KvDeleteRequest {
+    KvDeleteRequest { span: KeySpan::from_wire(request.key, request.range_end), prev_kv: request.prev_kv }
+}
+
+pub fn txn(request: wire::TxnRequest) -> Result<KvTxnRequest, Status> {
+    Ok(KvTxnRequest {
+        compare: request.compare.into_iter().map(compare).collect::<Result<_, _>>()?,
+        success: request.success.into_iter().map(op).collect::<Result<_, _>>()?,
+        failure: request.failure.into_iter().map(op).collect::<Result<_, _>>()?,
+    })
+}
+
+fn op(op: wire::RequestOp) -> Result<TxnOp, Status> {
+    use wire::request_op::Request;
+    Ok(match op.request {
+        Some(Request::RequestRange(request)) => TxnOp::Range(range(request)),
+        Some(Request::RequestPut(request)) => TxnOp::Put(put(request)),
+        Some(Request::RequestDeleteRange(request)) => TxnOp::DeleteRange(delete_range(request)),
+        Some(Request::RequestTxn(request)) => TxnOp::Txn(txn(request)?),
+        // This is the error that etcd returns for an empty operation.
+        None => return Err(status(Error::KeyNotFound)),
+    })
+}
+
+fn compare(compare: wire::Compare) -> Result<TxnCondition, Status> {
+    use wire::compare::{CompareResult, CompareTarget, TargetUnion};
+    let unknown = |_| Status::invalid_argument("etcdserver: unknown kind of comparison");
+    let relation = match CompareResult::try_from(compare.result).map_err(unknown)? {
+        CompareResult::Equal => Relation::Equal,
+        CompareResult::Greater => Relation::Greater,
+        CompareResult::Less => Relation::Less,
+        CompareResult::NotEqual => Relation::NotEqual,
+    };
+
+    // A value that is missing or belongs to another target counts as zero.
+    let operand = match (CompareTarget::try_from(compare.target).map_err(unknown)?, compare.target_union) {
+        (CompareTarget::Version, Some(TargetUnion::Version(version))) => Operand::Version(version),
+        (CompareTarget::Version, _) => Operand::Version(0),
+        (CompareTarget::Create, Some(TargetUnion::CreateRevision(revision))) => Operand::Create(revision),
+        (CompareTarget::Create, _) => Operand::Create(0),
+        (CompareTarget::Mod, Some(TargetUnion::ModRevision(revision))) => Operand::Mod(revision),
+        (CompareTarget::Mod, _) => Operand::Mod(0),
+        (CompareTarget::Value, Some(TargetUnion::Value(value))) => Operand::Value(value),
+        (CompareTarget::Value, _) => Operand::Value(bytes::Bytes::new()),
+        (CompareTarget::Lease, Some(TargetUnion::Lease(lease))) => Operand::Lease(lease),
+        (CompareTarget::Lease, _) => Operand::Lease(0),
+    };
+
+    Ok(TxnCondition { span: KeySpan::from_wire(compare.key, compare.range_end), relation, operand })
+}
+
+pub(super) fn range_response(header: wire::ResponseHeader, response: KvRangeResponse) -> wire::RangeResponse {
+    wire::RangeResponse {
+        header: Some(header),
+        kvs: response.kvs.into_iter().map(key_value).collect(),
+        more: response.more,
+        count: response.count,
+    }
+}
+
+pub(super) fn put_response(header: wire::ResponseHeader, response: KvPutResponse) -> wire::PutResponse {
+    wire::PutResponse { header: Some(header), prev_kv: response.prev_kv.map(key_value) }
+}
+
+pub(super) fn delete_range_response(
+    header: wire::ResponseHeader,
+    response: KvDeleteResponse,
+) -> wire::DeleteRangeResponse {
+    wire::DeleteRangeResponse {
+        header: Some(header),
+        deleted: response.deleted,
+        prev_kvs: response.prev_kvs.into_iter().map(key_value).collect(),
+    }
+}
+
+pub(super) fn txn_response(header: wire::ResponseHeader, response: KvTxnResponse) -> wire::TxnResponse {
+    use wire::response_op::Response;
+
+    // The headers inside carry only the revision.
+    let inner = wire::ResponseHeader { revision: header.revision, ..wire::ResponseHeader::default() };
+    let responses = response.responses.into_iter().map(|response| {
+        let response = match response {
+            OpResponse::Range(response) => Response::ResponseRange(range_response(inner, response)),
+            OpResponse::Put(response) => Response::ResponsePut(put_response(inner, response)),
+            OpResponse::DeleteRange(response) => Response::ResponseDeleteRange(delete_range_response(inner, response)),
+            OpResponse::Txn(response) => Response::ResponseTxn(txn_response(inner, response)),
+        };
+        wire::ResponseOp { response: Some(response) }
+    });
+
+    wire::TxnResponse { header: Some(header), succeeded: response.succeeded, responses: responses.collect() }
+}
+
+pub(super) fn key_value(kv: KvPair) -> mvccpb::KeyValue {
+    mvccpb::KeyValue {
+        key: kv.key,
+        create_revision: kv.create_revision,
+        mod_revision: kv.mod_revision,
+        version: kv.version,
+        value: kv.value,
+        lease: kv.lease,
+    }
+}

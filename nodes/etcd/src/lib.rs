@@ -1,0 +1,110 @@
+//! The etcd v3 API in front of a key-value replica.
+//!
+//! `etcdctl` and other clients get the same answers, error texts and codes as from etcd 3.4: over gRPC ([`services`]),
+//! and as JSON over HTTP/1.1 on the same port ([`http`]). A write is one request to the replica, without retries.
+//!
+//! # Not supported
+//!
+//! Users and roles, TLS, and the v2 API.
+
+mod authority;
+pub mod backup;
+pub mod convert;
+mod error;
+mod http;
+mod service;
+mod services;
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::error::Error;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{FutureExt, TryFutureExt};
+use hyper::body::Incoming;
+use hyper::server::conn::{http1, http2};
+use hyper::service::service_fn;
+use hyper::{Request, Response};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use tokio::io::AsyncReadExt;
+use tokio::net::{TcpListener, TcpStream};
+use tonic::body::Body;
+
+use self::authority::ClientStream;
+pub use error::status;
+use grudge_nodes_core::replica::{NodeId, Replica};
+use grudge_nodes_core::runtime::connections;
+use grudge_nodes_core::runtime::driver::Handle;
+use grudge_nodes_raft::kv::api::{KvReply, KvRequest};
+use service::EtcdService;
+
+/// Messages and services of the API, generated from `proto/` by `make proto`.
+#[allow(missing_docs, clippy::all, clippy::pedantic, rustdoc::all)]
+pub mod api {
+    include!("api/etcd.rs");
+}
+
+/// The first bytes of a connection of HTTP/2 (RFC 9113, §3.4).
+const HTTP2_START: [u8; 3] = *b"PRI";
+/// The interval of keep-alive pings, and the time limit for their answers.
+const PING_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The members of the cluster, as clients see them.
+#[derive(Clone, Debug)]
+pub struct Members {
+    /// The name of the cluster. Its id is derived from it.
+    pub cluster: String,
+    /// The addresses for peers and for clients of those members of which the replica was not told any.
+    pub members: BTreeMap<NodeId, (SocketAddr, SocketAddr)>,
+}
+
+/// Serves clients until the future is dropped, which ends their connections.
+pub async fn serve<R>(handle: Handle<R>, members: Members, listener: TcpListener) -> Infallible
+where
+    R: Replica<Request = KvRequest, Reply = KvReply>,
+{
+    serve_calls(EtcdService::new(handle.retyped(), members), listener).await
+}
+
+async fn serve_calls(service: EtcdService, listener: TcpListener) -> Infallible {
+    let service = Arc::new(service);
+    let serve = |stream, from| {
+        serve_connection(Arc::clone(&service), stream)
+            .unwrap_or_else(move |error| tracing::debug!(%from, %error, "connection lost"))
+    };
+    connections::accept(listener, connections::limit(), serve).await
+}
+
+async fn serve_connection(service: Arc<EtcdService>, mut stream: TcpStream) -> Result<(), Box<dyn Error>> {
+    let mut first = [0; HTTP2_START.len()];
+    stream.read_exact(&mut first).await?;
+
+    // hyper moves the future of a request several times, which costs more than one allocation.
+    let route = service_fn(move |request| respond(Arc::clone(&service), request).boxed().map(Ok::<_, Infallible>));
+
+    if first != HTTP2_START {
+        let stream = TokioIo::new(ClientStream::http1(stream, &first));
+        return Ok(http1::Builder::new().serve_connection(stream, route).await?);
+    }
+
+    let mut http = http2::Builder::new(TokioExecutor::new());
+    http.timer(TokioTimer::new()).keep_alive_interval(PING_INTERVAL).keep_alive_timeout(PING_INTERVAL);
+
+    // A client sends all its calls and watches over one connection, so their number is not limited.
+    http.max_concurrent_streams(None).auto_date_header(false);
+    Ok(http.serve_connection(TokioIo::new(ClientStream::http2(stream, &first)), route).await?)
+}
+
+async fn respond(service: Arc<EtcdService>, request: Request<Incoming>) -> Response<Body> {
+    // The path of a call begins with the name of its service, which has a dot after its package.
+    let is_call = request.uri().path().split('/').nth(1).is_some_and(|first| first.contains('.'));
+    let request = request.map(Body::new);
+
+    if is_call && request.version() == hyper::Version::HTTP_2 {
+        services::call(service, request).await
+    } else {
+        http::respond(service, request).boxed().await
+    }
+}

@@ -1,0 +1,203 @@
+//! The catalogue: nodes with their services and health checks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use grudge_nodes_core::service::Json;
+
+/// The check that says whether gossip finds a node alive.
+pub(super) const SERF_HEALTH: &str = "serfHealth";
+
+/// The result of a check. The worse of two is the greater.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum CheckStatus {
+    Passing,
+    Warning,
+    #[default]
+    Critical,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct HealthCheck {
+    pub name: String,
+    pub status: CheckStatus,
+    pub notes: String,
+    pub output: String,
+    /// The id of its service; empty for a check of the whole node.
+    pub service: String,
+    /// The time without a report after which it fails.
+    pub ttl: Option<Duration>,
+    pub rules: CheckRules,
+}
+
+/// What an agent does for a check.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(from = "StoredRules", into = "StoredRules")]
+pub(super) struct CheckRules {
+    pub probe: Option<CheckProbe>,
+    /// What is asked of the probe's URL, if not a plain `GET`.
+    pub request: Option<CheckRequest>,
+    /// The time in the critical state after which its service is removed.
+    pub deregister_after: Option<Duration>,
+}
+
+/// Earlier releases have stored an `Option<CheckProbe>`, which is encoded like the first two variants.
+#[derive(Serialize, Deserialize)]
+enum StoredRules {
+    None,
+    Probe(CheckProbe),
+    Whole { probe: Option<CheckProbe>, request: Option<CheckRequest>, deregister_after: Option<Duration> },
+}
+
+impl From<StoredRules> for CheckRules {
+    fn from(stored: StoredRules) -> CheckRules {
+        match stored {
+            StoredRules::None => CheckRules::default(),
+            StoredRules::Probe(probe) => CheckRules { probe: Some(probe), ..CheckRules::default() },
+            StoredRules::Whole { probe, request, deregister_after } => CheckRules { probe, request, deregister_after },
+        }
+    }
+}
+
+impl From<CheckRules> for StoredRules {
+    fn from(rules: CheckRules) -> StoredRules {
+        match rules {
+            CheckRules { probe, request: None, deregister_after: None } => {
+                probe.map_or(StoredRules::None, StoredRules::Probe)
+            }
+            CheckRules { probe, request, deregister_after } => StoredRules::Whole { probe, request, deregister_after },
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct CheckRequest {
+    pub method: String,
+    pub headers: BTreeMap<String, Vec<String>>,
+    pub body: String,
+}
+
+/// Where and how often the agent makes a check.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct CheckProbe {
+    /// A URL for HTTP, or an address for TCP.
+    pub target: String,
+    pub interval: Duration,
+    pub timeout: Duration,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct CatalogNode {
+    pub document: Json,
+    pub services: BTreeMap<String, Json>,
+    pub checks: BTreeMap<String, HealthCheck>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum CatalogItem {
+    Node,
+    Service(String),
+    Check(String),
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Catalog {
+    pub nodes: BTreeMap<String, CatalogNode>,
+}
+
+pub(super) fn tags(service: &Value) -> impl Iterator<Item = &str> {
+    service["Tags"].as_array().into_iter().flatten().filter_map(Value::as_str)
+}
+
+/// Returns true if a service takes connections with the certificates of the authority.
+pub(super) fn is_connect_native(service: &Value) -> bool {
+    service["Connect"]["Native"] == true
+}
+
+impl Catalog {
+    pub fn check(&self, node: &str, check: &str) -> Option<&HealthCheck> {
+        self.nodes.get(node)?.checks.get(check)
+    }
+
+    /// Returns the names of a node's services that have these ids. The empty id stands for all.
+    pub fn service_names(&self, node: &str, ids: &BTreeSet<String>) -> BTreeSet<String> {
+        let Some(CatalogNode { services, .. }) = self.nodes.get(node) else { return BTreeSet::new() };
+        let name = |Json(service): &Json| service["Service"].as_str().unwrap_or_default().to_owned();
+
+        if ids.contains("") {
+            services.values().map(name).collect()
+        } else {
+            ids.iter().filter_map(|id| services.get(id)).map(name).collect()
+        }
+    }
+
+    /// Returns the ids of the services that a registration concerns, with the empty one if it concerns the whole node.
+    pub fn concerned_by(&self, name: &str, new: &CatalogNode, keep_node: bool) -> BTreeSet<String> {
+        let replaced = new.checks.keys().filter_map(|id| self.check(name, id));
+        let of_checks = new.checks.values().chain(replaced).map(|check| &check.service);
+        let mut ids: BTreeSet<String> = new.services.keys().chain(of_checks).cloned().collect();
+
+        if !keep_node && self.nodes.get(name).is_some_and(|node| node.document != new.document) {
+            ids.insert(String::new());
+        }
+        ids
+    }
+
+    /// Adds services and checks to a node. With `keep_node`, one that exists keeps its document. Fails with the id of a
+    /// service that a check names and that does not exist.
+    pub fn register(&mut self, name: &str, new: CatalogNode, keep_node: bool) -> Result<(), String> {
+        // A check may belong to a service that is registered already, or to one that comes with it.
+        let exists =
+            |id: &String| self.nodes.get(name).into_iter().chain([&new]).any(|node| node.services.contains_key(id));
+        if let Some(check) = new.checks.values().find(|check| !check.service.is_empty() && !exists(&check.service)) {
+            return Err(check.service.clone());
+        }
+
+        let Some(node) = self.nodes.get_mut(name) else {
+            self.nodes.insert(name.to_owned(), new);
+            return Ok(());
+        };
+
+        if !keep_node {
+            node.document = new.document;
+        }
+
+        node.services.extend(new.services);
+        node.checks.extend(new.checks);
+        Ok(())
+    }
+
+    /// Removes an item with all that belongs to it. Returns false if it did not exist.
+    pub fn deregister(&mut self, name: &str, item: &CatalogItem) -> bool {
+        let Some(node) = self.nodes.get_mut(name) else { return false };
+        match item {
+            CatalogItem::Node => self.nodes.remove(name).is_some(),
+            CatalogItem::Check(id) => node.checks.remove(id).is_some(),
+
+            CatalogItem::Service(id) => {
+                // The checks of a service go with it; those of the whole node stay.
+                node.checks.retain(|_, check| check.service.is_empty() || check.service != *id);
+                node.services.remove(id).is_some()
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use grudge_nodes_core::replica::encoding::encode;
+
+    #[test]
+    fn the_probe_of_an_earlier_release_is_decoded_as_rules() {
+        let probe =
+            CheckProbe { target: "db:1".into(), interval: Duration::from_secs(1), timeout: Duration::from_secs(2) };
+        for probe in [None, Some(probe)] {
+            assert_eq!(postcard::from_bytes(&encode(&probe)), Ok(CheckRules { probe, ..CheckRules::default() }));
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! `grudge node zab` with options alone.
+
+use super::ZooServer;
+use super::properties::Property;
+use super::settings::{Key, ServiceSettings};
+use crate::command::process::Process;
+use crate::command::{NodeArgs, wall_ms};
+use crate::protocols::zab;
+use crate::replica::NodeId;
+use crate::replica::address::HostPort;
+use crate::stores::znode;
+
+impl NodeArgs {
+    /// Checks the settings of a ZooKeeper server.
+    pub(in crate::command) fn check_zab(&self) -> anyhow::Result<()> {
+        self.zab_settings()?.check_timeouts(self.znode_config(0).tick)
+    }
+
+    /// Describes the server that the options ask for.
+    pub(in crate::command) fn zoo_server(&self) -> anyhow::Result<ZooServer> {
+        let settings = self.zab_settings()?;
+        let segments = settings.data_log_dir.clone().unwrap_or_else(|| self.data.clone());
+
+        let process = Process { segments, ..self.process()? };
+        let config = self.znode_config(wall_ms()?);
+        Ok(ZooServer { process, config, settings, client: Some(self.client) })
+    }
+
+    /// Returns the configuration of a ZooKeeper server; `wall_ms` is the current time in milliseconds since 1970.
+    #[must_use]
+    pub fn znode_config(&self, wall_ms: i64) -> znode::ZkConfig {
+        let id = NodeId(self.id);
+        let peers = self.addresses().into_keys().collect();
+        let mut zab = zab::ZabConfig {
+            members: self.zab_members(),
+            is_joining: self.join,
+            cluster: self.cluster.clone(),
+            bugs: self.bugs.clone(),
+            ..zab::ZabConfig::new(id, peers)
+        };
+        if let Some(tick) = self.tick() {
+            zab.tick = tick / 5;
+        }
+
+        let mut config = znode::ZkConfig::new(zab, wall_ms, self.own_seed());
+        if let Some(transactions) = self.snapshot_after {
+            config = config.snapshot_after(transactions);
+        }
+
+        let tick = self.tick().unwrap_or(config.tick);
+        let config = znode::ZkConfig { tick, piece_bytes: self.snapshot_piece as usize, ..config };
+
+        // `check` has reported a wrong setting.
+        self.zab_settings().unwrap_or_default().configure(config)
+    }
+
+    fn zab_settings(&self) -> anyhow::Result<ServiceSettings> {
+        let mut settings = ServiceSettings::default();
+        for (name, value) in &self.settings {
+            let key = settings.apply(&Property::given("--set", name, value))?;
+            anyhow::ensure!(
+                key == Key::Known,
+                "--set {name}: zab has no such setting beside its options; see docs/zookeeper.md"
+            );
+        }
+        Ok(settings)
+    }
+
+    fn zab_members(&self) -> zab::Members {
+        let member = |((id, address), rank): ((NodeId, HostPort), u64)| {
+            let is_voter = self.voters.is_none_or(|voters| rank < voters);
+            let role = if is_voter { zab::MemberRole::Participant } else { zab::MemberRole::Observer };
+            (id, zab::Member { role, ..zab::Member::at(address) })
+        };
+        zab::Members(self.advertised_addresses().into_iter().zip(0..).map(member).collect())
+    }
+}

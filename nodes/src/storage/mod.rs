@@ -1,5 +1,0 @@
-//! The durable storage of a replica: a write-ahead log, and snapshots that replace its beginning.
-
-pub(crate) mod log_growth;
-pub mod snapshot;
-pub mod wal;
