@@ -33,6 +33,7 @@ impl LockedFolder {
         Ok(LockedFolder { path, _lock: lock })
     }
 
+    /// Returns the path of the folder.
     pub fn path(&self) -> &Path {
         &self.path
     }

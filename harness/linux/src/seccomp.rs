@@ -18,8 +18,23 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg};
 use tokio::process::Command;
 
-nix::ioctl_readwrite_bad!(receive, libc::SECCOMP_IOCTL_NOTIF_RECV, libc::seccomp_notif);
-nix::ioctl_readwrite_bad!(send, libc::SECCOMP_IOCTL_NOTIF_SEND, libc::seccomp_notif_resp);
+/// The requests to a filter's listener. The macro makes its functions public, so this module keeps them inside.
+mod ioctl {
+    use nix::libc;
+
+    nix::ioctl_readwrite_bad!(
+        /// Takes the next system call that was stopped.
+        receive,
+        libc::SECCOMP_IOCTL_NOTIF_RECV,
+        libc::seccomp_notif
+    );
+    nix::ioctl_readwrite_bad!(
+        /// Answers a system call that was stopped.
+        send,
+        libc::SECCOMP_IOCTL_NOTIF_SEND,
+        libc::seccomp_notif_resp
+    );
+}
 
 /// `AUDIT_ARCH_…`: the machine, 64 bits, little-endian (linux/audit.h). Calls of 32-bit programs have other numbers,
 /// and pass.
@@ -39,12 +54,21 @@ pub enum Rule {
     /// Every call with this number.
     Every(libc::c_long),
     /// The calls with this number whose argument at `index` is the `int` `value`.
-    With { number: libc::c_long, index: u32, value: i32 },
+    With {
+        /// The number of the system call.
+        number: libc::c_long,
+        /// The position of the argument, from 0.
+        index: u32,
+        /// The value that the argument must have.
+        value: i32,
+    },
 }
 
 /// A system call that was stopped.
 pub struct Call {
+    /// The number of the system call.
     pub number: libc::c_long,
+    /// Its arguments, as they were in the registers.
     pub arguments: [u64; 6],
     /// The calling thread, by its id in the PID namespace of the harness.
     pub thread: u32,
@@ -201,7 +225,7 @@ fn handle_calls(listener: &Arc<OwnedFd>, handler: &Arc<Handler>) {
         let mut call: libc::seccomp_notif = unsafe { std::mem::zeroed() };
 
         // SAFETY: the listener is open, and the kernel writes no more than one such call.
-        match waited.and_then(|_| unsafe { receive(listener.as_raw_fd(), &raw mut call) }) {
+        match waited.and_then(|_| unsafe { ioctl::receive(listener.as_raw_fd(), &raw mut call) }) {
             Ok(_) => {}
             // The caller was killed in between.
             Err(Errno::EINTR | Errno::ENOENT) => continue,
@@ -225,7 +249,7 @@ fn answer(listener: &OwnedFd, notice: &libc::seccomp_notif, handler: &Handler) {
     }
 
     // SAFETY: the listener is open, and the response a whole one. It fails if the caller was killed meanwhile.
-    if let Err(error) = unsafe { send(listener.as_raw_fd(), &raw mut response) } {
+    if let Err(error) = unsafe { ioctl::send(listener.as_raw_fd(), &raw mut response) } {
         tracing::debug!("a system call of a node is not answered: {error}");
     }
 }

@@ -11,6 +11,7 @@ use grudge_nodes_raft::kv::api::{
     RevisionFilter, SortDirection, SortField, TxnCondition, TxnOp,
 };
 
+/// Converts a request to read keys into the store's form.
 pub fn range(request: wire::RangeRequest) -> KvRangeRequest {
     // As in etcd 3.4, an unknown way to sort counts as the default.
     let order = request.sort_order();
@@ -47,6 +48,7 @@ pub fn range(request: wire::RangeRequest) -> KvRangeRequest {
     }
 }
 
+/// Converts a request to write a key into the store's form.
 pub fn put(request: wire::PutRequest) -> KvPutRequest {
     KvPutRequest {
         key: request.key,
@@ -58,10 +60,12 @@ pub fn put(request: wire::PutRequest) -> KvPutRequest {
     }
 }
 
+/// Converts a request to delete keys into the store's form.
 pub fn delete_range(request: wire::DeleteRangeRequest) -> KvDeleteRequest {
     KvDeleteRequest { span: KeySpan::from_wire(request.key, request.range_end), prev_kv: request.prev_kv }
 }
 
+/// Converts a transaction into the store's form. An empty operation or an unknown kind of comparison is an error.
 pub fn txn(request: wire::TxnRequest) -> Result<KvTxnRequest, Status> {
     Ok(KvTxnRequest {
         compare: request.compare.into_iter().map(compare).collect::<Result<_, _>>()?,

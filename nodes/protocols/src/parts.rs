@@ -42,6 +42,7 @@ pub fn keys_after<K>(key: Option<&K>) -> (Bound<&K>, Bound<&K>) {
 pub struct MapPart<K: Ord, V> {
     /// The range begins after this key, or at the start.
     pub after: Option<K>,
+    /// The entries of the map within the range.
     pub entries: BTreeMap<K, V>,
     /// Unless this is set, the range ends with the last entry.
     is_last: bool,

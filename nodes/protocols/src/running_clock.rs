@@ -17,6 +17,7 @@ pub struct RunningClock {
 }
 
 impl RunningClock {
+    /// Starts a clock at zero. A time of more than `longest_gap` between two inputs counts as a pause.
     pub fn new(now: Time, longest_gap: Duration) -> RunningClock {
         RunningClock { longest_gap, last_input: now, elapsed: Duration::ZERO }
     }
@@ -34,6 +35,7 @@ impl RunningClock {
         was_paused
     }
 
+    /// Returns the time for which the node has run, without its pauses.
     pub fn now(&self) -> Duration {
         self.elapsed
     }

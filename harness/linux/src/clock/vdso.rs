@@ -22,6 +22,7 @@ pub(super) fn address_range(pid: Pid) -> Result<Range<u64>, String> {
 
 /// The vDSO as the kernel maps it: the same bytes into every process.
 pub struct Image {
+    /// Its contents, an ELF file.
     pub bytes: Vec<u8>,
 }
 

@@ -143,6 +143,7 @@ impl From<io::Error> for StartError {
 
 /// A container that was started. Its owner waits for its end.
 pub struct Started {
+    /// Its processes.
     pub container: Container,
     init: Child,
     reports: BufReader<PipeReader>,
@@ -153,6 +154,7 @@ pub struct Started {
 /// The processes of a container.
 #[derive(Clone, Copy, Debug)]
 pub struct Container {
+    /// The first process of its PID namespace.
     pub init: Pid,
     /// The process of its first command.
     pub main: Pid,

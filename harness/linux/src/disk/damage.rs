@@ -62,11 +62,15 @@ pub enum FileChoice {
 /// An order to damage files.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DamageOrder {
+    /// The paths of the files that may be damaged.
     pub pattern: FilePattern,
+    /// The choice among the files that match.
     pub which: FileChoice,
+    /// What is done to each chosen file.
     pub damage: FileDamage,
     /// The byte at which a file is flipped or cut, from its end if negative; a random one if absent.
     pub offset: Option<i64>,
+    /// The seed of all random choices.
     pub seed: u64,
     /// Set if the node's overlays are mounted. They do not tolerate that a name vanishes underneath.
     pub is_node_up: bool,

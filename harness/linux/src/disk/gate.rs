@@ -73,6 +73,7 @@ impl fmt::Display for FileEvent {
 /// An event at which a call is to be held.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Watch {
+    /// The event that is waited for.
     pub event: FileEvent,
     /// The number of its occurrences that pass first.
     pub skipped: u64,

@@ -16,7 +16,9 @@ pub(super) const WHITEOUT: u32 = SFlag::S_IFIFO.bits() | nix::libc::S_ISVTX;
 
 /// The folders of one overlay.
 pub struct Layer {
+    /// The folder with the files that the node has changed.
     pub upper: PathBuf,
+    /// The folder in which the kernel prepares such changes.
     pub work: PathBuf,
 }
 

@@ -7,6 +7,7 @@ use std::net::Ipv4Addr;
 /// hub.
 pub type Link = (usize, usize);
 
+/// A set of directed links.
 pub type Links = BTreeSet<Link>;
 
 /// The most nodes that fit the address range.

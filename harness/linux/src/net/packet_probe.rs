@@ -150,6 +150,7 @@ impl BurstArrivals {
         BurstArrivals { whole: vec![0; packets], ..BurstArrivals::default() }
     }
 
+    /// Counts a packet that has arrived at `now`, unless it belongs to another round than `round`.
     pub fn note(&mut self, round: u64, payload: &[u8], now: Duration) {
         match ProbePayload::read(payload) {
             Some(probe) if probe.round != round => {}
@@ -197,6 +198,7 @@ impl BurstArrivals {
         self.whole.iter().filter(|times| **times > 0).count() + self.damaged.len()
     }
 
+    /// Returns the measurement so far. Missing packets count as held until the burst is over, and then as lost.
     pub fn counted(&self) -> Sample {
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         let twice = self.whole.iter().chain(self.damaged.values()).filter(|times| **times > 1).count();

@@ -209,6 +209,7 @@ impl ProbeSocket {
         Ok(ProbeSocket(UdpSocket::from_std(socket)?))
     }
 
+    /// Returns the port to which it is bound.
     pub fn port(&self) -> std::io::Result<u16> {
         Ok(self.0.local_addr()?.port())
     }
@@ -251,6 +252,7 @@ pub struct DeliveredLinks {
 }
 
 impl DeliveredLinks {
+    /// Records that a datagram has arrived over this link.
     pub fn note(&self, link: (usize, usize)) {
         self.seen.lock().expect("no holder panics").insert(link);
         self.news.notify_one();

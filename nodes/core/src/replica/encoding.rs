@@ -16,6 +16,7 @@ pub(crate) fn append(bytes: &mut Vec<u8>, value: &impl Serialize) {
     postcard::to_io(value, bytes).expect(ENCODABLE);
 }
 
+/// Returns the length in bytes that the encoding of a value would have.
 pub fn size(value: &impl Serialize) -> usize {
     postcard::experimental::serialized_size(value).expect(ENCODABLE)
 }

@@ -8,7 +8,9 @@ use super::NodeId;
 /// A node, and the name of its cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct Owner<'a> {
+    /// The number of the node.
     pub node: NodeId,
+    /// The name of its cluster.
     pub cluster: &'a str,
 }
 

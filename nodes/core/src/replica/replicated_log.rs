@@ -36,12 +36,15 @@ pub const WINDOW_BYTES: usize = 2 << 20;
 pub struct OfferPause(u8);
 
 impl OfferPause {
+    /// The pause that begins with an offer.
     pub const AFTER_OFFER: OfferPause = OfferPause(4);
 
+    /// Shortens the pause by one heartbeat.
     pub fn count_heartbeat(&mut self) {
         self.0 = self.0.saturating_sub(1);
     }
 
+    /// Returns true if the snapshot may be offered again.
     pub fn is_over(self) -> bool {
         self.0 == 0
     }

@@ -137,11 +137,15 @@ pub fn event_in(line: &str) -> Option<ReplicaEvent> {
     if let EventLine::Event(event) = parse(line)? { Some(event) } else { None }
 }
 
+/// A line of the event file.
 pub enum EventLine {
+    /// The process has started.
     Life,
+    /// The replica has reported an event.
     Event(ReplicaEvent),
 }
 
+/// Parses a line without its line break. Returns `None` if it is malformed.
 pub fn parse(line: &str) -> Option<EventLine> {
     let mut words = line.split(' ');
     let event = match words.next()? {

@@ -19,6 +19,7 @@ pub struct HttpRequest {
     pub query: Vec<(String, String)>,
     /// Its headers, with names in lower case.
     pub headers: Vec<(String, String)>,
+    /// The whole body; empty if there is none.
     pub body: Bytes,
 }
 
@@ -52,6 +53,7 @@ impl HttpRequest {
         self.query.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
+    /// Returns the first value of a parameter of the query.
     pub fn param(&self, name: &str) -> Option<&str> {
         self.params(name).next()
     }
@@ -72,6 +74,7 @@ impl HttpRequest {
         }
     }
 
+    /// Returns the first value of a header, whose name must be given in lower case.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
@@ -107,18 +110,22 @@ pub struct HttpResponse {
 }
 
 impl HttpResponse {
+    /// Creates a response with this status and body, and without headers.
     pub fn text(status: u16, body: impl Into<Bytes>) -> HttpResponse {
         HttpResponse { status, headers: Vec::new(), body: body.into() }
     }
 
+    /// Creates a response with status 200.
     pub fn ok(body: impl Into<Bytes>) -> HttpResponse {
         HttpResponse::text(200, body)
     }
 
+    /// Creates a response with status 200 and a body of JSON.
     pub fn json(body: impl Into<Value>) -> HttpResponse {
         HttpResponse::ok(body.into().to_string()).with("content-type", "application/json")
     }
 
+    /// Refuses a request as invalid, with status 400.
     pub fn bad_request(why: impl Into<Bytes>) -> HttpResponse {
         HttpResponse::text(400, why)
     }
@@ -128,6 +135,7 @@ impl HttpResponse {
         HttpResponse::text(503, token)
     }
 
+    /// Adds a header.
     pub fn with(mut self, header: &str, value: impl Display) -> HttpResponse {
         self.headers.push((header.to_owned(), value.to_string()));
         self

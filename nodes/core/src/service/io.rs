@@ -61,6 +61,7 @@ struct WaitingRequest {
 /// record is durable.
 #[derive(Debug)]
 pub struct Io<S: Service> {
+    /// The configuration with which the node was started.
     pub config: ServiceConfig,
     /// This node.
     pub me: NodeId,
@@ -68,7 +69,9 @@ pub struct Io<S: Service> {
     pub nodes: Vec<NodeId>,
     /// The number of this start of the node, from 1.
     pub life: u64,
+    /// The time of the present input, by the node's monotonic clock.
     pub now: Time,
+    /// The source of random choices, which follow from the seed.
     pub rng: ChaCha8Rng,
     /// The source of private keys. In a process it does not follow from the seed, which is no secret.
     pub secrets: ChaCha20Rng,
@@ -143,6 +146,7 @@ impl<S: Service> Io<S> {
         self.nodes.iter().copied().filter(|node| *node != self.me).collect()
     }
 
+    /// Returns true if the node was started with this planted bug.
     pub fn has_bug(&self, bug: Bug) -> bool {
         self.config.bugs.contains(&bug)
     }

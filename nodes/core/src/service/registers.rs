@@ -13,9 +13,17 @@ use super::{HttpRequest, HttpResponse};
 /// An operation on one register.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum RegisterOp {
+    /// Returns the value.
     Read,
+    /// Replaces the value.
     Write(String),
-    Cas { old: String, new: String },
+    /// Replaces the value if it is the expected one.
+    Cas {
+        /// The expected value.
+        old: String,
+        /// The value that replaces it.
+        new: String,
+    },
 }
 
 impl RegisterOp {

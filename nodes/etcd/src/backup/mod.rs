@@ -43,10 +43,13 @@ struct StoredLease {
 /// A file from which no state can be restored.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackupError {
+    /// The checksum at its end does not match its contents.
     #[error("its checksum is wrong, so it is damaged")]
     Checksum,
+    /// It is not a database of etcd, or its contents cannot be decoded.
     #[error("it is damaged, or was not written by `etcdctl snapshot save`")]
     Malformed,
+    /// It comes from a cluster in which authentication was enabled.
     #[error("it has authentication enabled, which this store does not support: run `etcdctl auth disable` first")]
     Authentication,
 }

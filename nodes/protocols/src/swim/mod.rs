@@ -53,8 +53,11 @@ const MAX_NEWS: usize = 8;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Health {
+    /// It is taken to be running.
     Alive,
+    /// It has missed a probe, and has some time to refute that.
     Suspect,
+    /// It has not refuted a suspicion in time.
     Dead,
     /// It has said that it is no member any more.
     Left,
@@ -105,14 +108,18 @@ enum SwimStep {
     Pull,
 }
 
+/// A timer of the protocol.
 #[derive(Debug)]
 pub enum SwimTimer {
+    /// The next period begins, in which one member is probed.
     Period,
     /// The target of this period has had its time to answer directly.
     NoAck,
     /// The suspicion of a member in one incarnation has run out, unless this node was paused.
     Suspicion {
+        /// The suspected member.
         node: NodeId,
+        /// The incarnation in which it is suspected.
         incarnation: u64,
         /// Its end by the running clock.
         until: Duration,
@@ -273,6 +280,7 @@ impl Swim {
         }
     }
 
+    /// Handles a message of another member: first the news that it carries, then its step.
     pub fn receive(&mut self, io: &mut Io<impl Gossiping>, from: NodeId, Gossip(step, news): Gossip) {
         self.advance_clock(io);
 
@@ -302,6 +310,7 @@ impl Swim {
         }
     }
 
+    /// Handles a timer that is due.
     pub fn timer(&mut self, io: &mut Io<impl Gossiping>, timer: SwimTimer) {
         self.advance_clock(io);
 

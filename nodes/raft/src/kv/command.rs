@@ -52,6 +52,7 @@ impl Operation {
 }
 
 impl Command {
+    /// Encodes the command as the data of an entry.
     pub fn encode(&self) -> Bytes {
         grudge_nodes_core::replica::encoding::encode(self)
     }

@@ -27,7 +27,9 @@ const SHORT_KEY: usize = 20;
 /// The number of a transaction, and the position of a change in it, from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Revision {
+    /// The number of the transaction, which is the revision that clients see.
     pub main: i64,
+    /// The position of the change in its transaction.
     pub sub: i64,
 }
 
@@ -70,6 +72,7 @@ impl From<KvPair> for LiveValue {
 /// A version of a key, as a backup has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredVersion {
+    /// The change that has made this version.
     pub at: Revision,
     /// Of a deletion, only the key is set.
     pub pair: KvPair,

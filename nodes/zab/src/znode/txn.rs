@@ -46,10 +46,12 @@ pub struct SessionTxn {
 }
 
 impl SessionTxn {
+    /// Encodes the transaction as a payload of the broadcast. Its caller, if it has one, comes last.
     pub fn encode(&self) -> Bytes {
         self.caller.as_ref().map_or_else(|| encode(self), |caller| encode(&(self, caller)))
     }
 
+    /// Decodes a payload of the broadcast, with or without a caller.
     pub fn decode(payload: &[u8]) -> Result<SessionTxn, postcard::Error> {
         let (txn, rest) = postcard::take_from_bytes(payload)?;
         let caller = if rest.is_empty() { None } else { Some(postcard::from_bytes(rest)?) };

@@ -13,7 +13,9 @@ pub struct FrontEndOptions {
     pub outstanding_limit: usize,
     /// The four-letter commands that are answered (`4lw.commands.whitelist`).
     pub commands: AllowedCommands,
+    /// The directory of the snapshots (`dataDir`), for the four-letter commands to report.
     pub data_dir: PathBuf,
+    /// The directory of the log's segments (`dataLogDir`), for the same purpose.
     pub data_log_dir: PathBuf,
 }
 
@@ -29,9 +31,12 @@ impl Default for FrontEndOptions {
     }
 }
 
+/// The four-letter commands that a server answers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AllowedCommands {
+    /// Every command.
     All,
+    /// These commands, and `srvr`.
     Only(Vec<FourLetterCommand>),
 }
 

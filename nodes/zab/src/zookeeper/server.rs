@@ -27,13 +27,17 @@ const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The ports for clients.
 pub struct Listeners {
+    /// The port without TLS (`clientPort`), if there is one.
     pub plain: Option<TcpListener>,
+    /// The port with TLS (`secureClientPort`), if there is one.
     pub secure: Option<SecureListener>,
 }
 
 /// A port with TLS.
 pub struct SecureListener {
+    /// The socket on which clients connect.
     pub listener: TcpListener,
+    /// It makes the handshake of TLS on each connection.
     pub acceptor: Acceptor,
 }
 

@@ -79,6 +79,7 @@ struct QueuedPacket {
 }
 
 impl SwitchCore {
+    /// Creates a switch without queues. The random choices of each link follow from the seed.
     pub fn new(seed: u64) -> SwitchCore {
         SwitchCore {
             seed,

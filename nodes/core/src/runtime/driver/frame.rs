@@ -31,6 +31,7 @@ pub struct Handshake {
 }
 
 impl Handshake {
+    /// Creates a handshake without an address or credentials. `boot` identifies this life of the sender.
     pub fn new(cluster: String, from: NodeId, to: NodeId, boot: u64) -> Self {
         Handshake { magic: MAGIC, cluster, from, to, boot, address: None, credentials: None }
     }

@@ -105,6 +105,7 @@ impl FailpointFile {
     }
 }
 
+/// Parses the contents of a halt file: the failpoint, and how often it must be reached.
 pub fn parse(text: &str) -> Option<(Failpoint, u32)> {
     let (point, count) = text.trim().split_once(' ')?;
     Some((Failpoint::from_str(point, false).ok()?, count.parse().ok()?))

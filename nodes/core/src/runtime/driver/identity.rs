@@ -22,9 +22,13 @@ const NEW_FILE: &str = "identity.new";
 /// The node for which a data directory is to be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Charter {
+    /// The name of the protocol that writes the log.
     pub protocol: &'static str,
+    /// The name of the cluster.
     pub cluster: String,
+    /// The number of this node.
     pub node: NodeId,
+    /// The members that were given at this start. A new directory records them as the founders.
     pub members: BTreeSet<NodeId>,
     /// Set if an empty directory joins a cluster that exists.
     pub is_joining: bool,

@@ -16,17 +16,26 @@ use super::{HttpRequest, HttpResponse};
 pub struct DnsQuestion {
     /// In lower case, without the final dot.
     pub name: String,
+    /// The type of the records that are asked for.
     pub kind: RecordType,
 }
 
+/// The type of record that a question asks for.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum RecordType {
+    /// An IPv4 address.
     A,
+    /// An IPv6 address.
     Aaaa,
+    /// The name of which this one is an alias.
     Cname,
+    /// The host and the port of a service.
     Srv,
+    /// A text.
     Txt,
+    /// The start of authority of a zone.
     Soa,
+    /// Records of any type.
     Any,
     /// A type of which no service has records.
     Other,
@@ -35,7 +44,9 @@ pub enum RecordType {
 /// The reply to a question.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct DnsAnswer {
+    /// The outcome of the question.
     pub status: DnsStatus,
+    /// The records that answer it.
     pub answers: Vec<DnsRecord>,
     /// The zone's SOA, if there is no answer. It tells a resolver how long to remember that.
     pub authority: Vec<DnsRecord>,
@@ -43,6 +54,7 @@ pub struct DnsAnswer {
     pub additional: Vec<DnsRecord>,
 }
 
+/// The outcome of a question, which becomes the response code.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DnsStatus {
@@ -57,30 +69,45 @@ pub enum DnsStatus {
     Failed,
 }
 
+/// A resource record.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DnsRecord {
+    /// The name to which it belongs.
     pub name: String,
     /// The seconds for which a resolver may keep it.
     pub ttl: u32,
+    /// Its type and its contents.
     pub data: RecordData,
 }
 
+/// The contents of a record, by its type.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RecordData {
     /// A or AAAA, by the family of the address.
     Address(IpAddr),
+    /// The name of which this one is an alias.
     Cname(String),
+    /// The place of one instance of a service (RFC 2782).
     Srv {
+        /// Clients try the instances with the lowest priority first.
         priority: u16,
+        /// Its share of the clients among the instances of the same priority.
         weight: u16,
+        /// The port on which it listens.
         port: u16,
+        /// The name of its host.
         target: String,
     },
+    /// A text.
     Txt(String),
+    /// The start of authority of a zone.
     Soa {
+        /// The name of the zone's primary server.
         server: String,
+        /// The mail address of its administrator, with a dot in place of the `@`.
         mailbox: String,
+        /// The version of the zone.
         serial: u32,
     },
 }
@@ -95,6 +122,7 @@ impl RecordType {
 }
 
 impl DnsQuestion {
+    /// Reads a question from the parameters `name` and `type` of a request. The type is `A` unless it is given.
     pub fn of(request: &HttpRequest) -> Result<DnsQuestion, HttpResponse> {
         let name = request.param("name").ok_or_else(|| HttpResponse::bad_request("`name` is missing"))?;
         let wanted = request.param("type").unwrap_or("A");

@@ -17,6 +17,7 @@ use crate::service::{Handled, HttpRequest, Io, Service};
 /// The most messages that a node can send itself in one step. With more, it is taken to be in an endless loop.
 const MAX_OWN_MESSAGES: u32 = 100_000;
 
+/// The replica of a program as a service.
 pub struct Adapter<R> {
     replica: R,
     /// The number of messages that it has sent itself in this step.

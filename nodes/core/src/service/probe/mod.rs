@@ -39,7 +39,9 @@ pub struct Probe {
     pub http: HttpCheck,
     /// What is asked of `HOST:PORT`, if it is a server of MySQL.
     pub mysql: Option<MysqlCheck>,
+    /// The pause between the end of one check and the next.
     pub interval: Duration,
+    /// The time after which a check without an answer has failed.
     pub timeout: Duration,
     /// The result that the service knows, if any; only another one is reported.
     pub healthy: Option<bool>,
@@ -52,9 +54,11 @@ pub struct Probe {
 /// The request of a health check by HTTP, and the response that it expects. The default is `GET`, and any 2xx.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct HttpCheck {
+    /// The method of the request, such as `GET`.
     pub method: String,
     /// The values of each header. `Host` replaces the URL's.
     pub headers: BTreeMap<String, Vec<String>>,
+    /// The body of the request; empty for none.
     pub body: String,
     /// The only status that is healthy. Without it, any 2xx is.
     pub status: Option<u16>,

@@ -6,14 +6,18 @@ use serde::{Deserialize, Serialize};
 /// A query that must succeed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct MysqlCheck {
+    /// The user as whom the check logs in.
     pub user: String,
+    /// That user's password.
     pub password: String,
+    /// The statement of SQL that is run.
     pub query: String,
     /// Set if the query shows a variable, which must not be `ON`.
     pub must_be_off: bool,
 }
 
 impl MysqlCheck {
+    /// Fails if this build has no client of MySQL, so that no such check can be made.
     pub fn ensure_supported() -> Result<()> {
         ensure!(cfg!(feature = "databases"), "this build has no client of MySQL: it lacks the feature `databases`");
         Ok(())

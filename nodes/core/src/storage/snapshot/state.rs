@@ -16,9 +16,12 @@ pub(super) type Cursor = Bytes;
 pub trait SnapshotState: Clone + Debug + Send + Sync + 'static {
     /// The rest of the state. In format version 1 it has the items, too, and no piece follows.
     type Head: Serialize + DeserializeOwned;
+    /// The key of an item. A piece begins after the last key of the piece before it.
     type Key: Serialize + DeserializeOwned;
+    /// The value of an item.
     type Value: Serialize + DeserializeOwned;
 
+    /// Returns the part of the state that is not among its items.
     fn head(&self) -> Self::Head;
 
     /// Builds a state from its head. Returns `None` if the head is invalid.

@@ -40,6 +40,7 @@ enum TransferStep {
 /// An action that the caller must carry out.
 #[derive(Debug)]
 pub enum TransferEffect<M> {
+    /// Send this message to that peer.
     Send(NodeId, TransferMessage),
     /// The snapshot in this message of that peer is complete. Pass it to the log, then call [`Snapshots::follow`].
     Deliver(NodeId, M),

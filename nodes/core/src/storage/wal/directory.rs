@@ -140,7 +140,9 @@ impl Directory {
 /// The bytes in the files of a log.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskUse {
+    /// The bytes in all snapshots.
     pub snapshots: u64,
+    /// The bytes in all segments, the active one included.
     pub segments: u64,
 }
 

@@ -118,6 +118,7 @@ pub fn encode_file<T: Serialize>(records: &[T]) -> Result<Vec<u8>, WalError> {
 
 /// A decoded segment.
 pub struct LogFile<T> {
+    /// The records before the torn tail, in the order in which they were appended.
     pub records: Vec<T>,
     start: u64,
     /// The length of the part that is known to be durable; at most `end`.

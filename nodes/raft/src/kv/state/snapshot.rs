@@ -139,6 +139,7 @@ impl StateBuilder {
         self.0.insert((key, at), (pair.version > 0).then(|| pair.into()))
     }
 
+    /// Returns the state with all versions that were added.
     pub fn finish(self) -> KvState {
         self.0
     }

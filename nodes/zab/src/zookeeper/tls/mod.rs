@@ -29,15 +29,20 @@ pub enum ClientAuth {
 /// The settings `ssl.*`.
 #[derive(Clone, Debug, Default)]
 pub struct TlsOptions {
+    /// The server's private key and its certificates (`ssl.keyStore`).
     pub key_store: StoreFile,
+    /// The certificates by which those of clients are verified (`ssl.trustStore`).
     pub trust_store: StoreFile,
+    /// What is asked of a client's certificate.
     pub client_auth: ClientAuth,
 }
 
 /// The place and the password of a store.
 #[derive(Clone, Default)]
 pub struct StoreFile {
+    /// The path of the file, if one is set.
     pub location: Option<PathBuf>,
+    /// Its password; empty if none is set.
     pub password: String,
 }
 
