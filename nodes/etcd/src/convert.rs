@@ -1,15 +1,14 @@
 //! Conversion between the messages of the API and the types of the key-value store.
 
-use tonic::Status;
-
-use super::api::etcdserverpb as wire;
-use super::api::mvccpb;
-use super::error::status;
 use grudge_nodes_raft::kv::api::{
     Consistency, Error, KeySpan, KvDeleteRequest, KvDeleteResponse, KvPair, KvPutRequest, KvPutResponse,
     KvRangeRequest, KvRangeResponse, KvTxnRequest, KvTxnResponse, OpResponse, Operand, Projection, Relation,
     RevisionFilter, SortDirection, SortField, TxnCondition, TxnOp,
 };
+use tonic::Status;
+
+use super::api::{etcdserverpb as wire, mvccpb};
+use super::error::status;
 
 /// Converts a request to read keys into the store's form.
 pub fn range(request: wire::RangeRequest) -> KvRangeRequest {

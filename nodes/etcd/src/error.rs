@@ -1,10 +1,9 @@
 //! The gRPC code of each error. The texts are those of [`Error`].
 
-use tonic::{Code, Status};
-
 use grudge_nodes_core::replica::roster::ChangeRefusal;
 use grudge_nodes_core::runtime::driver::Stopped;
 use grudge_nodes_raft::kv::api::Error;
+use tonic::{Code, Status};
 
 /// Returns the gRPC status with which etcd reports an error.
 #[must_use]

@@ -23,6 +23,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{FutureExt, TryFutureExt};
+use grudge_nodes_core::replica::{NodeId, Replica};
+use grudge_nodes_core::runtime::connections;
+use grudge_nodes_core::runtime::driver::Handle;
+use grudge_nodes_raft::kv::api::{KvReply, KvRequest};
 use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
@@ -34,10 +38,6 @@ use tonic::body::Body;
 
 use self::authority::ClientStream;
 pub use error::status;
-use grudge_nodes_core::replica::{NodeId, Replica};
-use grudge_nodes_core::runtime::connections;
-use grudge_nodes_core::runtime::driver::Handle;
-use grudge_nodes_raft::kv::api::{KvReply, KvRequest};
 use service::EtcdService;
 
 /// Messages and services of the API, generated from `proto/` by `make proto`.

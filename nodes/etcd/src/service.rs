@@ -3,6 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use grudge_nodes_core::runtime::driver::Handle;
+use grudge_nodes_raft::kv::KvReplica;
+use grudge_nodes_raft::kv::api::{
+    AdminRequest, AdminResponse, Error, KvHeader, KvRequest, KvResponse, KvStatus, ResponseWithHeader,
+};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::sleep;
 use tonic::{Response, Status};
@@ -10,11 +15,6 @@ use tonic::{Response, Status};
 use super::Members;
 use super::api::etcdserverpb as wire;
 use super::error::{status, stopped};
-use grudge_nodes_core::runtime::driver::Handle;
-use grudge_nodes_raft::kv::KvReplica;
-use grudge_nodes_raft::kv::api::{
-    AdminRequest, AdminResponse, Error, KvHeader, KvRequest, KvResponse, KvStatus, ResponseWithHeader,
-};
 
 /// The version of etcd whose behaviour this is.
 pub(super) const ETCD_VERSION: &str = "3.4.0";

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::iter::{self, Peekable};
 use std::ops::Bound;
 
-use serde::{Deserialize, Serialize};
-
 use grudge_nodes_core::replica::encoding::size;
+use serde::{Deserialize, Serialize};
 
 /// A part ends with the item that brings it to so many bytes.
 const PART_BYTES: usize = 256 << 10;

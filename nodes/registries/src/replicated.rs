@@ -3,11 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Debug;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-
-use super::READS_PER_STEP;
-use super::snapshot_transfer::{SnapshotMessage, TransferStep, Transfers};
 use grudge_nodes_core::replica::encoding::encode;
 use grudge_nodes_core::replica::replicated_log::{
     Entry, Index, LogConfig, LogEffect, Position, ReadId, ReplicatedLog, Snapshot,
@@ -17,6 +12,11 @@ use grudge_nodes_core::replica::{NodeId, ReplicaEvent, Time};
 use grudge_nodes_core::service::{HttpRequest, HttpResponse, Io, REQUEST_TIMEOUT, Service};
 use grudge_nodes_core::storage::log_growth::LogGrowth;
 use grudge_nodes_raft::raft::{Raft, RaftMessage, RaftRecord};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::READS_PER_STEP;
+use super::snapshot_transfer::{SnapshotMessage, TransferStep, Transfers};
 
 /// A log of at most so many bytes is not replaced by a snapshot.
 const MIN_LOG_BYTES: usize = 32 << 10;

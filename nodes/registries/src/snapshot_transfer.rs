@@ -2,13 +2,12 @@
 //! head, and the receiver shows the message to its log once it has fetched the rest.
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
-
 use grudge_nodes_core::replica::encoding::digest;
 use grudge_nodes_core::replica::replicated_log::{Index, Snapshot};
 use grudge_nodes_core::replica::{NodeId, Time};
 use grudge_nodes_core::storage::snapshot::{PIECE_BYTES, SnapshotState, Snapshots, TransferEffect, TransferMessage};
 use grudge_nodes_raft::raft::{MessageBody, RaftMessage};
+use serde::{Deserialize, Serialize};
 
 /// The size of the items into which the bytes of a state are cut. A piece has several.
 const CHUNK_BYTES: usize = 64 << 10;

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::READS_PER_STEP;
 use grudge_nodes_core::replica::Time;
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::service::{HttpRequest, HttpResponse, Io, Service};
+
+use super::READS_PER_STEP;
 
 /// The size of the waiting requests beyond which further ones get 503.
 const MAX_BYTES: usize = 256 << 20;

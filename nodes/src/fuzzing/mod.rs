@@ -19,8 +19,7 @@ use crate::command::MemberAddress;
 use crate::frontends::etcd::api::etcdserverpb as wire;
 use crate::frontends::etcd::convert;
 use crate::frontends::zookeeper::wire::{decode_connect, decode_request, encode_reply};
-use crate::protocols::raft;
-use crate::protocols::zab;
+use crate::protocols::{raft, zab};
 use crate::replica::{ClientId, Input, NodeId, Output, Replica, Time};
 use crate::runtime::driver::frame::{self, Handshake};
 use crate::runtime::driver::halt;
@@ -28,8 +27,7 @@ use crate::runtime::events;
 use crate::storage::snapshot::{SnapshotState, decode_head, encode_head};
 use crate::storage::wal;
 use crate::storage::wal::Recovered;
-use crate::stores::kv;
-use crate::stores::znode;
+use crate::stores::{kv, znode};
 
 /// The replica under test in a cluster of three.
 const VICTIM: NodeId = NodeId(3);

@@ -66,14 +66,12 @@ pub mod vdso;
 #[cfg(target_arch = "x86_64")]
 mod vdso_mirror;
 
-pub use helper::ask_with_nodes;
-pub use helper::{COMMAND, ask, serve};
+pub use helper::{COMMAND, ask, ask_with_nodes, serve};
 pub use node_clock::{NodeClock, WholeNode};
 pub use offset::{ClockSettings, OffsetFn};
-pub use protocol::SEE_DOCTOR;
 pub use protocol::{
     Activity, Clock, ClockCommand, ClockReadOptions, ClockRequest, ClockResponse, HookParameters, OffsetStarts,
-    ProcessClocks, Reading, ThreadAtChange, TimedWait,
+    ProcessClocks, Reading, SEE_DOCTOR, ThreadAtChange, TimedWait,
 };
 pub use raw_clock::{monotonic, time_of_day};
 pub use timed_waits::timed_waits;

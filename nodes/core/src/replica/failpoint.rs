@@ -1,9 +1,9 @@
 //! Failpoints: named points in the protocols at which faults matter most.
 //!
-//! A replica reports that it reached one with [`ReplicaEvent::Reached`](crate::replica::ReplicaEvent::Reached), pushed into the ordered
-//! outputs like any other. A nemesis may *arm* a failpoint: then the driver halts the replica there, and nothing that was
-//! pushed after it takes effect, no write either, until the replica continues or dies. That hits windows of microseconds
-//! reliably. A failpoint that is not armed costs nothing.
+//! A replica reports that it reached one with [`ReplicaEvent::Reached`](crate::replica::ReplicaEvent::Reached), pushed
+//! into the ordered outputs like any other. A nemesis may *arm* a failpoint: then the driver halts the replica there,
+//! and nothing that was pushed after it takes effect, no write either, until the replica continues or dies. That hits
+//! windows of microseconds reliably. A failpoint that is not armed costs nothing.
 
 use super::extensible::extensible;
 

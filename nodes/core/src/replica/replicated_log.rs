@@ -315,7 +315,7 @@ pub fn mix(state: u64, word: u64) -> u64 {
 pub struct Snapshot {
     /// The last entry that it includes.
     pub last: Position,
-    /// The digest of the log up to that entry, see `raft::RaftLog`.
+    /// The digest of the log up to that entry, as Raft's `RaftLog` computes it.
     pub chain: u64,
     /// The encoded state or its [head](crate::storage::snapshot), opaque to the log.
     pub data: Bytes,

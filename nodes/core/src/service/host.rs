@@ -10,8 +10,7 @@ use super::io::{Entropy, Envelope, Stored};
 use super::{HttpRequest, HttpResponse, Io, Service, ServiceConfig};
 use crate::replica::encoding::encode;
 use crate::replica::request_id::{AppliedRequests, RequestId};
-use crate::replica::variant_name;
-use crate::replica::{ClientId, Input, NodeId, Output, Replica, Time};
+use crate::replica::{ClientId, Input, NodeId, Output, Replica, Time, variant_name};
 use crate::runtime::event_loops;
 use crate::storage::wal::Recovered;
 

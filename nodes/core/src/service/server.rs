@@ -15,9 +15,8 @@ use tokio::net::{TcpListener, TcpStream};
 use super::dns::DnsServer;
 use super::sockets::SocketShares;
 use super::{HttpReplica, HttpRequest, HttpResponse, probe};
-use crate::runtime::connections;
 use crate::runtime::driver::Handle;
-use crate::runtime::tasks;
+use crate::runtime::{connections, tasks};
 
 /// Maximum size of a request's body in bytes, which is Consul's for a value; a larger one gets 413.
 const MAX_BODY_BYTES: usize = 512 << 10;

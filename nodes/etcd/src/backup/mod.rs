@@ -7,14 +7,14 @@ mod bolt;
 
 use std::io::{self, Write};
 
+use grudge_nodes_raft::kv::api::KvPair;
+use grudge_nodes_raft::kv::{KvState, Revision, StateBuilder, StoredVersion};
 use prost::Message;
 use sha2::{Digest, Sha256};
 
 use self::bolt::{BoltReader, BoltWriter, Layout, Pair};
 use super::api::mvccpb::KeyValue;
 use super::convert::key_value;
-use grudge_nodes_raft::kv::api::KvPair;
-use grudge_nodes_raft::kv::{KvState, Revision, StateBuilder, StoredVersion};
 
 /// The bucket of all versions, by revision.
 const KEYS: &str = "key";

@@ -2,9 +2,10 @@
 
 use std::fmt::Write;
 
+use grudge_nodes_raft::kv::api::KvStatus;
+
 use crate::api::etcdserverpb::ResponseHeader;
 use crate::service::ETCD_VERSION;
-use grudge_nodes_raft::kv::api::KvStatus;
 
 pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use grudge_nodes_raft::kv::api::{AdminRequest, AdminResponse};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
@@ -16,7 +17,6 @@ use tokio::time::timeout;
 use tonic::body::Body;
 
 use super::service::{ETCD_VERSION, EtcdService};
-use grudge_nodes_raft::kv::api::{AdminRequest, AdminResponse};
 
 /// The time within which a healthy member gets a read confirmed, as in etcd.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);

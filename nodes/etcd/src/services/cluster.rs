@@ -1,14 +1,14 @@
 //! The Cluster service.
 
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::address::HostPort;
+use grudge_nodes_core::replica::roster::{ChangeRefusal, MAX_MEMBERS, MemberChange, MemberId, Suffrage};
+use grudge_nodes_raft::kv::api::{AdminRequest, AdminResponse, Consistency, Error, KvMember};
 use tonic::{Request, Response, Status};
 
 use crate::api::etcdserverpb as wire;
 use crate::error::status;
 use crate::service::{EtcdService, GrpcResult, mismatch};
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::address::HostPort;
-use grudge_nodes_core::replica::roster::{ChangeRefusal, MAX_MEMBERS, MemberChange, MemberId, Suffrage};
-use grudge_nodes_raft::kv::api::{AdminRequest, AdminResponse, Consistency, Error, KvMember};
 
 impl EtcdService {
     async fn list(&self, request: AdminRequest) -> Result<wire::MemberListResponse, Status> {

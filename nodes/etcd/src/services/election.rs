@@ -2,6 +2,8 @@
 //! proclamation.
 
 use bytes::Bytes;
+use grudge_nodes_core::runtime::tasks;
+use grudge_nodes_raft::kv::api::{Consistency, KvPutRequest, KvRangeRequest, KvRequest, KvResponse, Operand, TxnOp};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};
@@ -10,8 +12,6 @@ use super::queue::{Changes, Turn, deletion, first_waiter, guarded, waiters};
 use crate::api::v3electionpb::{self as wire, LeaderKey, LeaderResponse, election_server};
 use crate::convert::key_value;
 use crate::service::{EtcdService, GrpcResult, mismatch};
-use grudge_nodes_core::runtime::tasks;
-use grudge_nodes_raft::kv::api::{Consistency, KvPutRequest, KvRangeRequest, KvRequest, KvResponse, Operand, TxnOp};
 
 type Observation = Result<LeaderResponse, Status>;
 

@@ -2,6 +2,7 @@
 //! that tonic allocates for each call, and lets a large response share the memory of the store.
 
 use bytes::{Buf, Bytes, BytesMut};
+use grudge_nodes_raft::kv::api::{AdminRequest, Error, KvRequest, KvResponse, MAX_REQUEST_BYTES};
 use http::Response;
 use http_body_util::BodyExt;
 use prost::Message;
@@ -15,7 +16,6 @@ use crate::api::etcdserverpb::{self as wire, kv_server};
 use crate::convert;
 use crate::error::status;
 use crate::service::{EtcdService, mismatch};
-use grudge_nodes_raft::kv::api::{AdminRequest, Error, KvRequest, KvResponse, MAX_REQUEST_BYTES};
 
 /// The largest message: a request, and the overhead that etcd allows for gRPC.
 const MAX_MESSAGE_BYTES: usize = MAX_REQUEST_BYTES + (512 << 10);

@@ -3,14 +3,14 @@
 use std::pin::Pin;
 
 use futures::Stream;
+use grudge_nodes_core::runtime::tasks;
+use grudge_nodes_raft::kv::api::{KvRequest, KvResponse};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::api::etcdserverpb as wire;
 use crate::service::{EtcdService, GrpcResult, mismatch};
-use grudge_nodes_core::runtime::tasks;
-use grudge_nodes_raft::kv::api::{KvRequest, KvResponse};
 
 /// Capacity of the queue of keep-alive answers to a client.
 const KEEP_ALIVE_QUEUE: usize = 16;

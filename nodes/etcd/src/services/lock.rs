@@ -1,12 +1,12 @@
 //! The Lock service.
 
 use bytes::Bytes;
+use grudge_nodes_raft::kv::api::KvRequest;
 use tonic::{Request, Response};
 
 use super::queue::{Turn, deletion};
 use crate::api::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse, lock_server};
 use crate::service::{EtcdService, GrpcResult};
-use grudge_nodes_raft::kv::api::KvRequest;
 
 #[tonic::async_trait]
 impl lock_server::Lock for EtcdService {

@@ -4,6 +4,9 @@ use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::roster::MemberId;
+use grudge_nodes_raft::kv::KvState;
+use grudge_nodes_raft::kv::api::{AdminRequest, AdminResponse, Alarm, AlarmKind, Error};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::task::spawn_blocking;
 use tokio_stream::wrappers::ReceiverStream;
@@ -14,9 +17,6 @@ use crate::api::etcdserverpb::{self as wire, AlarmType};
 use crate::backup::Backup;
 use crate::error::status;
 use crate::service::{ETCD_VERSION, EtcdService, GrpcResult, mismatch};
-use grudge_nodes_core::replica::roster::MemberId;
-use grudge_nodes_raft::kv::KvState;
-use grudge_nodes_raft::kv::api::{AdminRequest, AdminResponse, Alarm, AlarmKind, Error};
 
 /// The size of the parts in which a snapshot is sent.
 const BLOB_BYTES: usize = 32 << 10;

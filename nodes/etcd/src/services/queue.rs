@@ -7,13 +7,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::oneshot;
-use tokio::time::sleep;
-use tonic::{Code, Status};
-
-use crate::api::etcdserverpb::ResponseHeader;
-use crate::error::{status, stopped};
-use crate::service::{EtcdService, mismatch};
 use grudge_nodes_core::runtime::driver::{ClientSession, Stopped};
 use grudge_nodes_core::runtime::tasks;
 use grudge_nodes_raft::kv::KvReplica;
@@ -22,6 +15,13 @@ use grudge_nodes_raft::kv::api::{
     OpResponse, Operand, Relation, RevisionFilter, SortDirection, SortField, StreamRequest, StreamResponse,
     TxnCondition, TxnOp, WatchOptions, WatchSpec,
 };
+use tokio::sync::oneshot;
+use tokio::time::sleep;
+use tonic::{Code, Status};
+
+use crate::api::etcdserverpb::ResponseHeader;
+use crate::error::{status, stopped};
+use crate::service::{EtcdService, mismatch};
 
 /// The seconds to live of the lease that a waiter without one gets, as in etcd.
 const DEFAULT_TTL: i64 = 60;

@@ -4,6 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
+use grudge_nodes_core::runtime::driver::{ClientSession, Stopped};
+use grudge_nodes_core::runtime::tasks;
+use grudge_nodes_raft::kv::KvReplica;
+use grudge_nodes_raft::kv::api::{
+    KeySpan, KvEvent, KvReply, KvRequest, KvResponse, MAX_REQUEST_BYTES, StreamRequest, StreamResponse, WatchOptions,
+    WatchSpec,
+};
 use hyper::body::Frame;
 use prost::Message;
 use tokio::sync::mpsc;
@@ -22,13 +29,6 @@ use crate::api::mvccpb::{Event, event::EventType};
 use crate::convert::key_value;
 use crate::error::{status, stopped};
 use crate::service::{EtcdService, mismatch};
-use grudge_nodes_core::runtime::driver::{ClientSession, Stopped};
-use grudge_nodes_core::runtime::tasks;
-use grudge_nodes_raft::kv::KvReplica;
-use grudge_nodes_raft::kv::api::{
-    KeySpan, KvEvent, KvReply, KvRequest, KvResponse, MAX_REQUEST_BYTES, StreamRequest, StreamResponse, WatchOptions,
-    WatchSpec,
-};
 
 /// The interval of the notifications that `progress_notify` asks for, as in etcd.
 const NOTIFY_INTERVAL: Duration = Duration::from_secs(600);
@@ -188,8 +188,9 @@ fn split(events: Vec<KvEvent>, max_bytes: usize) -> Vec<Vec<Event>> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use grudge_nodes_raft::kv::api::KvPair;
+
+    use super::*;
 
     /// Returns the number of events and the flag `fragment` of each message for `count` events of 600 kB.
     fn shapes(count: usize, fragment: bool) -> Vec<(usize, bool)> {

@@ -12,14 +12,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::time::Duration;
 
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::replica::{NodeId, variant_name};
+use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io, Service};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::ledger::{ACCOUNTS, Decision, InDoubt, Ledger, LedgerStep, Transfer};
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::replica::variant_name;
-use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io, Service};
 
 /// Time after which a coordinator gives up.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_millis(300);

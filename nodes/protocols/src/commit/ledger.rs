@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
-
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::request_id::RequestId;
+use serde::{Deserialize, Serialize};
 
 /// The accounts are numbered from 0 to one less than this.
 pub(super) const ACCOUNTS: u32 = 32;

@@ -27,13 +27,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::bank::{Bank, CommitRules, CommitStep, Tally};
-use super::ledger::{Decision, InDoubt, LedgerStep};
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::failpoint::Failpoint;
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::replica::{NodeId, ReplicaEvent};
 use grudge_nodes_core::service::{HttpResponse, Io};
+
+use super::bank::{Bank, CommitRules, CommitStep, Tally};
+use super::ledger::{Decision, InDoubt, LedgerStep};
 
 pub(crate) type ThreePhase = Bank<ThreePhaseRules>;
 

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::request_id::RequestId;
+use serde::{Deserialize, Serialize};
 
 /// The number of a proposal. No two proposers have the same, and no two incarnations of one.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -4,6 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::time::Duration;
 
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::replica::{NodeId, variant_name};
+use grudge_nodes_core::service::registers::RegisterOp;
+use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io, Service};
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use serde::{Deserialize, Serialize};
@@ -11,12 +16,6 @@ use serde::{Deserialize, Serialize};
 use super::acceptor::{Acceptor, Ballot, Chosen, Decree, PaxosMessage, PaxosStep, Vote};
 use super::roles::Roles;
 use super::survey::{SURVEY_INTERVAL, Survey, SurveyStep};
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::replica::variant_name;
-use grudge_nodes_core::service::registers::RegisterOp;
-use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io, Service};
 
 /// Time limit of the first ballot in an instance. Like the pause, it doubles with each ballot.
 const BALLOT_TIMEOUT: Duration = Duration::from_millis(40);

@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::service::{Io, Service};
 use rand::seq::IndexedRandom;
 use serde::{Deserialize, Serialize};
 
 use super::acceptor::{Acceptor, PaxosMessage, PaxosStep};
 use crate::parts::{self, MapPart};
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::service::{Io, Service};
 
 /// The time between the requests for two parts.
 pub(super) const SURVEY_INTERVAL: Duration = Duration::from_secs(1);

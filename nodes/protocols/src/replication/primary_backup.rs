@@ -19,15 +19,15 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
-use crate::parts;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::encoding::encode;
 use grudge_nodes_core::replica::request_id::{AppliedRequests, RequestId};
 use grudge_nodes_core::replica::{NodeId, ReplicaEvent, Time};
 use grudge_nodes_core::service::registers::RegisterOp;
 use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io, Service};
+use serde::{Deserialize, Serialize};
+
+use crate::parts;
 
 /// Interval at which updates are sent again.
 const RESEND_INTERVAL: Duration = Duration::from_millis(100);

@@ -25,13 +25,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::service::registers::RegisterOp;
 use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io, Service};
+use serde::{Deserialize, Serialize};
 
 /// Interval at which a round is sent again to the nodes that have not answered.
 const RESEND_INTERVAL: Duration = Duration::from_millis(100);
@@ -347,8 +346,9 @@ impl Service for Quorum {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use grudge_nodes_core::replica::encoding::encode;
+
+    use super::*;
 
     #[test]
     fn a_copy_is_stored_as_in_older_logs() {

@@ -27,14 +27,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::service::{Io, Service};
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::service::SwimService;
 use crate::running_clock::RunningClock;
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::service::{Io, Service};
 
 /// The protocol period, in which a member probes one other.
 const PERIOD: Duration = Duration::from_millis(200);

@@ -7,12 +7,12 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
-
-use super::{Gossip, Health, MemberState, Swim, SwimTimer};
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::replica::{NodeId, Time};
 use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io, Service};
+use serde_json::{Value, json};
+
+use super::{Gossip, Health, MemberState, Swim, SwimTimer};
 
 #[derive(Debug)]
 pub(crate) struct SwimService {

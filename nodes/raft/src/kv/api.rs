@@ -8,13 +8,13 @@ mod watch;
 use std::cell::Cell;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::roster::{ChangeRefusal, MemberId};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
 pub use self::cluster::{AdminRequest, AdminResponse, Alarm, AlarmKind, KvMember, MemberList, MemberProfile};
 pub use self::watch::{KvEvent, StreamRequest, StreamResponse, WatchOptions, WatchSpec};
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::roster::{ChangeRefusal, MemberId};
 
 /// The maximum number of operations or comparisons in one list of a transaction. As in etcd, a nested
 /// transaction has only what the longest list around it leaves.

@@ -1,11 +1,12 @@
 //! Commands of the replicated log.
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::encoding;
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::replica::roster::MemberId;
 use serde::{Deserialize, Serialize};
 
 use super::api::{Alarm, KvDeleteRequest, KvPutRequest, KvTxnRequest, MemberProfile};
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::replica::roster::MemberId;
 
 /// An upper bound on the bytes that follow the value in an encoded put.
 const AFTER_VALUE: usize = 16;
@@ -54,7 +55,7 @@ impl Operation {
 impl Command {
     /// Encodes the command as the data of an entry.
     pub fn encode(&self) -> Bytes {
-        grudge_nodes_core::replica::encoding::encode(self)
+        encoding::encode(self)
     }
 
     /// Decodes an entry. A value that is most of it shares its memory, since the log and the store keep both.
@@ -75,8 +76,9 @@ impl Command {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use grudge_nodes_core::replica::NodeId;
+
+    use super::*;
 
     #[test]
     fn the_value_of_a_put_stays_in_its_entry() {

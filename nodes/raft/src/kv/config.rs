@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::HistoryLimit;
-use super::api::MemberProfile;
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::address::HostPort;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::replicated_log::{LogConfig, LogTimeouts};
+use grudge_nodes_core::storage::snapshot::PIECE_BYTES;
+
+use super::HistoryLimit;
+use super::api::MemberProfile;
 
 /// The configuration of a replica.
 #[derive(Clone, Debug)]
@@ -54,7 +56,7 @@ impl KvConfig {
             timeouts: KvTimeouts::default(),
             bugs: Vec::new(),
             compaction: Compaction::default(),
-            piece_bytes: grudge_nodes_core::storage::snapshot::PIECE_BYTES,
+            piece_bytes: PIECE_BYTES,
             history: None,
         }
     }

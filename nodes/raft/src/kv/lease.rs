@@ -9,9 +9,8 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
-
 use grudge_nodes_core::replica::Time;
+use serde::{Deserialize, Serialize};
 
 /// The replicated data of a lease.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

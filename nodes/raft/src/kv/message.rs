@@ -1,12 +1,12 @@
 //! Messages between replicas.
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::storage::snapshot::TransferMessage;
 use serde::{Deserialize, Serialize};
 
 use super::api::KvResponse;
 use crate::raft::RaftMessage;
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::storage::snapshot::TransferMessage;
 
 /// A message between replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

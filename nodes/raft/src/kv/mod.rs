@@ -48,5 +48,4 @@ pub use grudge_nodes_core::replica::request_id::RequestId;
 pub use message::{KvMessage, LeaseRequest, LeaseResponse};
 pub use mvcc::{Revision, StoredVersion};
 pub use replica::KvReplica;
-pub use state::KvState;
-pub use state::StateBuilder;
+pub use state::{KvState, StateBuilder};

@@ -8,13 +8,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use byteview::ByteView;
+use grudge_nodes_core::storage::snapshot::{SharedMap, SnapshotState, entries_from};
 use serde::{Deserialize, Serialize};
 
 use super::api::{
     Error, KeySpan, KvEvent, KvPair, KvPutRequest, KvRangeRequest, KvRangeResponse, Projection, SortDirection,
     SortField,
 };
-use grudge_nodes_core::storage::snapshot::{SharedMap, SnapshotState, entries_from};
 
 /// The number of changes whose old versions one call of [`Mvcc::purge`] frees.
 const PURGE_BATCH: usize = 1_000;

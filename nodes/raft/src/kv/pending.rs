@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::api::{KvRangeRequest, KvTxnRequest};
-use super::message::{LeaseRequest, LeaseResponse};
 use grudge_nodes_core::replica::replicated_log::{Index, ReadId, Term};
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::replica::{ClientId, NodeId, Time};
+
+use super::api::{KvRangeRequest, KvTxnRequest};
+use super::message::{LeaseRequest, LeaseResponse};
 
 /// A proposed change.
 #[derive(Debug)]

@@ -6,6 +6,16 @@ mod leases;
 
 use std::collections::BTreeMap;
 
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::encoding::digest;
+use grudge_nodes_core::replica::replicated_log::{Entry, Index, LogEffect, Position, ReplicatedLog, Term};
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::replica::roster::MemberId;
+use grudge_nodes_core::replica::{self, ClientId, Input, NodeId, ReplicaEvent, Time, variant_name};
+use grudge_nodes_core::storage::log_growth::LogGrowth;
+use grudge_nodes_core::storage::snapshot::{SnapshotState, Snapshots, encode_head};
+use grudge_nodes_core::storage::wal::Recovered;
+
 use self::admin::Administration;
 use super::api::{
     AdminResponse, Consistency, Error, KvHeader, KvRangeRequest, KvReply, KvRequest, KvResponse, MAX_REQUEST_BYTES,
@@ -20,17 +30,6 @@ use super::state::Audience;
 use super::watch::Watchers;
 use super::{KvConfig, KvState, txn};
 use crate::raft::Raft;
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::encoding::digest;
-use grudge_nodes_core::replica::replicated_log::{Entry, Index, LogEffect, Position, ReplicatedLog, Term};
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::replica::roster::MemberId;
-use grudge_nodes_core::replica::variant_name;
-use grudge_nodes_core::replica::{self, ClientId, Input, NodeId, ReplicaEvent, Time};
-use grudge_nodes_core::storage::log_growth::LogGrowth;
-use grudge_nodes_core::storage::snapshot::Snapshots;
-use grudge_nodes_core::storage::snapshot::{SnapshotState, encode_head};
-use grudge_nodes_core::storage::wal::Recovered;
 
 type KvOutput<L> = replica::Output<KvReplica<L>>;
 

@@ -4,6 +4,9 @@ mod snapshot;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use grudge_nodes_core::replica::request_id::AppliedRequests;
+use grudge_nodes_core::replica::roster::MemberId;
+
 pub use self::snapshot::StateBuilder;
 use super::api::{
     AdminResponse, Alarm, AlarmKind, Error, KeySpan, KvDeleteRequest, KvDeleteResponse, KvPutRequest, KvPutResponse,
@@ -14,8 +17,6 @@ use super::cost::bounded_plan;
 use super::lease::Leases;
 use super::mvcc::{Mvcc, Replaced, WriteTxn};
 use super::txn::{self, TxnPlan, TxnStep};
-use grudge_nodes_core::replica::request_id::AppliedRequests;
-use grudge_nodes_core::replica::roster::MemberId;
 
 /// The most alarms that can be raised at once.
 const MAX_ALARMS: usize = 256;

@@ -11,12 +11,12 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use byteview::ByteView;
+use grudge_nodes_core::replica::ClientId;
+use grudge_nodes_core::replica::bugs::Bug;
 
 use self::synced::SyncedWatches;
 use super::api::{KeySpan, KvEvent, StreamRequest, StreamResponse, WatchSpec};
 use super::mvcc::{Mvcc, Revision};
-use grudge_nodes_core::replica::ClientId;
-use grudge_nodes_core::replica::bugs::Bug;
 
 /// The maximum number of responses with events that a stream may have unacknowledged.
 const WINDOW: usize = 8;

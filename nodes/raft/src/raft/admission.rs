@@ -1,10 +1,11 @@
 //! The checks that a message passes, of its sender and of its term, and the choice of its handler.
 
-use super::Raft;
-use super::message::{AppendOutcome, MessageBody, RaftMessage};
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::replicated_log::{Position, ReplicatedLog};
 use grudge_nodes_core::replica::roster::MemberId;
+
+use super::Raft;
+use super::message::{AppendOutcome, MessageBody, RaftMessage};
 
 /// The checks that apply to a kind of message.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 
-use super::message::{RaftEffect, RaftRecord};
 use grudge_nodes_core::replica::replicated_log::Index;
+
+use super::message::{RaftEffect, RaftRecord};
 
 /// The output of the current step, divided into effects before and after its write.
 #[derive(Debug, Default)]

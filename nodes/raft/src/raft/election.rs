@@ -5,15 +5,16 @@
 
 use std::collections::BTreeSet;
 
-use super::Raft;
-use super::joining::Standing;
-use super::message::MessageBody;
-use super::role::RoleState;
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::failpoint::Failpoint;
 use grudge_nodes_core::replica::replicated_log::{Position, ReplicatedLog, Term};
 use grudge_nodes_core::replica::roster::MemberId;
+
+use super::Raft;
+use super::joining::Standing;
+use super::message::MessageBody;
+use super::role::RoleState;
 
 impl Raft {
     /// Returns true for a leader, and for a member that heard from a leader within the minimum election timeout

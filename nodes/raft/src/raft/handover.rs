@@ -3,12 +3,13 @@
 //! The leader appends nothing more, waits until its successor has the whole log, and tells it to start an election at
 //! once. That election is won before any other member's timeout.
 
-use super::Raft;
-use super::message::MessageBody;
-use super::role::RoleState;
 use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
 use grudge_nodes_core::replica::roster::{ChangeRefusal, MemberId};
 use grudge_nodes_core::replica::{NodeId, Time};
+
+use super::Raft;
+use super::message::MessageBody;
+use super::role::RoleState;
 
 /// A transfer that is under way.
 #[derive(Debug)]

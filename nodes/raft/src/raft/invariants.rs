@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{Raft, RaftRole};
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::replicated_log::{Index, ReplicatedLog, Term};
+
+use super::{Raft, RaftRole};
 
 /// The observed history of a cluster. A simulator passes in all running members after each step.
 #[derive(Debug, Default)]

@@ -7,13 +7,14 @@
 //! A node is first told which member it can be, and then asks for that one. Otherwise a late request of a directory
 //! that is lost could take the place of its successor.
 
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::address::HostPort;
+use grudge_nodes_core::replica::roster::{Holder, MemberId, Roster};
+
 use super::Raft;
 use super::membership::Request;
 use super::message::{JoinRefusal, MessageBody, RaftRecord};
 use super::role::RoleState;
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::address::HostPort;
-use grudge_nodes_core::replica::roster::{Holder, MemberId, Roster};
 
 /// A member counts its lives from its index in the log, shifted by so many bits. They are then higher than those of any
 /// earlier member with the same node number, so the ids of requests stay unique.

@@ -3,9 +3,10 @@
 //! Each entry has the digest of the whole log up to it. Two logs that agree in the term of an entry must agree in its
 //! digest (Log Matching, §5.3), so the invariant costs one comparison instead of a scan.
 
+use grudge_nodes_core::replica::replicated_log::{Entry, Index, MAX_KEPT_BYTES, Position, Snapshot, Term, mix};
+
 use super::message::RaftRecord;
 use super::rosters::Rosters;
-use grudge_nodes_core::replica::replicated_log::{Entry, Index, MAX_KEPT_BYTES, Position, Snapshot, Term, mix};
 
 /// The log of a member. Terms never decrease, so a term is found by binary search.
 #[derive(Debug, Default)]

@@ -11,11 +11,6 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::Raft;
-use super::joining::vacancy;
-use super::message::{MessageBody, RaftEffect};
-use super::role::RoleState;
-use super::rosters::Rosters;
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::address::HostPort;
 use grudge_nodes_core::replica::bugs::Bug;
@@ -24,6 +19,12 @@ use grudge_nodes_core::replica::request_id::{AppliedRequests, RequestId};
 use grudge_nodes_core::replica::roster::{
     ChangeRefusal, Holder, MAX_ADDRESSES, MAX_MEMBERS, MemberChange, MemberId, Roster, Seat, Suffrage,
 };
+
+use super::Raft;
+use super::joining::vacancy;
+use super::message::{MessageBody, RaftEffect};
+use super::role::RoleState;
+use super::rosters::Rosters;
 
 /// The most changes that wait for their turn.
 const MAX_WAITING: usize = 32;

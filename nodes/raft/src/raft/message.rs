@@ -1,13 +1,12 @@
 //! Messages between members, and records of the write-ahead log.
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
-
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::address::HostPort;
 use grudge_nodes_core::replica::replicated_log::{Entry, Index, LogEffect, Position, ReadId, Snapshot, Term};
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::replica::roster::{ChangeRefusal, Holder, MemberChange, MemberId, Roster};
+use serde::{Deserialize, Serialize};
 
 /// A message between members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -43,9 +43,6 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use rand::RngExt;
-use rand_chacha::ChaCha8Rng;
-
 use grudge_nodes_core::replica::address::HostPort;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::failpoint::Failpoint;
@@ -54,8 +51,9 @@ use grudge_nodes_core::replica::replicated_log::{
 };
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::replica::roster::{ChangeRefusal, MemberChange, MemberId, Roster};
-use grudge_nodes_core::replica::variant_name;
-use grudge_nodes_core::replica::{NodeId, ReplicaEvent, Time};
+use grudge_nodes_core::replica::{NodeId, ReplicaEvent, Time, variant_name};
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
 
 mod admission;
 mod disk;

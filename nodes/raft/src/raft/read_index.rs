@@ -7,11 +7,12 @@
 //! and replies of another term are dropped, so a reply cannot count for another term's round (compare etcd issue
 //! 20418).
 
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::replicated_log::{Index, NoLeader, ReadId};
+
 use super::Raft;
 use super::message::{MessageBody, RaftEffect};
 use super::role::RoleState;
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::replicated_log::{Index, NoLeader, ReadId};
 
 /// The pending reads of a leader.
 #[derive(Debug, Default)]

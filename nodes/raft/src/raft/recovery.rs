@@ -1,5 +1,8 @@
 //! The persistent state as records: a member that starts from them, and the records that replace its whole log.
 
+use grudge_nodes_core::replica::Time;
+use grudge_nodes_core::replica::replicated_log::LogConfig;
+use grudge_nodes_core::replica::roster::MemberId;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
@@ -7,9 +10,6 @@ use super::disk::{StepOutput, WriteTracker};
 use super::joining::Standing;
 use super::role::RoleState;
 use super::{Raft, RaftLog, RaftRecord};
-use grudge_nodes_core::replica::Time;
-use grudge_nodes_core::replica::replicated_log::LogConfig;
-use grudge_nodes_core::replica::roster::MemberId;
 
 impl Raft {
     /// Starts a member as a follower, from the records of its earlier incarnations.

@@ -3,12 +3,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-
-use super::membership::Changes;
-use super::message::{AppendOutcome, MessageBody, RaftEffect, RaftMessage, RaftRecord};
-use super::read_index::ReadRounds;
-use super::role::{RaftLeader, RoleState};
-use super::{Raft, RaftLog};
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::failpoint::Failpoint;
 use grudge_nodes_core::replica::replicated_log::{
@@ -16,6 +10,12 @@ use grudge_nodes_core::replica::replicated_log::{
 };
 use grudge_nodes_core::replica::roster::{MemberId, Roster};
 use grudge_nodes_core::replica::{NodeId, ReplicaEvent, Time};
+
+use super::membership::Changes;
+use super::message::{AppendOutcome, MessageBody, RaftEffect, RaftMessage, RaftRecord};
+use super::read_index::ReadRounds;
+use super::role::{RaftLeader, RoleState};
+use super::{Raft, RaftLog};
 
 /// A follower that rejects entries that it has acknowledged so many times in a row has lost them.
 const MAX_LATE_REJECTIONS: u8 = 16;

@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::replicated_log::Index;
+use grudge_nodes_core::replica::roster::MemberId;
+use grudge_nodes_core::replica::{NodeId, Time};
 use serde::{Deserialize, Serialize};
 
 use super::handover::Handover;
 use super::membership::Changes;
 use super::read_index::ReadRounds;
 use super::replication::Progress;
-use grudge_nodes_core::replica::replicated_log::Index;
-use grudge_nodes_core::replica::roster::MemberId;
-use grudge_nodes_core::replica::{NodeId, Time};
 
 /// The role of a member (§5.1; the pre-candidate is from the dissertation's §9.6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

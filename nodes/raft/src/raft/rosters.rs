@@ -1,7 +1,6 @@
 //! The members along the log.
 
 use bytes::Bytes;
-
 use grudge_nodes_core::replica::encoding;
 use grudge_nodes_core::replica::replicated_log::{Entry, Index};
 use grudge_nodes_core::replica::roster::Roster;

@@ -7,6 +7,8 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::encoding::encode;
 use hmac::{Hmac, KeyInit, Mac};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -14,9 +16,6 @@ use rcgen::{
 };
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
-
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::encoding::encode;
 
 const DAY_SECONDS: u64 = 86_400;
 const ROOT_DAYS: u64 = 3650;

@@ -1,8 +1,7 @@
 //! The bound on what one request reads.
 
-use serde_json::Value;
-
 use grudge_nodes_core::service::HttpResponse;
+use serde_json::Value;
 
 /// Maximum number of bytes that one request reads.
 const MAX_READ_BYTES: usize = 32 << 20;

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use grudge_nodes_core::service::Json;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-
-use grudge_nodes_core::service::Json;
 
 /// The check that says whether gossip finds a node alive.
 pub(super) const SERF_HEALTH: &str = "serfHealth";
@@ -189,8 +188,9 @@ impl Catalog {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use grudge_nodes_core::replica::encoding::encode;
+
+    use super::*;
 
     #[test]
     fn the_probe_of_an_earlier_release_is_decoded_as_rules() {

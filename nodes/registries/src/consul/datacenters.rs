@@ -1,8 +1,9 @@
 //! The division of the nodes into datacentres, each of which has a log of its own.
 
-use crate::replicated::LogGroup;
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::service::ServiceConfig;
+
+use crate::replicated::LogGroup;
 
 pub(super) const SETTING: &str = "datacenters";
 pub(super) const DEFAULT: &str = "dc1";

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
 use grudge_nodes_core::replica::replicated_log::Index;
+use serde::{Deserialize, Serialize};
 
 /// The name that stands for every service.
 pub(super) const WILDCARD: &str = "*";

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::replicated_log::Index;
 use serde::{Deserialize, Serialize};
 
 use super::budget::{Budget, TooLarge};
-use grudge_nodes_core::replica::replicated_log::Index;
 
 /// The bytes that count for an entry of a result beside its key and its value.
 const ENTRY_BYTES: usize = 256;

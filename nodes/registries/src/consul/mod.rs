@@ -16,8 +16,8 @@
 //! # How
 //!
 //! All [`state`] is replicated by [Raft](grudge_nodes_raft::raft). Beside it the nodes run
-//! [SWIM](grudge_nodes_protocols::swim), and the leader writes its findings into the check `serfHealth` of each node. When a
-//! check of a session fails, or the session is not renewed, it ends and its locks are free after a delay. A read with
+//! [SWIM](grudge_nodes_protocols::swim), and the leader writes its findings into the check `serfHealth` of each node.
+//! When a check of a session fails, or the session is not renewed, it ends and its locks are free after a delay. A read with
 //! `?index=N` waits for a change after N.
 //!
 //! Each of several [`datacenters`] has a log of its own. Gossip spans all of them, and tells a node where it can
@@ -42,6 +42,12 @@ mod state;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::replica::{NodeId, Time, variant_name};
+use grudge_nodes_core::service::dns::DnsQuestion;
+use grudge_nodes_core::service::{Handled, HttpRequest, Io, Probe, Service};
+use grudge_nodes_protocols::swim::{Gossip, Health, Swim, SwimTimer};
+use grudge_nodes_raft::raft::{RaftMessage, RaftRecord};
 use serde::{Deserialize, Serialize};
 
 use self::api::SharedAnswer;
@@ -51,13 +57,6 @@ use self::state::{ConsulChange, ConsulCommand, ConsulState, Topic};
 use super::replicated::Replicated;
 use super::snapshot_transfer::SnapshotMessage;
 use super::watchers::Watchers;
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::replica::variant_name;
-use grudge_nodes_core::replica::{NodeId, Time};
-use grudge_nodes_core::service::dns::DnsQuestion;
-use grudge_nodes_core::service::{Handled, HttpRequest, Io, Probe, Service};
-use grudge_nodes_protocols::swim::{Gossip, Health, Swim, SwimTimer};
-use grudge_nodes_raft::raft::{RaftMessage, RaftRecord};
 
 /// Interval at which times to live and the health of members are looked at.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(100);

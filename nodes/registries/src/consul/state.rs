@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use grudge_nodes_core::replica::replicated_log::Index;
 use serde::{Deserialize, Serialize};
 
 use super::authority::Authority;
@@ -10,7 +11,6 @@ use super::budget::Budget;
 use super::catalog::{Catalog, CatalogItem, CatalogNode, CheckStatus};
 use super::intentions::{IntentionChange, IntentionRefusal, Intentions};
 use super::kv::{KvFailure, KvOp, KvResults, KvTable, Verb};
-use grudge_nodes_core::replica::replicated_log::Index;
 
 /// A part of the state for whose change a query can wait.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use grudge_nodes_core::service::{HttpRequest, HttpResponse, Io};
 use serde_json::{Value, json};
 
 use super::body::Body;
 use super::document::Document;
 use super::registration::{self, Applicant, MAX_INSTANCE_BYTES, Summary, number};
 use super::{Eureka, EurekaMessage, InstanceKey, InstanceLease, Registration, compression};
-use grudge_nodes_core::service::{HttpRequest, HttpResponse, Io};
 
 /// The size of all instances, with those that the delta lists as removed, beyond which a node lets no client add to
 /// them. It bounds the cost of listing them.

@@ -1,10 +1,10 @@
 //! The body of a response in JSON or XML, written instance by instance. A tree of the whole registry would take many
 //! times the memory of its text.
 
+use grudge_nodes_core::service::{HttpRequest, HttpResponse};
 use serde_json::Value;
 
 use super::xml;
-use grudge_nodes_core::service::{HttpRequest, HttpResponse};
 
 pub(super) struct Body {
     is_json: bool,

@@ -4,7 +4,6 @@ use std::io::Write;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-
 use grudge_nodes_core::service::{HttpRequest, HttpResponse};
 
 /// Returns true if a value of `Accept-Encoding` allows gzip (RFC 9110 §12.5.3).

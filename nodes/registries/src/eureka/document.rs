@@ -3,10 +3,9 @@
 use std::fmt;
 use std::sync::Arc;
 
+use grudge_nodes_core::service::Json;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
-
-use grudge_nodes_core::service::Json;
 
 /// The text of a JSON object. As a tree it could take a hundred times as much memory.
 #[derive(Clone)]

@@ -30,17 +30,17 @@ mod xml;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rand::seq::SliceRandom;
-use serde::{Deserialize, Serialize};
-
-use self::document::Document;
-use self::registration::Summary;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::replica::{NodeId, Time};
 use grudge_nodes_core::service::{Handled, HttpRequest, Io, Service};
 use grudge_nodes_protocols::parts::{self, MapPart};
 use grudge_nodes_protocols::running_clock::RunningClock;
+use rand::seq::SliceRandom;
+use serde::{Deserialize, Serialize};
+
+use self::document::Document;
+use self::registration::Summary;
 
 // The defaults of Eureka's `DefaultEurekaServerConfig`.
 const EVICTION_INTERVAL: Duration = Duration::from_secs(60);

@@ -1,9 +1,9 @@
 //! The document with which an instance registers, in JSON or XML.
 
+use grudge_nodes_core::service::{HttpRequest, HttpResponse};
 use serde_json::{Value, json};
 
 use super::{InstanceKey, xml};
-use grudge_nodes_core::service::{HttpRequest, HttpResponse};
 
 const STATUSES: [&str; 5] = ["UP", "DOWN", "STARTING", "OUT_OF_SERVICE", "UNKNOWN"];
 /// The optional fields of Eureka's `InstanceInfo` that are texts.

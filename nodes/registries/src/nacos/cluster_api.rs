@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::service::{HttpRequest, HttpResponse};
 use serde_json::json;
 
 use super::Nacos;
 use super::health::{Cluster, HealthChecker};
 use super::params::{cluster_name, metadata, required, required_flag, required_number, service_name, within_limit};
 use super::state::NacosCommand;
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::service::{HttpRequest, HttpResponse};
 
 impl Nacos {
     pub(super) fn update_cluster(&mut self, id: RequestId, request: &HttpRequest) -> Result<(), HttpResponse> {

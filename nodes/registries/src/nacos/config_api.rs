@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io};
 use serde_json::json;
 
 use super::Nacos;
 use super::params::{page, refuse, required, within_limit};
 use super::state::{ConfigKey, ConfigLabels, NacosCommand};
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io};
 
 /// A long poll ends so much before the client's timeout, as in Nacos, and lasts at most so long.
 const POLL_MARGIN: Duration = Duration::from_millis(500);

@@ -9,15 +9,15 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use grudge_nodes_core::service::Io;
+use grudge_nodes_core::service::dns::{DnsAnswer, DnsQuestion, DnsRecord, DnsStatus, RecordData, RecordType};
+use grudge_nodes_protocols::parts;
 use rand::seq::SliceRandom;
 
 use super::Nacos;
 use super::naming_api::Listed;
 use super::params::{DEFAULT_GROUP, DEFAULT_NAMESPACE};
 use super::state::ServiceName;
-use grudge_nodes_core::service::Io;
-use grudge_nodes_core::service::dns::{DnsAnswer, DnsQuestion, DnsRecord, DnsStatus, RecordData, RecordType};
-use grudge_nodes_protocols::parts;
 
 const ZONE: &str = ".nacos";
 const ADDRESS_ZONE: &str = ".addr.nacos";

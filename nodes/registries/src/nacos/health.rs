@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
+use grudge_nodes_core::service::{HttpCheck, MysqlCheck, Probe};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::state::{Instance, InstanceAddress, ServiceName};
-use grudge_nodes_core::service::{HttpCheck, MysqlCheck, Probe};
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum size of a checker as JSON. The probe of each instance has a copy.

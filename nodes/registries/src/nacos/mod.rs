@@ -31,6 +31,13 @@ mod params;
 mod state;
 mod stored;
 
+use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::replica::{NodeId, Time, variant_name};
+use grudge_nodes_core::service::dns::DnsQuestion;
+use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io, Probe, Service};
+use grudge_nodes_protocols::swim::{Gossip, SwimTimer};
+use grudge_nodes_raft::raft::{RaftMessage, RaftRecord};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -40,14 +47,6 @@ use self::state::{ConfigKey, InstanceKey, NacosState};
 use super::replicated::Replicated;
 use super::snapshot_transfer::SnapshotMessage;
 use super::watchers::Watchers;
-use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::replica::variant_name;
-use grudge_nodes_core::replica::{NodeId, Time};
-use grudge_nodes_core::service::dns::DnsQuestion;
-use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io, Probe, Service};
-use grudge_nodes_protocols::swim::{Gossip, SwimTimer};
-use grudge_nodes_raft::raft::{RaftMessage, RaftRecord};
 
 #[derive(Clone, Debug, Serialize, Deserialize, derive_more::From)]
 pub(crate) enum NacosMessage {

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io};
 use serde_json::{Value, json};
 
 use super::Nacos;
 use super::distro::{BEAT_INTERVAL, check_times};
 use super::params::{address, in_group, members, metadata, page, refuse, required_flag, service_name, within_limit};
 use super::state::{Instance, InstanceAddress, InstanceChange, InstanceKey, NacosCommand, ServiceName};
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io};
 
 /// The codes in the answer to a heartbeat. After the second, a client registers again.
 const BEAT_OK: u32 = 10_200;

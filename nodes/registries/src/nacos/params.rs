@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
+use grudge_nodes_core::replica::encoding::size;
+use grudge_nodes_core::service::{HttpRequest, HttpResponse};
 use serde_json::{Map, Value};
 
 use super::state::{InstanceAddress, ServiceName};
-use grudge_nodes_core::replica::encoding::size;
-use grudge_nodes_core::service::{HttpRequest, HttpResponse};
 
 /// Maximum size of a name. Results and messages repeat it for each instance.
 const MAX_NAME_BYTES: usize = 512;

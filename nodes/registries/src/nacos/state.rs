@@ -6,11 +6,12 @@ use std::ops::Bound;
 use md5::{Digest, Md5};
 use serde::{Deserialize, Serialize};
 
-use super::health::Cluster;
-use crate::replicated::StateMachine;
 use grudge_nodes_core::replica::replicated_log::Index;
 use grudge_nodes_core::service::HttpResponse;
 use grudge_nodes_protocols::parts::keys_after;
+
+use super::health::Cluster;
+use crate::replicated::StateMachine;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct ServiceName {

@@ -56,9 +56,10 @@ impl<'de> Visitor<'de> for EitherFormat {
 mod tests {
     use std::collections::BTreeMap;
 
+    use grudge_nodes_core::replica::encoding::encode;
+
     use super::super::state::{ConfigItem, ConfigKey, Services};
     use super::*;
-    use grudge_nodes_core::replica::encoding::encode;
 
     #[test]
     fn both_formats_are_read_to_their_end() {

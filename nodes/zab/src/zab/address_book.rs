@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use grudge_nodes_core::replica::NodeId;
+
 use super::Zxid;
 use super::configuration::{Configuration, Members};
 use super::member::HostPort;
-use grudge_nodes_core::replica::NodeId;
 
 /// Further peers are ignored, so that messages cannot fill the memory with numbers.
 pub(super) const MAX_PEERS: usize = 1024;

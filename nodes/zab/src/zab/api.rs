@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::failpoint::Failpoint;
+use grudge_nodes_core::replica::{NodeId, ReplicaEvent};
 use serde::{Deserialize, Serialize};
 
 use super::configuration::{Configuration, Members};
 use super::identity::{Identity, Origin};
 use super::member::{HostPort, Member};
 use super::message::ZabMessage;
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::failpoint::Failpoint;
-use grudge_nodes_core::replica::{NodeId, ReplicaEvent};
 
 /// The position of a transaction in the total order: the epoch of the leader that proposed it, then a counter that
 /// starts from 1 in each epoch. Zero is before the first transaction.
@@ -167,7 +167,8 @@ pub enum ZabInput {
     Persisted(u64),
 }
 
-/// An action that the caller must carry out, in order. `Persist` and `Rewrite` are barriers as in [`grudge_nodes_core::replica`].
+/// An action that the caller must carry out, in order. `Persist` and `Rewrite` are barriers as in
+/// [`grudge_nodes_core::replica`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum ZabEffect {
     /// Send a message to a peer. It may be lost.

@@ -7,14 +7,14 @@
 //! A peer that does not vote gets each transaction once, by INFORM, when it is committed. It acknowledges nothing.
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::{NodeId, Time};
 
 use super::core::PeerCore;
 use super::leader::{Barrier, FollowerStage, Leader, LeaderPhase, PendingWrite, gets_proposals};
 use super::message::{Packet, Txn};
 use super::synchronisation::batches;
 use super::{FollowerLink, ZabEffect, ZabError, ZabRecord, Zxid};
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::{NodeId, Time};
 
 /// A leader steps down when so many bytes of transactions wait for its disk.
 const MAX_WAITING_BYTES: usize = 256 << 20;

@@ -8,11 +8,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::Zxid;
 use super::member::{Member, MemberRole};
-use grudge_nodes_core::replica::NodeId;
 
 /// The members of an ensemble by their numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

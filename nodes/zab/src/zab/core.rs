@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::{NodeId, Time};
+
 use super::address_book::AddressBook;
 use super::configuration::Configuration;
 use super::freshness::{self, Freshness};
@@ -10,8 +13,6 @@ use super::log::ZabLog;
 use super::member::HostPort;
 use super::message::{Nonce, Notification, PeerState, Txn, Vote, ZabMessage};
 use super::{ZabConfig, ZabEffect, ZabRecord, ZabStatus, Zxid};
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::{NodeId, Time};
 
 /// The reason for which a peer leaves its role and starts an election.
 #[derive(Debug)]

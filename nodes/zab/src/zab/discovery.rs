@@ -8,12 +8,13 @@
 //!   (current epoch, then last zxid) than the leader, the leader steps down, because it may lack committed
 //!   transactions.
 
+use grudge_nodes_core::replica::failpoint::Failpoint;
+use grudge_nodes_core::replica::{NodeId, Time};
+
 use super::core::{PeerCore, StepDown, step_down};
 use super::leader::{FollowerStage, Leader, LeaderPhase};
 use super::message::{Packet, Summary};
 use super::{ZabEffect, ZabRecord};
-use grudge_nodes_core::replica::failpoint::Failpoint;
-use grudge_nodes_core::replica::{NodeId, Time};
 
 impl Leader {
     /// Records the accepted epoch of a peer or of the leader itself.

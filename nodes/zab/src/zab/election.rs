@@ -20,11 +20,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use grudge_nodes_core::replica::{NodeId, Time};
+
 use super::ZabEffect;
 use super::configuration::Configuration;
 use super::core::PeerCore;
 use super::message::{Notification, PeerState, Vote};
-use grudge_nodes_core::replica::{NodeId, Time};
 
 #[derive(Debug)]
 pub(super) struct Election {

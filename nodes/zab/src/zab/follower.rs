@@ -4,15 +4,15 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::failpoint::Failpoint;
+use grudge_nodes_core::replica::{NodeId, Time};
 
 use super::configuration::Configuration;
 use super::core::{PeerCore, StepDown, step_down};
 use super::link::LinkEndpoint;
 use super::message::{Frame, FrameBody, Packet, Txn, Vote};
 use super::{ZabEffect, ZabError, ZabRecord, ZabStatus, Zxid};
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::failpoint::Failpoint;
-use grudge_nodes_core::replica::{NodeId, Time};
 
 /// The phase of a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

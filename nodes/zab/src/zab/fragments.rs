@@ -2,9 +2,9 @@
 //! taken for a dead one.
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::encoding::encode;
 
 use super::message::Packet;
-use grudge_nodes_core::replica::encoding::encode;
 
 /// The size of a fragment. It takes 13 ms on a link of 10 Mbit/s.
 const FRAGMENT_BYTES: usize = 16 << 10;

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::message::Nonce;
 use grudge_nodes_core::replica::{NodeId, Time};
+
+use super::message::Nonce;
 
 /// The time for which a number is remembered.
 pub(super) const MEMORY: Time = Time::from_secs(2);

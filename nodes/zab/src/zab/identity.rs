@@ -1,12 +1,12 @@
 //! The identity of a data directory: the member and the ensemble for which it was made.
 
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::encoding::digest;
+use grudge_nodes_core::replica::owner::{Owner, listed};
 use serde::{Deserialize, Serialize};
 
 use super::message::Txn;
 use super::{ZabConfig, ZabRecord, Zxid};
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::encoding::digest;
-use grudge_nodes_core::replica::owner::{Owner, listed};
 
 /// The settings with which a log was first used.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,13 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::{NodeId, Time};
+
 use super::core::{PeerCore, StepDown, step_down};
 use super::freshness::{self, Freshness};
 use super::link::{LinkEndpoint, refuse};
 use super::message::{Frame, FrameBody, Packet, Summary, Txn, Vote};
 use super::{FollowerLink, ZabEffect, Zxid};
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::{NodeId, Time};
 
 /// The phase of a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,10 +11,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use grudge_nodes_core::replica::{NodeId, Time};
+
 use super::fragments::{self, Reassembly};
 use super::message::{Direction, Frame, FrameBody, Nonce, Packet, ZabMessage};
 use super::{ZabConfig, ZabEffect};
-use grudge_nodes_core::replica::{NodeId, Time};
 
 /// Maximum number of packets that are retransmitted before the first of them is acknowledged.
 const MAX_RETRANSMITTED: u64 = 64;

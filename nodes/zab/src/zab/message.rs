@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::{NodeId, variant_name};
 use serde::{Deserialize, Serialize};
 
 use super::Zxid;
 use super::configuration::Configuration;
 use super::identity::Origin;
 use super::member::HostPort;
-use grudge_nodes_core::replica::{NodeId, variant_name};
 
 /// A number that is unique over all incarnations of a peer: the number of the incarnation, then a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -79,15 +79,16 @@ pub use identity::{Identity, Origin, check_identity};
 pub use member::{HostPort, Member, MemberRole};
 pub use message::ZabMessage;
 
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::failpoint::Failpoint;
+use grudge_nodes_core::replica::{NodeId, Time};
+
 use self::core::{PeerCore, StepDown, step_down};
 use self::election::Election;
 use self::follower::Follower;
 use self::leader::Leader;
 use self::log::ZabLog;
 use self::message::{Direction, Frame, FrameBody, Notification, Packet, PeerState, Vote};
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::failpoint::Failpoint;
-use grudge_nodes_core::replica::{NodeId, Time};
 
 /// The broadcast protocol of one peer.
 #[derive(Debug)]

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::{NodeId, Time};
 
 use super::configuration::{Change, Configuration, Members};
 use super::core::PeerCore;
 use super::leader::{FollowerConnection, FollowerStage, Leader, LeaderPhase};
 use super::{ZabEffect, ZabError};
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::{NodeId, Time};
 
 impl Leader {
     /// Checks that a change to these members can begin now.

@@ -18,13 +18,14 @@
 
 use std::sync::Arc;
 
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::failpoint::Failpoint;
+use grudge_nodes_core::replica::{NodeId, Time};
+
 use super::core::PeerCore;
 use super::leader::{FollowerStage, Leader, LeaderPhase, PendingWrite, gets_proposals};
 use super::message::{Packet, Summary, Txn};
 use super::{ZabEffect, ZabRecord, ZabStatus, Zxid};
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::failpoint::Failpoint;
-use grudge_nodes_core::replica::{NodeId, Time};
 
 /// Approximate size in bytes of the transactions in one DIFF or PROPOSAL.
 pub(super) const MAX_BATCH_BYTES: usize = 256 * 1024;

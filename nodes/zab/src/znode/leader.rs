@@ -7,6 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::{ClientId, Time};
 use serde::{Deserialize, Serialize};
 
 use super::access::Caller;
@@ -15,8 +17,6 @@ use super::replica::ZkConfig;
 use super::session::{Password, SessionId, SessionTracker};
 use super::txn::{RequestOrigin, SessionTxn, ZkState, is_due};
 use crate::zab::FollowerLink;
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::{ClientId, Time};
 
 /// The most nodes whose sweep is proposed and not applied yet.
 const MAX_SWEEPS_IN_FLIGHT: usize = 10_000;

@@ -1,6 +1,7 @@
 //! Requests that a server answers alone: reads of its own tree, and watches.
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::ClientId;
 
 use super::access::{Caller, Permission};
 use super::error::ErrorCode;
@@ -11,7 +12,6 @@ use super::service::{ServiceEffect, ZkService};
 use super::session::SessionId;
 use super::tree::{self, Stat, Tree};
 use super::watch::WatchTarget;
-use grudge_nodes_core::replica::ClientId;
 
 /// The most bytes of data and names in the answer to a multi-read.
 const MAX_MULTI_READ_BYTES: usize = 16 << 20;

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use byteview::StrView;
+use grudge_nodes_core::storage::snapshot::{SharedMap, SnapshotState, entries_from};
 use serde::{Deserialize, Serialize};
 
 use super::path;
 use super::session::SessionId;
 use super::tree::{Acl, Stat};
-use grudge_nodes_core::storage::snapshot::{SharedMap, SnapshotState, entries_from};
 
 /// The approximate memory of a node, without its path and data.
 const NODE_OVERHEAD: usize = 160;

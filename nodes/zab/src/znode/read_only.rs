@@ -4,12 +4,13 @@
 
 use std::time::Duration;
 
+use grudge_nodes_core::replica::{ClientId, Time};
+
 use super::connection::ConnectionPhase;
 use super::op::{Connect, ZkReply};
 use super::service::{ServerRole, ServiceEffect, ZkService};
 use super::txn::{Replay, SessionTxn, ZkState};
 use crate::zab::Zab;
-use grudge_nodes_core::replica::{ClientId, Time};
 
 /// The time that an election gets before read-only mode begins, as in ZooKeeper; or a tick, if that is longer.
 const GRACE: Duration = Duration::from_secs(2);

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use grudge_nodes_core::replica::NodeId;
+
 use super::access::{Caller, Permission};
 use super::error::ErrorCode;
 use super::op::{MemberChange, Reconfig};
@@ -9,7 +11,6 @@ use super::options::ZkOptions;
 use super::path;
 use super::tree::Tree;
 use crate::zab::{Member, Members, Zab, ZabError};
-use grudge_nodes_core::replica::NodeId;
 
 /// The highest number of a new member. A server's number is one byte of its sessions' numbers.
 const MAX_ID: NodeId = NodeId(255);

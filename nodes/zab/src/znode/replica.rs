@@ -3,6 +3,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use grudge_nodes_core::replica::encoding::digest;
+use grudge_nodes_core::replica::{Input, NodeId, Output, Replica, ReplicaEvent, Time, variant_name};
+use grudge_nodes_core::storage::snapshot::{PIECE_BYTES, Snapshots, TransferEffect, TransferMessage};
+use grudge_nodes_core::storage::wal::Recovered;
 use serde::{Deserialize, Serialize};
 
 use super::op::{ZkReply, ZkRequest};
@@ -11,11 +15,6 @@ use super::service::{ServiceEffect, ZkService};
 use super::session::negotiate;
 use super::txn::ZkState;
 use crate::zab::{self, Zab};
-use grudge_nodes_core::replica::encoding::digest;
-use grudge_nodes_core::replica::variant_name;
-use grudge_nodes_core::replica::{Input, NodeId, Output, Replica, ReplicaEvent, Time};
-use grudge_nodes_core::storage::snapshot::{PIECE_BYTES, Snapshots, TransferEffect, TransferMessage};
-use grudge_nodes_core::storage::wal::Recovered;
 
 /// The configuration of a server.
 #[derive(Clone, Debug)]

@@ -6,6 +6,9 @@
 //! or with the [`LeaderReply`]. Tickets are dropped with their connection, so that a late answer reaches no other
 //! client.
 
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::encoding::encode;
+use grudge_nodes_core::replica::{ClientId, Time};
 use rand::{Rng, RngExt};
 
 use super::access::{Caller, Scheme};
@@ -16,9 +19,6 @@ use super::op::{ClientOp, ClientOrigin, Connect, LocalOp, OpResult, WriteOp, ZkR
 use super::service::{ServerRole, ServiceEffect, ZkService};
 use super::session::{Password, SessionId};
 use super::txn::RequestOrigin;
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::encoding::encode;
-use grudge_nodes_core::replica::{ClientId, Time};
 
 impl ZkService {
     /// Handles the first request of a connection, which asks the leader to open or resume a session.

@@ -17,6 +17,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::encoding::encode;
+use grudge_nodes_core::replica::{ClientId, ReplicaEvent, Time};
+use grudge_nodes_core::storage::log_growth::LogGrowth;
+use grudge_nodes_core::storage::snapshot::SnapshotState;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -30,12 +35,6 @@ use super::session::SessionId;
 use super::txn::{Replay, RequestOrigin, SessionTxn, TreeChange, ZkState};
 use super::watch::Watches;
 use crate::zab::{self, FollowerLink, Zab};
-use grudge_nodes_core::replica::ReplicaEvent;
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::encoding::encode;
-use grudge_nodes_core::replica::{ClientId, Time};
-use grudge_nodes_core::storage::log_growth::LogGrowth;
-use grudge_nodes_core::storage::snapshot::SnapshotState;
 
 /// The size of a log that is replaced, however few transactions it has; more if the state is large.
 const LARGE_LOG: usize = 16 << 20;

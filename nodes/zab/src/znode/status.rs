@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use grudge_nodes_core::replica::Time;
+use grudge_nodes_core::storage::snapshot::SnapshotState;
+
 use super::connection::ConnectionPhase;
 use super::service::{ServerRole, ZkService};
 use super::session::SessionId;
 use crate::zab::{Members, Zab, Zxid};
-use grudge_nodes_core::replica::Time;
-use grudge_nodes_core::storage::snapshot::SnapshotState;
 
 /// The role of a server, as `srvr` reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

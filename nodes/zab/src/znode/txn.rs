@@ -7,6 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::encoding::{digest, encode};
+use grudge_nodes_core::storage::snapshot::{SnapshotState, encode_head};
 use serde::{Deserialize, Serialize};
 
 use super::access::Caller;
@@ -18,9 +21,6 @@ use super::path;
 use super::session::{Session, SessionId};
 use super::tree::{Acl, Moment, Tree};
 use crate::zab::{Members, Zxid};
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::encoding::{digest, encode};
-use grudge_nodes_core::storage::snapshot::{SnapshotState, encode_head};
 
 /// The server that received a request from a client, and answers it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,10 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use grudge_nodes_core::replica::ClientId;
+
 use super::op::{EventKind, WatchKind};
 use super::path;
 use super::txn::TreeChange;
-use grudge_nodes_core::replica::ClientId;
 
 /// The changes that fire a watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

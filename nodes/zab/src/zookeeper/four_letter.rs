@@ -5,15 +5,15 @@ use std::fmt::Display;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::runtime::driver::Stopped;
+use grudge_nodes_core::storage::wal::{self, DiskUse};
 use nix::sys::resource::{Resource, getrlimit};
 
 use super::server::ServerContext;
 use super::traffic::{ConnectionRecord, Counts};
 use crate::zab::MemberRole;
 use crate::znode::{Details, ServerMode, ServerStatus, SessionId, Topic, ZkReply, ZkRequest};
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::runtime::driver::Stopped;
-use grudge_nodes_core::storage::wal::{self, DiskUse};
 
 /// The version of ZooKeeper whose protocol this is; clients choose features by it.
 const VERSION: &str = concat!("3.8.0-grudge-", env!("CARGO_PKG_VERSION"));

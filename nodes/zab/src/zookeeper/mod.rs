@@ -14,8 +14,7 @@ pub mod wire;
 
 pub use four_letter::FourLetterCommand;
 pub use options::{AllowedCommands, FrontEndOptions};
-pub use server::serve;
-pub use server::{Listeners, SecureListener, serve_with};
+pub use server::{Listeners, SecureListener, serve, serve_with};
 
 #[cfg(test)]
 mod tests;

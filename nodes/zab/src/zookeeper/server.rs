@@ -6,6 +6,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use grudge_nodes_core::runtime::connections;
+use grudge_nodes_core::runtime::driver::{Handle, Stopped};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, BufWriter};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
@@ -17,8 +19,6 @@ use super::session;
 use super::tls::Acceptor;
 use super::traffic::{Entry, Traffic};
 use crate::znode::ZkReplica;
-use grudge_nodes_core::runtime::connections;
-use grudge_nodes_core::runtime::driver::{Handle, Stopped};
 
 /// The largest frame that is read, in bytes, as ZooKeeper's `jute.maxbuffer`.
 const MAX_FRAME: usize = 1_048_575;

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
 use futures::FutureExt;
+use grudge_nodes_core::runtime::driver::{Replies, Requests};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::time::timeout;
@@ -13,7 +14,6 @@ use super::server::{ConnectionError, Input, Output, ServerContext, Stream, read_
 use super::traffic::{Entry, Outstanding, SessionRecord};
 use super::wire::{ReadOnlyField, decode_connect, decode_request, encode_reply};
 use crate::znode::{ClientOp, ClientOrigin, LocalOp, NodeOp, ReadOp, WriteOp, ZkReplica, ZkReply, ZkRequest};
-use grudge_nodes_core::runtime::driver::{Replies, Requests};
 
 /// The [`weight`] of the unanswered requests at which no more are read from a connection.
 const MAX_OUTSTANDING: u32 = 1_024;

@@ -24,8 +24,7 @@ mod socket;
 use std::time::Duration;
 
 use core::HELD_BACK;
-pub use core::PacketCounters;
-pub use core::{BUCKET, QUEUE};
+pub use core::{BUCKET, PacketCounters, QUEUE};
 pub(super) use driver::{RunningSwitch, Switch};
 pub(super) use ports::Ports;
 pub(super) use socket::enlarge_buffer;

@@ -7,8 +7,7 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt};
 
 use super::identity::Credentials;
-use crate::replica::NodeId;
-use crate::replica::encoding;
+use crate::replica::{NodeId, encoding};
 
 /// Maximum length of a frame in bytes.
 const MAX_FRAME_BYTES: usize = 64 << 20;

@@ -23,8 +23,7 @@ pub use shared_map::{SharedMap, entries_from};
 use state::{Cursor, add_piece, encode_piece};
 pub use state::{SnapshotState, decode_head, encode_head};
 use transfer::Download;
-pub use transfer::TransferEffect;
-pub use transfer::TransferMessage;
+pub use transfer::{TransferEffect, TransferMessage};
 
 /// The default size of a piece. It takes milliseconds to decode, and 42 ms on a link of 100 Mbit/s.
 pub const PIECE_BYTES: usize = 512 << 10;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::replicated_log::{Index, LogEffect, Term};
+use grudge_nodes_core::replica::{NodeId, Time};
 
 use super::message::{MultiStep, SlotValue, SlotVote};
 use super::{MultiPaxos, WINDOW};
-use grudge_nodes_core::replica::replicated_log::{Index, LogEffect, Term};
-use grudge_nodes_core::replica::{NodeId, Time};
 
 /// A candidate's ballot, and what the acceptors have reported so far.
 #[derive(Debug)]

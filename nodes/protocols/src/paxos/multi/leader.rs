@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::MultiPaxos;
-use super::message::{MultiStep, SlotValue};
 use grudge_nodes_core::replica::failpoint::Failpoint;
 use grudge_nodes_core::replica::replicated_log::{Index, LogEffect, OfferPause, ReadId, WINDOW_BYTES};
 use grudge_nodes_core::replica::{NodeId, ReplicaEvent, Time, roster};
+
+use super::MultiPaxos;
+use super::message::{MultiStep, SlotValue};
 
 /// The state of a leader, whose ballot a majority has promised.
 #[derive(Debug)]

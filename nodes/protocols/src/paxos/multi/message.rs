@@ -1,9 +1,8 @@
 //! The messages and records of multi-Paxos. Its ballots are the terms of the log.
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
-
 use grudge_nodes_core::replica::replicated_log::{Index, ReadId, Snapshot, Term};
+use serde::{Deserialize, Serialize};
 
 /// The content of a slot. The default is the no-op that fills a hole.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

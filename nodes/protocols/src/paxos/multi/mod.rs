@@ -27,18 +27,18 @@ mod message;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use rand::{RngExt, SeedableRng};
-use rand_chacha::ChaCha8Rng;
-
-use self::campaign::Campaign;
-use self::leader::Leadership;
-use self::message::{MultiMessage, MultiRecord, MultiStep, SlotValue, SlotVote};
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::replicated_log::{
     Entry, Index, LogConfig, LogEffect, MAX_BATCH_BYTES, MAX_KEPT_BYTES, NoLeader, Position, ReadId, ReplicatedLog,
     Snapshot, Term,
 };
 use grudge_nodes_core::replica::{NodeId, ReplicaEvent, Time, variant_name};
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use self::campaign::Campaign;
+use self::leader::Leadership;
+use self::message::{MultiMessage, MultiRecord, MultiStep, SlotValue, SlotVote};
 
 /// An acceptor votes at most so far ahead of the slots that it knows to be chosen, which bounds the holes.
 const WINDOW: Index = 1 << 16;

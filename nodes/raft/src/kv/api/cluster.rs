@@ -1,11 +1,11 @@
 //! Requests and responses about the members and the maintenance of a cluster.
 
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::roster::{MemberChange, MemberId, Seat};
 use serde::{Deserialize, Serialize};
 
 use super::Consistency;
 use crate::kv::KvState;
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::roster::{MemberChange, MemberId, Seat};
 
 /// A request of an administrator.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::replica::roster::{ChangeRefusal, MemberChange, MemberId, Roster};
+use grudge_nodes_core::replica::{ClientId, NodeId, Time};
+use grudge_nodes_core::storage::snapshot::SnapshotState;
+
 use super::{KvOutput, KvReplica};
 use crate::kv::api::{
     AdminRequest, AdminResponse, Alarm, AlarmKind, Consistency, Error, KvMember, KvResponse, KvStatus, MemberList,
 };
 use crate::kv::command::Operation;
 use crate::kv::pending::{ReadRequest, Requester};
-use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::replica::roster::{ChangeRefusal, MemberChange, MemberId, Roster};
-use grudge_nodes_core::replica::{ClientId, NodeId, Time};
-use grudge_nodes_core::storage::snapshot::SnapshotState;
 
 /// The time after which a replica publishes its profile again, if the state still lacks it.
 const PUBLISH_INTERVAL: Time = Time::from_secs(1);

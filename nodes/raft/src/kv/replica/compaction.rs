@@ -1,13 +1,14 @@
 //! The compaction of the log and of old revisions, and the snapshots that a replica takes and receives.
 
-use super::{KvOutput, KvReplica};
-use crate::kv::api::Error;
-use crate::kv::command::Operation;
-use crate::kv::{CompactionTrigger, KvMessage, KvState};
 use grudge_nodes_core::replica::replicated_log::{Position, ReplicatedLog, Snapshot};
 use grudge_nodes_core::replica::{Checkpoint, NodeId, ReplicaEvent, Time};
 use grudge_nodes_core::storage::log_growth::LogGrowth;
 use grudge_nodes_core::storage::snapshot::{SnapshotState, Snapshots, TransferEffect};
+
+use super::{KvOutput, KvReplica};
+use crate::kv::api::Error;
+use crate::kv::command::Operation;
+use crate::kv::{CompactionTrigger, KvMessage, KvState};
 
 impl<L: ReplicatedLog> KvReplica<L> {
     /// Returns the log of a member whose cluster begins with this state; none if its protocol has no such beginning.

@@ -1,16 +1,17 @@
 //! Leases at a replica: grants through the log, and the leader's renewals, answers and revocations.
 
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::failpoint::Failpoint;
+use grudge_nodes_core::replica::replicated_log::{ReplicatedLog, Term, mix};
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::replica::{ClientId, ReplicaEvent, Time};
+
 use super::{KvOutput, KvReplica};
 use crate::kv::api::{Error, KvResponse, MAX_LEASE_TTL};
 use crate::kv::command::Operation;
 use crate::kv::lease::Countdown;
 use crate::kv::message::{KvMessage, LeaseRequest, LeaseResponse};
 use crate::kv::pending::{ForwardedRequest, ReadRequest, Requester};
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::failpoint::Failpoint;
-use grudge_nodes_core::replica::replicated_log::{ReplicatedLog, Term, mix};
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::replica::{ClientId, ReplicaEvent, Time};
 
 impl<L: ReplicatedLog> KvReplica<L> {
     /// Builds the command that grants a lease. It contains the chosen number and time to live, so that all replicas use

@@ -7,15 +7,15 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use byteview::ByteView;
+use grudge_nodes_core::replica::encoding::{digest, encode};
+use grudge_nodes_core::replica::replicated_log::mix;
+use grudge_nodes_core::replica::request_id::AppliedRequests;
+use grudge_nodes_core::storage::snapshot::SnapshotState;
 use serde::Serialize;
 
 use super::KvState;
 use crate::kv::lease::Leases;
 use crate::kv::mvcc::{LiveValue, Mvcc, MvccHead, Revision, StoredVersion, VERSION_OVERHEAD};
-use grudge_nodes_core::replica::encoding::{digest, encode};
-use grudge_nodes_core::replica::replicated_log::mix;
-use grudge_nodes_core::replica::request_id::AppliedRequests;
-use grudge_nodes_core::storage::snapshot::SnapshotState;
 
 type ItemKey = <Mvcc as SnapshotState>::Key;
 type ItemValue = <Mvcc as SnapshotState>::Value;

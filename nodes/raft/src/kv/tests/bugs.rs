@@ -3,15 +3,16 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::cluster::{Clients, Setup, Workload, elect, world};
-use super::failpoint_scripts::{Fault, Nemesis, Script};
-use super::lease_clients::LeaseClients;
-use crate::kv::{Compaction, KvReplica};
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::failpoint::Failpoint;
 use grudge_nodes_core::runtime::sim::{
     Chaos, DurationRange, SimOptions, Violation, World, expect_violation, for_each_seed,
 };
+
+use super::cluster::{Clients, Setup, Workload, elect, world};
+use super::failpoint_scripts::{Fault, Nemesis, Script};
+use super::lease_clients::LeaseClients;
+use crate::kv::{Compaction, KvReplica};
 
 /// A scenario: the clients and the faults.
 #[derive(Clone, Copy, Debug)]

@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
-use super::cluster::{Clients, Setup, Workload, elect, put, retry, world};
-use crate::kv::{Compaction, CompactionTrigger, KvReplica};
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
 use grudge_nodes_core::runtime::sim::{Chaos, SimOptions, Violation, World, expect_violation, for_each_seed};
 use grudge_testing::seeds;
+
+use super::cluster::{Clients, Setup, Workload, elect, put, retry, world};
+use crate::kv::{Compaction, CompactionTrigger, KvReplica};
 
 /// The parameters of a run.
 #[derive(Clone, Debug)]

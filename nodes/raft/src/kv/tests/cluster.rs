@@ -5,6 +5,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
+use grudge_nodes_core::replica::{ClientId, NodeId, Time};
+use grudge_nodes_core::runtime::sim::{SimOptions, Violation, World};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -14,10 +18,6 @@ use crate::kv::api::{
 };
 use crate::kv::{Compaction, KvConfig, KvReplica};
 use crate::raft::RaftInvariants;
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
-use grudge_nodes_core::replica::{ClientId, NodeId, Time};
-use grudge_nodes_core::runtime::sim::{SimOptions, Violation, World};
 
 /// The settings of a cluster that differ from the default.
 #[derive(Clone, Debug, Default)]

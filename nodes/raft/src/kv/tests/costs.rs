@@ -3,6 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
+use grudge_nodes_core::runtime::sim::{Crash, SimOptions, Violation, World};
+use grudge_nodes_core::storage::snapshot::{encode_head, written_and_read};
+use grudge_nodes_protocols::paxos::multi::MultiPaxos;
 
 use super::cluster::{ask, put};
 use crate::kv::api::*;
@@ -10,11 +15,6 @@ use crate::kv::command::Operation;
 use crate::kv::state::Audience;
 use crate::kv::{Compaction, KvConfig, KvReplica, KvState, txn};
 use crate::raft::Raft;
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
-use grudge_nodes_core::runtime::sim::{Crash, SimOptions, Violation, World};
-use grudge_nodes_core::storage::snapshot::{encode_head, written_and_read};
-use grudge_nodes_protocols::paxos::multi::MultiPaxos;
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -3,15 +3,15 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use grudge_nodes_core::replica::failpoint::Failpoint;
+use grudge_nodes_core::replica::{NodeId, ReplicaEvent};
+use grudge_nodes_core::runtime::sim::{Crash, Violation, World};
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::cluster::Workload;
 use crate::kv::KvReplica;
-use grudge_nodes_core::replica::failpoint::Failpoint;
-use grudge_nodes_core::replica::{NodeId, ReplicaEvent};
-use grudge_nodes_core::runtime::sim::{Crash, Violation, World};
 
 /// The fault when a node has stopped at a failpoint. It ends the partition of an earlier step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

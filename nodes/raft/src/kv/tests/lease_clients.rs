@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use grudge_nodes_core::replica::{ClientId, NodeId, Time};
+use grudge_nodes_core::runtime::sim::{Violation, World};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::cluster::{Workload, get, value};
 use crate::kv::KvReplica;
 use crate::kv::api::{KvPutRequest, KvRequest, KvResponse};
-use grudge_nodes_core::replica::{ClientId, NodeId, Time};
-use grudge_nodes_core::runtime::sim::{Violation, World};
 
 /// The shortest time to live of a lease.
 const TTL: Duration = Duration::from_secs(2);

@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
+use grudge_nodes_core::runtime::sim::{Crash, DiskFaults, ProcessorCost, SimOptions, Violation, World};
+use grudge_nodes_core::storage::snapshot::{SnapshotState, encode_head};
+use grudge_nodes_protocols::paxos::multi::MultiPaxos;
+
 use super::cluster::{ask, get, put};
 use crate::kv::api::{Error, KvRequest};
 use crate::kv::command::Operation;
 use crate::kv::state::Audience;
 use crate::kv::{HistoryLimit, KvConfig, KvReplica, KvState};
 use crate::raft::Raft;
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
-use grudge_nodes_core::runtime::sim::{Crash, DiskFaults, ProcessorCost, SimOptions, Violation, World};
-use grudge_nodes_core::storage::snapshot::{SnapshotState, encode_head};
-use grudge_nodes_protocols::paxos::multi::MultiPaxos;
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -3,15 +3,15 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
-
-use super::cluster::{ask, get, put, value};
-use crate::kv::{Compaction, KvConfig, KvReplica};
 use grudge_nodes_core::replica::replicated_log::{
     Entry, Index, LogConfig, LogEffect, NoLeader, Position, ReadId, ReplicatedLog, Snapshot, Term,
 };
 use grudge_nodes_core::replica::{NodeId, ReplicaEvent, Time};
 use grudge_nodes_core::runtime::sim::{Crash, SimOptions, World};
+use serde::{Deserialize, Serialize};
+
+use super::cluster::{ask, get, put, value};
+use crate::kv::{Compaction, KvConfig, KvReplica};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum LocalRecord {

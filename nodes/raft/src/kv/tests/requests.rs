@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
+use grudge_nodes_core::runtime::sim::{Crash, SimOptions, Violation, World, for_each_seed};
 
 use super::cluster::{Setup, ask, elect, get, put, retry, value, world};
 use crate::kv::KvReplica;
 use crate::kv::api::*;
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
-use grudge_nodes_core::runtime::sim::{Crash, SimOptions, Violation, World, for_each_seed};
 
 fn calm(seed: u64) -> World<KvReplica> {
     world(seed, SimOptions::calm(3), Setup::default())

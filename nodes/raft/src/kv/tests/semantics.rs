@@ -1,14 +1,14 @@
 //! The semantics of each operation of the state machine, as in etcd.
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::storage::snapshot::{SnapshotState, decode_head, written_and_read};
 
 use crate::kv::KvState;
 use crate::kv::api::*;
 use crate::kv::command::{Command, Operation};
 use crate::kv::state::Audience;
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::storage::snapshot::{SnapshotState, decode_head, written_and_read};
 
 fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())

@@ -22,15 +22,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-
-use super::show;
-use crate::raft::{Raft, RaftEffect, RaftInvariants, RaftMessage, RaftRecord};
 use grudge_nodes_core::replica::address::HostPort;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::replicated_log::{LogConfig, ReplicatedLog};
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::replica::roster::{MemberChange, MemberId};
 use grudge_nodes_core::replica::{NodeId, Time};
+
+use super::show;
+use crate::raft::{Raft, RaftEffect, RaftInvariants, RaftMessage, RaftRecord};
 
 #[derive(Debug, Default)]
 pub(super) struct Cluster {

@@ -1,11 +1,11 @@
 //! Formatting of messages, records and members as one line each.
 
 use bytes::Bytes;
-
-use crate::raft::{AppendOutcome, MessageBody, Raft, RaftEffect, RaftMessage, RaftRecord};
 use grudge_nodes_core::replica::ReplicaEvent;
 use grudge_nodes_core::replica::replicated_log::{Entry, Position, ReplicatedLog};
 use grudge_nodes_core::replica::roster::{Roster, Seat, Suffrage};
+
+use crate::raft::{AppendOutcome, MessageBody, Raft, RaftEffect, RaftMessage, RaftRecord};
 
 pub(super) fn effect(effect: &RaftEffect) -> Option<String> {
     Some(match effect {

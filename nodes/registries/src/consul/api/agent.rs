@@ -1,5 +1,9 @@
 //! `/v1/agent` and `/v1/status`: this node's own services and checks, and its view of the cluster.
 
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
+use grudge_nodes_core::service::{HttpRequest, HttpResponse, Io};
+use grudge_nodes_protocols::swim::Health;
 use serde_json::{Value, json};
 
 use super::Refusable;
@@ -12,10 +16,6 @@ use super::parameters::switch;
 use crate::consul::catalog::{CatalogItem, CatalogNode, CheckStatus, HealthCheck, SERF_HEALTH};
 use crate::consul::state::ConsulCommand;
 use crate::consul::{Consul, node_name};
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
-use grudge_nodes_core::service::{HttpRequest, HttpResponse, Io};
-use grudge_nodes_protocols::swim::Health;
 
 /// The service that stands for the servers themselves.
 const OWN_SERVICE: &str = "consul";

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use grudge_nodes_core::service::{HttpRequest, HttpResponse};
 use jiff::SignedDuration;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::Refusable;
-use grudge_nodes_core::service::{HttpRequest, HttpResponse};
 
 /// Maximum size in bytes of the body that defines a node, a service, a check, a session or an intention.
 const MAX_DOCUMENT_BYTES: usize = 64 << 10;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use grudge_nodes_core::service::{HttpRequest, HttpResponse, Json};
 use serde_json::{Value, json};
 
 use super::Refusable;
@@ -9,7 +10,6 @@ use super::body::{Fields, document};
 use super::check::parse_check;
 use crate::consul::catalog::{CatalogItem, CatalogNode};
 use crate::consul::state::ConsulCommand;
-use grudge_nodes_core::service::{HttpRequest, HttpResponse, Json};
 
 type Texts = BTreeMap<String, String>;
 

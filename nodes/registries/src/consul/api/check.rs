@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use grudge_nodes_core::service::{HttpCheck, HttpResponse, Probe};
 use http::Uri;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -9,7 +10,6 @@ use super::Refusable;
 use super::body::Fields;
 use crate::consul::catalog::{CheckProbe, CheckRequest, CheckRules, CheckStatus, HealthCheck};
 use crate::consul::state::ConsulCommand;
-use grudge_nodes_core::service::{HttpCheck, HttpResponse, Probe};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A new check is critical until its first result, so a shorter time could remove a service that has just begun.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::service::{HttpRequest, HttpResponse, Io};
 use jiff::Timestamp;
 use rand::RngExt;
 use serde_json::{Value, json};
@@ -10,8 +12,6 @@ use super::{Refusable, respond, uuid};
 use crate::consul::Consul;
 use crate::consul::authority::{Authority, Day, KeySeed, Leaf, ROOT_NAME, Subject};
 use crate::consul::state::{ConsulCommand, Topic};
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::service::{HttpRequest, HttpResponse, Io};
 
 /// Maximum length of a service's name in a certificate, which is X.509's for a common name.
 const MAX_SERVICE_BYTES: usize = 64;

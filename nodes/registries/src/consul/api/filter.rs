@@ -1,9 +1,9 @@
 //! The expressions of `?filter=`, without `matches`: `Service.Port == 80 and not "old" in Service.Tags`.
 
+use grudge_nodes_core::service::{HttpRequest, HttpResponse};
 use serde_json::Value;
 
 use super::Refusable;
-use grudge_nodes_core::service::{HttpRequest, HttpResponse};
 
 /// Maximum number of words in an expression, which also bounds its nesting.
 const MAX_WORDS: usize = 256;

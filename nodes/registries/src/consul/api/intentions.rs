@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use grudge_nodes_core::service::{HttpRequest, HttpResponse, Io};
 use rand::RngExt;
 use serde_json::{Map, Value, json};
 
@@ -11,7 +12,6 @@ use super::{Refusable, uuid};
 use crate::consul::Consul;
 use crate::consul::budget::Budget;
 use crate::consul::intentions::{Action, Intention, IntentionChange, Intentions, ServicePair, WILDCARD};
-use grudge_nodes_core::service::{HttpRequest, HttpResponse, Io};
 
 /// The only namespace.
 const NAMESPACE: &str = "default";

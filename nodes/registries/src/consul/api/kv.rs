@@ -1,6 +1,8 @@
 //! `/v1/kv` and `/v1/txn`.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io};
 use serde_json::{Value, json};
 
 use super::body::Fields;
@@ -10,8 +12,6 @@ use crate::consul::Consul;
 use crate::consul::budget::Budget;
 use crate::consul::kv::{KvEntry, KvOp, KvResults, KvTable, Verb};
 use crate::consul::state::{ConsulCommand, Refusal};
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io};
 
 const MAX_KEY_BYTES: usize = 1024;
 const MAX_OPERATIONS: usize = 128;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use grudge_nodes_core::service::{HttpRequest, HttpResponse, Json};
 use serde_json::{Map, Value, json};
 
 use super::Refusable;
@@ -9,7 +10,6 @@ use super::filter::Filter;
 use super::parameters::switch;
 use crate::consul::budget::Budget;
 use crate::consul::catalog::{Catalog, CatalogNode, CheckStatus, HealthCheck, is_connect_native, tags};
-use grudge_nodes_core::service::{HttpRequest, HttpResponse, Json};
 
 /// One read of the catalogue. It pays for each document as soon as that is rendered, since documents repeat parts of
 /// others, and a response can be much larger than the state.

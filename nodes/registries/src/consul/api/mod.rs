@@ -14,6 +14,11 @@ mod query;
 mod response;
 mod session;
 
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io};
+use grudge_nodes_protocols::swim::Health;
 use rand::seq::IndexedRandom;
 use serde_json::Value;
 
@@ -24,11 +29,6 @@ use super::datacenters::Datacenter;
 use super::state::ConsulCommand;
 use super::{Consul, budget, node_name};
 use crate::replicated::no_leader;
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io};
-use grudge_nodes_protocols::swim::Health;
 
 /// A value, or the response that refuses the request.
 type Refusable<T> = Result<T, HttpResponse>;

@@ -1,7 +1,8 @@
 //! The parameters that each endpoint takes. Any other is refused, since it would have no effect.
 
-use super::Refusable;
 use grudge_nodes_core::service::{HttpRequest, HttpResponse};
+
+use super::Refusable;
 
 /// Maximum number of parameters in a request. Each may be compared with every item of a list.
 const MAX_PARAMETERS: usize = 64;

@@ -2,18 +2,19 @@
 
 use std::time::Duration;
 
-use super::listing::Listing;
-use super::{Refusable, body, connect, intentions, kv, respond, session};
-use crate::consul::authority::Day;
-use crate::consul::state::{ConsulChange, Topic};
-use crate::consul::{Consul, node_name};
-use crate::replicated::LogNews;
 use grudge_nodes_core::replica::Time;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::replicated_log::{Index, ReplicatedLog};
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::service::dns::DnsQuestion;
 use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io};
+
+use super::listing::Listing;
+use super::{Refusable, body, connect, intentions, kv, respond, session};
+use crate::consul::authority::Day;
+use crate::consul::state::{ConsulChange, Topic};
+use crate::consul::{Consul, node_name};
+use crate::replicated::LogNews;
 
 /// The wait of a blocking query that names none.
 const DEFAULT_WAIT: Duration = Duration::from_secs(300);

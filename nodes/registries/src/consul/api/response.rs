@@ -1,5 +1,7 @@
 //! The responses to writes.
 
+use grudge_nodes_core::replica::replicated_log::Index;
+use grudge_nodes_core::service::HttpResponse;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -8,8 +10,6 @@ use crate::consul::intentions::IntentionRefusal;
 use crate::consul::kv::{KvFailure, KvResults};
 use crate::consul::state::{Applying, ConsulChange, ConsulCommand, ConsulState, Outcome, Refusal};
 use crate::replicated::StateMachine;
-use grudge_nodes_core::replica::replicated_log::Index;
-use grudge_nodes_core::service::HttpResponse;
 
 impl StateMachine for ConsulState {
     type Command = ConsulCommand;

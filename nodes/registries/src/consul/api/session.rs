@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io};
 use rand::RngExt;
 use serde_json::{Value, json};
 
@@ -13,9 +16,6 @@ use crate::consul::budget::Budget;
 use crate::consul::catalog::SERF_HEALTH;
 use crate::consul::state::{ConsulCommand, ConsulSession, ConsulState};
 use crate::consul::{Consul, node_name};
-use grudge_nodes_core::replica::NodeId;
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io};
 
 const TTL: RangeInclusive<Duration> = Duration::from_secs(10)..=Duration::from_secs(86_400);
 const DEFAULT_LOCK_DELAY: Duration = Duration::from_secs(15);

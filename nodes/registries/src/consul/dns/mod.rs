@@ -3,13 +3,14 @@
 mod name;
 mod records;
 
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::service::dns::{DnsAnswer, DnsQuestion, DnsStatus, RecordData, RecordType};
+use grudge_nodes_core::service::{Handled, Io};
+
 use self::name::{Lookup, Subject};
 use self::records::Zone;
 use super::Consul;
 use super::state::Topic;
-use grudge_nodes_core::replica::request_id::RequestId;
-use grudge_nodes_core::service::dns::{DnsAnswer, DnsQuestion, DnsStatus, RecordData, RecordType};
-use grudge_nodes_core::service::{Handled, Io};
 
 /// Maximum number of aliases that one answer follows.
 const MAX_ALIASES: usize = 3;

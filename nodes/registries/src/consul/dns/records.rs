@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use grudge_nodes_core::replica::replicated_log::Index;
+use grudge_nodes_core::service::Json;
+use grudge_nodes_core::service::dns::{DnsAnswer, DnsQuestion, DnsRecord, DnsStatus, RecordData, RecordType};
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 
 use super::name::{self, ServiceLookup, Subject, ZONE};
 use crate::consul::catalog::{Catalog, CatalogNode, CheckStatus, is_connect_native, tags};
-use grudge_nodes_core::replica::replicated_log::Index;
-use grudge_nodes_core::service::Json;
-use grudge_nodes_core::service::dns::{DnsAnswer, DnsQuestion, DnsRecord, DnsStatus, RecordData, RecordType};
 
 /// Maximum number of instances in an answer. They are drawn at random.
 const MAX_INSTANCES: usize = 1024;

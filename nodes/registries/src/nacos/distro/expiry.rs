@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::Distro;
-use crate::nacos::state::{Instance, InstanceChange, InstanceKey};
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::service::HttpResponse;
+
+use super::Distro;
+use crate::nacos::state::{Instance, InstanceChange, InstanceKey};
 
 /// The interval at which a client is told to send heartbeats.
 pub(in super::super) const BEAT_INTERVAL: BeatTime =

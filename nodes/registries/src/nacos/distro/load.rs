@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Distro, DistroMessage};
-use crate::nacos::Nacos;
-use crate::nacos::state::{Instance, InstanceKey};
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::service::Io;
 use grudge_nodes_protocols::parts::MapPart;
+
+use super::{Distro, DistroMessage};
+use crate::nacos::Nacos;
+use crate::nacos::state::{Instance, InstanceKey};
 
 /// The reason why a member has missed changes.
 #[derive(Clone, Copy, Debug, PartialEq)]

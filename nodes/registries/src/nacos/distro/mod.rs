@@ -14,12 +14,6 @@ mod load;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
-pub(super) use self::expiry::{BEAT_INTERVAL, check_times};
-use self::load::{Absence, Loading};
-use super::Nacos;
-use super::state::{Instance, InstanceAddress, InstanceChange, InstanceKey, ServiceName, Services};
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::encoding::encode;
@@ -27,6 +21,12 @@ use grudge_nodes_core::service::{HttpResponse, Io};
 use grudge_nodes_protocols::parts::{self, MapPart};
 use grudge_nodes_protocols::running_clock::RunningClock;
 use grudge_nodes_protocols::swim::{Health, Swim};
+use serde::{Deserialize, Serialize};
+
+pub(super) use self::expiry::{BEAT_INTERVAL, check_times};
+use self::load::{Absence, Loading};
+use super::Nacos;
+use super::state::{Instance, InstanceAddress, InstanceChange, InstanceKey, ServiceName, Services};
 
 /// Time for which changes are collected before they are sent.
 const SYNC_DELAY: Duration = Duration::from_millis(20);

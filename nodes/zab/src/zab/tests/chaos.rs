@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::counter_app::{Config, CounterApp, Reply, Request};
-use super::failpoint_faults::FailpointFaults;
-use crate::zab::{self, Zxid};
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::{ClientId, NodeId};
 use grudge_nodes_core::runtime::sim::{Chaos, DurationRange, SimOptions, Violation, World, for_each_seed};
 use grudge_testing::seeds;
+
+use super::counter_app::{Config, CounterApp, Reply, Request};
+use super::failpoint_faults::FailpointFaults;
+use crate::zab::{self, Zxid};
 
 /// Time between two requests.
 const STEP: Duration = Duration::from_millis(20);

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::{ClientId, Input, NodeId, Output, Replica, ReplicaEvent, Time};
+use grudge_nodes_core::storage::wal::Recovered;
 use serde::{Deserialize, Serialize};
 
 use crate::zab::{self, FollowerLink, Zab, ZabEffect, ZabMessage, ZabRecord, ZabStatus, Zxid};
-use grudge_nodes_core::replica::{ClientId, Input, NodeId, Output, Replica, ReplicaEvent, Time};
-use grudge_nodes_core::storage::wal::Recovered;
 
 #[derive(Clone, Debug)]
 pub(super) struct Config {

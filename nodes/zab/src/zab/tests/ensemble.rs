@@ -6,13 +6,13 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::{NodeId, Time};
 
 use crate::zab::message::{Frame, FrameBody, Notification, Packet, Txn};
 use crate::zab::{
     Change, MemberRole, Members, Zab, ZabConfig, ZabEffect, ZabInput, ZabMessage, ZabRecord, ZabStatus, Zxid,
 };
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::{NodeId, Time};
 
 const LATENCY: Duration = Duration::from_millis(1);
 

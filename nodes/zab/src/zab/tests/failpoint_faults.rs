@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
-use rand::{RngExt, SeedableRng};
-use rand_chacha::ChaCha8Rng;
-
 use grudge_nodes_core::kind::ReplicaKind;
 use grudge_nodes_core::replica::failpoint::Failpoint;
 use grudge_nodes_core::replica::{NodeId, Replica, ReplicaEvent, Time};
 use grudge_nodes_core::runtime::sim::{Crash, World};
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 
 /// No failpoint is armed in this last part of the run: with a slow disk, a peer may need that long to reach it.
 const QUIET_PERIOD: Duration = Duration::from_secs(1);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::NodeId;
 use proptest::prelude::*;
 
 use super::ensemble::{Ensemble, Show};
@@ -10,7 +11,6 @@ use crate::zab::message::{
     Direction, Frame, FrameBody, Nonce, Notification, Packet, PeerState, Summary, Txn, Vote, ZabMessage,
 };
 use crate::zab::{Change, Configuration, HostPort, ZabConfig, ZabEffect, ZabInput, Zxid};
-use grudge_nodes_core::replica::NodeId;
 
 fn number() -> impl Strategy<Value = u32> {
     prop_oneof![0..4_u32, Just(u32::MAX), Just(u32::MAX - 1)]

@@ -1,13 +1,13 @@
 //! Scenarios whose transcripts are compared with snapshots.
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::replica::{NodeId, Time};
 use insta::assert_snapshot;
 
 use super::ensemble::{Ensemble, Show};
 use crate::zab::message::{Nonce, Notification, PeerState, Vote};
 use crate::zab::{ZabError, ZabInput, ZabMessage, ZabRole, ZabStatus, Zxid};
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::{NodeId, Time};
 
 /// Starts three peers, and lets their leader n3 commit one transaction. The transcript is still empty.
 fn three_in_sync(show: Show) -> Ensemble {

@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::{NodeId, Time};
 use proptest::prelude::*;
 
 use crate::zab::link::LinkEndpoint;
 use crate::zab::message::{Frame, FrameBody, Nonce, Packet};
 use crate::zab::{ZabConfig, ZabEffect, ZabMessage};
-use grudge_nodes_core::replica::{NodeId, Time};
 
 const FOLLOWER: Nonce = Nonce { life: 3, count: 7 };
 const LEADER: Nonce = Nonce { life: 1, count: 9 };

@@ -3,12 +3,13 @@
 
 use std::time::Duration;
 
-use super::chaos::{Trial, scenario, world};
-use super::counter_app::{CounterApp, Reply, Request};
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::failpoint::Failpoint;
 use grudge_nodes_core::runtime::sim::{Crash, SimOptions, Violation, World, expect_violation, for_each_seed};
+
+use super::chaos::{Trial, scenario, world};
+use super::counter_app::{CounterApp, Reply, Request};
 
 /// Time limit for every expectation after the faults have ended.
 const TIMEOUT: Duration = Duration::from_secs(5);

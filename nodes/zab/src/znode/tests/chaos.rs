@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::runtime::sim::{Chaos, SimOptions, Violation, World, expect_violation, for_each_seed};
 use grudge_testing::seeds;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -11,8 +13,6 @@ use rand_chacha::ChaCha8Rng;
 use super::*;
 use crate::zab::tests::failpoint_faults::FailpointFaults;
 use crate::znode::{ZkConfig, ZkReplica};
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::runtime::sim::{Chaos, SimOptions, Violation, World, expect_violation, for_each_seed};
 
 const STEP: Duration = Duration::from_millis(10);
 const CHAOS_DURATION: Duration = Duration::from_secs(12);

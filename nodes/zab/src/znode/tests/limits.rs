@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
-use super::{create, ping, set};
-use crate::zab::ZabConfig;
-use crate::znode::{ClientOp, Connect, CreateMode, LocalOp, SetWatches, ZkConfig, ZkReplica, ZkReply, ZkRequest};
 use grudge_nodes_core::replica::{ClientId, NodeId};
 use grudge_nodes_core::runtime::limits::WAITING_REPLIES;
 use grudge_nodes_core::runtime::sim::{
     ConnectionEvent, Crash, DiskFaults, ProcessorCost, SimOptions, Violation, World,
 };
+
+use super::{create, ping, set};
+use crate::zab::ZabConfig;
+use crate::znode::{ClientOp, Connect, CreateMode, LocalOp, SetWatches, ZkConfig, ZkReplica, ZkReply, ZkRequest};
 
 const SECOND: Duration = Duration::from_secs(1);
 

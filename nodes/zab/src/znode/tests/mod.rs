@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::{ClientId, NodeId, Time};
 
 use super::op::*;
 use super::replica::ZkConfig;
@@ -19,7 +20,6 @@ use super::service::{ServiceEffect, ZkService};
 use super::tree::Acl;
 use super::{ErrorCode, Password, SessionId};
 use crate::zab;
-use grudge_nodes_core::replica::{ClientId, NodeId, Time};
 
 const TICK: Duration = Duration::from_millis(500);
 

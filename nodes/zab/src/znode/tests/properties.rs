@@ -1,12 +1,12 @@
 //! The state is a function of the log: the same transactions give the same state, with or without a snapshot.
 
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_nodes_core::storage::snapshot::{decode_head, written_and_read};
 use proptest::prelude::*;
 
 use super::*;
 use crate::znode::txn::{Replay, SessionTxn, ZkState};
 use CreateMode::{Ephemeral, EphemeralSequential, Persistent, PersistentSequential};
-use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::storage::snapshot::{decode_head, written_and_read};
 
 fn any_path() -> impl Strategy<Value = String> {
     prop::collection::vec("[abc]", 0..3).prop_map(|parts| format!("/{}", parts.join("/")))
