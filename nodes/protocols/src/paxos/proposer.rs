@@ -180,6 +180,9 @@ impl<const FAST: bool> SingleDecree<FAST> {
     /// Closes an instance. At an acceptor that need not be durable: after a crash, the next ballot finds the same value
     /// in the votes.
     fn learn(&mut self, io: &mut Io<Self>, key: &str, chosen: Chosen) {
+        let known = self.acceptors.get(key).map_or(0, |acceptor| acceptor.chosen.instance);
+        assert!(chosen.instance > known, "a decision is replaced only by a later one");
+
         if let Some(attempt) = self.attempts.remove(key)
             && chosen.decree.last.get(&io.me) == Some(&attempt.request)
         {
@@ -242,6 +245,7 @@ impl<const FAST: bool> SingleDecree<FAST> {
         let Some(attempt) = self.attempts.get_mut(key).filter(|_| self.roles.is_acceptor(from)) else { return };
         let acceptors = self.roles.acceptors().len();
         let needed = quorum(attempt.ballot, acceptors);
+        assert!(2 * needed > acceptors, "any two quorums have an acceptor in common");
 
         match (step, &mut attempt.phase) {
             (_, ProposerPhase::BackingOff) => {}

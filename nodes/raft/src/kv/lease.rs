@@ -116,6 +116,8 @@ impl Countdown {
 
     /// Removes and returns an expired lease. From then on no keep-alive renews it.
     pub(crate) fn take_expired(&mut self, now: Time) -> Option<i64> {
+        assert!(self.order.len() == self.ends.len(), "each lease has exactly one deadline");
+
         let &(end, id) = self.order.first()?;
         if end > now {
             return None;

@@ -246,6 +246,8 @@ impl Mvcc {
 
     /// Ends a transaction.
     pub(crate) fn commit(&mut self, txn: WriteTxn) {
+        assert!(txn.next.main == self.revision + 1, "no other transaction commits while one is in progress");
+
         // As in etcd, a transaction without changes uses up no revision.
         if txn.next.sub > 0 {
             self.revision = txn.next.main;
@@ -259,6 +261,8 @@ impl Mvcc {
         let key = shared.unwrap_or_else(|| key.into());
 
         let versions = self.keys.get_mut_cow(&key);
+        assert!(versions.as_ref().is_none_or(|versions| !versions.is_empty()), "a key without versions is removed");
+
         let live = make(versions.as_ref().and_then(|versions| versions.last()).map(Arc::as_ref));
         let version = Arc::new(KeyVersion { at, live });
 

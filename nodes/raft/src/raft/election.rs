@@ -36,6 +36,8 @@ impl Raft {
 
     /// Starts a pre-vote, which finds out if this member could win an election.
     pub(super) fn start_pre_vote(&mut self) {
+        assert!(!self.is_leader(), "a leader asks for no pre-votes");
+
         self.set_leader(None);
         self.reset_election_deadline();
 
@@ -83,6 +85,8 @@ impl Raft {
 
     /// Begins a new term and becomes a candidate in it (§5.2).
     pub(super) fn start_election(&mut self, is_transfer: bool) {
+        assert!(!self.is_leader(), "a leader starts no election");
+
         // A candidate votes for itself. The requests wait until that is durable, so it cannot vote again in this term
         // after a crash.
         self.term += 1;
@@ -112,6 +116,7 @@ impl Raft {
         let granted = can_vote && last.is_as_up_to_date_as(self.log.last());
 
         if granted {
+            assert!(!self.is_leader(), "a leader has given the vote of its term to itself");
             self.state = RoleState::Follower;
 
             // The vote must be durable before the reply, or a restart would allow a second one (Fig. 2).
@@ -145,6 +150,8 @@ impl Raft {
 
     /// Moves to a later term as a follower that knows no leader yet.
     pub(super) fn adopt_term(&mut self, term: Term) {
+        assert!(term > self.term, "a member adopts only a later term");
+
         self.term = term;
 
         // The vote belonged to the old term.
@@ -166,6 +173,8 @@ impl Raft {
 
     /// Follows the leader of this term, from which a message arrived.
     pub(super) fn follow(&mut self, leader: NodeId) {
+        assert!(!self.is_leader(), "a leader follows nobody in its own term");
+
         // A candidate that hears the leader of its own term has lost the election (§5.2).
         self.state = RoleState::Follower;
         self.leader_heard = self.now;

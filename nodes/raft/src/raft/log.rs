@@ -135,6 +135,8 @@ impl RaftLog {
     /// Replaces a prefix of the log by a snapshot. The last `keep` entries of the prefix stay in memory, for followers
     /// that are only slightly behind, as far as [`MAX_KEPT_BYTES`] allows.
     pub(crate) fn compact(&mut self, snapshot: Snapshot, keep: Index) {
+        assert!(self.has(snapshot.last), "a snapshot that replaces a prefix ends at an entry of the log");
+
         let mut cut = snapshot.last.index.max(self.base.index);
         let mut room = MAX_KEPT_BYTES;
         while cut > snapshot.last.index.saturating_sub(keep)

@@ -398,6 +398,8 @@ impl Raft {
     /// Delivers committed entries to the state machine. They need not wait for this member's disk, since a majority has
     /// them.
     fn deliver(&mut self) {
+        assert!(self.delivered <= self.commit, "only committed entries were applied");
+
         let before = self.delivered;
         let last = self.commit.min(before.saturating_add(MAX_ENTRIES_PER_STEP));
 

@@ -94,7 +94,11 @@ impl Progress {
             && self.next <= log.last().index
             && log.bytes_between(self.matched, self.next - 1) < WINDOW_BYTES
         {
+            assert!(self.matched < self.next, "entries that a follower has acknowledged are not sent again");
+
             let entries = log.batch(self.next, MAX_BATCH_BYTES);
+            assert!(!entries.is_empty(), "the log has the next entry of a follower that needs no snapshot");
+
             let prev = position_before(log, self.next);
             self.next += entries.len() as Index;
             bodies.push(MessageBody::Append { prev, entries, commit, round });
@@ -158,6 +162,8 @@ impl Progress {
 impl Raft {
     /// Becomes the leader of the current term and begins it with an empty entry (§5.4.2, §8).
     pub(super) fn become_leader(&mut self) {
+        assert!(self.vote == Some(self.id), "a leader has voted for itself in its term");
+
         let last = self.log.last().index;
         let now = self.now;
 
@@ -220,6 +226,8 @@ impl Raft {
 
     /// Appends an entry of the current term to the leader's own log.
     pub(super) fn append(&mut self, data: Bytes) {
+        assert!(self.is_leader(), "only the leader creates entries");
+
         let entry = Entry { at: Position { index: self.log.last().index + 1, term: self.term }, data };
         self.log.push(entry.clone());
         self.output.record(RaftRecord::Entry(entry));
@@ -337,6 +345,8 @@ impl Raft {
     /// Appends the leader's entries and removes conflicting ones (§5.3). Returns false if they conflict with committed
     /// entries.
     fn append_from_leader(&mut self, entries: Vec<Entry>) -> bool {
+        assert!(!self.is_leader(), "a leader never overwrites its own entries");
+
         for entry in entries {
             // The same index and term mean the same entry. A late or repeated message must not truncate the entries
             // after it.

@@ -47,6 +47,15 @@ impl Leader {
     }
 
     pub(super) fn enqueue(&mut self, core: &mut PeerCore, now: Time, txn: Txn, out: &mut Vec<ZabEffect>) {
+        assert!(
+            self.phase == LeaderPhase::Broadcast(txn.zxid.epoch()),
+            "a leader proposes only in its established epoch"
+        );
+        assert!(
+            self.waiting.last().is_none_or(|last| last.zxid < txn.zxid),
+            "proposals wait in the order of their zxids"
+        );
+
         self.waiting_bytes += txn.size();
         self.waiting.push(txn);
         self.propose_waiting(core, now, out);
@@ -93,6 +102,8 @@ impl Leader {
 
     /// Commits the transactions that are durable at a quorum.
     pub(super) fn advance(&mut self, core: &mut PeerCore, now: Time, out: &mut Vec<ZabEffect>) {
+        assert!(matches!(self.phase, LeaderPhase::Broadcast(_)), "only an established leader commits");
+
         let Some(committed) = self.durable_at_quorum(core).filter(|zxid| *zxid > self.committed) else { return };
         self.committed = committed;
 

@@ -59,6 +59,8 @@ impl Leader {
             return step_down("the epochs are exhausted");
         };
 
+        assert!(epoch > core.log.accepted_epoch, "a new epoch is above the leader's own promise");
+
         // The leader makes the same durable promise as its followers, so it cannot choose this epoch again after a
         // crash.
         core.log.accepted_epoch = epoch;
@@ -93,6 +95,8 @@ impl Leader {
         summary: Summary,
         out: &mut Vec<ZabEffect>,
     ) -> Result<(), StepDown> {
+        assert!(self.phase != LeaderPhase::Discovery, "a follower is invited only once the epoch is chosen");
+
         // The epoch must begin with the latest history of the promising quorum, which has all committed transactions.
         // In the paper the leader fetches it; in ZAB 1.0 it must be the leader's own, or the election is repeated.
         let theirs = (current_epoch, summary.last());

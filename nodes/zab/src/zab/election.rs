@@ -115,6 +115,8 @@ impl Election {
 
     /// Handles the vote of a peer that looks for a leader, too.
     fn on_vote(&mut self, core: &mut PeerCore, from: NodeId, notification: Notification, out: &mut Vec<ZabEffect>) {
+        assert!(!core.abstains(), "a peer that abstains takes up no vote");
+
         // A vote of an older round does not count. The reply brings its sender into this round.
         if notification.round < core.round {
             return self.notify(core, from, out);

@@ -117,6 +117,7 @@ impl LinkEndpoint {
             }
 
             if self.unacknowledged.is_empty() {
+                assert!(self.in_flight == 0, "only unacknowledged packets are in flight");
                 self.waiting_since = now;
                 self.sent_at = now;
             }
@@ -217,6 +218,11 @@ impl LinkEndpoint {
             self.lost = self.acknowledged + self.unacknowledged.len() as u64;
             self.repeated = self.acknowledged;
         }
+
+        assert!(
+            self.lost <= self.acknowledged + self.unacknowledged.len() as u64,
+            "only packets that were sent can be lost"
+        );
 
         let first = self.repeated.max(self.acknowledged);
         let end = self.lost.min(self.acknowledged + MAX_RETRANSMITTED);

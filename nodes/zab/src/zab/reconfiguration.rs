@@ -91,6 +91,11 @@ impl Leader {
         payload: Bytes,
         out: &mut Vec<ZabEffect>,
     ) -> Result<(), ZabError> {
+        assert!(
+            !self.has_uncommitted_configuration(core),
+            "a configuration is proposed only when the last is committed"
+        );
+
         let mut txn = self.next_txn(payload)?;
         txn.configuration = Some(Arc::new(Configuration { version: txn.zxid, members, change }));
         self.enqueue(core, now, txn, out);

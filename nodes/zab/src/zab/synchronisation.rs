@@ -39,6 +39,8 @@ impl Leader {
         epoch: u32,
         out: &mut Vec<ZabEffect>,
     ) {
+        assert!(core.log.accepted_epoch == epoch, "a leader has itself promised the epoch that it begins");
+
         self.phase = LeaderPhase::Synchronisation(epoch);
 
         // This write is the leader's own acknowledgement of NEWLEADER. It counts once it is durable.
@@ -96,6 +98,9 @@ impl Leader {
             if !core.is_quorum(has_history) {
                 return;
             }
+
+            assert!(core.log.current_epoch == epoch, "a leader has adopted its epoch before it is established");
+            assert!(self.waiting.is_empty(), "nothing is proposed before the leader is established");
 
             // The whole history is committed now, including proposals that earlier leaders left open. It is delivered
             // before the first new proposal, which keeps the primary order.

@@ -159,7 +159,9 @@ impl Znodes {
         self.bytes -= node.size(path);
         let was_due_after = node.due_after();
 
+        let lifetime = node.lifetime;
         let result = change(node);
+        assert!(node.lifetime == lifetime, "the lifetime of a node never changes");
         self.bytes += node.size(path);
 
         let is_due_after = node.due_after();
@@ -178,8 +180,11 @@ impl Znodes {
 
     /// Adds a node without children below a parent that exists.
     pub(super) fn add(&mut self, path: StrView, mut node: Znode) {
+        assert!(node.children == 0, "a node is added before its children");
+
         if let Some((parent, _)) = path::split(&path) {
             self.update(parent, |parent| {
+                assert!(parent.lifetime.owner().is_none(), "an ephemeral node has no children");
                 parent.children += 1;
                 // Most nodes have the same list, which takes as much memory as the rest of a small node.
                 if parent.acl == node.acl {
@@ -196,12 +201,14 @@ impl Znodes {
         self.bytes += node.size(&path);
         let depth = depth(&path);
         self.levels.resize_with(self.levels.len().max(depth + 1), SharedMap::new);
-        self.levels[depth].insert_cow(path, Arc::new(node));
+        let replaced = self.levels[depth].insert_cow(path, Arc::new(node));
+        assert!(replaced.is_none(), "a node is added only at a free path");
     }
 
     /// Removes a node that exists and has no children.
     pub(super) fn remove(&mut self, path: &str) -> Znode {
         let node = self.levels[depth(path)].remove_cow::<StrView>(&path.into()).expect("the caller has seen the node");
+        assert!(node.children == 0, "a node is removed after its children");
 
         // An empty last level is dropped, so that equal trees compare equal whatever their past.
         self.levels.pop_if(|level| level.len() == 0);

@@ -92,7 +92,9 @@ impl SessionTracker {
     pub fn remove(&mut self, session: SessionId) {
         let Some(TrackedSession { deadline, .. }) = self.sessions.remove(&session) else { return };
         if let Some(bucket) = self.buckets.get_mut(&deadline) {
-            bucket.remove(&session);
+            let was_there = bucket.remove(&session);
+            assert!(was_there, "a session is in the bucket of its deadline");
+
             if bucket.is_empty() {
                 self.buckets.remove(&deadline);
             }

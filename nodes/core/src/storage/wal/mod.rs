@@ -177,6 +177,7 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Wal<T> {
         self.join_writer();
         self.write(|wal| {
             wal.begin_segment()?;
+            assert!(wal.active.is_empty(), "a checkpoint replaces all records, so none may follow it yet");
             snapshot_file::write(&wal.dir, wal.active.start, checkpoint)
         })
     }
@@ -263,6 +264,8 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Wal<T> {
 
         // A sealed segment must have no torn tail.
         self.active.sync()?;
+        assert!(self.active.durable == self.active.end, "a segment is durable before it is sealed");
+
         let next = ActiveSegment::create(&self.dir, self.active.start + self.active.end)?;
 
         // Without this fsync, a power loss could keep the first rename and lose the name of the new segment.

@@ -70,6 +70,8 @@ impl ActiveSegment {
     }
 
     pub(super) fn append<T: Serialize>(&mut self, records: &[T]) -> Result<(), WalError> {
+        assert!(self.durable <= self.end, "a frame's watermark covers only the bytes before it");
+
         let mut bytes = Vec::new();
         records.iter().try_for_each(|record| frame::write(&mut bytes, self.end, self.durable, record))?;
 
@@ -155,6 +157,7 @@ pub fn parse<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<LogFile<T
         return Err(corrupt(path, at as u64, format!("the file was created with {initial_length} bytes")));
     }
 
+    assert!(durable <= at as u64, "the torn tail has no durable bytes");
     Ok(LogFile { records, start, durable, end: at as u64 })
 }
 

@@ -124,6 +124,8 @@ impl MultiPaxos {
         let complete = |campaign: &Campaign| campaign.reports.values().filter(|it| **it == Report::Complete).count();
         let Some(mut campaign) = self.campaign.take_if(|campaign| complete(campaign) >= needed) else { return };
 
+        assert!(campaign.ballot > self.promised, "a promise of another ballot ends a campaign");
+
         campaign.add_votes(self.votes_after(self.applied.index));
         self.promise(campaign.ballot);
         self.lead(now, campaign.into_values(self.applied.index));

@@ -180,12 +180,15 @@ impl MultiPaxos {
         let Some(leadership) = &mut self.leadership else { return false };
         let after = leadership.last;
         let values = leadership.take_proposals();
+        let last = leadership.last;
         if values.is_empty() {
             return false;
         }
 
         // The leader is an acceptor, too. Its write follows the messages, so that all disks write at the same time.
         let write = self.vote(after, values);
+        assert!(self.through >= last, "a leader has voted in every slot that it has proposed");
+
         self.send_to_all();
         self.effects.extend(write);
         true

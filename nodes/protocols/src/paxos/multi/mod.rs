@@ -134,6 +134,8 @@ impl MultiPaxos {
 
     /// Follows the sender of a phase 2 message, which has the promises of a majority.
     fn follow(&mut self, now: Time, ballot: Term, leader: NodeId) {
+        assert!(ballot >= self.promised, "an acceptor follows no ballot below its promise");
+
         self.promise(ballot);
         self.set_leader(Some(leader));
         self.leader_heard = now;
@@ -156,6 +158,8 @@ impl MultiPaxos {
     /// Phase 1b: promises a candidate's ballot, which is at least the promised one, and reports the votes after
     /// `after`.
     fn on_prepare(&mut self, now: Time, from: NodeId, ballot: Term, after: Index) {
+        assert!(ballot >= self.promised, "an acceptor promises no ballot below an earlier promise");
+
         // An acceptor may always ignore a request (§2.2). It does so while a leader is alive, so that a member that was
         // cut off does not depose it.
         let hears_other_leader = self.leader.is_some_and(|leader| leader != from)
@@ -205,6 +209,8 @@ impl MultiPaxos {
 
     /// Applies the chosen slots of which this member has the leader's values.
     fn learn(&mut self, commit: Index) {
+        assert!(self.applied.index <= self.through, "the slots that a member acknowledges include the applied ones");
+
         for index in self.applied.index + 1..=commit.min(self.through) {
             let SlotValue { origin, data } = &self.votes[&index].value;
 
@@ -220,6 +226,8 @@ impl MultiPaxos {
     /// Replaces the log on disk up to a snapshot. The last `keep` slots that it covers stay in memory, as far as
     /// [`MAX_KEPT_BYTES`] allows.
     fn store_snapshot(&mut self, snapshot: Snapshot, keep: u64) {
+        assert!(snapshot.last.index == self.applied.index, "a snapshot ends at the last applied slot");
+
         let last = snapshot.last.index;
         let mut bytes = 0;
         let kept = self.votes.range(..=last).rev().take_while(|(slot, vote)| {
@@ -257,6 +265,8 @@ impl MultiPaxos {
 
     /// Handles phase 2a of a ballot that is at least the promised one.
     fn on_accept(&mut self, leader: NodeId, after: Index, values: Vec<SlotValue>, commit: Index, round: u64) {
+        assert!(self.leader == Some(leader), "an acceptor votes only for the values of the leader that it follows");
+
         if after < self.applied.index + WINDOW {
             let write = self.vote(after, values);
             self.effects.extend(write);
