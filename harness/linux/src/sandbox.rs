@@ -431,7 +431,9 @@ fn wait_for_child(child: Pid, what: &str, signals: &SigSet, is_needless: impl Fn
                 }
             }
             // A child that has ended already is reaped in the next round.
-            Ok(other) => drop(kill(child, other)),
+            Ok(other) => {
+                let _ = kill(child, other);
+            }
             Err(_) => {}
         }
     }

@@ -42,7 +42,10 @@ async fn try_join_boxed<T: Send, E: Send>(futures: Vec<BoxFuture<'_, Result<T, E
     // Each future leaves its result in a place of its own, so that the library sees one type for all callers.
     let mut erased: Vec<BoxFuture<'_, Result<(), ()>>> = Vec::new();
     for (future, place) in futures.into_iter().zip(&mut results) {
-        erased.push(Box::pin(async move { place.insert(future.await).as_ref().map(drop).map_err(drop) }));
+        erased.push(Box::pin(async move {
+            let result = place.insert(future.await);
+            if result.is_ok() { Ok(()) } else { Err(()) }
+        }));
     }
     let _ = futures::future::try_join_all(erased).await;
 

@@ -85,7 +85,10 @@ impl EtcdService {
     /// Fails if the replica knows no leader.
     pub(super) async fn require_leader(&self) -> Result<(), Status> {
         let (_, replica) = self.replica_status().await?;
-        replica.leader.map(drop).ok_or_else(|| status(Error::NoLeader))
+        if replica.leader.is_none() {
+            return Err(status(Error::NoLeader));
+        }
+        Ok(())
     }
 
     /// Waits until the replica has been without a leader for a while, and returns that error.

@@ -57,7 +57,12 @@ impl SnapshotState for EncodedState {
     }
 
     fn insert(&mut self, key: usize, chunk: Bytes) -> Option<()> {
-        (key == self.chunks.len()).then(|| self.chunks.push(chunk))
+        if key != self.chunks.len() {
+            return None;
+        }
+
+        self.chunks.push(chunk);
+        Some(())
     }
 
     fn size(&self) -> usize {

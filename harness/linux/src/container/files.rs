@@ -191,7 +191,9 @@ impl Root<'_> {
         };
 
         // Entries come and go, and some belong to other users: those are left out.
-        fs::read_dir(folder)?.flatten().for_each(|entry| drop(show(entry)));
+        for entry in fs::read_dir(folder)?.flatten() {
+            let _ = show(entry);
+        }
         Ok(())
     }
 }

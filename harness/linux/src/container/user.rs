@@ -66,7 +66,7 @@ impl User {
             || io::Error::other(format!("there is no user `{text}`: add it, or change `user` in the system's file"));
 
         // A number needs no entry, and neither does root.
-        let number = |word: &str| word.parse().ok().or((word == "root").then_some(0));
+        let number = |word: &str| if word == "root" { Some(0) } else { word.parse().ok() };
         let entry = entries("/etc/passwd").into_iter().find(|entry| entry.is(name));
         let uid = entry.as_ref().map(|entry| entry.id).or_else(|| number(name)).ok_or_else(missing)?;
         let home = entry.as_ref().map_or("/", |entry| entry.field(2)).into();

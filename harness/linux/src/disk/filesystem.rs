@@ -67,8 +67,10 @@ impl SharedDisk {
         let shared = Arc::clone(self);
         std::thread::spawn(move || {
             let Some(kernel) = shared.kernel.get() else { return };
-            // The kernel does not know every file.
-            inodes.into_iter().for_each(|ino| drop(kernel.inval_inode(INodeNo(ino), 0, 0)));
+            for ino in inodes {
+                // The kernel does not know every file.
+                let _ = kernel.inval_inode(INodeNo(ino), 0, 0);
+            }
         });
     }
 

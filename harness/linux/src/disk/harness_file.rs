@@ -96,7 +96,9 @@ pub(super) fn create(folder: &Path) -> io::Result<HashMap<u64, HarnessFile>> {
 
 /// Removes all that is hidden.
 pub(super) fn remove(folder: &Path) {
-    FILES.iter().for_each(|file| drop(fs::remove_file(folder.join(file.file()))));
+    for file in &FILES {
+        let _ = fs::remove_file(folder.join(file.file()));
+    }
     for name in [TRASH, MACHINE_FOLDER] {
         drop(fs::remove_dir_all(folder.join(name)));
     }

@@ -44,7 +44,7 @@ impl Layer {
 pub(super) fn path_of_node(on_disk: &Path) -> Option<PathBuf> {
     let Ok(in_store) = on_disk.strip_prefix(MACHINE_FOLDER) else {
         let first = on_disk.components().next().map(Component::as_os_str);
-        return (!first.is_some_and(super::harness_file::is_hidden)).then(|| on_disk.to_owned());
+        return if first.is_some_and(super::harness_file::is_hidden) { None } else { Some(on_disk.to_owned()) };
     };
 
     let in_layer: PathBuf = in_store.components().skip(1).collect();

@@ -112,7 +112,10 @@ pub fn try_reset() -> io::Result<()> {
         diag.destroy(socket.family, &socket.id)?;
     }
 
-    stream.take_error()?.map(drop).ok_or_else(|| io::Error::other("the connection is still open"))
+    if stream.take_error()?.is_none() {
+        return Err(io::Error::other("the connection is still open"));
+    }
+    Ok(())
 }
 
 /// Names each connection once, by the end that comes first.

@@ -147,9 +147,12 @@ pub enum EventLine {
 
 /// Parses a line without its line break. Returns `None` if it is malformed.
 pub fn parse(line: &str) -> Option<EventLine> {
+    if line == LIFE {
+        return Some(EventLine::Life);
+    }
+
     let mut words = line.split(' ');
     let event = match words.next()? {
-        LIFE => return words.next().is_none().then_some(EventLine::Life),
         "leading" => ReplicaEvent::Leading { epoch: words.next()?.parse().ok()? },
         "following" => {
             let epoch = words.next()?.parse().ok()?;
@@ -168,7 +171,10 @@ pub fn parse(line: &str) -> Option<EventLine> {
         "reached" => ReplicaEvent::Reached(Failpoint::from_str(words.next()?, false).ok()?),
         _ => return None,
     };
-    words.next().is_none().then_some(EventLine::Event(event))
+    if words.next().is_some() {
+        return None;
+    }
+    Some(EventLine::Event(event))
 }
 
 fn hexadecimal(word: &str) -> Option<u64> {

@@ -142,7 +142,9 @@ fn read_state(database: &BoltReader<'_>) -> Option<KvState> {
 
 fn stored_pair(StoredVersion { at, pair }: &StoredVersion) -> Pair {
     let mut key = encode_revision(*at);
-    key.extend((pair.version == 0).then_some(TOMBSTONE));
+    if pair.version == 0 {
+        key.push(TOMBSTONE);
+    }
     (key, key_value(pair.clone()).encode_to_vec())
 }
 

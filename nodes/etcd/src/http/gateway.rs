@@ -326,8 +326,12 @@ fn reserve(length: usize) -> Result<Option<SemaphorePermit<'static>>, Status> {
         return Err(Status::resource_exhausted(text));
     }
 
+    if length <= MAX_INLINE_BYTES {
+        return Ok(None);
+    }
+
     let no_room = |_| Status::unavailable("too many large responses wait for their clients: try again, or use gRPC");
-    (length > MAX_INLINE_BYTES).then(|| ROOM.try_acquire_many(length as u32)).transpose().map_err(no_room)
+    ROOM.try_acquire_many(length as u32).map(Some).map_err(no_room)
 }
 
 #[cfg(test)]

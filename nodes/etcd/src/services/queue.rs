@@ -67,7 +67,10 @@ impl EtcdService {
         tasks::spawn(async move {
             let own = match service.enqueue(&name, lease, value).await {
                 Ok(own) => own,
-                Err(error) => return drop(answer.send(Err(error))),
+                Err(error) => {
+                    let _ = answer.send(Err(error));
+                    return;
+                }
             };
 
             let result = tokio::select! {

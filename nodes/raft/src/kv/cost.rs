@@ -64,8 +64,11 @@ impl<'a> Looks<'a> {
                 TxnStep::Range(range) => self.looks.push(Look { span: &range.span, revision: range.revision }),
                 TxnStep::DeleteRange(delete) => self.looks.push(Look { span: &delete.span, revision: 0 }),
                 TxnStep::Put(put) => {
-                    let kept = put.ignore_value.then(|| store.sizes_from(&put.key, 0, |key| key == put.key).next());
-                    let kept = kept.flatten().unwrap_or(0);
+                    let kept = if put.ignore_value {
+                        store.sizes_from(&put.key, 0, |key| key == put.key).next().unwrap_or(0)
+                    } else {
+                        0
+                    };
 
                     self.kept += kept;
                     self.puts.insert(&put.key, put.key.len() + put.value.len() + kept + VERSION_OVERHEAD);

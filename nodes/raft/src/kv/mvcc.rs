@@ -257,7 +257,7 @@ impl Mvcc {
     /// Adds a version of a key, which is made from the one before it.
     fn record(&mut self, at: Revision, key: &[u8], make: impl FnOnce(Option<&KeyVersion>) -> Option<LiveValue>) {
         // A long key lives on the heap, so all its changes share the copy that the map has.
-        let shared = (key.len() > SHORT_KEY).then(|| self.keys.get_key(key).cloned()).flatten();
+        let shared = if key.len() > SHORT_KEY { self.keys.get_key(key).cloned() } else { None };
         let key = shared.unwrap_or_else(|| key.into());
 
         let versions = self.keys.get_mut_cow(&key);
@@ -269,7 +269,9 @@ impl Mvcc {
         self.bytes += version.size(&key);
         match versions {
             Some(versions) => versions.push(version),
-            None => drop(self.keys.insert_cow(key.clone(), vec![version])),
+            None => {
+                self.keys.insert_cow(key.clone(), vec![version]);
+            }
         }
 
         // A snapshot can hold older versions that are still visible, but no watch may start at them.
@@ -299,7 +301,7 @@ impl Mvcc {
                     new.lease = old.lease;
                 }
 
-                let pair = put.prev_kv.then(|| last.key_value(&put.key[..].into())).flatten();
+                let pair = if put.prev_kv { last.key_value(&put.key[..].into()) } else { None };
                 replaced = Replaced { pair, old_lease: old.lease, new_lease: new.lease };
             }
 
@@ -494,7 +496,12 @@ impl SnapshotState for Mvcc {
     fn insert(&mut self, (key, at): Self::Key, live: Self::Value) -> Option<()> {
         // The searches among the versions of a key rely on their order.
         let follows = self.keys.get(&key).and_then(|versions| versions.last()).is_none_or(|last| last.at < at);
-        follows.then(|| self.record(at, &key, |_| live))
+        if !follows {
+            return None;
+        }
+
+        self.record(at, &key, |_| live);
+        Some(())
     }
 
     fn size(&self) -> usize {

@@ -313,7 +313,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
         };
 
         // Every replica applies the command, but only the one that received the request answers it.
-        let mut proposal = self.is_own(command.id).then(|| self.proposals.remove(&command.id.seq)).flatten();
+        let mut proposal = if self.is_own(command.id) { self.proposals.remove(&command.id.seq) } else { None };
         let audience = if proposal.is_some() { Audience::Client } else { Audience::Nobody };
         if let Some(request) = proposal.as_mut().and_then(|proposal| proposal.txn.take()) {
             command.operation = Operation::Txn(*request);

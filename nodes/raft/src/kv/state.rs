@@ -83,7 +83,10 @@ impl KvState {
 
     /// Applies a command; returns none if it was applied before.
     pub(crate) fn apply(&mut self, command: &Command, audience: Audience) -> Option<Result<KvResponse, Error>> {
-        self.applied.first_time(command.id).then(|| self.execute(&command.operation, audience))
+        if !self.applied.first_time(command.id) {
+            return None;
+        }
+        Some(self.execute(&command.operation, audience))
     }
 
     /// Executes an operation. One that fails changes nothing.

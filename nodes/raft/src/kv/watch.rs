@@ -251,7 +251,10 @@ fn read_batch(store: &Mvcc, watch: &mut WatchSpec) -> Vec<KvEvent> {
         }
         last_revision = at.main;
 
-        let Some(mut event) = watch.span.contains(key).then(|| store.change(at, key)).flatten() else { continue };
+        if !watch.span.contains(key) {
+            continue;
+        }
+        let Some(mut event) = store.change(at, key) else { continue };
         if !watch.options.prev_kv {
             event.prev_kv = None;
         }

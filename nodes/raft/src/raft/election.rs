@@ -54,7 +54,9 @@ impl Raft {
 
     fn ask_voters(&mut self, term: Term, body: &MessageBody) {
         let voters: Vec<NodeId> = self.log.rosters.latest().voters().map(|(_, node)| node).collect();
-        voters.into_iter().for_each(|to| self.send_in(term, to, body.clone()));
+        for to in voters {
+            self.send_in(term, to, body.clone());
+        }
     }
 
     /// Grants a pre-vote if [`Raft::on_vote`] would grant the vote and no leader is known.

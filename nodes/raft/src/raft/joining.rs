@@ -73,12 +73,17 @@ impl Raft {
         self.set_leader(None);
         self.reset_election_deadline();
 
-        let inquiry = matches!(self.standing, Standing::Member(_)).then_some(MessageBody::Inquiry);
-        let Some(body) = inquiry.or_else(|| self.request_to_join(None)) else { return };
+        let request = match self.standing {
+            Standing::Member(_) => Some(MessageBody::Inquiry),
+            Standing::Joining(_) | Standing::Removed(_) => self.request_to_join(None),
+        };
+        let Some(body) = request else { return };
 
         let mut nodes = self.contacts.clone();
         nodes.extend(self.log.rosters.latest().started().map(|(_, node)| node));
-        nodes.into_iter().for_each(|node| self.send(node, body.clone()));
+        for node in nodes {
+            self.send(node, body.clone());
+        }
     }
 
     /// Returns this node's request to join, unless it has joined or has no address.

@@ -163,7 +163,8 @@ impl ReplicatedLog for Raft {
     }
 
     fn take_new_roster(&mut self) -> Option<&Roster> {
-        std::mem::take(&mut self.log.rosters.is_new).then(|| self.log.rosters.latest())
+        let is_new = std::mem::take(&mut self.log.rosters.is_new);
+        if is_new { Some(self.log.rosters.latest()) } else { None }
     }
 
     fn is_removed(&self) -> bool {
@@ -323,11 +324,13 @@ impl ReplicatedLog for Raft {
 
         // The persistent state is on disk before any request is answered (Fig. 2): all later effects wait for these
         // writes.
-        let append = (!records.is_empty()).then_some(RaftEffect::Persist(records));
-        let rewrite = std::mem::take(&mut self.output.rewrite).then(|| RaftEffect::Rewrite(self.all_records()));
-        for write in append.into_iter().chain(rewrite) {
+        if !records.is_empty() {
             self.disk.issued(self.log.last().index);
-            out.push(write);
+            out.push(RaftEffect::Persist(records));
+        }
+        if std::mem::take(&mut self.output.rewrite) {
+            self.disk.issued(self.log.last().index);
+            out.push(RaftEffect::Rewrite(self.all_records()));
         }
 
         out.append(&mut self.output.after_write);

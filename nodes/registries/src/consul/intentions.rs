@@ -108,8 +108,13 @@ impl Intentions {
                 self.store(index, &replaced, pair, new);
             }
 
-            IntentionChange::Delete(pair) => drop(self.all.remove(&pair)),
-            IntentionChange::DeleteById(id) => drop(self.all.remove(&self.pair_of(Some(&id))?)),
+            IntentionChange::Delete(pair) => {
+                self.all.remove(&pair);
+            }
+            IntentionChange::DeleteById(id) => {
+                let pair = self.pair_of(Some(&id))?;
+                self.all.remove(&pair);
+            }
         }
 
         Ok(())

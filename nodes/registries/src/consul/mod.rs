@@ -17,8 +17,8 @@
 //!
 //! All [`state`] is replicated by [Raft](grudge_nodes_raft::raft). Beside it the nodes run
 //! [SWIM](grudge_nodes_protocols::swim), and the leader writes its findings into the check `serfHealth` of each node.
-//! When a check of a session fails, or the session is not renewed, it ends and its locks are free after a delay. A read with
-//! `?index=N` waits for a change after N.
+//! When a check of a session fails, or the session is not renewed, it ends and its locks are free after a delay. A read
+//! with `?index=N` waits for a change after N.
 //!
 //! Each of several [`datacenters`] has a log of its own. Gossip spans all of them, and tells a node where it can
 //! forward a request for another one. The first keeps the [`authority`] and the [`intentions`] for all.

@@ -293,7 +293,8 @@ impl Applying<'_> {
             CatalogItem::Check(id) => self.state.catalog.check(node, id).ok_or(Refusal::NotFound)?.service.clone(),
         };
 
-        let remove = |catalog: &mut Catalog| catalog.deregister(node, item).then_some(()).ok_or(Refusal::NotFound);
+        let remove =
+            |catalog: &mut Catalog| if catalog.deregister(node, item) { Ok(()) } else { Err(Refusal::NotFound) };
         self.change_catalog(node, &[id].into(), remove)
     }
 

@@ -111,7 +111,7 @@ pub(super) fn within_limit(items: impl Iterator<Item = Value>) -> Result<Vec<Val
     items
         .map(|item| {
             bytes += size(&item);
-            (bytes <= MAX_RESULT_BYTES).then_some(item).ok_or_else(too_large)
+            if bytes <= MAX_RESULT_BYTES { Ok(item) } else { Err(too_large()) }
         })
         .collect()
 }

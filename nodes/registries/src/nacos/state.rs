@@ -214,7 +214,9 @@ impl StateMachine for NacosState {
                 }
 
                 self.set_config(key.clone(), Some(content), changes);
-                self.labels.extend((labels != ConfigLabels::default()).then_some((key, labels)));
+                if labels != ConfigLabels::default() {
+                    self.labels.insert(key, labels);
+                }
                 HttpResponse::ok("true")
             }
         }

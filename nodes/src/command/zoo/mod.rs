@@ -55,8 +55,10 @@ impl ZooServer {
         options.data_log_dir = process.segments.clone();
 
         // A client of a server in read-only mode asks the others by this command whether they have a leader.
-        if let AllowedCommands::Only(commands) = &mut options.commands {
-            commands.extend(config.options.has_read_only_mode.then_some(FourLetterCommand::Isro));
+        if let AllowedCommands::Only(commands) = &mut options.commands
+            && config.options.has_read_only_mode
+        {
+            commands.push(FourLetterCommand::Isro);
         }
 
         process::run::<ZkReplica, _>(process, config, |handle| async {

@@ -225,8 +225,10 @@ fn path(text: &str) -> Result<PathBuf, String> {
 }
 
 fn digest(text: &str) -> Result<String, String> {
-    let expected = || "expected USER:BASE64, the SHA-1 of USER:PASSWORD".to_owned();
-    text.contains(':').then(|| text.to_owned()).ok_or_else(expected)
+    if !text.contains(':') {
+        return Err("expected USER:BASE64, the SHA-1 of USER:PASSWORD".to_owned());
+    }
+    Ok(text.to_owned())
 }
 
 fn client_auth(text: &str) -> Result<ClientAuth, String> {

@@ -69,7 +69,9 @@ impl Leader {
         let Some(last) = self.waiting.last().map(|txn| txn.zxid) else { return };
 
         let records = self.waiting.iter().map(ZabRecord::from).collect();
-        self.waiting.drain(..).for_each(|txn| core.append(txn));
+        for txn in self.waiting.drain(..) {
+            core.append(txn);
+        }
         self.waiting_bytes = 0;
 
         // A follower whose history is still on its way gets the proposals behind it. One that has not been sent its

@@ -107,7 +107,9 @@ impl ZabLog {
         ];
         records.extend(self.identity.clone().map(ZabRecord::Identity));
         records.extend(self.origin.map(ZabRecord::Origin));
-        records.extend(self.is_settled_stored.then(|| ZabRecord::Settled(Arc::clone(&self.settled))));
+        if self.is_settled_stored {
+            records.push(ZabRecord::Settled(Arc::clone(&self.settled)));
+        }
 
         if let Some((zxid, state)) = &self.snapshot {
             records.push(ZabRecord::Snapshot { zxid: *zxid, state: state.clone() });

@@ -467,7 +467,8 @@ impl Zab {
         let ZabMessage::Frame(frame) = message else { return None };
         let FrameBody::Packet { number, packet: Packet::Snap { zxid, state, .. } } = &frame.body else { return None };
 
-        (follower.accepts(from, frame) && follower.endpoint.awaits(*number)).then(|| (*zxid, state.clone()))
+        let is_awaited = follower.accepts(from, frame) && follower.endpoint.awaits(*number);
+        if is_awaited { Some((*zxid, state.clone())) } else { None }
     }
 
     /// Returns the last delivered transaction.

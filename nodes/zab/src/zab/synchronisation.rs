@@ -187,6 +187,6 @@ pub(super) fn batches<'a>(txns: impl IntoIterator<Item = &'a Txn>) -> impl Itera
             batch.push(txn.clone());
         }
 
-        (!batch.is_empty()).then_some(batch)
+        if batch.is_empty() { None } else { Some(batch) }
     })
 }

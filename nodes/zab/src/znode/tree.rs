@@ -396,7 +396,9 @@ impl Tree {
     fn restore(&mut self, path: &str, before: Undo) {
         let nodes = &mut self.nodes;
         match before {
-            Undo::Node(None) => drop(nodes.remove(path)),
+            Undo::Node(None) => {
+                nodes.remove(path);
+            }
             Undo::Node(Some(node)) => nodes.add(path.into(), node),
             Undo::Children { creates, pzxid } => nodes.update(path, |node| {
                 node.creates = creates;

@@ -281,7 +281,7 @@ fn decode_multi_header(reader: &mut JuteReader) -> Result<Option<i32>, Malformed
     let code = reader.int()?;
     let is_end = reader.bool()?;
     let _error = reader.int()?;
-    Ok((!is_end).then_some(code))
+    Ok(if is_end { None } else { Some(code) })
 }
 
 fn decode_multi(reader: &mut JuteReader) -> Result<ClientOp, Malformed> {

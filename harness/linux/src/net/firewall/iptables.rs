@@ -44,7 +44,9 @@ impl ReceiverRules {
     /// Returns the variants that are installed, in the order in which they are to be tried.
     pub(super) fn installed(with_ipv6: bool) -> Vec<ReceiverRules> {
         let mut families = vec![(Family::V4, "iptables")];
-        families.extend(with_ipv6.then_some((Family::V6, "ip6tables")));
+        if with_ipv6 {
+            families.push((Family::V6, "ip6tables"));
+        }
 
         let find = |variant: &str, by_hardware| {
             let program =

@@ -211,7 +211,8 @@ impl IdentityFile {
 
         // One peer alone may itself be in the wrong cluster, and must not end a node that has data.
         let has_lost_disk = refusal == Refusal::OtherDirectory && self.is_new;
-        (has_lost_disk || refusers.len() > (self.members / 2).max(1)).then_some(sentence)
+        let is_outvoted = refusers.len() > (self.members / 2).max(1);
+        if has_lost_disk || is_outvoted { Some(sentence) } else { None }
     }
 }
 
@@ -223,17 +224,18 @@ impl Identity {
         let origin = digest(&encode(&(&charter.members, is_inherited, charter.restored)));
         let directory = getrandom::u64().map_err(io::Error::other)?;
 
+        let mut credentials = Credentials { directory, origin: None, has_joined, marks: BTreeMap::new() };
+        if !has_joined {
+            credentials.origin = Some(origin);
+            credentials.marks.insert(charter.node, directory);
+        }
+
         Ok(Identity {
             protocol: charter.protocol.to_owned(),
             cluster: charter.cluster.clone(),
             node: charter.node,
             founders: charter.members.clone(),
-            credentials: Credentials {
-                directory,
-                origin: (!has_joined).then_some(origin),
-                has_joined,
-                marks: BTreeMap::from_iter((!has_joined).then_some((charter.node, directory))),
-            },
+            credentials,
         })
     }
 
@@ -262,7 +264,10 @@ impl Identity {
     /// Parses a line of JSON, and its checksum in a second line.
     fn parse(text: &str) -> Option<Identity> {
         let (json, checksum) = text.split_once('\n')?;
-        (checksum == checksum_line(json)).then(|| serde_json::from_str(json).ok())?
+        if checksum != checksum_line(json) {
+            return None;
+        }
+        serde_json::from_str(json).ok()
     }
 
     /// Replaces the file, atomically and durably.

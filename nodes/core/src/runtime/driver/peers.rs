@@ -249,7 +249,9 @@ async fn expire<M>(queue: &mut mpsc::Receiver<(Instant, M)>, max_idle_time: Dura
         idle_time = if old == 0 { idle_time + MAX_MESSAGE_AGE } else { Duration::ZERO };
 
         sleep(MAX_MESSAGE_AGE).await;
-        (0..old).for_each(|_| drop(queue.try_recv()));
+        for _ in 0..old {
+            let _ = queue.try_recv();
+        }
     }
 }
 

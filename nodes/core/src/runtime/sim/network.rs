@@ -87,10 +87,12 @@ impl SimNetwork {
     /// messages of one turn leave at once, as through a token bucket.
     pub(super) fn occupy(&mut self, from: NodeId, to: NodeId, now: Time, time: Duration) -> Option<Time> {
         let link = self.link(from, to);
-        (link.busy_until <= now + MAX_QUEUE_DELAY).then(|| {
-            link.busy_until = link.busy_until.max(now) + time;
-            link.busy_until.saturating_sub(TURN).max(now)
-        })
+        if link.busy_until > now + MAX_QUEUE_DELAY {
+            return None;
+        }
+
+        link.busy_until = link.busy_until.max(now) + time;
+        Some(link.busy_until.saturating_sub(TURN).max(now))
     }
 
     /// Draws the copies of a message. The number of random draws is the same for each message.

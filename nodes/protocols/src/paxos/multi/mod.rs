@@ -204,7 +204,7 @@ impl MultiPaxos {
             self.through += 1;
         }
 
-        (!records.is_empty()).then_some(LogEffect::Persist(records))
+        if records.is_empty() { None } else { Some(LogEffect::Persist(records)) }
     }
 
     /// Applies the chosen slots of which this member has the leader's values.
@@ -297,7 +297,9 @@ impl ReplicatedLog for MultiPaxos {
             match record {
                 MultiRecord::Life(last) => incarnation = last + 1,
                 MultiRecord::Promised(ballot) => promised = ballot,
-                MultiRecord::Voted(slot, vote) => drop(votes.insert(slot, vote)),
+                MultiRecord::Voted(slot, vote) => {
+                    votes.insert(slot, vote);
+                }
                 MultiRecord::Snapshot(stored) => snapshot = Some(stored),
             }
         }

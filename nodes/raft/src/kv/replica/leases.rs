@@ -72,7 +72,10 @@ impl<L: ReplicatedLog> KvReplica<L> {
         response: LeaseResponse,
         out: &mut Vec<KvOutput<L>>,
     ) {
-        let Some(forwarded) = self.is_own(id).then(|| self.forwarded.remove(&id.seq)).flatten() else { return };
+        if !self.is_own(id) {
+            return;
+        }
+        let Some(forwarded) = self.forwarded.remove(&id.seq) else { return };
         let client = forwarded.client;
 
         if !forwarded.wants_keys {

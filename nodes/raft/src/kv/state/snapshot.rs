@@ -83,7 +83,12 @@ impl KvState {
         match at.main {
             ALARMS => self.alarms = postcard::from_bytes(value).ok()?,
             PROFILES => self.profiles = postcard::from_bytes(value).ok()?,
-            LEASE => self.leases.grant(at.sub, postcard::from_bytes(value).ok()?).then_some(())?,
+            LEASE => {
+                let ttl = postcard::from_bytes(value).ok()?;
+                if !self.leases.grant(at.sub, ttl) {
+                    return None;
+                }
+            }
             _ => return None,
         }
         Some(())
@@ -125,7 +130,9 @@ impl StateBuilder {
     /// Begins a state at a revision, with these leases and their seconds to live.
     pub fn new(revision: i64, compacted: i64, leases: impl IntoIterator<Item = (i64, i64)>) -> StateBuilder {
         let mut state = KvState { store: Mvcc::at(revision, compacted), ..KvState::default() };
-        leases.into_iter().for_each(|(id, ttl)| _ = state.leases.grant(id, ttl));
+        for (id, ttl) in leases {
+            state.leases.grant(id, ttl);
+        }
         StateBuilder(state)
     }
 

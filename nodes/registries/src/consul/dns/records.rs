@@ -112,10 +112,8 @@ impl Zone<'_> {
 
     fn branch(&self) -> DnsAnswer {
         let has_record = self.question.name == ZONE && self.wants(RecordType::Soa);
-        DnsAnswer {
-            answers: has_record.then(|| self.start_of_authority()).into_iter().collect(),
-            ..DnsAnswer::default()
-        }
+        let answers = if has_record { vec![self.start_of_authority()] } else { Vec::new() };
+        DnsAnswer { answers, ..DnsAnswer::default() }
     }
 
     /// Answers with the addresses of the wanted family, each once.

@@ -44,7 +44,9 @@ impl OpenElement {
         let value = if members.is_empty() {
             Value::from(text)
         } else {
-            members.extend((!text.trim().is_empty()).then(|| ("$".to_owned(), text.trim().into())));
+            if !text.trim().is_empty() {
+                members.insert("$".to_owned(), text.trim().into());
+            }
             Value::from(members)
         };
 
