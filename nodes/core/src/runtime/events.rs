@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
 
+use crate::replica::extensible::name_of;
 use crate::replica::failpoint::Failpoint;
 use crate::replica::{NodeId, ReplicaEvent};
 
@@ -79,7 +80,7 @@ impl EventWriter {
             ReplicaEvent::Restored { position } => writeln!(self.batch, "restored {position:x}"),
             ReplicaEvent::Applied { position, digest } => writeln!(self.batch, "applied {position:x} {digest:x}"),
             ReplicaEvent::State { position, digest } => writeln!(self.batch, "state {position:x} {digest:x}"),
-            ReplicaEvent::Reached(point) => writeln!(self.batch, "reached {}", name(*point)),
+            ReplicaEvent::Reached(point) => writeln!(self.batch, "reached {}", name_of(point)),
         };
         line.expect("a String takes all text");
     }
@@ -179,11 +180,6 @@ pub fn parse(line: &str) -> Option<EventLine> {
 
 fn hexadecimal(word: &str) -> Option<u64> {
     u64::from_str_radix(word, 16).ok()
-}
-
-fn name(point: Failpoint) -> String {
-    let value = point.to_possible_value().expect("every point has a name");
-    value.get_name().to_owned()
 }
 
 #[cfg(test)]

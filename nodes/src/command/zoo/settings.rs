@@ -14,7 +14,7 @@ use crate::frontends::zookeeper::tls::{ClientAuth, TlsOptions};
 use crate::frontends::zookeeper::{AllowedCommands, FourLetterCommand, FrontEndOptions};
 use crate::protocols::zab::{Member, MemberRole, Members, ZabConfig};
 use crate::replica::NodeId;
-use crate::stores::znode::{ZkConfig, ZkOptions};
+use crate::stores::znode::{ZkConfig, ZkOptions, negotiate};
 
 /// The numbers that a server can have, since one byte of a session's number is that of its server.
 pub(super) const SERVER_IDS: RangeInclusive<u64> = 0..=255;
@@ -183,8 +183,9 @@ impl ServiceSettings {
 
     /// Checks the limits of sessions against each other, which depend on the tick unless they are given.
     pub(in crate::command) fn check_timeouts(&self, tick: Duration) -> anyhow::Result<()> {
-        let min = self.service.min_session_timeout.unwrap_or(tick * 2).as_millis();
-        let max = self.service.max_session_timeout.unwrap_or(tick * 20).as_millis();
+        let granted = |requested_ms: i32| Duration::from_millis(u64::from(negotiate(requested_ms, tick)));
+        let min = self.service.min_session_timeout.unwrap_or(granted(0)).as_millis();
+        let max = self.service.max_session_timeout.unwrap_or(granted(i32::MAX)).as_millis();
         ensure!(min <= max, "minSessionTimeout is {min} ms, and must not be above maxSessionTimeout, {max} ms");
         Ok(())
     }

@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use super::adapter::{Adapter, NamedMessage, Operation, encode};
 use super::{Replica, Request};
-use crate::replica::bugs::Bug;
 use crate::replica::encoding::digest;
+use crate::replica::extensible::name_of;
 use crate::replica::failpoint::Failpoint;
 use crate::replica::request_id::RequestId;
 use crate::replica::{NodeId, ReplicaEvent, variant_name};
@@ -73,7 +73,7 @@ impl<R: Replica> Node<'_, R> {
     #[track_caller]
     pub fn has_bug(&self, name: &str) -> bool {
         assert_declared(R::BUGS, "BUGS", name);
-        self.0.config.bugs.iter().flat_map(Bug::to_possible_value).any(|bug| bug.get_name() == name)
+        self.0.config.bugs.iter().any(|bug| name_of(bug) == name)
     }
 
     /// Appends records to its log. After a crash, the log has lost at most the last writes that were not durable yet.
@@ -132,8 +132,7 @@ impl<R: Replica> Node<'_, R> {
         assert_declared(R::FAILPOINTS, "FAILPOINTS", name);
 
         // Those of the program come last.
-        let is_named = |point: &&Failpoint| point.to_possible_value().is_some_and(|value| value.get_name() == name);
-        if let Some(point) = Failpoint::value_variants().iter().rev().find(is_named) {
+        if let Some(point) = Failpoint::value_variants().iter().rev().find(|point| name_of(*point) == name) {
             self.0.report(ReplicaEvent::Reached(*point));
         }
     }
