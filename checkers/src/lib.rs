@@ -26,6 +26,9 @@ pub mod online;
 pub mod paired;
 pub mod pairs;
 pub mod recipes;
+#[cfg(test)]
+#[path = "../tests/schema/mod.rs"]
+mod schema;
 pub mod session;
 pub mod set;
 pub mod timeline;

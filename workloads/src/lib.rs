@@ -32,6 +32,9 @@ mod reconfig;
 mod register;
 mod register_eventual;
 pub mod registry;
+#[cfg(test)]
+#[path = "../tests/schema/mod.rs"]
+mod schema;
 mod session;
 mod set_eventual;
 mod sweep;

@@ -4,19 +4,20 @@ use std::path::Path;
 use std::time::Duration;
 
 use grudge_nodes::replica::bugs::Bug;
+use jiff::SignedDuration;
 
 use super::hunt::report::{BugRow, ControlRow, RealOutcome};
 use super::hunt::round::{self, HuntRound};
 use super::hunt::scenario::BugScenario;
 use super::hunt::{self, Hunt};
-use super::shrink::{ExactRunner, RepeatingRunner};
+use super::shrink::{CandidateRunner, Goal, Origin, Shrinker};
 use super::suite::outcome::TestOutcome;
 use super::suite::{Suite, SuiteTest, WhenMissing, child};
 use crate::console::exit::Failure;
 use crate::console::stop::Stop;
 use crate::fault::BackendKind;
 use crate::finding::Findings;
-use crate::lab::{Budget, Lab};
+use crate::lab::{Budget, Lab, Trial};
 use crate::report::CheckRecord;
 use crate::spec::TestSpec;
 
@@ -28,11 +29,17 @@ pub fn simulate(spec: &TestSpec) -> Result<Vec<CheckRecord>, Failure> {
     Ok(Lab::simulator(Some(1)).run_one(spec.clone())?.judgements().to_vec())
 }
 
+/// Runs each candidate of a shrinking with its own seed and with some others.
+pub struct ExactRunner(Shrinker);
+
+/// Runs each candidate until it fails, but only so many times.
+pub struct RepeatingRunner(Shrinker);
+
 impl ExactRunner {
     /// Creates one that simulates on all cores, with so many seeds besides each candidate's own.
     #[must_use]
     pub fn new(kind: Findings, seeds: u64, budget: Duration) -> ExactRunner {
-        ExactRunner::in_lab(Lab::simulator(None), kind, seeds, budget)
+        ExactRunner(Shrinker::new(Lab::simulator(None), Goal::Findings(kind), Origin::Test { tries: seeds }, budget))
     }
 }
 
@@ -40,7 +47,33 @@ impl RepeatingRunner {
     /// Creates one that runs one cluster of real processes at a time. Run folders are created in `store`.
     #[must_use]
     pub fn new(kind: Findings, tries: u64, budget: Duration, store: &Path) -> RepeatingRunner {
-        RepeatingRunner::in_lab(Lab::clusters(1, store), kind, tries, budget)
+        RepeatingRunner(Shrinker::new(Lab::clusters(1, store), Goal::Findings(kind), Origin::Test { tries }, budget))
+    }
+
+    /// Returns the check results of the last candidate that failed.
+    #[must_use]
+    pub fn last_failure(&self) -> &[CheckRecord] {
+        self.0.last_failure().map_or(&[], Trial::judgements)
+    }
+}
+
+impl CandidateRunner for ExactRunner {
+    fn still_fails(&mut self, candidate: &TestSpec) -> Result<Option<TestSpec>, Failure> {
+        self.0.still_fails(candidate)
+    }
+
+    fn out_of_time(&self, length: SignedDuration) -> bool {
+        self.0.out_of_time(length)
+    }
+}
+
+impl CandidateRunner for RepeatingRunner {
+    fn still_fails(&mut self, candidate: &TestSpec) -> Result<Option<TestSpec>, Failure> {
+        self.0.still_fails(candidate)
+    }
+
+    fn out_of_time(&self, length: SignedDuration) -> bool {
+        self.0.out_of_time(length)
     }
 }
 

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Catalog, UNFINISHED};
+use crate::store::RunFolder;
 
 /// The ages up to which things are kept; without one, for ever.
 #[derive(Clone, Copy, Debug)]
@@ -34,22 +35,15 @@ impl Retention {
 
             if is_older(max_age) && !examples.contains(&run.path) {
                 expired.push(folder);
-            } else if is_older(self.data) {
-                expired.extend(data_folders(&folder));
+            } else if is_older(self.data)
+                && let Ok(folder) = RunFolder::open(&folder)
+            {
+                expired.extend(folder.data_folders());
             }
         }
 
         expired
     }
-}
-
-/// Returns the data folders of a run's nodes.
-pub(crate) fn data_folders(run: &Path) -> Vec<PathBuf> {
-    let Ok(nodes) = fs::read_dir(run.join("nodes")) else { return Vec::new() };
-    let folders = nodes.flatten().map(|node| node.path().join("data"));
-
-    // A node may have left a link that leads out of the store.
-    folders.filter(|data| data.is_dir() && !data.ancestors().take(3).any(Path::is_symlink)).collect()
 }
 
 /// Removes a folder, and the link `latest` if it pointed there.

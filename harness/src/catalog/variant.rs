@@ -7,7 +7,7 @@ use crate::console::names::value_name;
 use crate::spec::TestSpec;
 use crate::system::{ParameterValues, SystemRef};
 
-/// Names variants. Only its system knows which parameters are secrets, and resolving that takes long, so each variant
+/// Names variants. Only its system knows which parameters are secrets, and finding them takes long, so each variant
 /// of a system is named once for all its runs.
 #[derive(Default)]
 pub(super) struct VariantNames {
@@ -34,8 +34,8 @@ impl VariantNames {
         }
 
         let mut parameters = spec.parameters.clone();
-        if let Ok(system) = spec.configured_system() {
-            system.hide_secrets_in(&mut parameters);
+        if let Ok(test) = spec.resolved() {
+            test.system().hide_secrets_in(&mut parameters);
         }
 
         let without_secrets = name(spec, &parameters);

@@ -40,36 +40,36 @@ const MAX_DAYS: i64 = 30;
 pub(super) struct ExploreArgs {
     /// Time limit. Once there is a finding, the last third is for shrinking; a late finding gets that time in addition
     #[arg(long, value_name = "T", default_value = "10m", value_parser = parse_budget, help_heading = SEARCH)]
-    budget: SignedDuration,
+    pub(super) budget: SignedDuration,
     /// End the search after so many runs; in simulation, these and --seed repeat a search
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..), help_heading = SEARCH)]
-    runs: Option<u64>,
+    pub(super) runs: Option<u64>,
     /// End the search at its first finding, and shrink that
     #[arg(long, help_heading = SEARCH)]
-    until_failure: bool,
+    pub(super) until_failure: bool,
     /// Time for shrinking and explaining; 0s for none [default: what is left, at least a third of the budget]
     #[arg(long, value_name = "T", value_parser = parse_time, help_heading = SEARCH)]
-    shrink: Option<SignedDuration>,
+    pub(super) shrink: Option<SignedDuration>,
     /// Use real processes, although the system can be simulated
     #[arg(long, help_heading = SEARCH)]
-    real: bool,
+    pub(super) real: bool,
     /// Number of runs at a time [default: one simulation per core, or as many clusters as the machine carries]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024), help_heading = SEARCH)]
-    jobs: Option<u16>,
+    pub(super) jobs: Option<u16>,
     /// Neither read nor write the corpus of earlier searches in the store
     #[arg(long, help_heading = SEARCH)]
-    fresh: bool,
+    pub(super) fresh: bool,
     /// Switch parts of the search off, to see what they contribute
     #[arg(long, value_name = "PART,…", value_delimiter = ',', help_heading = SEARCH)]
-    without: Vec<Mechanism>,
+    pub(super) without: Vec<Mechanism>,
     #[command(flatten)]
     pub(super) spec: SpecArgs,
     /// Write the report, the failing runs and the corpus below this directory
     #[arg(long, value_name = "DIR", default_value = "store", help_heading = heading::OUTPUT)]
-    store: PathBuf,
+    pub(super) store: PathBuf,
     /// Print explore.json instead of the summary
     #[arg(long, help_heading = heading::OUTPUT)]
-    json: bool,
+    pub(super) json: bool,
 }
 
 pub(super) fn parse_time(text: &str) -> Result<SignedDuration, String> {

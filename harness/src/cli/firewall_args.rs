@@ -6,7 +6,7 @@ use crate::console::exit::Failure;
 use crate::console::names::value_name;
 use crate::linux::net::FirewallChoice;
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(super) struct FirewallArgs {
     /// The firewall for partitions and packet faults on this machine [default: $GRUDGE_FIREWALL, or auto]
     #[arg(long, value_name = "F")]

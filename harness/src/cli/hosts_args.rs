@@ -8,7 +8,7 @@ use super::heading;
 use crate::console::exit::Failure;
 use crate::host::inventory::{self, Inventory, InventoryError};
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(super) struct HostsArgs {
     /// Use the hosts named in this ssh configuration, as in `--ssh-config <(vagrant ssh-config)`
     #[arg(long, value_name = "FILE", help_heading = heading::HOSTS)]

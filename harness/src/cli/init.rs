@@ -22,7 +22,7 @@ use crate::fault::BackendKind;
 use crate::finding::{CheckId, Findings};
 use crate::lab::Lab;
 use crate::report::{Results, terminal};
-use crate::spec::{TestSpec, fresh_seed};
+use crate::spec::{TestSpec, fresh_seed, warn_of_mistakes};
 use crate::store::exchanges::{self, ErrorSample};
 use crate::system::{System, SystemRef, SystemTemplate};
 
@@ -78,7 +78,7 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
     }
 
     let system = System::read(&file)?;
-    super::spec_args::refuse_wrong_names(&system)?;
+    warn_of_mistakes(&system, None);
 
     interrupt::install_handlers().context("cannot install signal handlers")?;
     let store = args.store.join("init");

@@ -6,7 +6,8 @@ use clap::Args;
 
 use crate::console::exit::{Exit, Failure};
 use crate::report::terminal;
-use crate::system::{System, SystemRef};
+use crate::spec;
+use crate::system::System;
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -46,7 +47,7 @@ pub(super) fn run(args: &InstallArgs) -> Result<Exit, Failure> {
 
 /// Returns the system that a word names, if that has a release with a source.
 fn released_system(word: &str) -> Result<System, Failure> {
-    let system = SystemRef::from(word).described(Path::new(""))?.system()?;
+    let system = spec::open_system(word, Path::new(""))?.system()?;
     system.check_releases().map_err(|cause| system.unusable(cause))?;
     if system.used_releases().next().is_some() || system.image.is_some() {
         return Ok(system);

@@ -13,11 +13,12 @@ use grudge_workloads::workload::WorkloadInfo;
 use owo_colors::OwoColorize;
 use serde::Serialize;
 
-use super::spec_args::refuse_wrong_names;
 use crate::console::exit::{Exit, Failure};
 use crate::fault::FaultKind;
 use crate::report::terminal;
+use crate::spec::warn_of_mistakes;
 use crate::store::bundled::{BundledFile, BundledKind};
+use crate::store::json;
 use crate::system::own_fault;
 use crate::system::{Parameter, ParameterValue, System, SystemError};
 
@@ -86,7 +87,7 @@ pub(super) fn run(args: &ListArgs) -> Result<Exit, Failure> {
     let sections = wanted.map(|what| Ok((what, items(what, &args.files)?))).collect::<Result<Vec<_>, Failure>>()?;
     if args.json {
         let items: Vec<&ListItem> = sections.iter().flat_map(|(_, items)| items).collect();
-        terminal::print(&(serde_json::to_string_pretty(&items).context("cannot write the list as JSON")? + "\n"));
+        terminal::print(&(json::pretty(&items).context("cannot write the list as JSON")? + "\n"));
         return Ok(Exit::Valid);
     }
 
@@ -110,11 +111,7 @@ pub(super) fn run(args: &ListArgs) -> Result<Exit, Failure> {
 
 fn items(what: ListKind, files: &[PathBuf]) -> Result<Vec<ListItem>, Failure> {
     Ok(match what {
-        ListKind::Systems => {
-            let systems = systems(files)?;
-            systems.iter().try_for_each(refuse_wrong_names)?;
-            systems.into_iter().map(system).collect()
-        }
+        ListKind::Systems => systems(files)?.into_iter().map(system).collect(),
         ListKind::Releases => systems(files)?.iter().filter_map(releases).collect(),
         ListKind::Parameters => systems(files)?.iter().flat_map(parameters).collect(),
         ListKind::Museum => bundled("row", BundledKind::Row),
@@ -141,8 +138,13 @@ fn items(what: ListKind, files: &[PathBuf]) -> Result<Vec<ListItem>, Failure> {
 
 /// Returns the built-in systems, and those of these files.
 fn systems(files: &[PathBuf]) -> Result<Vec<System>, Failure> {
-    let described = files.iter().map(|file| System::read(file)).collect::<Result<Vec<_>, _>>()?;
-    Ok(System::all().into_iter().chain(described).collect())
+    let mut systems = System::all();
+    for file in files {
+        let system = System::read(file)?;
+        warn_of_mistakes(&system, None);
+        systems.push(system);
+    }
+    Ok(systems)
 }
 
 /// Lists the releases of a system, if it has any.

@@ -6,7 +6,7 @@ use clap::Args;
 
 use crate::console::exit::Failure;
 use crate::report::terminal;
-use crate::spec::TestSpec;
+use crate::spec::{TestSpec, open_system};
 use crate::store::RunFolder;
 use crate::system::SystemRef;
 
@@ -21,7 +21,7 @@ impl RecordedSystemArgs {
     /// Sets the system in the test of a run.
     pub(super) fn apply(&self, spec: &mut TestSpec, run: &RunFolder) -> Result<(), Failure> {
         if let Some(word) = &self.system {
-            *spec = spec.clone().with_system(SystemRef::from(word.as_str()).described(Path::new(""))?);
+            *spec = spec.clone().with_system(open_system(word, Path::new(""))?);
             return Ok(());
         }
 

@@ -15,6 +15,7 @@ use crate::fault::BackendKind;
 use crate::lab::{Folders, Lab};
 use crate::report::{first_line, terminal};
 use crate::store;
+use crate::store::json;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -72,7 +73,7 @@ pub(super) fn run(args: &ReplayArgs) -> Result<Exit, Failure> {
         replayed => replayed?,
     };
 
-    let json = || serde_json::to_string_pretty(&replayed).context("cannot write the result as JSON");
+    let json = || json::pretty(&replayed).context("cannot write the result as JSON");
     terminal::print(&if args.json { json()? + "\n" } else { terminal::escaped(&summary(&replayed)) });
     Ok(match exit(&replayed, args.bisect) {
         // The tries that were not run might have failed.

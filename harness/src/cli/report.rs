@@ -6,7 +6,6 @@ use anyhow::Context;
 use clap::Args;
 use grudge_checkers::verdict::Verdict;
 
-use crate::catalog::prune;
 use crate::console::exit::{Exit, Failure};
 use crate::console::interrupt;
 use crate::console::names::listed;
@@ -107,7 +106,7 @@ fn measure(reproducer: &Reproducer, results: &Results, folder: &RunFolder, count
     }
 
     // The data of the nodes is by far the largest part of a run, and says nothing about the count.
-    for data in runs.iter().flat_map(|run| prune::data_folders(run.folder.path())) {
+    for data in runs.iter().flat_map(|run| run.folder.data_folders()) {
         let _ = std::fs::remove_dir_all(data);
     }
 

@@ -13,7 +13,6 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::spec_args::SpecArgs;
-use super::test::ControlArgs;
 use super::{heading, shrink};
 use crate::campaign::series::{FailureGroup, SeedResult, Series, SeriesResults};
 use crate::console::exit::{Exit, Failure};
@@ -47,8 +46,6 @@ files or threads.";
 pub(super) struct SimArgs {
     #[command(flatten)]
     spec: SpecArgs,
-    #[command(flatten)]
-    control: ControlArgs,
     /// Run every seed from A to B-1, in parallel
     #[arg(long, value_name = "A..B", value_parser = spec::parse_seeds, conflicts_with = "seed")]
     seeds: Option<Range<u64>>,
@@ -68,8 +65,7 @@ pub(super) struct SimArgs {
 }
 
 pub(super) fn run(args: &SimArgs) -> Result<Exit, Failure> {
-    let mut spec = args.spec.resolve(BackendKind::Simulation, None)?;
-    args.control.apply_to(&mut spec);
+    let spec = args.spec.resolve(BackendKind::Simulation, None)?;
 
     match &args.seeds {
         None => run_single(args, &spec),

@@ -4,7 +4,6 @@
 use std::fmt::Display;
 use std::fs;
 use std::path::Path;
-use std::sync::Once;
 
 use clap::Args;
 use clap::builder::TypedValueParser;
@@ -13,10 +12,10 @@ use toml::Table;
 use super::heading;
 use crate::campaign::explore::SearchRequest;
 use crate::console::exit::Failure;
-use crate::fault::{BackendKind, FaultKind};
+use crate::fault::BackendKind;
 use crate::nemesis::FaultSet;
 use crate::run::Unsupported;
-use crate::spec::{Overrides, TestSpec, fresh_seed};
+use crate::spec::{Overrides, TestSpec, fresh_seed, open_system, warn_of_mistakes};
 use crate::store::bundled::{self, BundledFile, BundledKind};
 use crate::system::{System, SystemRef, Version, is_path};
 
@@ -47,9 +46,12 @@ pub(super) struct SpecArgs {
     /// Run this program as the client, instead of the built-in one; docs/clients.md describes its protocol
     #[arg(long, value_name = "COMMAND", help_heading = heading::SYSTEM)]
     client: Option<String>,
+    /// Disable the planted bugs of the test, to see that it finds no violation without them
+    #[arg(long, conflicts_with = "bugs", help_heading = heading::SYSTEM)]
+    without_bugs: bool,
     /// The system, if another command has described it.
     #[arg(skip)]
-    pub(super) described: Option<System>,
+    described: Option<System>,
 }
 
 /// The test that the arguments name.
@@ -61,6 +63,21 @@ enum RequestedTest {
 }
 
 impl SpecArgs {
+    /// Returns the request of another command for a test of this system, with the system's own workload.
+    pub(super) fn of(system: System, faults: Option<FaultSet>, seed: Option<u64>, options: Overrides) -> SpecArgs {
+        SpecArgs {
+            system: system.name.clone(),
+            another: None,
+            workload: system.workload.clone(),
+            faults,
+            seed,
+            options,
+            client: None,
+            without_bugs: false,
+            described: Some(system),
+        }
+    }
+
     /// Resolves the test: from the file if there is one, changed by the options, with defaults for the rest. `hosts` is
     /// the number of remote hosts, if there are any.
     ///
@@ -86,9 +103,8 @@ impl SpecArgs {
 
         spec.seed = self.seed.unwrap_or(spec.seed);
         self.options.apply_to(&mut spec);
-
-        if let SystemRef::Described(system) = &spec.system {
-            warn_of_wrong_names(system);
+        if self.without_bugs {
+            spec.bugs.clear();
         }
 
         spec.check()?;
@@ -137,10 +153,7 @@ impl SpecArgs {
         match (self.requested_test()?, &self.another) {
             (RequestedTest::Test(spec), None) => Ok(*spec),
 
-            (RequestedTest::Test(spec), Some(another)) => {
-                let system_ref = SystemRef::from(another.as_str()).described(Path::new(""))?;
-                Ok(spec.with_system(system_ref))
-            }
+            (RequestedTest::Test(spec), Some(another)) => Ok(spec.with_system(open_system(another, Path::new(""))?)),
 
             // The number of nodes is passed here because the default number of workers follows from it.
             (RequestedTest::System(system_ref), None) => {
@@ -175,22 +188,6 @@ impl SpecArgs {
     }
 }
 
-/// Refuses a description with a wrong name under `tolerates` or `extensions`.
-pub(super) fn refuse_wrong_names(system: &System) -> Result<(), Failure> {
-    let wrong = wrong_names(system);
-    if wrong.is_empty() { Ok(()) } else { Err(Failure::BadArguments(wrong.join("\n"))) }
-}
-
-fn warn_of_wrong_names(system: &System) {
-    // A command may resolve its test several times.
-    static WARNED: Once = Once::new();
-    WARNED.call_once(|| wrong_names(system).iter().for_each(|wrong| tracing::warn!("{wrong}")));
-}
-
-fn wrong_names(system: &System) -> Vec<String> {
-    [system.wrong_tolerated(&FaultKind::names()), system.wrong_extensions()].concat()
-}
-
 impl RequestedTest {
     /// Finds what a word names. A file with the key `system` is a test; any other describes a system.
     fn named(word: &str) -> Result<RequestedTest, Failure> {
@@ -204,7 +201,7 @@ impl RequestedTest {
 
         if !is_path(word) {
             RequestedTest::check_name(word)?;
-            return Ok(RequestedTest::System(SystemRef::from(word)));
+            return Ok(RequestedTest::System(open_system(word, Path::new(""))?));
         }
 
         if let Some(system) = BundledFile::find(BundledKind::System, path).filter(|_| !on_disk) {
@@ -214,10 +211,18 @@ impl RequestedTest {
         let invalid = |error: &dyn Display| Failure::BadArguments(format!("{}: {error}", path.display()));
         let text = fs::read_to_string(path).map_err(|error| invalid(&error))?;
         let table: Table = text.parse().map_err(|error| invalid(&error))?;
-        Ok(match table.contains_key("system") {
-            true => RequestedTest::Test(Box::new(TestSpec::parse(path, &text)?)),
-            false => RequestedTest::System(SystemRef::Described(Box::new(System::parse(path, &text)?))),
-        })
+
+        if !table.contains_key("system") {
+            let system = System::parse(path, &text)?;
+            warn_of_mistakes(&system, None);
+            return Ok(RequestedTest::System(SystemRef::Described(Box::new(system))));
+        }
+
+        let spec = TestSpec::parse(path, &text)?;
+        if let SystemRef::Described(system) = &spec.system {
+            warn_of_mistakes(system, Some(path));
+        }
+        Ok(RequestedTest::Test(Box::new(spec)))
     }
 
     /// Rejects an unknown system if its name resembles a script's. The many rows that begin with the name of a

@@ -38,9 +38,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub(super) struct TestArgs {
     #[command(flatten)]
-    pub(super) spec: SpecArgs,
-    #[command(flatten)]
-    control: ControlArgs,
+    spec: SpecArgs,
     /// Run every seed from A to B-1 on this machine, and keep the runs that are not valid
     #[arg(long, value_name = "A..B", value_parser = spec::parse_seeds, conflicts_with = "seed")]
     seeds: Option<Range<u64>>,
@@ -68,29 +66,27 @@ pub(super) struct TestArgs {
     name_folder_in: Option<PathBuf>,
 }
 
-// The option of `grudge test` and `grudge sim` that turns the test of a planted bug into its control. A doc comment here
-// would become the description of those commands.
-#[derive(Debug, Args)]
-pub(super) struct ControlArgs {
-    /// Disable the planted bugs of the test, to see that it finds no violation without them
-    #[arg(long, conflicts_with = "bugs", help_heading = heading::SYSTEM)]
-    without_bugs: bool,
-}
-
-impl ControlArgs {
-    pub(super) fn apply_to(&self, spec: &mut TestSpec) {
-        if self.without_bugs {
-            spec.bugs.clear();
+impl TestArgs {
+    /// Returns the request of another command for runs on this machine, one after the other.
+    pub(super) fn of(spec: SpecArgs, seeds: Option<Range<u64>>, store: PathBuf, json: bool) -> TestArgs {
+        TestArgs {
+            spec,
+            seeds,
+            until_failure: false,
+            jobs: 1,
+            firewall: FirewallArgs::default(),
+            hosts: HostsArgs::default(),
+            network: None,
+            store,
+            json,
+            name_folder_in: None,
         }
     }
-}
 
-impl TestArgs {
     /// Returns the requested test, and its deployment.
     pub(super) fn requested_test(&self) -> Result<(TestSpec, Deployment), Failure> {
         let deployment = Deployment::of(self.hosts.inventory()?, self.network)?;
-        let mut spec = self.spec.resolve(deployment.backend(), deployment.hosts())?;
-        self.control.apply_to(&mut spec);
+        let spec = self.spec.resolve(deployment.backend(), deployment.hosts())?;
         Ok((spec, deployment))
     }
 

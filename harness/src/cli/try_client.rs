@@ -10,7 +10,7 @@ use grudge_workloads::check::overall;
 use crate::console::exit::{Exit, Failure};
 use crate::report::terminal;
 use crate::run::trial::{ClientTrial, TrialNode, TrialResult};
-use crate::spec::Assignments;
+use crate::spec::{self, Assignments};
 use crate::system::{System, SystemRef};
 
 /// The most events that are printed.
@@ -53,13 +53,17 @@ pub(super) struct TryArgs {
 }
 
 impl TryArgs {
-    fn trial(&self) -> Result<ClientTrial, Failure> {
-        let described = |word: &String| SystemRef::from(word.as_str()).described(Path::new(""))?.system();
-        let mut system = self.system.as_ref().map(described).transpose()?;
-        system.iter_mut().try_for_each(|system| system.set_parameters(&self.parameters.values()))?;
+    fn installed_system(&self, word: &str) -> Result<System, Failure> {
+        let mut system = spec::open_system(word, Path::new(""))?.system()?;
+        system.set_parameters(&self.parameters.values())?;
 
         // The programs of a release are found once it is installed.
-        system.iter().try_for_each(System::install)?;
+        system.install()?;
+        Ok(system)
+    }
+
+    fn trial(&self) -> Result<ClientTrial, Failure> {
+        let system = self.system.as_deref().map(|word| self.installed_system(word)).transpose()?;
 
         let given = self.client.as_ref().map(|client| ["sh", "-c", client].map(str::to_owned).to_vec());
         let own = system.as_ref().map(|system| system.outside_command(&system.client)).filter(|own| !own.is_empty());

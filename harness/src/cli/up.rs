@@ -13,8 +13,8 @@ use crate::cluster::Node;
 use crate::console::exit::{Exit, Failure};
 use crate::report::terminal;
 use crate::run::manual::ManualCluster;
-use crate::spec::Assignments;
-use crate::system::{System, SystemRef};
+use crate::spec::{self, Assignments};
+use crate::system::System;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -47,7 +47,7 @@ pub(super) struct UpArgs {
 
 pub(super) fn run(args: &UpArgs) -> Result<Exit, Failure> {
     args.firewall.apply()?;
-    let mut system = SystemRef::from(args.system.as_str()).described(Path::new(""))?.system()?;
+    let mut system = spec::open_system(&args.system, Path::new(""))?.system()?;
     system.set_parameters(&args.parameters.values())?;
 
     let nodes = args.nodes.map_or(system.nodes.usual, usize::from);

@@ -130,8 +130,13 @@ impl Cluster {
 
         let mut starts = starts(&spec, &node_locations(&spec)?)?;
         let mut ports = ReservedPorts::default();
-        for NodeStart { node, .. } in starts.iter_mut().filter(|_| sandbox::is_bare()) {
-            ports.assign(node).map_err(|cause| ClusterError::Container { node: node.name.clone(), cause })?;
+
+        // Without a network of their own, nodes differ by their ports.
+        let has_network = !sandbox::is_bare();
+        if !has_network {
+            for NodeStart { node, .. } in &mut starts {
+                ports.assign(node).map_err(|cause| ClusterError::Container { node: node.name.clone(), cause })?;
+            }
         }
 
         starts.iter().try_for_each(NodeStart::make_folders)?;
@@ -141,7 +146,7 @@ impl Cluster {
             NodeObserver { system, roles: spec.system.named_roles(spec.nodes), router: Router::of(&spec), ..observer };
 
         let switch_seed = spec.prepare.contains(&Preparation::PacketSwitch).then_some(spec.seed);
-        let net = if sandbox::is_bare() { None } else { Some(Net::up(spec.nodes, switch_seed).await?) };
+        let net = if has_network { Some(Net::up(spec.nodes, switch_seed).await?) } else { None };
         if let Some(net) = &net {
             tracing::info!("firewall: {}", net.firewall_name().unwrap_or_else(|why| why));
         }

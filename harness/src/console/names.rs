@@ -10,6 +10,13 @@ pub fn value_name<T: ValueEnum>(value: &T) -> String {
     value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
+/// Sorts names, and keeps one of each. A `BTreeSet` would be compiled anew for each kind of name and of iterator.
+pub(crate) fn distinct(mut names: Vec<&str>) -> Vec<&str> {
+    names.sort_unstable();
+    names.dedup();
+    names
+}
+
 /// Writes a number before a noun whose plural ends in "s": `1 node`, `3 nodes`.
 pub(crate) fn counted<N: Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
     let ending = if count == N::from(1) { "" } else { "s" };

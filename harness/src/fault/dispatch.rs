@@ -8,6 +8,7 @@ macro_rules! faults {
         /// `clock = { targets = "one", change = { jump = "-3s" } }`, `disk = { targets = "leader", trouble = "full" }`,
         /// `packets = { targets = "all", loss = 20, jitter = "50ms" }`.
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        #[cfg_attr(test, derive(schemars::JsonSchema))]
         #[serde(rename_all = "kebab-case")]
         pub enum Fault {
             $(

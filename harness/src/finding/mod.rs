@@ -41,6 +41,7 @@ const ALIASES: [(&str, &str); 2] = [
 
 /// A failed check, with what it has found. Two are equal if their names are.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "String"))]
 #[serde(try_from = "String", into = "String")]
 pub struct Finding {
     check: CheckId,

@@ -162,10 +162,10 @@ impl Clusters {
 
     fn spawn(&mut self, job: &Job, store: &Path) -> Result<ChildRun, Failure> {
         // A download may take longer than any run, so it must not count towards the time limit of one.
-        let system = job.spec.configured_system()?;
-        self.installations.install(&system)?;
+        let test = job.spec.resolved()?;
+        self.installations.install(test.system())?;
 
-        ChildRun::start(job, system.patience, store, self.has_log)
+        ChildRun::start(job, test.system().patience, store, self.has_log)
     }
 
     fn temporary_store(&mut self, parent: &Path) -> anyhow::Result<TemporaryStore> {

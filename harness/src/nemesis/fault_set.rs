@@ -22,6 +22,7 @@ const ANY_POINT: &str = "point";
 
 /// An entry of `--faults`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "String"))]
 #[serde(try_from = "String", into = "String")]
 pub enum FaultSelector {
     /// Any fault of this kind.
@@ -287,8 +288,7 @@ impl FaultSet {
 
     /// Returns its entries for a backend and a system.
     pub(crate) fn choices_of(&self, backend: BackendKind, system: &SystemRef) -> Vec<FaultSelector> {
-        // An unknown system is reported by a later check.
-        let Some(system) = system.system().ok().filter(System::is_maelstrom) else {
+        let Some(system) = system.known().filter(|system| system.is_maelstrom()) else {
             return self.choices(backend, system.replica());
         };
 

@@ -9,6 +9,7 @@ const MAX_STEPS: usize = 2_000;
 
 /// The repetition of steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged, deny_unknown_fields, expecting = "`repeat` is a number, or a table such as { times = 3, steps = 2 }")]
 pub enum Repeat {
     /// One step is taken so many times in all.

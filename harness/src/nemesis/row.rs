@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use crate::console::names::value_name;
 use crate::fault::{Fault, FaultError, FaultKind, ProcessState, Receipt};
 use crate::linux::disk::{FileCall, Moment};
+use crate::store::json;
 
 /// An event of the nemesis, on real processes and in simulation.
 #[derive(Clone, Debug, PartialEq)]
@@ -77,7 +78,7 @@ impl Measured {
         Ok(NemesisEvent {
             kind: if self.outcome.is_ok() { Kind::Ok } else { Kind::Fail },
             f: format!("{}-{}", self.phase, self.kind),
-            value: serde_json::to_value(value)?,
+            value: json::to_value(&value)?,
             error: self.outcome.as_ref().err().map(FaultError::to_string),
         })
     }

@@ -18,6 +18,8 @@ use crate::cluster::{FailpointStop, FileStop, NodeCondition, Observation, Observ
 use crate::console::names::{counted, value_name};
 use crate::fault::{BackendKind, Fault};
 use crate::linux::disk::{FileCall, FileEvent, FilePattern, Moment};
+#[cfg(test)]
+use crate::store::schema;
 
 /// The default time limit for a leader change, an operation, a condition or a failpoint.
 const DEFAULT_TRIGGER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,6 +28,7 @@ const DEFAULT_TRIGGER_TIMEOUT: Duration = Duration::from_secs(10);
 ///
 /// In a file: `when = { leader = 1, then = "200ms" }`, `fault = { pause = "leader" }`, `hold = "3s"`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Step {
     /// Its trigger; a second after the end of all previous steps if absent.
@@ -33,9 +36,11 @@ pub struct Step {
     pub when: Trigger,
     /// Sets its trigger only when all steps before it have been over for so long.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub gap: Option<Duration>,
     /// Time limit for a trigger that may never fire, after which the step is given up; 10 s if absent.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub within: Option<Duration>,
     /// Injects the fault after the time limit even if the leader change or the operation did not happen, and lets it
     /// end without its `until`.
@@ -45,6 +50,7 @@ pub struct Step {
     pub fault: Fault,
     /// Duration of the fault; until the end of the run if absent.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub hold: Option<Duration>,
     /// A trigger that ends the fault, counted from its beginning. `hold` is then the time limit for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -56,6 +62,7 @@ pub struct Step {
 
 /// The trigger of a step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "Written"))]
 #[serde(try_from = "Written", into = "Written")]
 pub enum Trigger {
     /// A time of the run, independent of the steps before: `at = "3s"`.
@@ -98,13 +105,17 @@ pub enum Trigger {
 
 /// The fields of a trigger in a file, of exactly one kind.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 struct Written {
     #[serde(skip_serializing_if = "Option::is_none", with = "compact::optional")]
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     at: Option<Duration>,
     #[serde(skip_serializing_if = "Option::is_none", with = "compact::optional")]
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     previous: Option<Duration>,
     #[serde(skip_serializing_if = "Option::is_none", with = "compact::optional")]
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     calm: Option<Duration>,
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<u64>,
@@ -113,6 +124,7 @@ struct Written {
     #[serde(skip_serializing_if = "Option::is_none")]
     acknowledged: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<schema::OpenWords<Failpoint>>"))]
     point: Option<Failpoint>,
     #[serde(skip_serializing_if = "Option::is_none")]
     log: Option<String>,
@@ -125,21 +137,26 @@ struct Written {
     #[serde(skip_serializing_if = "Option::is_none")]
     received: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<schema::Words<FileCall>>"))]
     before: Option<FileCall>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<schema::Words<FileCall>>"))]
     after: Option<FileCall>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     file: Option<FilePattern>,
     #[serde(skip_serializing_if = "Option::is_none")]
     node: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     nth: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none", with = "compact::optional")]
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     then: Option<Duration>,
 }
 
 /// The other end of a connection that a trigger waits for.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 enum ConnectionKind {
     Peer,

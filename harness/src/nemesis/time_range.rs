@@ -3,6 +3,7 @@
 use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
+use std::time::Duration;
 
 use jiff::SignedDuration;
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,7 @@ const MAX_MILLISECONDS: u64 = 86_400_000;
 
 /// Whole milliseconds from one time up to another, as in `2s..5s`, or one time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "String"))]
 #[serde(try_from = "String", into = "String")]
 pub struct TimeRange {
     from: u64,
@@ -21,6 +23,12 @@ pub struct TimeRange {
 impl TimeRange {
     /// The duration of a random fault outside of episodes: from about one election to several.
     pub(crate) const USUAL_HOLD: TimeRange = TimeRange { from: 2_000, to: 5_000 };
+
+    /// Returns the range from half of a mean time to one and a half of it, within the limits of all ranges.
+    pub(crate) fn around(mean: Duration) -> TimeRange {
+        let milliseconds = |time: Duration| time.as_millis().min(MAX_MILLISECONDS.into()) as u64;
+        TimeRange { from: milliseconds(mean / 2), to: milliseconds(mean * 3 / 2).max(1) }
+    }
 
     /// Returns the milliseconds that can be drawn.
     pub(super) const fn milliseconds(self) -> Range<u64> {

@@ -47,7 +47,7 @@ impl Archive {
         } else {
             unpack.args(["--no-same-owner", "-xf"]).arg(&file).arg("-C").arg(folder);
         }
-        installation.run(unpack, "install it with: sudo apt-get install tar unzip").map(drop)
+        installation.run(unpack, "install it with: sudo apt-get install tar unzip")
     }
 
     fn download(&self, installation: &Installation<'_>) -> Result<PathBuf> {

@@ -16,6 +16,7 @@ const DIGITS: usize = 64;
 
 /// A SHA-256, in lower case.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "String"))]
 #[serde(try_from = "String", into = "String")]
 pub(super) struct Checksum(String);
 

@@ -36,7 +36,7 @@ pub(super) fn install(names: &[String], pins: &[Pin], installation: &Installatio
         // Environments share their files with this folder by hard links.
         command.env("CONDA_PKGS_DIRS", cache::root().join("conda"));
         command.env("HOME", &home);
-        installation.run(command, ADVICE).map(drop)
+        installation.run(command, ADVICE)
     };
 
     if pins.is_empty() {

@@ -88,7 +88,7 @@ impl DebianPackages {
 
         let mut download = apt(downloads);
         download.arg("download").args(&self.names);
-        installation.run(download, ADVICE).map(drop).with_context(|| {
+        installation.run(download, ADVICE).with_context(|| {
             format!("Debian {} may have moved on to a later version, and its keys must be in {KEYRING}", self.suite)
         })
     }
@@ -118,7 +118,7 @@ fn download(pin: &Pin, addresses: &[String], file: &Path, installation: &Install
         let mut command = Command::new(DOWNLOADER);
         command.args(["--quiet", "download-file", address]).arg(file);
 
-        match installation.run(command, ADVICE).and_then(|_| pin.sha256.verify(file)) {
+        match installation.run(command, ADVICE).and_then(|()| pin.sha256.verify(file)) {
             Ok(()) => return Ok(()),
             Err(error) => failures.push(format!("{address}: {error:#}")),
         }

@@ -40,6 +40,7 @@ const PROGRAM_FOLDERS: [&str; 4] = ["bin", "sbin", "usr/bin", "usr/sbin"];
 
 /// Software from one source, in one folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "PackageTable"))]
 #[serde(try_from = "PackageTable", into = "PackageTable")]
 pub struct Package {
     source: Source,

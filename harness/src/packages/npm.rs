@@ -32,7 +32,7 @@ pub(super) fn install(names: &[String], pins: &[Pin], installation: &Installatio
         // This links their programs and runs their scripts, now that all files are verified.
         last.arg("rebuild");
     }
-    installation.run(last, ADVICE).map(drop)
+    installation.run(last, ADVICE)
 }
 
 /// A module that a pin names.
@@ -63,7 +63,7 @@ impl<'a> PinnedModule<'a> {
 
         let mut tar = Command::new("tar");
         tar.args(["--no-same-owner", "--strip-components=1", "-xf"]).arg(file).arg("-C").arg(folder);
-        installation.run(tar, "install it with: sudo apt-get install tar").map(drop)
+        installation.run(tar, "install it with: sudo apt-get install tar")
     }
 }
 

@@ -13,6 +13,7 @@ static BUNDLED: LazyLock<BTreeMap<String, Vec<Pin>>> =
 
 /// One file of a package.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Pin {
     /// Its name in its registry. The module of each source says which form that has.

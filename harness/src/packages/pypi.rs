@@ -21,7 +21,7 @@ pub(super) fn install(names: &[String], pins: &[Pin], installation: &Installatio
     // Outside of any virtual environment, whose own modules could hide those of the package.
     let mut question = Command::new("python3");
     question.args(["-c", "import os, sys; print(os.path.realpath(sys.executable))"]);
-    let interpreter = installation.run(question, ADVICE)?;
+    let interpreter = installation.ask(question, ADVICE)?;
 
     let mut pip = Command::new("python3");
     pip.args(["-m", "pip", "install", "--no-input", "--no-cache-dir", "--disable-pip-version-check", "--target"]);

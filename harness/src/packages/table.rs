@@ -7,6 +7,7 @@ use super::{Archive, DebianPackages, Package, Pin, Source};
 
 /// The keys of a package. Exactly one of them names its source.
 #[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, expecting = "a package, such as { conda = [\"etcd={release}\"] }")]
 pub(super) struct PackageTable {
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -45,8 +45,14 @@ impl<'a> Installation<'a> {
         cache::beside(self.folder, "downloads")
     }
 
-    /// Runs a tool to its end, and returns its last line. `advice` says how to get the tool.
-    pub(super) fn run(&self, mut command: Command, advice: &str) -> Result<String> {
+    /// Runs a tool to its end. `advice` says how to get the tool.
+    pub(super) fn run(&self, command: Command, advice: &str) -> Result<()> {
+        self.ask(command, advice)?;
+        Ok(())
+    }
+
+    /// Does the same, and returns its last line.
+    pub(super) fn ask(&self, mut command: Command, advice: &str) -> Result<String> {
         let program = command.get_program().display().to_string();
         let (output, writer) = io::pipe()?;
         command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);

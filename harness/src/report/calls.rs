@@ -69,7 +69,9 @@ pub(super) fn bounded(transcript: &str) -> String {
     let mut lines = Vec::new();
     for part in all.chunk_by(|one, other| one.starts_with('<') && other.starts_with('<')) {
         lines.extend(part.iter().take(MAX_ANSWER_LINES).map(|line| plain(&shortened(line, MAX_TRANSCRIPT_CHARS))));
-        lines.extend((part.len() > MAX_ANSWER_LINES).then(|| "< …".to_owned()));
+        if part.len() > MAX_ANSWER_LINES {
+            lines.push("< …".to_owned());
+        }
     }
 
     if lines.len() > MAX_TRANSCRIPT_LINES {

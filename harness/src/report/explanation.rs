@@ -6,6 +6,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
+use crate::store::json;
 use crate::store::{self, RunFolder};
 
 const FILE_NAME: &str = "explanation.json";
@@ -78,9 +79,10 @@ impl Explanation {
 
     /// Writes it to the folder of a run, and into its report.
     pub(crate) fn attach_to(&self, folder: &RunFolder) -> Result<()> {
-        let json = serde_json::to_string_pretty(self).context("cannot write the explanation as JSON")?;
+        let json = json::pretty(self).context("cannot write the explanation as JSON")?;
         store::write(&folder.path().join(FILE_NAME), (json + "\n").as_bytes())?;
-        super::rewrite(folder).map(drop)
+        super::rewrite(folder)?;
+        Ok(())
     }
 
     /// Returns it as lines of text.

@@ -1,8 +1,9 @@
 //! Faults in the words of a sentence.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::{FaultSpan, RecordedReceipt};
+use crate::console::names::distinct;
 use crate::console::names::{listed, shortened};
 use crate::console::text::plain;
 use crate::fault::FaultKind;
@@ -137,8 +138,8 @@ impl<'r> FaultRow<'r> {
             return self.span.drawn.clone();
         }
 
-        let kinds: BTreeSet<_> = self.others.iter().chain([&self.span]).map(|span| span.kind.as_str()).collect();
-        Vec::from_iter(kinds).join(", ")
+        let kinds = self.others.iter().chain([&self.span]).map(|span| span.kind.as_str()).collect();
+        distinct(kinds).join(", ")
     }
 
     pub(super) fn end(&self) -> Option<f64> {
@@ -180,7 +181,8 @@ pub(super) fn describe(spans: &[&FaultSpan], tense: Tense) -> String {
         let clause = match span.state(tense) {
             Some(state) => {
                 let alike = spans.iter().filter(|other| other.state(tense) == Some(state));
-                let nodes = Vec::from_iter(alike.flat_map(|other| other.targets()).collect::<BTreeSet<_>>());
+                let targets: Vec<String> = alike.flat_map(|other| other.targets()).collect();
+                let nodes = distinct(targets.iter().map(String::as_str).collect());
                 format!("{} {} {state}", listed(&nodes), verb(nodes.len()))
             }
             None if span.is_momentary() => {

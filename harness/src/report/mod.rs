@@ -16,6 +16,7 @@ use crate::console::exit::Failure;
 use crate::finding::Findings;
 use crate::nemesis::Schedule;
 use crate::spec::TestSpec;
+use crate::store::json;
 use crate::store::lanes;
 use crate::store::messages::MessageCounts;
 use crate::store::{self, RunFolder};
@@ -132,7 +133,7 @@ impl Results {
 
     /// Adds the number of leader changes, if the system has a leader that can be known.
     pub(crate) fn with_leader_changes(self, count: u64) -> Results {
-        let is_known = self.spec.system.system().is_ok_and(|system| system.leaders() == LeaderDiscovery::Known);
+        let is_known = self.spec.system.known().is_some_and(|system| system.leaders() == LeaderDiscovery::Known);
         Results { leader_changes: is_known.then_some(count), ..self }
     }
 
@@ -164,9 +165,11 @@ impl Results {
         };
 
         let kinds: Vec<&str> = self.environment.left_out.iter().map(|kind| kind.name()).collect();
-        let left_out = (!kinds.is_empty())
-            .then(|| format!("left out: this machine cannot inject {}; `grudge doctor` says why", kinds.join(", ")));
-        achieved.into_iter().chain(left_out).collect()
+        let mut lines = Vec::from_iter(achieved);
+        if !kinds.is_empty() {
+            lines.push(format!("left out: this machine cannot inject {}; `grudge doctor` says why", kinds.join(", ")));
+        }
+        lines
     }
 
     /// Returns the outcomes of all operations.
@@ -249,7 +252,7 @@ impl Results {
     /// # Errors
     /// None that a run can cause.
     pub fn to_json(&self) -> Result<String> {
-        Ok(serde_json::to_string_pretty(self).context("cannot write the results as JSON")? + "\n")
+        Ok(json::pretty(self).context("cannot write the results as JSON")? + "\n")
     }
 }
 

@@ -8,6 +8,7 @@ use serde_json::Value;
 use crate::fault::targets::CLIENTS;
 use crate::fault::{NamedLink, Receipt};
 use crate::nemesis::row::InterruptedCall;
+use crate::store::json;
 
 /// A receipt from a history or from `results.json`.
 ///
@@ -37,7 +38,7 @@ impl RecordedReceipt {
     pub(super) fn nodes(&self) -> Vec<String> {
         match &self.decoded {
             Some(receipt) => receipt.nodes.clone(),
-            None => Vec::deserialize(&self.json["nodes"]).unwrap_or_default(),
+            None => json::from_value(&self.json["nodes"]).unwrap_or_default(),
         }
     }
 
@@ -73,7 +74,7 @@ impl RecordedReceipt {
     /// Describes it in one line; one that cannot be decoded stays JSON.
     pub(super) fn summary(&self) -> String {
         let summary = self.decoded().map_or_else(|| self.json.to_string(), Receipt::summary);
-        match InterruptedCall::deserialize(&self.json["held"]) {
+        match json::from_value::<InterruptedCall>(&self.json["held"]) {
             Ok(call) => format!("{call}: {summary}"),
             Err(_) => summary,
         }
@@ -82,7 +83,7 @@ impl RecordedReceipt {
 
 impl From<Value> for RecordedReceipt {
     fn from(json: Value) -> RecordedReceipt {
-        RecordedReceipt { decoded: Receipt::deserialize(&json).ok(), json }
+        RecordedReceipt { decoded: json::from_value(&json).ok(), json }
     }
 }
 

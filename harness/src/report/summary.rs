@@ -39,9 +39,13 @@ impl Operations {
         let mut errors: Vec<_> = self.errors.iter().collect();
         errors.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
 
-        let frequent = errors.iter().take(limit).map(|(token, count)| format!("{token} {count}"));
+        let mut parts: Vec<String> =
+            errors.iter().take(limit).map(|(token, count)| format!("{token} {count}")).collect();
         let others: u64 = errors.iter().skip(limit).map(|(_, count)| **count).sum();
-        frequent.chain((others > 0).then(|| format!("others {others}"))).collect::<Vec<_>>().join(", ")
+        if others > 0 {
+            parts.push(format!("others {others}"));
+        }
+        parts.join(", ")
     }
 
     /// Returns the four latencies as cells of a table, with this unit.
@@ -190,8 +194,12 @@ pub fn operations(calls: &[Operation<'_>]) -> BTreeMap<String, Operations> {
 }
 
 fn latency(microseconds: &Histogram<u64>) -> Option<Latency> {
+    if microseconds.is_empty() {
+        return None;
+    }
+
     let quantile = |q: f64| microseconds.value_at_quantile(q) as f64 / 1_000.0;
-    (!microseconds.is_empty()).then(|| Latency {
+    Some(Latency {
         p50: quantile(0.50),
         p95: quantile(0.95),
         p99: quantile(0.99),

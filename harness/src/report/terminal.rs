@@ -19,6 +19,7 @@ use crate::console::names::{quoted, shortened, value_name};
 pub(crate) use crate::console::text::escaped;
 use crate::console::{logging, program};
 use crate::report::plot::seconds;
+use crate::store::json;
 use crate::store::{self, exchanges};
 
 /// Maximum length of a receipt in characters; the history has all of it.
@@ -39,7 +40,7 @@ pub fn print(text: &str) {
 
 /// Prints a result as JSON.
 pub(crate) fn print_json(result: &impl serde::Serialize) -> anyhow::Result<()> {
-    print(&(serde_json::to_string_pretty(result)? + "\n"));
+    print(&(json::pretty(result)? + "\n"));
     Ok(())
 }
 
@@ -182,8 +183,8 @@ fn row(event: &Event) -> [String; 10] {
 
 /// Renders the tables of operations and of faults, each after an empty line.
 pub(crate) fn tables(by_name: &BTreeMap<String, Operations>, spans: &[FaultSpan]) -> String {
-    let tables = [Some(operations(by_name)), (!spans.is_empty()).then(|| faults(spans))];
-    tables.iter().flatten().map(|table| format!("\n{table}\n")).collect()
+    let of_operations = format!("\n{}\n", operations(by_name));
+    if spans.is_empty() { of_operations } else { format!("{of_operations}\n{}\n", faults(spans)) }
 }
 
 fn operations(by_name: &BTreeMap<String, Operations>) -> Table {

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use anyhow::{Context, Result};
 
 use crate::spec::TestSpec;
+use crate::store;
 
 /// Returns the text of a test file, in which each key of a step has one line.
 pub(crate) fn test_text(spec: &TestSpec) -> Result<String> {
@@ -14,7 +15,7 @@ pub(crate) fn test_text(spec: &TestSpec) -> Result<String> {
 
     for step in &spec.script {
         text.push_str("\n[[script]]\n");
-        let mut table = toml::Table::try_from(step).context("cannot write a step as TOML")?;
+        let mut table = store::table::of(step).context("cannot write a step as TOML")?;
 
         let trigger = ["when", "within"].map(|key| table.remove(key).map(|value| (key.to_owned(), value)));
         for (key, value) in trigger.into_iter().flatten().chain(table) {

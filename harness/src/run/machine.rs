@@ -24,14 +24,15 @@ pub(crate) enum Unsupported {
 /// # Errors
 /// A fault is refused, or no cluster can run here.
 pub(super) async fn fit(mut spec: TestSpec, unsupported: Unsupported) -> Result<TestSpec, Failure> {
-    let problems = join_all(spec.kinds().into_iter().map(problem_of)).await;
+    let is_bare = sandbox::is_bare();
+    let problems = join_all(spec.kinds().into_iter().map(|kind| problem_of(kind, is_bare))).await;
     let problems: Vec<(FaultKind, String)> = problems.into_iter().flatten().collect();
     if problems.is_empty() {
         return Ok(spec);
     }
 
     // Without a network, it would mislead to blame single faults.
-    if !sandbox::is_bare() {
+    if !is_bare {
         let network = tokio::task::spawn_blocking(doctor::network).await.context("cannot check the network")?;
         if let CapabilityState::Missing { why, remedy } = network {
             return Err(anyhow!("no cluster can run on this machine: {why}; {remedy}").into());
@@ -54,10 +55,10 @@ pub(super) async fn fit(mut spec: TestSpec, unsupported: Unsupported) -> Result<
 }
 
 /// Returns the kind with its problem and the remedy, if it has one.
-async fn problem_of(kind: FaultKind) -> Option<(FaultKind, String)> {
+async fn problem_of(kind: FaultKind, is_bare: bool) -> Option<(FaultKind, String)> {
     use FaultKind::{Clock, Cpu, Kill, Memory, Messages, Partition, Pause, Restart, Stop, Thread};
 
-    if sandbox::is_bare() {
+    if is_bare {
         match kind {
             // The router of Maelstrom's messages makes these.
             Partition | Messages => return None,

@@ -125,7 +125,7 @@ impl PreparedRun {
         }
 
         // The built-in clients are processes, too, if faults hit clients.
-        let programs = clients.pool().filter(|_| !system.client.is_empty()).cloned();
+        let programs = clients.pool().filter(|_| system.has_client_program()).cloned();
         let ignored = programs.as_ref().map(|pool| client_programs::ignored_options(&spec, pool)).unwrap_or_default();
         for caveat in &ignored {
             caveat.announce();
@@ -138,7 +138,7 @@ impl PreparedRun {
             targets,
             // A client program gets the addresses of all nodes and may look for the leader, as a client of a Redis
             // sentinel does.
-            roaming: !system.client.is_empty() || system.protocol.is_some_and(Protocol::follows_leader),
+            roaming: system.has_client_program() || system.protocol.is_some_and(Protocol::follows_leader),
             concurrency: spec.concurrency,
             scheduler,
             seed: spec.seed,
@@ -235,7 +235,7 @@ fn clients(
     in_containers: bool,
 ) -> Result<Clients, Failure> {
     let asks = Arc::clone(&workload.connect);
-    if system.client.is_empty() && !spec.kinds().contains(&FaultKind::Client) {
+    if !system.has_client_program() && !spec.kinds().contains(&FaultKind::Client) {
         return Ok(Clients::Tasks(asks));
     }
 
@@ -255,7 +255,7 @@ fn clients(
 
 /// Returns the command line of a client: the system's own, or `grudge client` with this test.
 fn command(system: &System, folder: &RunFolder) -> Result<Vec<String>, Failure> {
-    if !system.client.is_empty() {
+    if system.has_client_program() {
         return Ok(system.outside_command(&system.client));
     }
 

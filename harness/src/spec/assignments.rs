@@ -10,6 +10,7 @@ use crate::system::{ParameterValue, ParameterValues};
 
 // A command line repeats `--set`, and a file has a table. Clap would show a doc comment as the help of the command.
 #[derive(Clone, Debug, Default, PartialEq, Args, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "ParameterValues"))]
 #[serde(from = "ParameterValues")]
 pub(crate) struct Assignments {
     /// Choose the value of a parameter of the system (see `grudge list parameters`); can be repeated

@@ -4,12 +4,17 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use toml::Table;
 
 use super::{Overrides, TestSpec};
 use crate::console::names::quoted;
 use crate::finding::Finding;
 use crate::store::bundled::{self, BundledFile, BundledKind, ROW_FILE, ROW_TEST_FILE};
+use crate::store::table;
 use crate::system::{LinePattern, Version};
+
+/// The option that makes the control of the test of a planted bug.
+const WITHOUT_BUGS: &str = "--without-bugs";
 
 /// The file `row.toml`.
 #[derive(Deserialize)]
@@ -46,6 +51,7 @@ pub enum ExhibitKind {
 
 /// An issue, an analysis or a page of a manual.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PublicReport {
     /// Its name, with its number if it has one.
@@ -122,6 +128,11 @@ impl Exhibit {
         }
     }
 
+    /// Returns true if it is the row of a planted bug.
+    pub(crate) fn is_planted(&self) -> bool {
+        self.control == WITHOUT_BUGS
+    }
+
     /// Returns the texts that the logs of a hit must have.
     pub(crate) fn required_texts(&self) -> impl Iterator<Item = &LinePattern> {
         self.evidence.iter().chain(&self.precondition)
@@ -181,8 +192,10 @@ impl ExhibitFiles {
         let is_same =
             |own: &TestSpec| TestSpec { seed, time, overtime, recovery, record_files, ..own.clone() } == *spec;
 
-        let roles = [(RunRole::Test, &self.test), (RunRole::Control, &self.control)];
-        roles.into_iter().find_map(|(role, own)| is_same(own).then_some(role))
+        if is_same(&self.test) {
+            return Some(RunRole::Test);
+        }
+        if is_same(&self.control) { Some(RunRole::Control) } else { None }
     }
 
     fn bundled(file: BundledFile) -> Result<ExhibitFiles, String> {
@@ -205,9 +218,34 @@ impl ExhibitFiles {
         ExhibitFiles::new(&name, &text, source, test).map_err(invalid)
     }
 
-    fn new(name: &str, text: &str, source: PathBuf, mut test: TestSpec) -> Result<ExhibitFiles, String> {
+    /// Reads the row of a planted bug from the keys that it shares with a row of the museum.
+    pub(crate) fn planted(file: BundledFile, mut keys: Table) -> Result<ExhibitFiles, String> {
+        keys.insert("kind".to_owned(), "defect".into());
+        keys.insert("identified-by".to_owned(), "Without the planted bug, the same test finds no violation.".into());
+        keys.insert("control".to_owned(), Table::new().into());
+
+        let test = file.test().map_err(|error| error.to_string())?;
+        let mut row = ExhibitFiles::of_row(file.name, table::read(&keys)?, file.name.into(), test)?;
+
+        // No option of a suite takes a bug away.
+        row.control.bugs.clear();
+        row.exhibit.control = WITHOUT_BUGS.to_owned();
+        Ok(row)
+    }
+
+    fn new(name: &str, text: &str, source: PathBuf, test: TestSpec) -> Result<ExhibitFiles, String> {
+        let file = toml::from_str(text).map_err(|error| error.to_string())?;
+        let row = ExhibitFiles::of_row(name, file, source, test)?;
+
+        if row.control == row.test {
+            return Err("`control` must change the test, as { release = \"3.4.23\" } does".to_owned());
+        }
+        Ok(row)
+    }
+
+    fn of_row(name: &str, file: RowFile, source: PathBuf, mut test: TestSpec) -> Result<ExhibitFiles, String> {
         let RowFile { kind, product, report, wrong, expect, evidence, precondition, identified_by, control: changes } =
-            toml::from_str(text).map_err(|error| error.to_string())?;
+            file;
 
         let expect = match expect {
             ExpectedFindings::One(finding) => vec![finding],
@@ -222,19 +260,16 @@ impl ExhibitFiles {
 
         let mut control = test.clone();
         changes.apply_to(&mut control);
-        if control == test {
-            return Err("`control` must change the test, as { release = \"3.4.23\" } does".to_owned());
-        }
 
-        let system = test.system.system().map_err(|error| error.to_string())?;
+        let system = test.system.description().map_err(|error| error.to_string())?;
         let exhibit = Exhibit {
             name: name.to_owned(),
             kind,
             report,
             wrong,
-            system: system.name,
+            system: system.name.clone(),
             product,
-            release: system.release,
+            release: system.release.clone(),
             expect,
             evidence,
             precondition,

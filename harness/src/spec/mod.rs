@@ -1,13 +1,15 @@
 //! The specification of a test: what `grudge test` was asked to run, with every default filled in. `test.toml` holds
 //! it, and `grudge test FILE.toml` runs it again.
 //!
-//! [`options`] declares the options of a test. This file reads and writes tests, and checks them against a system and a
-//! backend.
+//! [`options`] declares the options of a test. This file reads and writes tests. A [`ResolvedTest`] is a test with
+//! its system, and checks it against a backend.
 
 mod assignments;
 pub mod exhibit;
 mod options;
 pub mod require;
+mod resolved;
+mod system_file;
 
 use std::collections::BTreeSet;
 use std::collections::hash_map::RandomState;
@@ -19,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use grudge_nodes::kind::{ReplicaCode, ReplicaKind};
+use grudge_nodes::kind::ReplicaKind;
 use grudge_workloads::client::{ClientOption, ClientOptions, Program};
 use grudge_workloads::client_binding::ClientBinding;
 use grudge_workloads::generator::{Overtime, Rhythm};
@@ -34,16 +36,17 @@ use crate::console::exit::Failure;
 use crate::console::names::counted;
 use crate::fault::{self, BackendKind, FaultKind, Preparation};
 use crate::finding::Finding;
-use crate::nemesis::episodes::Outline;
-use crate::nemesis::{FaultGenerator, FaultScheduler, FaultSelector, LeaderDiscovery, Step, Trigger};
+use crate::nemesis::{FaultScheduler, FaultSelector, LeaderDiscovery, Step, Trigger};
 use crate::store;
 use crate::store::bundled::{self, BundledFile};
-use crate::system::{self, Origin, Release, System, SystemError, SystemRef};
+use crate::system::{self, Origin, System, SystemError, SystemRef};
 
 pub(crate) use assignments::Assignments;
-pub(crate) use options::Overrides;
 pub use options::TestSpec;
 use options::default_concurrency;
+pub(crate) use options::{Overrides, Rate};
+pub(crate) use resolved::ResolvedTest;
+pub(crate) use system_file::{open_system, warn_of_mistakes};
 
 #[doc(hidden)]
 pub use crate::finding::Finding as FindingName;
@@ -52,25 +55,16 @@ impl TestSpec {
     /// Returns the same test of another system, with no more nodes than that system can have.
     #[must_use]
     pub fn with_system(self, system: SystemRef) -> TestSpec {
-        // An unknown system is reported by a later check.
-        let max_nodes = system.system().map(|system| system.nodes).unwrap_or_default().most;
-        TestSpec { system, nodes: self.nodes.min(max_nodes), ..self }
+        let nodes = self.nodes.min(system.node_counts().most);
+        TestSpec { system, nodes, ..self }
     }
 
-    /// Returns its system, with the parameters and the newer release that it chooses.
+    /// Returns a copy of its system, with the parameters and the newer release that it chooses.
     ///
     /// # Errors
     /// The system is unknown, or does not have them.
     pub fn configured_system(&self) -> Result<System, SystemError> {
-        let mut system = self.system.system()?;
-        system.set_parameters(&self.parameters)?;
-        system.add_own_faults();
-
-        if let Some(release) = &self.upgrade_to {
-            system.upgrade = Some(Release { release: Some(release.clone()), ..Release::default() });
-        }
-        system.check_releases().map_err(|cause| system.unusable(cause))?;
-        Ok(system)
+        Ok(self.resolved()?.into_system())
     }
 
     /// Returns the test's name, which is also the folder of its runs.
@@ -87,8 +81,7 @@ impl TestSpec {
     /// Returns the options of its workload.
     #[must_use]
     pub fn options(&self) -> Options {
-        // An unknown system is reported by a later check.
-        let system = self.system.system().ok();
+        let system = self.system.known();
         let has_transactions =
             self.workload_info().is_some_and(|info| matches!(info.program, Program::Transactions(_)));
         let usual = system.as_ref().filter(|_| has_transactions && self.isolation.is_none());
@@ -120,7 +113,7 @@ impl TestSpec {
             versions: system.as_ref().and_then(|system| system.versions),
             rhythm: self.burst.zip(self.lull).map(|(burst, lull)| Rhythm { burst: to_std(burst), lull: to_std(lull) }),
             no_compaction: self.no_compaction,
-            maelstrom: system.and_then(|system| system.maelstrom).unwrap_or_default().load,
+            maelstrom: system.and_then(|system| system.maelstrom.clone()).unwrap_or_default().load,
         }
     }
 
@@ -161,6 +154,9 @@ impl TestSpec {
         });
         let mut spec: TestSpec = read.map_err(|error| invalid(&error))?;
 
+        if let SystemRef::Described(system) = &spec.system {
+            system.check_keys().map_err(|mistake| invalid(&mistake.with_line_in(text)))?;
+        }
         if let Some(folder) = folder {
             spec.system = spec.system.described(folder).map_err(|error| invalid(&error))?;
         }
@@ -185,7 +181,7 @@ impl TestSpec {
         }
 
         if written.nodes.is_none() {
-            spec.nodes = spec.system.system()?.nodes.usual;
+            spec.nodes = spec.system.description()?.nodes.usual;
         }
 
         if written.workload.is_none() {
@@ -223,77 +219,7 @@ impl TestSpec {
     /// # Errors
     /// One sentence that names the first entry that is not supported.
     pub fn check_faults(&self, backend: BackendKind, protocol: Option<ReplicaKind>) -> Result<(), Failure> {
-        if self.nodes == 1 && !self.faults.is_empty() && self.faults.iter().all(FaultSelector::needs_two_nodes) {
-            let sentence = "a cluster of one node cannot be partitioned: use more --nodes, or other --faults";
-            return Err(Failure::BadArguments(sentence.to_owned()));
-        }
-
-        let nodes: Vec<String> = (1..=self.nodes).map(|id| format!("n{id}")).collect();
-        for choice in &self.faults {
-            let unknown = choice.node_names().into_iter().find(|name| !nodes.iter().any(|node| node == name));
-            if let Some(name) = unknown {
-                let sentence = format!("`{choice}`: unknown node `{name}`; the nodes are: {}", nodes.join(", "));
-                return Err(Failure::BadArguments(sentence));
-            }
-            choice.check(backend, protocol).map_err(Failure::BadArguments)?;
-        }
-
-        for step in &self.script {
-            step.check(backend, protocol, &nodes).map_err(Failure::BadArguments)?;
-        }
-
-        if self.record_files && backend != BackendKind::Processes {
-            return Err(Failure::BadArguments(format!("`record-files` {}", backend.lacks_it())));
-        }
-
-        match &self.first_leader {
-            Some(_) if backend == BackendKind::Simulation => {
-                return Err(Failure::BadArguments(format!("`first-leader` {}", backend.lacks_it())));
-            }
-            Some(name) if !nodes.contains(name) => {
-                let sentence = format!("`first-leader`: unknown node `{name}`; the nodes are: {}", nodes.join(", "));
-                return Err(Failure::BadArguments(sentence));
-            }
-            _ => {}
-        }
-
-        // An unknown system is reported by another check.
-        if let Ok(system) = self.configured_system() {
-            self.check_declared(&system).map_err(Failure::BadArguments)?;
-        }
-
-        for step in &self.script {
-            let unknown = step.fault.client_numbers().iter().find(|client| **client >= self.concurrency);
-            if let Some(client) = unknown {
-                let last = self.concurrency - 1;
-                let sentence = format!("`{step}`: unknown client {client}; the clients are 0 to {last}");
-                return Err(Failure::BadArguments(sentence));
-            }
-        }
-
-        Ok(())
-    }
-
-    /// Checks that the system declares the roles, actions and releases that its faults need.
-    fn check_declared(&self, system: &System) -> Result<(), String> {
-        let roles = system.named_roles(self.nodes);
-        let names: Vec<&str> =
-            roles.iter().filter(|role| !role.nodes.is_empty()).map(|role| role.name.as_str()).collect();
-
-        let drawn = self.faults.iter().map(FaultSelector::example);
-        for fault in drawn.chain(self.script.iter().map(|step| step.fault.clone())) {
-            fault.check_system(system)?;
-
-            if let Some(role) = fault.role().filter(|role| !names.contains(role)) {
-                let known = if names.is_empty() { "no node has one".to_owned() } else { names.join(", ") };
-                return Err(format!(
-                    "fault `{}`: `{role}` is not the name of a role ({known}); the other targets are {}",
-                    fault.kind(),
-                    fault::known_targets(fault.kind())
-                ));
-            }
-        }
-        Ok(())
+        self.resolved()?.check_faults(backend, protocol)
     }
 
     /// Returns its system and its workload, if the backend supports the test. Does not check what is installed.
@@ -301,41 +227,9 @@ impl TestSpec {
     /// # Errors
     /// One sentence about what is not supported.
     pub fn resolve(&self, backend: BackendKind) -> Result<(System, Workload), Failure> {
-        let system = self.configured_system()?;
-        if backend != BackendKind::Processes && system.used_releases().next().is_some() {
-            let cause = format!("a release {}: name the system without one", backend.lacks_it());
-            return Err(system.unusable(cause).into());
-        }
-
-        if backend != BackendKind::Processes && system.image.is_some() {
-            return Err(system.unusable(format!("an `image` {}", backend.lacks_it())).into());
-        }
-
-        if backend != BackendKind::Processes && system.is_maelstrom() {
-            return Err(system.unusable(format!("Maelstrom's protocol {}", backend.lacks_it())).into());
-        }
-        if let Some(own) = system.workload.as_ref().filter(|own| system.is_maelstrom() && **own != self.workload) {
-            return Err(system
-                .unusable(format!("its nodes are written for `{own}`, not for `{}`", self.workload))
-                .into());
-        }
-
-        system.check_nodes(self.nodes)?;
-        system.accept(&self.bugs)?;
-        self.check_faults(backend, system.replica)?;
-        self.check_leaders(system.leaders())?;
-
-        if let Some(replica) = system.replica {
-            replica.check_compiled().map_err(|left_out| Failure::BadArguments(left_out.to_string()))?;
-        }
-        if let Some(protocol) = system.protocol
-            && let Some(feature) = protocol.missing_feature()
-        {
-            return Err(Failure::left_out(&format!("the client for {protocol}"), feature));
-        }
-
-        let workload = self.workload_to_run(system.client_binding())?;
-        Ok((system, workload))
+        let test = self.resolved()?;
+        let workload = test.workload_for(backend)?;
+        Ok((test.into_system(), workload))
     }
 
     /// Builds its workload for a new run, which refuses a known finding that no run can have.
@@ -374,7 +268,10 @@ impl TestSpec {
 
     /// Warns if its built-in clients have no levels of isolation to choose from.
     pub(crate) fn warn_of_ignored_isolation(&self, system: &System, workload: &Workload) {
-        if self.isolation.is_some() && system.client.is_empty() && !workload.connect.honours(ClientOption::Isolation) {
+        if self.isolation.is_some()
+            && !system.has_client_program()
+            && !workload.connect.honours(ClientOption::Isolation)
+        {
             tracing::warn!("`isolation` does not change the requests of `{}` to `{}`", self.workload, self.system);
         }
     }
@@ -398,61 +295,19 @@ impl TestSpec {
         preparations
     }
 
-    /// Returns the entries from which random faults are drawn.
-    fn menu(&self) -> Vec<FaultSelector> {
-        // A set of faults may name partitions although the cluster has one node. They are never drawn.
-        let possible = self.faults.iter().filter(|choice| self.nodes > 1 || !choice.needs_two_nodes());
-        match self.configured_system() {
-            Ok(system) => possible.flat_map(|choice| choice.for_system(&system)).collect(),
-            Err(_) => possible.cloned().collect(),
-        }
-    }
-
     /// Checks that it refers to the leader only if the system can be asked for it.
     ///
     /// # Errors
     /// One sentence that names the first entry that does.
     pub fn check_leaders(&self, leaders: LeaderDiscovery) -> Result<(), Failure> {
-        if leaders == LeaderDiscovery::Known {
-            return Ok(());
-        }
-
-        let menu = self.menu();
-        let choices = self.faults.iter().chain(&menu).filter(|choice| choice.needs_leader()).map(ToString::to_string);
-        let steps = self.script.iter().filter(|step| step.needs_leader()).map(ToString::to_string);
-        let options =
-            [("first-leader", self.first_leader.is_some()), ("leader-changes", self.require.leader_changes > 0)];
-        let options = options.into_iter().filter(|(_, is_given)| *is_given).map(|(name, _)| name.to_owned());
-        let Some(entry) = choices.chain(steps).chain(options).next() else { return Ok(()) };
-
-        let system = &self.system;
-        let is_leaderless = system.replica().is_some_and(|replica| !replica.info().has_leader);
-        Err(Failure::BadArguments(if is_leaderless {
-            format!("`{entry}` needs a leader, and `{system}` has none: name other targets")
-        } else {
-            format!(
-                "`{entry}` needs the leader, and grudge cannot ask `{system}` for it: \
-                 add a `[leader]` table to its file"
-            )
-        }))
+        self.resolved()?.check_leaders(leaders)
     }
 
     /// Returns the nemesis's schedule: the script if there is one, otherwise random faults.
     #[must_use]
     pub fn scheduler(&self, protocol: Option<ReplicaKind>, leaders: LeaderDiscovery) -> FaultScheduler {
-        if self.script.is_empty() {
-            let info = self.workload_info();
-            let takes_locks = info.is_some_and(|info| info.takes_locks);
-            let detection = info.and_then(|info| info.detection_time(self.nodes));
-
-            let outline = Outline { nodes: self.nodes, is_built_in: protocol.is_some(), ttl: to_std(self.ttl) };
-
-            let generator = FaultGenerator::new(self.seed, &self.menu(), protocol, leaders).with_locks(takes_locks);
-            let generator = generator.with_nodes(self.nodes).with_episodes(self.seed, outline);
-            FaultScheduler::planned(generator.with_times(self.fault_gap, self.fault_hold).with_detection(detection))
-        } else {
-            FaultScheduler::scripted(&self.script)
-        }
+        let system = self.resolved().ok();
+        resolved::scheduler(self, system.as_ref().map(ResolvedTest::system), protocol, leaders)
     }
 }
 

@@ -27,6 +27,8 @@ use crate::console::names::{quoted, value_name};
 use crate::fault::BackendKind;
 use crate::finding::Finding;
 use crate::nemesis::{FaultSelector, FaultSet, Step, TimeRange, unrolled};
+#[cfg(test)]
+use crate::store::schema;
 use crate::system::{ParameterValues, SystemRef, Version};
 
 /// The minimum of the default number of workers: fewer seldom access a key concurrently.
@@ -44,6 +46,7 @@ const MAX_DURATION: SignedDuration = SignedDuration::from_hours(24 * 30);
 
 /// A resolved test, as `test.toml` holds it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct TestSpec {
     /// The system under test.
@@ -62,15 +65,18 @@ pub struct TestSpec {
     pub workload: String,
     /// The level that transactions ask for; serializable if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<schema::Words<SqlIsolation>>"))]
     pub isolation: Option<SqlIsolation>,
     /// The level that transactions have to satisfy; the one that their isolation promises if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<schema::Level>"))]
     pub consistency: Option<Isolation>,
     /// Set if clients make the planted mistake of their recipe.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub misuse: bool,
     /// The acknowledged writes that a fault may take away; none if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub max_loss: Option<MaxLoss>,
     /// The least size of a stored value in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -112,6 +118,7 @@ pub struct TestSpec {
     pub first_leader: Option<String>,
     /// Enabled planted bugs.
     #[serde(default)]
+    #[cfg_attr(test, schemars(with = "Vec<schema::OpenWords<Bug>>"))]
     pub bugs: Vec<Bug>,
     /// Number of nodes. A file may omit it, see [`TestSpec::parse`].
     #[serde(default)]
@@ -171,6 +178,7 @@ pub struct TestSpec {
 ///
 /// The fields are in the order in which an error lists the keys, and `display_order` is that of the help text.
 #[derive(Clone, Debug, Default, PartialEq, Args, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, expecting = "struct Settings")]
 pub(crate) struct Overrides {
     /// Number of nodes, 1 to 64 [default: the system's own, mostly 5, or the number of hosts]
@@ -179,110 +187,114 @@ pub(crate) struct Overrides {
     /// Number of workers (concurrent clients), at most 10000, spread evenly over the nodes [default: 2 per node, at
     /// least 6]
     #[arg(long, value_name = "C", help_heading = heading::LOAD, display_order = 7)]
-    concurrency: Option<usize>,
+    pub(crate) concurrency: Option<usize>,
     /// Number of keys (registers, locks, …) in use at a time, at most 100000 [default: depends on the workload]
     #[arg(long, value_name = "K", help_heading = heading::LOAD, display_order = 8)]
-    keys: Option<usize>,
+    pub(crate) keys: Option<usize>,
     /// Operations per second over all workers, at most 1000000, or `max` for no limit [default: 200, in simulation 100]
     #[arg(long, value_name = "R", allow_negative_numbers = true, help_heading = heading::LOAD, display_order = 6)]
-    rate: Option<Rate>,
+    pub(crate) rate: Option<Rate>,
     /// How long to run operations and inject faults, as in 30s or 5m30s [default: 30s]
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::LOAD, display_order = 5)]
-    time: Option<SignedDuration>,
+    pub(crate) time: Option<SignedDuration>,
     /// Timeout of an operation, which is then recorded as `info` (indeterminate) [default: 2s]
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::LOAD, display_order = 9)]
-    timeout: Option<SignedDuration>,
+    pub(crate) timeout: Option<SignedDuration>,
     /// Time to live of the clients' sessions and leases [default: 4s]
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::LOAD, display_order = 10)]
-    ttl: Option<SignedDuration>,
+    pub(crate) ttl: Option<SignedDuration>,
     /// After the last fault, the time without progress after which the system has not recovered [default: 30s]
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::FAULTS)]
-    recovery: Option<SignedDuration>,
+    pub(crate) recovery: Option<SignedDuration>,
     /// How long a script may go on after --time to finish its steps (not in simulation) [default: 1m]
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::FAULTS)]
-    overtime: Option<SignedDuration>,
+    pub(crate) overtime: Option<SignedDuration>,
     /// How long a random fault lasts, as in 10s or 10s..20s; make it longer than the system's election timeout
     /// [default: 2s..5s]
     #[arg(long, value_name = "T", help_heading = heading::FAULTS)]
-    fault_hold: Option<TimeRange>,
+    pub(crate) fault_hold: Option<TimeRange>,
     /// The pause between two random faults, as in 5s or 0s..500ms [default: 1s..3s]
     #[arg(long, value_name = "T", help_heading = heading::FAULTS)]
-    fault_gap: Option<TimeRange>,
+    pub(crate) fault_gap: Option<TimeRange>,
     /// Make this node the leader before the run begins, as in n5 (not in simulation)
     #[arg(long, value_name = "NODE", help_heading = heading::FAULTS)]
-    first_leader: Option<String>,
+    pub(crate) first_leader: Option<String>,
     /// The isolation level that transactions ask for: read-uncommitted, read-committed, repeatable-read, snapshot or
     /// serializable [default: the system's own, mostly serializable]
     #[arg(long, value_name = "LEVEL", help_heading = heading::LOAD, display_order = 2)]
-    isolation: Option<SqlIsolation>,
+    #[cfg_attr(test, schemars(with = "Option<schema::Words<SqlIsolation>>"))]
+    pub(crate) isolation: Option<SqlIsolation>,
     /// The level that transactions are checked against, such as strict-serializable [default: what --isolation
     /// promises]
     #[arg(long, value_name = "LEVEL", help_heading = heading::LOAD, display_order = 3)]
-    consistency: Option<Isolation>,
+    #[cfg_attr(test, schemars(with = "Option<schema::Level>"))]
+    pub(crate) consistency: Option<Isolation>,
     /// Let the clients of a recipe make its planted mistake (see `grudge list workloads`)
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     #[arg(hide_possible_values = true, help_heading = heading::LOAD, display_order = 4)]
-    misuse: Option<bool>,
+    pub(crate) misuse: Option<bool>,
     /// Allow the loss of writes that were acknowledged at most so long before a fault, as in 2s, or of `any` [default:
     /// no write may be lost]
     #[arg(long, value_name = "T", help_heading = heading::LOAD, display_order = 12)]
-    max_loss: Option<MaxLoss>,
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
+    pub(crate) max_loss: Option<MaxLoss>,
 
     /// Pad each stored value to so many bytes, at most 80000
     #[arg(long, value_name = "BYTES", help_heading = heading::LOAD, display_order = 12)]
-    value_size: Option<usize>,
+    pub(crate) value_size: Option<usize>,
 
     /// Send operations that only read to the worker's own node, even if that is a standby or a replica
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     #[arg(hide_possible_values = true, help_heading = heading::LOAD, display_order = 12)]
-    local_reads: Option<bool>,
+    pub(crate) local_reads: Option<bool>,
 
     /// Let the clients of a recipe take their ZooKeeper session to another node when their connection is lost
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     #[arg(hide_possible_values = true, help_heading = heading::LOAD, display_order = 12)]
-    resume: Option<bool>,
+    pub(crate) resume: Option<bool>,
 
     /// Leave compaction to the system, in the workload `watch`
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     #[arg(hide_possible_values = true, help_heading = heading::LOAD, display_order = 12)]
-    no_compaction: Option<bool>,
+    pub(crate) no_compaction: Option<bool>,
 
     /// Run operations in bursts of this length, each followed by --lull
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::LOAD, display_order = 13)]
-    burst: Option<SignedDuration>,
+    pub(crate) burst: Option<SignedDuration>,
 
     /// The length of the quiet phase after each burst
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::LOAD, display_order = 14)]
-    lull: Option<SignedDuration>,
+    pub(crate) lull: Option<SignedDuration>,
 
     /// End the run at the first violation that is seen while it runs
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     #[arg(hide_possible_values = true)]
-    fail_fast: Option<bool>,
+    pub(crate) fail_fast: Option<bool>,
     /// Write the calls by which nodes change their files to files.csv, as a script's triggers name them
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     #[arg(hide_possible_values = true, help_heading = heading::FAULTS)]
-    record_files: Option<bool>,
+    pub(crate) record_files: Option<bool>,
     /// Successful operations without which the verdict is unknown: `ok=N` in all, `ok-during-faults=N` while a fault is
     /// in force, `leader-changes=N` for as many elections [default: ok=10]
     #[arg(long, value_name = "FLOOR", help_heading = heading::LOAD, display_order = 11)]
-    require: Option<Require>,
+    pub(crate) require: Option<Require>,
     /// Enable a planted bug in the nodes of a built-in replica (see `grudge list bugs`); can be repeated
     #[arg(long = "bug", value_name = "B", hide_possible_values = true, help_heading = heading::SYSTEM)]
-    bugs: Option<Vec<Bug>>,
+    #[cfg_attr(test, schemars(with = "Option<Vec<schema::OpenWords<Bug>>>"))]
+    pub(crate) bugs: Option<Vec<Bug>>,
     /// Run this release of the system, which is installed if necessary; the same as SYSTEM@VERSION
     #[arg(long, value_name = "VERSION", help_heading = heading::SYSTEM)]
     pub(crate) release: Option<Version>,
     /// The release to which the fault `upgrade` moves nodes
     #[arg(long, value_name = "VERSION", help_heading = heading::SYSTEM)]
-    upgrade_to: Option<Version>,
+    pub(crate) upgrade_to: Option<Version>,
     #[command(flatten)]
     #[serde(default)]
-    parameters: Assignments,
+    pub(crate) parameters: Assignments,
     /// Report this finding without failing for it: its name in a summary, or that of a check; can be repeated
     #[arg(long, value_name = "FINDING")]
     #[serde(default)]
-    known: Vec<Finding>,
+    pub(crate) known: Vec<Finding>,
 }
 
 impl Overrides {
@@ -435,8 +447,7 @@ impl TestSpec {
     /// Returns the default test of a system, with the system's default number of nodes if `nodes` is absent.
     #[must_use]
     pub fn usual(system: SystemRef, nodes: Option<usize>, seed: u64, backend: BackendKind) -> TestSpec {
-        // An unknown system is reported by a later check.
-        let nodes = nodes.unwrap_or_else(|| system.system().map(|system| system.nodes).unwrap_or_default().usual);
+        let nodes = nodes.unwrap_or_else(|| system.node_counts().usual);
         let faults = FaultSet::Usual.choices(backend, system.replica());
         let workload = system.usual_workload();
         let rate = match backend {
@@ -605,7 +616,9 @@ impl TestSpec {
             line.duration("overtime", overtime);
         }
         line.values("bug", bugs.iter().map(value_name));
-        line.values("require", (!require.is_usual()).then_some(require));
+        if !require.is_usual() {
+            line.value("require", require);
+        }
         line.value("seed", seed);
         line.flag("misuse", *misuse);
         line.flag("local-reads", *local_reads);
@@ -649,16 +662,18 @@ pub(super) fn default_concurrency(nodes: usize) -> usize {
 
 /// A rate as users write it: a number of operations per second, or `max`.
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged, expecting = "`rate` is a number of operations per second, or \"max\"")]
-enum Rate {
+pub(crate) enum Rate {
     PerSecond(f64),
     Unlimited(Max),
 }
 
 /// The word `max`.
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
-enum Max {
+pub(crate) enum Max {
     Max,
 }
 

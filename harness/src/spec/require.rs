@@ -13,6 +13,7 @@ use crate::nemesis::{FaultPeriod, FaultTimes};
 
 /// The minimum activity for a verdict of `valid`: `[require]` in a test file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Require {
     /// Number of operations that succeeded.
@@ -126,20 +127,26 @@ pub(crate) fn missing(history: &History, faults: &[FaultPeriod], require: Requir
         return Some("no operation succeeded before the last fault ended, so the faults hit an idle system".to_owned());
     }
 
-    (invoked.iter().any(|f| is_update(f)) && Duration::from_nanos(first_update) >= healed)
-        .then(|| "no update succeeded before the last fault ended, so the faults had nothing to destroy".to_owned())
+    if invoked.iter().any(|f| is_update(f)) && Duration::from_nanos(first_update) >= healed {
+        return Some(
+            "no update succeeded before the last fault ended, so the faults had nothing to destroy".to_owned(),
+        );
+    }
+    None
 }
 
 /// Describes the lack, if a run with so many changes of leader has too few.
 pub(crate) fn missing_elections(changes: u64, require: Require) -> Option<String> {
-    (changes < require.leader_changes).then(|| {
-        format!(
-            "the run had {}, and at least {} are required: a --fault-hold above the system's election timeout, or a \
+    if changes >= require.leader_changes {
+        return None;
+    }
+
+    Some(format!(
+        "the run had {}, and at least {} are required: a --fault-hold above the system's election timeout, or a \
              longer --time, may help",
-            counted(changes, "leader change"),
-            require.leader_changes
-        )
-    })
+        counted(changes, "leader change"),
+        require.leader_changes
+    ))
 }
 
 /// Returns true if an operation of this name may change the system.

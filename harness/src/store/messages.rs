@@ -12,6 +12,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use crate::console::names::shortened;
+use crate::store::json;
 
 pub(crate) const FILE_NAME: &str = "messages.jsonl";
 
@@ -236,7 +237,7 @@ impl Journal {
                 self.state = JournalState::Ended(format!("it has reached {} MiB", MAX_FILE_BYTES >> 20));
             }
             JournalState::Writing { file, bytes } => {
-                let mut line = serde_json::to_vec(&record).expect("texts and numbers can be written as JSON");
+                let mut line = json::compact(&record).expect("texts and numbers can be written as JSON").into_bytes();
                 line.push(b'\n');
                 *bytes += line.len();
 

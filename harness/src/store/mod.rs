@@ -3,8 +3,12 @@
 pub mod bundled;
 pub(crate) mod exchanges;
 pub mod file_calls;
+pub(crate) mod json;
 pub mod lanes;
 pub mod messages;
+#[cfg(test)]
+pub(crate) mod schema;
+pub(crate) mod table;
 
 use std::fs::{self, File};
 use std::io::Write;

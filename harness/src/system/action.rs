@@ -4,7 +4,7 @@ use grudge_workloads::client::http::RequestLine;
 use serde::{Deserialize, Serialize};
 
 use super::own_fault::FaultCall;
-use super::{NodeContext, System};
+use super::{Mistake, NodeContext, System};
 
 /// The action that the fault `member` performs, if a system declares it.
 pub(crate) const MEMBER_ACTION: &str = "member";
@@ -14,6 +14,7 @@ pub(crate) const OTHER_IP: &str = "{other-ip}";
 
 /// An action on a node. Each of its calls is repeated until it succeeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct SystemAction {
     /// Performs it.
@@ -43,6 +44,7 @@ pub struct SystemAction {
 
 /// A command that runs on a node, or a request to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(
     untagged,
     expecting = "expected a command such as [\"ctl\", \"compact\"], or a table with `request`, and optionally `body`, \
@@ -59,6 +61,7 @@ pub enum NodeCall {
 
 /// An HTTP request to a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NodeRequest {
     /// The method and the path: `POST /compact`.
@@ -98,15 +101,20 @@ impl NodeCall {
         match self {
             NodeCall::Command(line) if line.is_empty() => Err("a command must not be empty".to_owned()),
             NodeCall::Command(_) | NodeCall::Function(_) => Ok(()),
-            NodeCall::Request(call) => call.request.parse::<RequestLine>().map(drop),
+            NodeCall::Request(call) => {
+                call.request.parse::<RequestLine>()?;
+                Ok(())
+            }
         }
     }
 }
 
 impl System {
     /// Checks its actions and the call for its running version.
-    pub(super) fn check_actions(&self) -> Result<(), String> {
-        self.running_version.iter().try_for_each(NodeCall::check).map_err(|why| format!("`running-version`: {why}"))?;
+    pub(super) fn check_actions(&self) -> Result<(), Mistake> {
+        if let Some(call) = &self.running_version {
+            call.check().map_err(|why| Mistake::new(&["running-version"], format!("`running-version`: {why}")))?;
+        }
 
         for (name, action) in &self.actions {
             let why = match action.calls().try_for_each(NodeCall::check) {
@@ -117,7 +125,7 @@ impl System {
                 }
                 Ok(()) => continue,
             };
-            return Err(format!("action `{name}`: {why}"));
+            return Err(Mistake::new(&["actions"], format!("action `{name}`: {why}")).in_entry(name));
         }
         Ok(())
     }

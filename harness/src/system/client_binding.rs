@@ -9,7 +9,7 @@ use grudge_workloads::client::{Access, Asks, Client, Connect, Protocol, Role, Ta
 use grudge_workloads::client_binding::ClientBinding;
 use grudge_workloads::registry;
 
-use super::System;
+use super::{Mistake, System};
 use crate::linux::net::MAX_NODES;
 
 /// The ability of a system to name its leader.
@@ -21,25 +21,48 @@ pub enum LeaderDiscovery {
     Unknown,
 }
 
+/// The way in which clients talk to a system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ClientKind {
+    /// Clients of the harness speak this protocol.
+    Protocol(Protocol),
+    /// They make the requests of its table `[http]`.
+    Http,
+    /// The program of its key `client` makes the calls. A `protocol` then only asks nodes for their roles.
+    Program,
+}
+
 impl System {
-    /// Returns the binding of its clients.
-    #[must_use]
-    pub fn client_binding(&self) -> ClientBinding {
-        match self.built_in_clients() {
-            Some(binding) if self.client.is_empty() => binding,
-            // A client program that lists no workloads may be given any.
-            _ if self.workloads.is_empty() => {
-                ClientBinding::External(registry::list().iter().map(|info| info.name.to_owned()).collect(), self.asks())
-            }
-            _ => ClientBinding::External(self.workloads.clone(), self.asks()),
+    /// Returns the way in which its clients talk.
+    pub(crate) fn client_kind(&self) -> ClientKind {
+        match self.protocol {
+            _ if !self.client.is_empty() => ClientKind::Program,
+            _ if self.http.is_some() => ClientKind::Http,
+            Some(protocol) => ClientKind::Protocol(protocol),
+            // A file with none of the three keys is refused.
+            None => ClientKind::Program,
         }
     }
 
-    /// Returns the binding of grudge's own clients, if it has one.
-    fn built_in_clients(&self) -> Option<ClientBinding> {
-        match (self.http_api(), self.protocol) {
-            (Some(api), _) => Some(ClientBinding::Http(Arc::new(api), Asks { leader: self.leader_query() })),
-            (None, protocol) => protocol.map(ClientBinding::Protocol),
+    /// Returns true if a program makes the calls, in place of the clients of the harness.
+    pub(crate) fn has_client_program(&self) -> bool {
+        self.client_kind() == ClientKind::Program
+    }
+
+    /// Returns the binding of its clients.
+    #[must_use]
+    pub fn client_binding(&self) -> ClientBinding {
+        match self.client_kind() {
+            ClientKind::Protocol(protocol) => ClientBinding::Protocol(protocol),
+            ClientKind::Http => {
+                let api = self.http_api().expect("it has the table");
+                ClientBinding::Http(Arc::new(api), Asks { leader: self.leader_query() })
+            }
+            // A client program that lists no workloads may be given any.
+            ClientKind::Program if self.workloads.is_empty() => {
+                ClientBinding::External(registry::list().iter().map(|info| info.name.to_owned()).collect(), self.asks())
+            }
+            ClientKind::Program => ClientBinding::External(self.workloads.clone(), self.asks()),
         }
     }
 
@@ -78,41 +101,55 @@ impl System {
     ///
     /// # Errors
     /// One sentence about the first error.
-    pub(super) fn check_clients(&self) -> Result<(), String> {
-        let invalid = |sentence: &str| Err(sentence.to_owned());
+    pub(super) fn check_clients(&self) -> Result<(), Mistake> {
+        let invalid = |keys: &'static [&'static str], sentence: &str| Err(Mistake::new(keys, sentence));
         let has_program = !self.client.is_empty();
 
         match (self.protocol, &self.http) {
-            (Some(_), Some(_)) => return invalid("`protocol` and `http` cannot be combined"),
+            (Some(_), Some(_)) => return invalid(&["http", "protocol"], "`protocol` and `http` cannot be combined"),
             (None, None) if !has_program => {
-                return invalid("no client: add `protocol`, an `[http]` table or `client`");
+                return invalid(&[], "no client: add `protocol`, an `[http]` table or `client`");
             }
             _ => {}
         }
 
         if !has_program && !self.workloads.is_empty() {
-            return invalid("`workloads` can only be used with `client`");
+            return invalid(&["workloads"], "`workloads` can only be used with `client`");
         }
         if self.protocol.is_some_and(Protocol::tells_leader) && self.leader.is_some() {
-            return invalid("`leader` can only be used without a `protocol`, which can already ask for the leader");
+            return invalid(
+                &["leader", "protocol"],
+                "`leader` can only be used without a `protocol`, which can already ask for the leader",
+            );
         }
         if !has_program && self.login.is_some() && matches!(self.protocol, Some(Protocol::Etcd | Protocol::ZooKeeper)) {
             return invalid(
+                &["login", "protocol"],
                 "`login` is not supported with this `protocol`: use `cert` and `key` of `tls`, or a `client`",
             );
         }
         if self.replica.is_none() && !self.settings.is_empty() {
-            return invalid("`settings` can only be used with a built-in `replica`");
+            return invalid(&["settings"], "`settings` can only be used with a built-in `replica`");
         }
 
         let known: Vec<&str> = registry::all().map(|entry| entry.name).collect();
         if let Some(unknown) = self.workloads.iter().chain(&self.workload).find(|name| !known.contains(&name.as_str()))
         {
-            return Err(format!("unknown workload `{unknown}`; the workloads are {}", known.join(", ")));
+            let sentence = format!("unknown workload `{unknown}`; the workloads are {}", known.join(", "));
+            let mistake = match self.workloads.iter().position(|name| name == unknown) {
+                Some(index) => Mistake::new(&["workloads"], sentence).in_entry(&index),
+                None => Mistake::new(&["workload"], sentence),
+            };
+            return Err(mistake);
         }
 
-        self.http.as_ref().map_or(Ok(()), |api| api.check())?;
-        self.leader.as_ref().map_or(Ok(()), |leader| leader.check())
+        if let Some(api) = &self.http {
+            api.check().map_err(|why| Mistake::new(&["http"], why))?;
+        }
+        if let Some(leader) = &self.leader {
+            leader.check().map_err(|why| Mistake::new(&["leader"], why))?;
+        }
+        Ok(())
     }
 }
 

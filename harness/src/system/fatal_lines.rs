@@ -10,6 +10,7 @@ const GO: [&str; 3] = ["panic: ", "fatal error: ", "WARNING: DATA RACE"];
 
 /// A regular expression that matches a part of a line.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "String"))]
 #[serde(try_from = "String", into = "String")]
 pub struct LinePattern(Regex);
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::{NodeContext, System, SystemError, Version, programs};
+use super::{Mistake, NodeContext, System, SystemError, Version, programs};
 use crate::linux::container::Image;
 use crate::packages::{ImageName, UnpackedImage};
 
@@ -24,17 +24,18 @@ impl System {
     }
 
     /// Checks that it has a command or an image.
-    pub(super) fn check_command(&self) -> Result<(), String> {
-        match &self.image {
-            None if self.command.is_empty() => Err("missing field `command`, or an `image` that has one".to_owned()),
-            None if self.args.is_some() => {
-                Err("`args` can only be used with `image`: add them to `command`".to_owned())
+    pub(super) fn check_command(&self) -> Result<(), Mistake> {
+        let has_packages = self.releases.iter().any(|source| !source.from.is_empty());
+
+        let (keys, sentence): (&[&str], _) = match &self.image {
+            None if self.command.is_empty() => (&[], "missing field `command`, or an `image` that has one"),
+            None if self.args.is_some() => (&["args"], "`args` can only be used with `image`: add them to `command`"),
+            Some(_) if has_packages => {
+                (&["releases"], "the releases of an `image` are its tags: leave `from` out of `[[releases]]`")
             }
-            Some(_) if self.releases.iter().any(|source| !source.from.is_empty()) => {
-                Err("the releases of an `image` are its tags: leave `from` out of `[[releases]]`".to_owned())
-            }
-            _ => Ok(()),
-        }
+            _ => return Ok(()),
+        };
+        Err(Mistake::new(keys, sentence))
     }
 
     /// Checks that it names one image for its nodes to begin with.
@@ -79,7 +80,7 @@ impl System {
 
         let line: Vec<String> = parts.into_iter().flatten().flatten().collect();
         match line.is_empty() {
-            true => Err(self.unusable("its image has no entry point: add a `command`".to_owned())),
+            true => Err(self.unusable("its image has no entry point: add a `command`")),
             false => Ok(line),
         }
     }
@@ -99,7 +100,11 @@ impl System {
         let has_place = !volumes.is_empty() || self.node_texts().any(|text| text.contains("{data}"));
         let layer = if has_place { image.root() } else { PathBuf::from("/") };
 
-        let of_programs = self.node_texts().any(|text| text.contains(programs::PLACEHOLDER)).then(programs::folder);
+        let mut shown: Vec<PathBuf> = self.shared_folders.iter().map(PathBuf::from).collect();
+        if self.node_texts().any(|text| text.contains(programs::PLACEHOLDER)) {
+            shown.push(programs::folder());
+        }
+
         Image {
             root: image.root(),
             environment: variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
@@ -108,7 +113,7 @@ impl System {
             folder: Path::new("/").join(config.working_dir.as_deref().unwrap_or_default()),
             volumes: volumes.into_iter().collect(),
             layer,
-            shown: self.shared_folders.iter().map(PathBuf::from).chain(of_programs).collect(),
+            shown,
         }
     }
 

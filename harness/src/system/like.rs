@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::{System, Version, is_path};
+use super::{Mistake, System, Version, is_path};
 
 /// The most files in a chain of `like`.
-const MAX_DEPTH: usize = 100;
+pub(super) const MAX_DEPTH: usize = 100;
 
 /// The place of a description.
 #[derive(Clone, Default)]
@@ -62,13 +62,16 @@ impl Origin {
 }
 
 /// Replaces the key `like` of a description, if it has one, by the keys of that system. They borrow from `base_text`.
-pub(super) fn resolve<'i>(system: &mut DeTable<'i>, origin: &Origin, base_text: &'i mut String) -> Result<(), String> {
+pub(super) fn resolve<'i>(system: &mut DeTable<'i>, origin: &Origin, base_text: &'i mut String) -> Result<(), Mistake> {
     let Some(like) = system.remove("like") else { return Ok(()) };
-    let word = like.get_ref().as_str().ok_or("`like` is the name of a system, or the path of its file")?;
-    let base = origin.base(word).map_err(|cause| format!("`like = \"{word}\"`: {cause}"))?;
+    let wrong = |sentence: &dyn ToString| Mistake::new(&["like"], sentence.to_string());
 
-    *base_text = toml::to_string(&base).map_err(|error| error.to_string())?;
-    let mut inherited = DeTable::parse(base_text).map_err(|error| error.to_string())?.into_inner();
+    let word = like.get_ref().as_str();
+    let word = word.ok_or_else(|| wrong(&"`like` is the name of a system, or the path of its file"))?;
+    let base = origin.base(word).map_err(|cause| wrong(&format!("`like = \"{word}\"`: {cause}")))?;
+
+    *base_text = toml::to_string(&base).map_err(|error| wrong(&error))?;
+    let mut inherited = DeTable::parse(base_text).map_err(|error| wrong(&error))?.into_inner();
 
     drop_outdated(system, &mut inherited);
     merge_parameters(system, &mut inherited, &base)?;
@@ -112,12 +115,12 @@ fn drop_outdated(system: &DeTable<'_>, inherited: &mut DeTable<'_>) {
 }
 
 /// Adds the description's parameters to those of the base. A table declares one, and a plain value chooses.
-fn merge_parameters<'i>(system: &mut DeTable<'i>, inherited: &mut DeTable<'i>, base: &System) -> Result<(), String> {
+fn merge_parameters<'i>(system: &mut DeTable<'i>, inherited: &mut DeTable<'i>, base: &System) -> Result<(), Mistake> {
     let Some(own) = parameters_of(system) else { return Ok(()) };
     let mut declared = parameters_of(inherited).map(std::mem::take).unwrap_or_default();
 
     for (name, entry) in own.iter_mut().filter(|(_, entry)| !entry.get_ref().is_table()) {
-        base.parameter(name.get_ref())?;
+        base.parameter(name.get_ref()).map_err(|why| Mistake::new(&["parameters"], why).in_entry(name.get_ref()))?;
 
         if let Some(DeValue::Table(mut declaration)) = declared.remove(name).map(Spanned::into_inner) {
             declaration.insert(Spanned::new(name.span(), "value".into()), entry.clone());

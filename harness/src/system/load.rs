@@ -1,19 +1,20 @@
 //! Loading of systems: the built-in ones, and those that a file describes.
 
+use std::borrow::Cow;
 use std::fs;
 use std::io;
 use std::path::Path;
+use std::sync::Mutex;
 
 use grudge_nodes::systems;
-use serde::de::{DeserializeOwned, Error as _};
-
+use serde::de::DeserializeOwned;
 use toml::de::{DeTable, Deserializer, Error};
 
 use super::like::{self, Origin};
 use super::node_context::{Substitute, substitute_plain};
 use super::source::{SourceFile, absolute_folder};
 use super::texts::NodeTexts;
-use super::{Parameter, System, SystemError, Version, programs, shell};
+use super::{Mistake, Parameter, System, SystemError, Version, programs, shell};
 use crate::store::bundled::{self, BundledFile, BundledKind};
 
 impl System {
@@ -28,17 +29,18 @@ impl System {
     /// # Errors
     /// There is none; the error lists all built-in systems.
     pub fn named(word: &str) -> Result<System, SystemError> {
-        let (name, release) = Version::split_off(word);
-        let text = systems::text(name).ok_or_else(|| SystemError::Unknown {
-            name: name.to_owned(),
-            meant: bundled::did_you_mean(&bundled::similar(name, systems::names())),
-            known: Vec::from_iter(systems::names()).join(", "),
-        })?;
+        System::built_in(word).map(Cow::into_owned)
+    }
 
-        let mut system =
-            system(text, &Origin::default()).expect("nodes/systems/*.toml are read by a test, so they parse");
-        system.replace_in_texts("{here}", programs::PLACEHOLDER, |_| substitute_plain);
-        system.at_release(release)
+    /// Does the same without a copy, unless a release is named.
+    pub(super) fn built_in(word: &str) -> Result<Cow<'static, System>, SystemError> {
+        let (name, release) = Version::split_off(word);
+        let system = parsed_once(name)?;
+
+        match release {
+            None => Ok(Cow::Borrowed(system)),
+            Some(_) => system.clone().at_release(release).map(Cow::Owned),
+        }
     }
 
     /// Reads the system that a file describes. Paths of files in grudge's repository work anywhere, since these files
@@ -73,8 +75,10 @@ impl System {
     fn parse_from(file: &Path, text: &str, from: &Origin) -> Result<System, SystemError> {
         let origin = from.enter(file).map_err(|error| invalid(file, &error))?;
         let mut system = system(text, &origin).map_err(|error| invalid(file, &error))?;
-        system.check_keys().map_err(|error| invalid(file, &error))?;
-        system.check_placeholders().map_err(|error| invalid(file, &error))?;
+
+        let refused = |mistake: Mistake| invalid(file, &mistake.with_line_in(text));
+        system.check_keys().map_err(refused)?;
+        system.check_placeholders().map_err(refused)?;
 
         // The secrets of a base are hidden with those of the description that takes them.
         if !from.has_like() {
@@ -92,7 +96,7 @@ impl System {
     /// Returns it in another release, if one is given.
     pub(super) fn at_release(self, release: Option<&str>) -> Result<System, SystemError> {
         let Some(release) = release else { return Ok(self) };
-        let release = release.parse().map_err(|cause| self.unusable(cause))?;
+        let release = release.parse::<Version>().map_err(|cause| self.unusable(cause))?;
         Ok(System { release: Some(release), ..self })
     }
 
@@ -155,32 +159,58 @@ impl System {
     }
 }
 
+/// Returns a built-in system. Its file is parsed when it is first asked for, and the result lasts as long as the program.
+fn parsed_once(name: &str) -> Result<&'static System, SystemError> {
+    static PARSED: Mutex<Vec<&'static System>> = Mutex::new(Vec::new());
+    let parsed = || PARSED.lock().expect("no holder panics");
+
+    if let Some(system) = parsed().iter().find(|system| system.name == name) {
+        return Ok(system);
+    }
+
+    let text = systems::text(name).ok_or_else(|| SystemError::Unknown {
+        name: name.to_owned(),
+        meant: bundled::did_you_mean(&bundled::similar(name, systems::names())),
+        known: Vec::from_iter(systems::names()).join(", "),
+    })?;
+
+    // The lock is not held here, since a file may be like another. Two threads then parse one file, which does no harm.
+    let mut system = system(text, &Origin::default()).expect("nodes/systems/*.toml are read by a test, so they parse");
+    assert_eq!(system.name, name, "a built-in system has the name of its file");
+    system.replace_in_texts("{here}", programs::PLACEHOLDER, |_| substitute_plain);
+
+    let system = &*Box::leak(Box::new(system));
+    parsed().push(system);
+    Ok(system)
+}
+
 /// Parses a system's description.
-fn system(text: &str, origin: &Origin) -> Result<System, Error> {
+fn system(text: &str, origin: &Origin) -> Result<System, String> {
     read(text, origin, |table| Some(table))
 }
 
 /// Parses a TOML text in which the table selected by `system` describes a system. Keys that it omits are taken from the
 /// system that its key `like` names.
+///
+/// # Errors
+/// The first mistake, with its line.
 pub(crate) fn read<T: DeserializeOwned>(
     text: &str,
     origin: &Origin,
     system: impl for<'a, 'i> FnOnce(&'a mut DeTable<'i>) -> Option<&'a mut DeTable<'i>>,
-) -> Result<T, Error> {
-    let described = || {
-        let mut base_text = String::new();
-        let mut table = DeTable::parse(text)?;
-        if let Some(system) = system(table.get_mut()) {
-            like::resolve(system, origin, &mut base_text).map_err(Error::custom)?;
-        }
-        T::deserialize(Deserializer::from(table))
+) -> Result<T, String> {
+    // The error needs the text to show its line and column.
+    let with_line = |mut error: Error| {
+        error.set_input(Some(text));
+        error.to_string()
     };
 
-    // The error needs the text to show its line and column.
-    described().map_err(|mut error: Error| {
-        error.set_input(Some(text));
-        error
-    })
+    let mut base_text = String::new();
+    let mut table = DeTable::parse(text).map_err(with_line)?;
+    if let Some(system) = system(table.get_mut()) {
+        like::resolve(system, origin, &mut base_text).map_err(|mistake| mistake.with_line_in(text))?;
+    }
+    T::deserialize(Deserializer::from(table)).map_err(with_line)
 }
 
 fn invalid(file: &Path, cause: &dyn std::fmt::Display) -> SystemError {
@@ -200,6 +230,42 @@ mod tests {
         for system in System::all() {
             assert_eq!(System::named(&system.name).as_ref(), Ok(&system));
             assert_eq!(system.check_clients(), Ok(()), "{}", system.name);
+        }
+    }
+
+    #[test]
+    fn a_built_in_system_is_parsed_once() {
+        let [first, second] = ["zab", "zab"].map(|name| parsed_once(name).expect("built in"));
+        let third = parsed_once("zab").expect("built in");
+
+        // The first may be a copy of its own, if another test has asked at the same time.
+        assert!(first == second && std::ptr::eq(second, third));
+    }
+
+    #[test]
+    fn a_mistake_of_meaning_is_named_with_its_line() {
+        let good = "name = 'x'\nclient-port = 1\nprotocol = 'etcd'\n";
+        let table = [
+            ("command = ['x']\nargs = []", 5),
+            ("command = [\n  'x',\n  '{peer}',\n]", 6),
+            ("each-peer = ['{peer-id}']\ncommand = ['x', '{peer-id}']", 5),
+            ("command = ['x']\n[files]\nconf = '''\nid {id}\njoin {peer}\n'''", 8),
+            ("command = ['x']\nworkload = 'heap'", 5),
+            ("command = ['x']\n[actions.a]\nrun = ['x']\n[actions.b]\nrun = []", 7),
+            ("command = ['x']\n[[roles]]\nnodes = '1'\n[[roles]]\nnodes = '2'\ngroup = true", 9),
+            ("command = ['x', '{set:a}']\n[parameters]\na = { default = 1, values = [2] }", 6),
+            ("command = ['x']\nenvironment.A = '{set:a}'", 5),
+            ("command = ['x']\nrelease = '1.0'", 5),
+            ("command = ['x']\nupgrade.command = ['y']", 5),
+            ("command = ['x']\nlike = 'chubby'", 5),
+            ("like = 'raft'\nparameters.none = 1", 5),
+            // What is missing has the first line.
+            ("", 1),
+        ];
+
+        for (lines, line) in table {
+            let error = System::parse(Path::new("x.toml"), &format!("{good}{lines}")).expect_err(lines).to_string();
+            assert!(error.starts_with(&format!("x.toml does not describe a system: line {line}: ")), "{error}");
         }
     }
 

@@ -5,10 +5,13 @@ use grudge_workloads::maelstrom::{LoadOptions, WORKLOADS, has_stable_latency};
 use grudge_workloads::registry::Protocol;
 use serde::{Deserialize, Serialize};
 
-use super::System;
+use super::{Mistake, System};
+#[cfg(test)]
+use crate::store::schema;
 
 /// The table `[maelstrom]` of a system's file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct MaelstromOptions {
     /// The mean latency of a message in milliseconds. Those of clients have none.
@@ -16,10 +19,12 @@ pub struct MaelstromOptions {
     /// The distribution of that latency.
     pub latency_dist: LatencyDistribution,
     /// The neighbours that the workload `broadcast` suggests to each node.
+    #[cfg_attr(test, schemars(with = "schema::Words<Topology>"))]
     pub topology: Topology,
     /// Set if the program knows the nodes as `n0`, `n1`, …, and so the last node as `n0`.
     pub from_zero: bool,
     /// The choices about the workload.
+    #[cfg_attr(test, schemars(with = "schema::Imported<LoadOptions>"))]
     pub load: LoadOptions,
     /// The limits that a run must keep to.
     #[serde(skip_serializing_if = "Limits::are_absent")]
@@ -28,6 +33,7 @@ pub struct MaelstromOptions {
 
 /// The highest figures that a test allows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Limits {
     /// The messages between servers for each operation.
@@ -49,6 +55,7 @@ impl Limits {
 
 /// A finite number that is not negative.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "f64"))]
 #[serde(try_from = "f64")]
 pub struct Limit(f64);
 
@@ -71,6 +78,7 @@ impl From<Limit> for f64 {
 
 /// The distribution of the latency of messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum LatencyDistribution {
     /// Always the mean
@@ -135,20 +143,27 @@ impl System {
     }
 
     /// Checks that it has what Maelstrom's protocol needs, and nothing that would write to a node's standard output.
-    pub(super) fn check_maelstrom(&self) -> Result<(), String> {
+    pub(super) fn check_maelstrom(&self) -> Result<(), Mistake> {
         let names: Vec<&str> = WORKLOADS.iter().map(|workload| workload.name).collect();
         let has_workload = self.workload.as_deref().is_some_and(|name| names.contains(&name));
         let limits = self.maelstrom.as_ref().map(|options| options.limits).unwrap_or_default();
         let limits_latency = limits.median_latency.or(limits.latency).is_some();
 
         match self.is_maelstrom() {
-            false if self.maelstrom.is_some() => Err("`[maelstrom]` needs `protocol = \"maelstrom\"`".to_owned()),
-            true if !has_workload => Err(format!("a Maelstrom node needs its `workload`, one of {}", names.join(", "))),
+            false if self.maelstrom.is_some() => {
+                Err(Mistake::new(&["maelstrom"], "`[maelstrom]` needs `protocol = \"maelstrom\"`"))
+            }
+            true if !has_workload => {
+                let sentence = format!("a Maelstrom node needs its `workload`, one of {}", names.join(", "));
+                Err(Mistake::new(&["workload", "protocol"], sentence))
+            }
             true if !(self.beside.is_empty() && self.logs.is_empty() && self.client.is_empty()) => {
-                Err("a Maelstrom node can have none of `beside`, `logs` and `client`".to_owned())
+                let sentence = "a Maelstrom node can have none of `beside`, `logs` and `client`";
+                Err(Mistake::new(&["beside", "logs", "client"], sentence))
             }
             true if limits_latency && !self.workload.as_deref().is_some_and(has_stable_latency) => {
-                Err("only `broadcast` and `g-set` have a latency that can be limited".to_owned())
+                let sentence = "only `broadcast` and `g-set` have a latency that can be limited";
+                Err(Mistake::new(&["maelstrom"], sentence).in_entry(&"limits"))
             }
             _ => Ok(()),
         }

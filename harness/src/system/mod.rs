@@ -22,6 +22,9 @@
 //! | `{bugs}` (a whole argument) | `each-bug` for every enabled planted bug, with `{bug}` |
 //!
 //! A file with `like = "etcd"` takes every key that it omits from that system, or from another file.
+//!
+//! `load.rs` reads a description and refuses its mistakes, each with its line. Later code borrows the result through
+//! [`SystemRef::description`], and parses nothing again.
 
 mod action;
 mod client_binding;
@@ -29,9 +32,9 @@ mod error;
 mod fatal_lines;
 mod image;
 mod like;
-mod listed_names;
 mod load;
 mod maelstrom;
+mod mistake;
 mod need;
 mod node_context;
 mod option_secrets;
@@ -56,6 +59,7 @@ mod values;
 mod version;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use grudge_checkers::integrity::VersionScope;
@@ -70,11 +74,15 @@ use serde::de::{Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
 
 use crate::console::names::value_name;
+use crate::console::text::escaped;
 use crate::linux::net::MAX_NODES;
 use crate::packages::ImageName;
+#[cfg(test)]
+use crate::store::schema;
 
 pub(crate) use action::{MEMBER_ACTION, OTHER_IP};
 pub use action::{NodeCall, NodeRequest, SystemAction};
+pub(crate) use client_binding::ClientKind;
 pub use client_binding::LeaderDiscovery;
 pub use error::SystemError;
 pub use fatal_lines::LinePattern;
@@ -82,6 +90,7 @@ pub(crate) use fatal_lines::{is_runtime_report, shows_undefined_behaviour};
 pub(crate) use like::Origin;
 pub(crate) use load::read;
 pub use maelstrom::{LatencyDistribution, Limit, Limits, MaelstromOptions, Topology};
+pub(crate) use mistake::Mistake;
 pub use need::Need;
 pub use node_context::NodeContext;
 pub use parameter::{Parameter, ParameterValue, ParameterValues};
@@ -105,6 +114,7 @@ const DEFAULT_START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A system that can be tested.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct System {
     /// Its name on the command line.
@@ -115,9 +125,11 @@ pub struct System {
     pub about: String,
     /// The client protocol, if grudge has a client for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<schema::OpenWords<Protocol>>"))]
     pub protocol: Option<Protocol>,
     /// HTTP requests that read and write its registers, if it has an HTTP interface.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<schema::Imported<HttpBinding>>"))]
     pub http: Option<HttpBinding>,
     /// The network and the load of nodes that speak Maelstrom's protocol.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -133,12 +145,15 @@ pub struct System {
     pub workload: Option<String>,
     /// The level that transactions ask for if the test names none; serializable if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<schema::Words<SqlIsolation>>"))]
     pub isolation: Option<SqlIsolation>,
     /// The level that they have to satisfy then; the one that their isolation promises if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<schema::Level>"))]
     pub consistency: Option<Isolation>,
     /// The writes among which it promises unique and ordered versions, if its protocol does not say so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<schema::Words<VersionScope>>"))]
     pub versions: Option<VersionScope>,
     /// The levels of consistency that it promises, which the atlas shows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -151,12 +166,15 @@ pub struct System {
     pub extensions: Vec<String>,
     /// The request or command that asks a node whether it is the leader, if its protocol cannot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<schema::Imported<Leader>>"))]
     pub leader: Option<Leader>,
     /// The account of clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<schema::Imported<Login>>"))]
     pub login: Option<Login>,
     /// The certificates of clients, if their connections are encrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<schema::Imported<Tls>>"))]
     pub tls: Option<Tls>,
     /// The port on which each node serves clients.
     pub client_port: u16,
@@ -244,6 +262,7 @@ pub struct System {
     pub needs: Vec<Need>,
     /// Time limit for the cluster to serve requests, and for a restarted node to accept clients; 30 s if absent.
     #[serde(default = "default_start_timeout", with = "compact::required")]
+    #[cfg_attr(test, schemars(with = "String"))]
     pub patience: Duration,
     /// The texts that `{peers}` has for each node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -265,12 +284,14 @@ pub struct System {
     pub each_bug: Vec<String>,
     /// The planted bugs that it has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, schemars(with = "Vec<schema::OpenWords<Bug>>"))]
     pub bugs: Vec<Bug>,
     /// The way to change its members, if that is supported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub membership: Option<Membership>,
     /// The built-in replica that it runs, if any: such a replica records events and has failpoints.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<schema::OpenWords<ReplicaKind>>"))]
     pub replica: Option<ReplicaKind>,
     /// Settings of that replica's protocol, each as `NAME=VALUE`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -292,6 +313,7 @@ impl System {
 
 /// Numbers of nodes that a system supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, expecting = "struct Nodes")]
 pub struct NodeCounts {
     /// The default.
@@ -318,6 +340,7 @@ fn max_nodes() -> usize {
 
 /// The way to change the members of a running cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Membership {
     /// The port on which nodes reach each other.
@@ -354,10 +377,10 @@ fn is_word(text: &str) -> bool {
 }
 
 impl System {
-    /// Checks that its keys fit together.
-    fn check_keys(&self) -> Result<(), String> {
+    /// Checks that its keys fit together. No command takes a description that fails this.
+    pub(crate) fn check_keys(&self) -> Result<(), Mistake> {
         self.check_command()?;
-        self.check_clients().map_err(|error| error.to_string())?;
+        self.check_clients()?;
         self.check_maelstrom()?;
         self.check_actions()?;
         self.check_releases()?;
@@ -365,9 +388,33 @@ impl System {
         self.check_roles()
     }
 
+    /// Returns the mistakes that not every command or test meets, such as a default that an option replaces.
+    pub(crate) fn latent_mistakes(&self) -> Vec<Mistake> {
+        let mut mistakes = Vec::new();
+
+        // In a file of its own, a description with a wrong placeholder is refused. One in a test file is run with it.
+        mistakes.extend(self.check_placeholders().err());
+        mistakes.extend(self.voter_count().err());
+
+        let NodeCounts { usual, most } = self.nodes;
+        if !(1..=most).contains(&usual) {
+            let sentence = format!("`usual` of `nodes` is {usual}, but must be 1 to `most`, which is {most}");
+            mistakes.push(Mistake::new(&["nodes"], sentence).in_entry(&"usual"));
+        }
+        mistakes
+    }
+
+    /// Returns the sentence of one of its mistakes, after its file and line. `file` has described or named the system.
+    pub(crate) fn describe(&self, mistake: &Mistake, file: Option<&Path>) -> String {
+        let source = self.source.as_ref().map(SourceFile::path);
+        let place = source.as_deref().into_iter().chain(file).find_map(|file| mistake.place_from(file));
+        let place = place.unwrap_or_else(|| format!("system `{}`", self.name));
+        escaped(&format!("{place}: {mistake}"))
+    }
+
     /// Returns the error for a description that cannot be used for this test.
-    pub(crate) fn unusable(&self, cause: String) -> SystemError {
-        SystemError::Unusable { system: self.name.clone(), cause }
+    pub(crate) fn unusable(&self, cause: impl ToString) -> SystemError {
+        SystemError::Unusable { system: self.name.clone(), cause: cause.to_string() }
     }
 
     /// Checks that it supports so many nodes.

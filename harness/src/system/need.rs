@@ -12,6 +12,7 @@ use crate::linux::programs::is_on_path;
 
 /// A program or a file without which a system cannot be started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Need {
     /// A name is searched for in `PATH`; a path must exist.

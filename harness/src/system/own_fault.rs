@@ -73,6 +73,7 @@ pub(crate) struct OwnFault {
 
 /// A call of one of the two functions of a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct FaultCall {
     fault: String,

@@ -5,21 +5,43 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{System, SystemError};
+use super::{Mistake, System, SystemError};
 use crate::store::bundled;
+use crate::store::json;
 
 /// The beginning of a parameter's placeholder.
 pub(super) const OPENING: &str = "{set:";
+
+/// The keys with texts in which no parameter is replaced. The last ones have texts of both kinds.
+const KEYS_WITHOUT_PARAMETERS: &[&str] = &[
+    "image",
+    "shared-folders",
+    "user",
+    "needs",
+    "tls",
+    "settings",
+    "each-bug",
+    "join-peers",
+    "membership",
+    "fatal-lines",
+    "harmless-lines",
+    "releases",
+    "login",
+    "leader",
+    "http",
+];
 
 /// Values of parameters, by name.
 pub type ParameterValues = BTreeMap<String, ParameterValue>;
 
 /// The value of a parameter. A file may write it as a number or a boolean, too.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "WrittenValue"))]
 #[serde(from = "WrittenValue")]
 pub struct ParameterValue(pub String);
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged, expecting = "the value of a parameter is a text, a whole number, true or false")]
 enum WrittenValue {
     Text(String),
@@ -45,6 +67,7 @@ impl fmt::Display for ParameterValue {
 
 /// An entry of the table `[parameters]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, expecting = "a parameter, such as { default = \"on\", values = [\"on\", \"off\"] }")]
 pub struct Parameter {
     /// Its value if none is chosen, and the release has no other default.
@@ -102,13 +125,17 @@ impl System {
 
     /// Returns the values between which a search chooses, for each parameter that has an effect and no chosen value.
     pub(crate) fn explored_parameters(&self) -> BTreeMap<String, Vec<ParameterValue>> {
-        let values = |(name, usual): (String, ParameterValue)| {
-            let parameter = Some(&self.parameters[&name]).filter(|parameter| parameter.value.is_none())?;
+        let mut explored = BTreeMap::new();
+        for (name, usual) in self.effective_parameters() {
+            let parameter = &self.parameters[&name];
             let tried = parameter.explore.as_ref().unwrap_or(&parameter.values);
             let others: Vec<_> = tried.iter().filter(|value| **value != usual).cloned().collect();
-            (!others.is_empty()).then_some((name, others))
-        };
-        self.effective_parameters().into_iter().filter_map(values).collect()
+
+            if parameter.value.is_none() && !others.is_empty() {
+                explored.insert(name, others);
+            }
+        }
+        explored
     }
 
     /// Chooses values of parameters.
@@ -126,30 +153,40 @@ impl System {
     }
 
     /// Checks that all parameters that it uses are declared, and that their values are allowed.
-    pub(super) fn check_parameters(&self) -> Result<(), String> {
-        if let Some(name) = self.parameters.keys().find(|name| !super::is_word(name)) {
-            return Err(format!("the name of parameter `{name}` must consist of letters, digits, `-` and `_`"));
-        }
-
+    pub(super) fn check_parameters(&self) -> Result<(), Mistake> {
         for (name, parameter) in &self.parameters {
-            [&parameter.default]
-                .into_iter()
-                .chain(&parameter.value)
-                .chain(parameter.explore.iter().flatten())
-                .try_for_each(|value| self.check_value(name, value))?;
-        }
-        for (name, value) in self.releases.iter().flat_map(|release| &release.parameters) {
-            self.check_value(name, value)?;
+            let wrong = |sentence: String| Mistake::new(&["parameters"], sentence).in_entry(name);
+            if !super::is_word(name) {
+                return Err(wrong(format!(
+                    "the name of parameter `{name}` must consist of letters, digits, `-` and `_`"
+                )));
+            }
+
+            let explored = parameter.explore.iter().flatten();
+            for value in [&parameter.default].into_iter().chain(&parameter.value).chain(explored) {
+                self.check_value(name, value).map_err(wrong)?;
+            }
+            if parameter.value.is_some() {
+                self.check_effect(name).map_err(wrong)?;
+            }
         }
 
-        let mut chosen = self.parameters.iter().filter(|(_, parameter)| parameter.value.is_some());
-        chosen.try_for_each(|(name, _)| self.check_effect(name))?;
+        for (index, release) in self.releases.iter().enumerate() {
+            for (name, value) in &release.parameters {
+                let wrong =
+                    |why| Mistake::new(&["releases"], why).in_entry(&index).in_entry(&"parameters").in_entry(name);
+                self.check_value(name, value).map_err(wrong)?;
+            }
+        }
+
         self.check_places()?;
 
         let texts = self.all_texts();
         let used = texts.iter().flat_map(|text| text.split(OPENING).skip(1));
-        let mut names = used.filter_map(|rest| Some(rest.split_once('}')?.0)).filter(|name| super::is_word(name));
-        names.try_for_each(|name| self.parameter(name).map(drop))
+        for name in used.filter_map(|rest| Some(rest.split_once('}')?.0)).filter(|name| super::is_word(name)) {
+            self.parameter(name).map_err(|why| Mistake::anywhere(why, &placeholder(name)))?;
+        }
+        Ok(())
     }
 
     fn check_effect(&self, name: &str) -> Result<(), String> {
@@ -161,21 +198,24 @@ impl System {
     }
 
     /// Checks that no parameter stands where it would not be replaced, by counting those in the whole description.
-    fn check_places(&self) -> Result<(), String> {
+    fn check_places(&self) -> Result<(), Mistake> {
         if self.parameters.is_empty() {
             return Ok(());
         }
 
         let bare = System { about: String::new(), parameters: BTreeMap::new(), ..self.clone() };
-        let written = serde_json::to_string(&bare).unwrap_or_default();
+        let written = json::compact(&bare).unwrap_or_default();
         let replaced = bare.all_texts().join("\n");
 
         let is_misplaced = |text: &String| written.matches(text).count() > replaced.matches(text).count();
         match self.parameters.keys().map(|name| placeholder(name)).find(is_misplaced) {
-            Some(text) => Err(format!(
-                "`{text}` stands where it is not replaced; it can be in commands, `environment`, `files`, `login`, and \
-                 the requests of `[http]` and of actions"
-            )),
+            Some(text) => {
+                let sentence = format!(
+                    "`{text}` stands where it is not replaced; it can be in commands, `environment`, `files`, `login`, \
+                     and the requests of `[http]` and of actions"
+                );
+                Err(Mistake::new(KEYS_WITHOUT_PARAMETERS, sentence).in_text(&text))
+            }
             None => Ok(()),
         }
     }

@@ -3,7 +3,7 @@
 use grudge_workloads::client::Leader;
 use serde_json::Value;
 
-use super::System;
+use super::{Mistake, System};
 use crate::store::bundled;
 
 /// Placeholders in the texts that start a node; [`super`] describes them.
@@ -22,38 +22,76 @@ const PEER: &[&str] =
 const QUESTION: &[&str] = &["here", "ip", "id"];
 const ANSWER: &[&str] = &["ip", "id"];
 
+/// The keys with the texts that start a node.
+const NODE_KEYS: &[&str] = &[
+    "command",
+    "args",
+    "beside",
+    "init",
+    "bootstrap",
+    "join",
+    "setup",
+    "environment",
+    "files",
+    "logs",
+    "later",
+    "roles",
+    "upgrade",
+    "downgrade",
+    "releases",
+    "actions",
+];
+
 impl System {
     /// Checks that every text in braces that looks like a placeholder is one that is valid there.
     ///
     /// # Errors
-    /// One sentence about the first that is not.
-    pub(super) fn check_placeholders(&self) -> Result<(), String> {
-        let lines = self.arguments();
-        let texts = self.texts();
-        let nodes = lines.clone().chain(texts.clone()).chain([&self.later]).map(|text| (text, NODE));
-        let peers = self.each_peer.iter().chain(&self.each_observer).map(|text| (text, PEER));
-        let clients = self.client.iter().map(|text| (text, &["here"][..]));
-        let joining = self.membership.iter().flat_map(|members| &members.joining).map(|text| (text, &[][..]));
-        let leader = self.leader.iter().flat_map(leader_query_texts);
-
-        let calls = self.call_texts().map(|text| (text, CALL));
-        for (text, known) in calls.chain(nodes).chain(peers).chain(clients).chain(joining).chain(leader) {
-            if let Some(name) = unknown(text, known) {
-                return Err(describe_unknown(name, text, known));
-            }
+    /// The first that is not.
+    pub(super) fn check_placeholders(&self) -> Result<(), Mistake> {
+        for text in self.call_texts() {
+            check(text, CALL, &["actions", "running-version"])?;
+        }
+        for text in self.arguments().chain(self.texts()).chain([&self.later]) {
+            check(text, NODE, NODE_KEYS)?;
+        }
+        for text in self.each_peer.iter().chain(&self.each_observer) {
+            check(text, PEER, &["each-peer", "each-observer"])?;
+        }
+        for text in &self.client {
+            check(text, &["here"], &["client"])?;
+        }
+        for text in self.membership.iter().flat_map(|members| &members.joining) {
+            check(text, &[], &["membership"])?;
+        }
+        for (text, known) in self.leader.iter().flat_map(leader_query_texts) {
+            check(text, known, &["leader"])?;
         }
 
         // Without a separator, `{peers}` becomes several arguments, so it can only stand as an argument of its own.
         let lacks_separator = |text: &&String| self.join_peers.is_none() && text.contains("{peers}");
-        match lines.filter(|text| *text != "{peers}").chain(texts).find(lacks_separator) {
-            Some(text) => Err(format!(
-                "`{{peers}}` in `{}` is only a part of the text, for which `join-peers` has to say what \
-                 stands between nodes",
-                shortened(text)
-            )),
-            None => Ok(()),
-        }
+        let mut parts = self.arguments().filter(|text| *text != "{peers}").chain(self.texts());
+        let Some(text) = parts.find(lacks_separator) else { return Ok(()) };
+
+        let sentence = format!(
+            "`{{peers}}` in `{}` is only a part of the text, for which `join-peers` has to say what stands between nodes",
+            shortened(text)
+        );
+        Err(Mistake::new(NODE_KEYS, sentence).in_text(line_with("peers", text)))
     }
+}
+
+/// Checks that a text under one of these keys has no other placeholders than the known ones.
+fn check(text: &str, known: &[&'static str], keys: &'static [&'static str]) -> Result<(), Mistake> {
+    match unknown(text, known) {
+        Some(name) => Err(Mistake::new(keys, describe_unknown(name, text, known)).in_text(line_with(name, text))),
+        None => Ok(()),
+    }
+}
+
+/// Returns the first line of a text that has this placeholder.
+fn line_with<'a>(name: &str, text: &'a str) -> &'a str {
+    let placeholder = format!("{{{name}}}");
+    text.lines().find(|line| line.contains(&placeholder)).unwrap_or(text)
 }
 
 /// Describes an unknown placeholder in a text, and suggests similar ones.

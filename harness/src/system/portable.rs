@@ -11,6 +11,7 @@ use super::secrets::change_texts;
 use super::source::replace_folder;
 use super::texts::NodeTexts;
 use super::{NodeContext, Parameter, ParameterValues, SecretMask, System, option_secrets};
+use crate::store::json;
 
 /// Placeholders that stay in a command that is shown, each with a spelling that nothing replaces.
 const KEPT: [(&str, &str); 4] = [
@@ -126,7 +127,7 @@ impl System {
     }
 
     fn names_after(&self, opening: &str, is_end: fn(char) -> bool) -> BTreeSet<String> {
-        let description = serde_json::to_string(self).unwrap_or_default();
+        let description = json::compact(self).unwrap_or_default();
         let names = description.split(opening).skip(1).filter_map(|rest| rest.split(is_end).next());
         names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
     }

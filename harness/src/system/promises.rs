@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// A level of consistency, as the atlas names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Promise {
     /// Linearizability.
@@ -32,6 +33,7 @@ impl Promise {
 
 /// The table `[promises]` of a system's file. A level that follows from none of a list is denied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Promises {
     /// The levels with its ordinary reads.

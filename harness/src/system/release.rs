@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{System, Version};
+use super::{Mistake, System, Version};
 
 /// The keys in which another release differs from the system's description.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Release {
     /// Replaces its `release`.
@@ -38,20 +39,20 @@ impl System {
     }
 
     /// Checks that its releases have sources, and that a change of release can be proven and keeps the roles.
-    pub(crate) fn check_releases(&self) -> Result<(), String> {
+    pub(crate) fn check_releases(&self) -> Result<(), Mistake> {
         self.check_release_sources()?;
 
         if (self.upgrade.is_some() || self.downgrade.is_some()) && self.running_version.is_none() {
             let sentence = "`[upgrade]` and `[downgrade]` need `running-version`: a command or request by which a \
                             running node tells its version";
-            return Err(sentence.to_owned());
+            return Err(Mistake::new(&["upgrade", "downgrade", "roles"], sentence));
         }
 
         let replaces_command = self.upgrade.iter().chain(&self.downgrade).any(|release| !release.command.is_empty());
         if replaces_command && self.roles.iter().any(|role| !role.command.is_empty()) {
             let sentence = "the `command` of another release would also replace that of a role: choose the release by \
                             its `environment`, such as `PATH`";
-            return Err(sentence.to_owned());
+            return Err(Mistake::new(&["upgrade", "downgrade", "roles"], sentence));
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use glob::Pattern;
 use grudge_nodes::systems;
 use serde::{Deserialize, Serialize};
 
-use super::{ParameterValues, System, SystemError, Version, programs};
+use super::{Mistake, ParameterValues, System, SystemError, Version, programs};
 use crate::console::exit::Failure;
 use crate::linux::container::user::User;
 use crate::packages::{ImageName, Package};
@@ -19,6 +19,7 @@ const FALLBACK_USER: &str = "nobody";
 
 /// An entry of `[[releases]]`: releases that come from the same packages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ReleaseSource {
     /// Their versions, and patterns for further ones.
@@ -85,25 +86,29 @@ impl System {
     }
 
     /// Checks that it has a source for each release that it uses.
-    pub(super) fn check_release_sources(&self) -> Result<(), String> {
-        for source in &self.releases {
+    pub(super) fn check_release_sources(&self) -> Result<(), Mistake> {
+        for (index, source) in self.releases.iter().enumerate() {
+            let wrong = |sentence: String| Mistake::new(&["releases"], sentence).in_entry(&index);
+
             if source.versions.is_empty() || (source.from.is_empty() && self.image.is_none()) {
-                return Err("an entry of `[[releases]]` needs at least one of `versions`, and one of `from`".to_owned());
+                let sentence = "an entry of `[[releases]]` needs at least one of `versions`, and one of `from`";
+                return Err(wrong(sentence.to_owned()));
             }
             for text in &source.versions {
-                text.replace('*', "0").parse::<Version>()?;
+                text.replace('*', "0").parse::<Version>().map_err(|why| wrong(why).in_entry(&"versions"))?;
             }
-            source.check_pins()?;
+            source.check_pins().map_err(|why| wrong(why).in_entry(&"from"))?;
         }
 
         let lacks_source = |version: &&Version| self.image.is_none() && self.source_of(version).is_none();
         let Some(unknown) = self.used_releases().find(lacks_source) else { return Ok(()) };
 
         let listed: Vec<String> = self.listed_releases().iter().map(ToString::to_string).collect();
-        Err(match listed.is_empty() {
+        let sentence = match listed.is_empty() {
             true => format!("there is no source for release {unknown}: add `[[releases]]` to the system's file"),
             false => format!("there is no source for release {unknown}; the releases are {}", listed.join(", ")),
-        })
+        };
+        Err(Mistake::new(&["release", "upgrade", "downgrade"], sentence).in_text(unknown.as_str()))
     }
 
     /// Returns the packages of a release.

@@ -1,13 +1,15 @@
 //! Roles: nodes that are started differently from the others.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::System;
+use super::{Mistake, System};
+use crate::console::names::distinct;
 
 /// The keys in which some nodes differ from their system's description.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct NodeRole {
     /// The nodes that have this role.
@@ -39,6 +41,7 @@ pub struct NodeRole {
 
 /// Numbers of nodes: `1`, `2-3`, or `2-` for all from the second on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "String"))]
 #[serde(try_from = "String", into = "String")]
 pub struct NodeRange {
     first: u64,
@@ -101,11 +104,11 @@ impl System {
 
     /// Returns the roles with names in a cluster of so many nodes. Several entries may have one name.
     pub(crate) fn named_roles(&self, nodes: usize) -> Vec<NamedRole> {
-        let names: BTreeSet<&String> = self.roles.iter().flat_map(|role| &role.name).collect();
-        let named = |name: &String| {
-            let is_it = |role: &&NodeRole| role.name.as_ref() == Some(name);
+        let names = distinct(self.roles.iter().filter_map(|role| role.name.as_deref()).collect());
+        let named = |name: &str| {
+            let is_it = |role: &&NodeRole| role.name.as_deref() == Some(name);
             NamedRole {
-                name: name.clone(),
+                name: name.to_owned(),
                 nodes: (0..nodes).filter(|node| self.roles_of(*node as u64 + 1).any(|role| is_it(&role))).collect(),
                 is_group: self.roles.iter().filter(is_it).any(|role| role.group),
             }
@@ -114,14 +117,18 @@ impl System {
     }
 
     /// Checks the names of its roles.
-    pub(super) fn check_roles(&self) -> Result<(), String> {
-        if self.roles.iter().any(|role| role.group && role.name.is_none()) {
-            return Err("a role with `group = true` needs a `name`".to_owned());
+    pub(super) fn check_roles(&self) -> Result<(), Mistake> {
+        for (index, role) in self.roles.iter().enumerate() {
+            let (key, sentence) = match &role.name {
+                None if role.group => ("group", "a role with `group = true` needs a `name`".to_owned()),
+                Some(name) if !super::is_word(name) => {
+                    ("name", format!("the name of role `{name}` must consist of letters, digits, `-` and `_`"))
+                }
+                _ => continue,
+            };
+            return Err(Mistake::new(&["roles"], sentence).in_entry(&index).in_entry(&key));
         }
-        match self.roles.iter().flat_map(|role| &role.name).find(|name| !super::is_word(name)) {
-            Some(name) => Err(format!("the name of role `{name}` must consist of letters, digits, `-` and `_`")),
-            None => Ok(()),
-        }
+        Ok(())
     }
 }
 

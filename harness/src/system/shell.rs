@@ -92,7 +92,14 @@ fn quoted(value: &str, quotes: Quotes) -> String {
 
         // Only these four characters are special inside double quotes.
         Quotes::Double => {
-            value.chars().flat_map(|c| ["\\$`\"".contains(c).then_some('\\'), Some(c)]).flatten().collect()
+            let mut escaped = String::new();
+            for character in value.chars() {
+                if "\\$`\"".contains(character) {
+                    escaped.push('\\');
+                }
+                escaped.push(character);
+            }
+            escaped
         }
     }
 }

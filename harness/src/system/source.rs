@@ -6,9 +6,11 @@ use std::path::{self, Component, Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::{System, SystemRef};
+use crate::store::json;
 
 /// The place of the file that describes a system.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SourceFile {
     /// The folder in which Grudge was started, or that of the file if it lies elsewhere.
@@ -43,8 +45,10 @@ impl SourceFile {
 /// Makes the path of a folder absolute, and frees it of `..`, which would lead through folders that may go away.
 pub(super) fn absolute_folder(folder: &Path) -> io::Result<PathBuf> {
     let absolute: PathBuf = path::absolute(folder.join("."))?.components().collect();
-    let goes_up = absolute.components().any(|part| part == Component::ParentDir);
-    Ok(goes_up.then(|| absolute.canonicalize().ok()).flatten().unwrap_or(absolute))
+    if absolute.components().any(|part| part == Component::ParentDir) {
+        return Ok(absolute.canonicalize().unwrap_or(absolute));
+    }
+    Ok(absolute)
 }
 
 impl System {
@@ -71,15 +75,18 @@ impl System {
 
         let describes_it = |text: String| text.contains(&self.name);
         let found = candidates.find(|folder| std::fs::read_to_string(folder.join(&file)).is_ok_and(describes_it));
-        let moved = found.filter(|found| found != Path::new(&root)).and_then(|found| self.below(&root, &found));
-        moved.map(|moved| *self = moved).is_some()
+        let other = found.filter(|found| found != Path::new(&root));
+        let Some(moved) = other.and_then(|other| self.below(&root, &other)) else { return false };
+
+        *self = moved;
+        true
     }
 
     /// Returns the recorded file, if the checkout that had it is gone and the description has paths into that.
     pub(crate) fn lost_source(&self) -> Option<PathBuf> {
         let source = self.source.as_ref().filter(|source| !Path::new(&source.root).exists())?;
         let has_path = |text: &String| replace_folder(text, &source.root, "") != *text;
-        self.all_texts().iter().any(has_path).then(|| source.path())
+        if self.all_texts().iter().any(has_path) { Some(source.path()) } else { None }
     }
 
     /// Returns it with the paths below `old` moved below `new`.
@@ -92,9 +99,14 @@ impl System {
 
     /// Returns it with every text changed.
     pub(super) fn with_texts(&self, change: &dyn Fn(&str) -> String) -> Option<System> {
-        let mut description = serde_json::to_value(self).ok()?;
+        let mut description = json::to_value(self).ok()?;
         change_texts(&mut description, change);
-        Some(System { secrets: self.secrets.clone(), ..serde_json::from_value(description).ok()? })
+        Some(System { secrets: self.secrets.clone(), ..System::from_json(&description).ok()? })
+    }
+
+    /// Reads a description from JSON, with the code that reads the system of a recorded run.
+    pub(crate) fn from_json(description: &serde_json::Value) -> anyhow::Result<System> {
+        Ok(json::from_value::<SystemRef>(description)?.system()?)
     }
 }
 

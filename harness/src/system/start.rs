@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use super::node_context::{Substitute, substitute_plain};
-use super::{NodeContext, System, shell};
+use super::{Mistake, NodeContext, System, shell};
 use crate::console::names::value_name;
 
 impl System {
@@ -84,17 +84,18 @@ impl System {
     /// Returns the number of nodes that are no observers.
     ///
     /// # Errors
-    /// A sentence, if `voters` is no such number.
-    pub(super) fn voter_count(&self) -> Result<usize, String> {
+    /// `voters` is no such number.
+    pub(super) fn voter_count(&self) -> Result<usize, Mistake> {
         let voters = self.voters.as_deref().map(|text| self.fill_parameters(text, substitute_plain));
         if voters.is_some() == self.each_observer.is_empty() {
-            return Err("`voters` and `each-observer` need each other".to_owned());
+            return Err(Mistake::new(&["voters", "each-observer"], "`voters` and `each-observer` need each other"));
         }
 
         match voters.as_deref() {
             None | Some("all") => Ok(usize::MAX),
-            Some(text) => (text.parse().ok().filter(|count| *count > 0))
-                .ok_or_else(|| format!("`voters` is {text:?}: expected a number from 1 on, or `all`")),
+            Some(text) => (text.parse().ok().filter(|count| *count > 0)).ok_or_else(|| {
+                Mistake::new(&["voters"], format!("`voters` is {text:?}: expected a number from 1 on, or `all`"))
+            }),
         }
     }
 

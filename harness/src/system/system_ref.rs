@@ -1,5 +1,6 @@
 //! The system of a test, as test files name it.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::io;
 use std::path::Path;
@@ -9,10 +10,11 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{System, SystemError, Version};
+use super::{NodeCounts, System, SystemError, Version};
 
 /// The system of a test. A test file has its name, the path of a file that describes it, or the whole description.
 #[derive(Clone, Debug, PartialEq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum SystemRef {
     /// The name of a built-in system; in input also the path of a file.
@@ -87,29 +89,48 @@ impl SystemRef {
         }
     }
 
-    /// Returns the system's description.
+    /// Returns a copy of the system's description.
     ///
     /// # Errors
     /// The name is unknown.
     pub fn system(&self) -> Result<System, SystemError> {
+        self.description().map(Cow::into_owned)
+    }
+
+    /// Returns the system's description, without parsing it again.
+    ///
+    /// # Errors
+    /// The name is unknown.
+    pub(crate) fn description(&self) -> Result<Cow<'_, System>, SystemError> {
         match self {
-            SystemRef::Named(name) => System::named(name),
-            SystemRef::Described(system) => Ok(System::clone(system)),
+            SystemRef::Named(word) => System::built_in(word),
+            SystemRef::Described(system) => Ok(Cow::Borrowed(system)),
         }
+    }
+
+    /// Returns its description if this program has one. Commands refuse other names when they read them, but a run may
+    /// have been recorded by a program with replicas of its own.
+    pub(crate) fn known(&self) -> Option<Cow<'_, System>> {
+        self.description().ok()
+    }
+
+    /// Returns the numbers of nodes that it supports.
+    pub(crate) fn node_counts(&self) -> NodeCounts {
+        self.known().map(|system| system.nodes).unwrap_or_default()
     }
 
     /// Returns the built-in replica that it runs; `None` for other or unknown systems.
     #[must_use]
     pub fn replica(&self) -> Option<ReplicaKind> {
-        self.system().ok()?.replica
+        self.known()?.replica
     }
 
     /// Returns the workload of a test that names none.
     #[must_use]
     pub fn usual_workload(&self) -> String {
-        let of_system =
-            |system: System| system.workload.or_else(|| Some(system.protocol?.usual_workload()?.to_owned()));
-        self.system().ok().and_then(of_system).unwrap_or_else(SystemRef::common_workload)
+        let Some(system) = self.known() else { return SystemRef::common_workload() };
+        let of_protocol = || Some(system.protocol?.usual_workload()?.to_owned());
+        system.workload.clone().or_else(of_protocol).unwrap_or_else(SystemRef::common_workload)
     }
 
     /// Returns the workload of a system that names none.
@@ -141,7 +162,8 @@ impl fmt::Display for SystemRef {
     }
 }
 
-/// This is not derived, since the errors of an untagged enum would have no line.
+/// This is not derived, since the errors of an untagged enum would have no line. It checks no meaning: a recorded run
+/// opens whatever rules have been added since.
 impl<'de> Deserialize<'de> for SystemRef {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<SystemRef, D::Error> {
         struct SystemRefVisitor;
@@ -159,7 +181,6 @@ impl<'de> Deserialize<'de> for SystemRef {
 
             fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<SystemRef, A::Error> {
                 let system = System::deserialize(MapAccessDeserializer::new(map))?;
-                system.check_keys().map_err(de::Error::custom)?;
                 Ok(SystemRef::Described(Box::new(system)))
             }
         }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 /// The name of a release, such as `3.5.16`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "String"))]
 #[serde(try_from = "String", into = "String")]
 pub struct Version(String);
 

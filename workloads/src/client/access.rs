@@ -24,6 +24,7 @@ pub struct Access {
 
 /// An account at the system under test.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Login {
     /// The user's name.
@@ -45,6 +46,7 @@ impl fmt::Debug for Login {
 
 /// The PEM files for TLS.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Tls {
     /// The authority that has signed the nodes' certificates.

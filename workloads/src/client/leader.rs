@@ -20,6 +20,7 @@ use super::{Client, Connect, ROLE_TIMEOUT, Role, Target, transcript};
 
 /// A request that finds out if a node leads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Leader {
     /// The HTTP request that asks the node, unless a command does. In it, `{ip}` is the node's address and `{id}` its
@@ -57,6 +58,7 @@ pub struct Leader {
     pub follows: Option<Value>,
     /// The timeout of the request, if it is not the default.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub timeout: Option<Duration>,
 }
 

@@ -6,6 +6,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::history::Kind;
+#[cfg(test)]
+use crate::schema;
 
 /// The key of [`Mapping::operations`] and [`Mapping::outcomes`] that stands for all values without a key of their own.
 pub(super) const ANY: &str = "*";
@@ -14,10 +16,12 @@ pub(super) const IGNORE: &str = "ignore";
 
 /// The meaning of a log's columns and values. What it does not mention has its meaning in the schema.
 #[derive(Clone, Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 #[non_exhaustive]
 pub struct Mapping {
     /// The column of each field. That of a nested member of JSON is its path, such as `http.status`.
+    #[cfg_attr(test, schemars(with = "BTreeMap<schema::Words<Field>, String>"))]
     pub columns: BTreeMap<Field, String>,
     /// The operation for each value of the field `f`; `ignore` leaves a row out.
     pub operations: BTreeMap<String, String>,
@@ -27,8 +31,10 @@ pub struct Mapping {
     /// How arguments and results are written.
     pub values: ValueForm,
     /// The unit of times that are numbers.
+    #[cfg_attr(test, schemars(with = "Option<schema::Words<TimeUnit>>"))]
     pub time_unit: Option<TimeUnit>,
     /// The unit of durations.
+    #[cfg_attr(test, schemars(with = "Option<schema::Words<TimeUnit>>"))]
     pub duration_unit: Option<TimeUnit>,
     /// True if a client is the same in all files that have its name.
     pub shared_clients: bool,
@@ -104,6 +110,7 @@ impl fmt::Display for Field {
 
 /// The meaning of a status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum Status {
@@ -132,6 +139,7 @@ impl Status {
 
 /// The way in which arguments and results are written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum ValueForm {

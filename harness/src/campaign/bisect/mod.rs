@@ -173,14 +173,14 @@ impl Bisection<'_> {
         let ReleaseRange { oldest, newest } = self.range.clone();
         for end in [&oldest, &newest] {
             let test = self.test_of(end, 0);
-            let (_, workload) = test.resolve(lab.backend())?;
+            let workload = test.resolved()?.workload_for(lab.backend())?;
             for finding in self.findings {
                 test.check_finding(finding, &workload)
                     .map_err(|why| Failure::BadArguments(format!("--finding {why}")))?;
             }
         }
 
-        let mut releases = self.spec.system.system()?.listed_releases();
+        let mut releases = self.spec.system.description()?.listed_releases();
         releases.retain(|release| oldest < *release && *release < newest);
         releases.extend([oldest, newest]);
         Ok(releases.into_iter().collect())

@@ -19,6 +19,7 @@ use super::space::SearchSpace;
 use crate::nemesis::episodes::Approach;
 use crate::spec::TestSpec;
 use crate::store;
+use crate::store::json;
 
 /// The most tests that are kept, since the whole file is written every minute. Those whose feature has become the most
 /// common go first.
@@ -73,7 +74,7 @@ impl Corpus {
         let given = DrawnTest::without_script(&TestSpec { seed: 0, ..base.clone() });
         let times = (base.ttl, base.recovery, base.fault_gap, base.fault_hold);
         let options =
-            serde_json::to_vec(&(given, times, space.is_fixed(), without)).context("cannot name the corpus")?;
+            json::compact(&(given, times, space.is_fixed(), without)).context("cannot name the corpus")?.into_bytes();
         Ok(folder.join(format!("corpus-{:08x}.json", crc32fast::hash(&options))))
     }
 
@@ -105,7 +106,7 @@ impl Corpus {
         merged.merge(Corpus::read(path)?);
 
         let temporary = path.with_extension("tmp");
-        store::write(&temporary, &serde_json::to_vec(&merged).context("cannot write the corpus as JSON")?)?;
+        store::write(&temporary, json::compact(&merged).context("cannot write the corpus as JSON")?.as_bytes())?;
         fs::rename(&temporary, path).with_context(advice)
     }
 

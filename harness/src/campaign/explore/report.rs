@@ -13,6 +13,7 @@ use super::measure::{Measurements, MissedElection};
 use crate::console::exit::Exit;
 use crate::run::runner::caveats::NO_FAILOVER;
 use crate::store;
+use crate::store::json;
 
 /// The result of a search.
 #[derive(Serialize)]
@@ -73,7 +74,7 @@ impl SearchReport {
     }
 
     pub(crate) fn to_json(&self) -> Result<String> {
-        Ok(serde_json::to_string_pretty(self).context("cannot write the search's report as JSON")? + "\n")
+        Ok(json::pretty(self).context("cannot write the search's report as JSON")? + "\n")
     }
 
     /// Writes it to the folder of its search, and points `latest` at that.

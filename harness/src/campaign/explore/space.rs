@@ -135,7 +135,7 @@ impl SearchSpace {
         space.choose_faults()?;
 
         // An option that no run could have is refused now, and not by each run.
-        space.with_overrides(space.plain_test()).resolve(backend)?;
+        space.with_overrides(space.plain_test()).resolved()?.workload_for(backend)?;
         Ok(space)
     }
 
@@ -153,13 +153,11 @@ impl SearchSpace {
         let system = &self.system;
         let promises = |level| system.promises.as_ref().is_none_or(|all| all.reads.iter().any(|it| it.implies(level)));
         let supported = system.client_binding().workloads();
+        let lacking = system.lacking_extensions()?;
+
         let mut broken = Vec::new();
         let mut unfit = Vec::new();
         let mut undeclared = Vec::new();
-
-        if let Some(wrong) = system.wrong_extensions().into_iter().next() {
-            return Err(Failure::BadArguments(wrong));
-        }
 
         for info in registry::list().iter().filter(|info| supported.contains(&info.name)) {
             let is_promised = match info.demand() {
@@ -169,9 +167,7 @@ impl SearchSpace {
             };
             let spec = TestSpec { workload: info.name.to_owned(), ..base.clone() };
             match is_promised {
-                _ if info.is_extension() && !system.extensions.contains(&spec.workload) => {
-                    undeclared.push(spec.workload);
-                }
+                _ if lacking.contains(&info.name) => undeclared.push(spec.workload),
                 false => broken.push(spec.workload),
                 true if spec.workload_over(system.client_binding()).is_err() => unfit.push(spec.workload),
                 true => self.workloads.push(spec.workload),
@@ -193,7 +189,7 @@ impl SearchSpace {
         let named = self.request.faults.as_ref().map(|set| set.choices_of(self.backend, &self.request.base.system));
         if let Some(named) = &named {
             let spec = TestSpec { faults: named.clone(), nodes: self.fewest_nodes(), ..self.request.base.clone() };
-            spec.resolve(self.backend)?;
+            spec.resolved()?.workload_for(self.backend)?;
         }
 
         // Episodes choose their own moments, so only the kind of `kill@point` counts.
@@ -209,13 +205,9 @@ impl SearchSpace {
             }
         }
 
-        if let Some(tolerated) = self.system.tolerates.as_ref().filter(|_| !is_named) {
-            if let Some(wrong) = self.system.wrong_tolerated(&FaultKind::names()).into_iter().next() {
-                return Err(Failure::BadArguments(wrong));
-            }
-
-            let kinds = self.kinds().into_iter().filter(|kind| !tolerated.iter().any(|name| name == kind.name()));
-            let kinds: Vec<FaultKind> = kinds.collect();
+        if !is_named {
+            let tolerated = self.system.tolerated_faults()?;
+            let kinds: Vec<FaultKind> = self.kinds().into_iter().filter(|kind| !tolerated.contains(kind)).collect();
             self.remove_faults(&kinds, "the system's file does not list them under `tolerates`");
         }
         self.require_faults()
@@ -352,7 +344,7 @@ impl SearchSpace {
         if LARGE_VALUES.draw(rng) {
             spec = self.if_supported(TestSpec { value_size, ..spec.clone() }).unwrap_or(spec);
         }
-        if RESUMING_CLIENTS.draw(rng) && self.system.client.is_empty() {
+        if RESUMING_CLIENTS.draw(rng) && !self.system.has_client_program() {
             spec = self.if_supported(TestSpec { resume: true, ..spec.clone() }).unwrap_or(spec);
         }
         self.with_overrides(spec)

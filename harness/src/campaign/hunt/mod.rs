@@ -28,7 +28,7 @@ use grudge_nodes::replica::bugs::Bug;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::campaign::shrink::{ExactRunner, ShrinkSearch};
+use crate::campaign::shrink::{Goal, Origin, ShrinkSearch, Shrinker};
 use crate::console::exit::Failure;
 use crate::console::interrupt;
 use crate::finding::Findings;
@@ -170,8 +170,9 @@ fn first_seed(rng: &mut ChaCha8Rng) -> u64 {
 /// Returns the faults that a run needs in order to fail, in words.
 fn isolate_faults(lab: &mut Lab, spec: &TestSpec, budget: Duration) -> Result<Vec<String>, Failure> {
     let trial = lab.run_one(spec.clone())?;
-    let mut runner = ExactRunner::in_lab(lab.another(), Findings::of(trial.judgements()), ISOLATION_SEEDS, budget);
-    let mut search = ShrinkSearch::new(&mut runner, &|_| {});
+    let goal = Goal::Findings(Findings::of(trial.judgements()));
+    let mut shrinker = Shrinker::new(lab.another(), goal, Origin::Test { tries: ISOLATION_SEEDS }, budget);
+    let mut search = ShrinkSearch::new(&mut shrinker, &|_| {});
 
     let Some(failing) = search.reproduce(spec, &trial.schedule()?)? else { return Ok(Vec::new()) };
     Ok(search.isolate(failing).script.iter().map(|step| step.fault.to_string()).collect())

@@ -12,6 +12,7 @@ use super::round::{Detection, HuntRound};
 use super::scenario::BugScenario;
 use crate::console::names::value_name;
 use crate::store;
+use crate::store::json;
 
 /// The subfolder of a store with one folder per hunt.
 const FOLDER: &str = "hunt";
@@ -163,7 +164,7 @@ impl HuntReport {
     /// # Errors
     /// None that a hunt can cause.
     pub fn to_json(&self) -> Result<String> {
-        Ok(serde_json::to_string_pretty(self).context("cannot write the results as JSON")? + "\n")
+        Ok(json::pretty(self).context("cannot write the results as JSON")? + "\n")
     }
 
     /// Reads a report.

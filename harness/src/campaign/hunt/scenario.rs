@@ -4,14 +4,15 @@
 use std::time::Duration;
 
 use grudge_nodes::replica::bugs::Bug;
-use serde::de::Error as _;
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
+use toml::Table;
 
 use crate::campaign::suite::museum::planted;
 use crate::fault::BackendKind;
 use crate::lab::Abilities;
 use crate::nemesis::{FaultSelector, FaultSet, Step};
 use crate::spec::{self, Overrides, TestSpec};
+use crate::store::table;
 use crate::system::SystemRef;
 
 /// The default number of nodes of a scenario, whatever its system's own is.
@@ -32,7 +33,7 @@ pub struct BugScenario {
 
 /// The test that finds a bug on real processes, if there is one.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
-#[serde(untagged)]
+#[serde(try_from = "Table")]
 #[allow(clippy::large_enum_variant, reason = "there is one for each bug, and a box would change the public type")]
 pub enum RealScenario {
     /// The bug cannot be found there.
@@ -46,27 +47,51 @@ pub enum RealScenario {
 
 /// A test without its bug and its seed. Absent settings have defaults.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(try_from = "Table")]
 pub struct ScenarioTest {
     /// The name of the workload.
     pub workload: String,
     /// The faults to draw from; all supported ones if absent.
-    #[serde(default)]
     pub faults: Option<Vec<FaultSelector>>,
     /// A script of faults, in place of random ones.
-    #[serde(default)]
     pub script: Vec<Step>,
     /// All other keys.
-    #[serde(flatten, deserialize_with = "scenario_options")]
     options: Overrides,
 }
 
-/// Reads the options of a scenario, and refuses those that a hunt does not take.
-fn scenario_options<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Overrides, D::Error> {
-    let options = Overrides::deserialize(deserializer)?;
-    match options.refused_in_hunts() {
-        Some(setting) => Err(D::Error::custom(format!("a scenario cannot have `{setting}`"))),
-        None => Ok(options),
+/// The keys of a scenario that are no options.
+#[derive(Deserialize)]
+struct OwnKeys {
+    workload: String,
+    faults: Option<Vec<FaultSelector>>,
+    #[serde(default)]
+    script: Vec<Step>,
+}
+
+// With serde's `flatten` and `untagged`, the code that reads options and faults would be compiled twice more.
+impl TryFrom<Table> for ScenarioTest {
+    type Error = String;
+
+    fn try_from(mut keys: Table) -> Result<ScenarioTest, String> {
+        let OwnKeys { workload, faults, script } = table::read(&keys)?;
+        keys.retain(|key, _| !["workload", "faults", "script"].contains(&key));
+
+        let options: Overrides = table::read(&keys)?;
+        match options.refused_in_hunts() {
+            Some(setting) => Err(format!("a scenario cannot have `{setting}`")),
+            None => Ok(ScenarioTest { workload, faults, script, options }),
+        }
+    }
+}
+
+impl TryFrom<Table> for RealScenario {
+    type Error = String;
+
+    fn try_from(keys: Table) -> Result<RealScenario, String> {
+        match keys.get("impossible").and_then(toml::Value::as_str) {
+            Some(reason) => Ok(RealScenario::Impossible { impossible: reason.to_owned() }),
+            None => ScenarioTest::try_from(keys).map(RealScenario::Possible),
+        }
     }
 }
 

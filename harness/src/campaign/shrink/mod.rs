@@ -32,7 +32,6 @@ mod node_name;
 pub(super) mod omissions;
 mod passes;
 mod policy;
-mod runners;
 mod search;
 mod shrinker;
 mod shrunk_test;
@@ -46,13 +45,13 @@ pub use failed_run::{FailedRun, scripted};
 pub use file::{recorded_failure, text};
 pub(super) use node_name::node_id;
 pub(crate) use policy::Origin;
-#[doc(hidden)]
-pub use runners::{ExactRunner, RepeatingRunner};
 pub use search::{CandidateRunner, SearchStats, ShrinkSearch};
 pub(crate) use shrinker::{SearchEnd, Shrinker};
 pub(crate) use shrunk_test::{Reliability, ShrunkTest};
 
 #[doc(hidden)]
-pub use crate::finding::Findings as FailureKind;
+pub use super::released::{
+    ExactRunner, ExactRunner as SimulationRunner, RepeatingRunner, RepeatingRunner as ProcessRunner, simulate,
+};
 #[doc(hidden)]
-pub use {super::released::simulate, ExactRunner as SimulationRunner, RepeatingRunner as ProcessRunner};
+pub use crate::finding::Findings as FailureKind;

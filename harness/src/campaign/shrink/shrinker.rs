@@ -123,7 +123,7 @@ impl Shrinker {
     }
 
     /// Returns the run in which the smallest candidate has failed.
-    pub(super) fn last_failure(&self) -> Option<&Trial> {
+    pub(in crate::campaign) fn last_failure(&self) -> Option<&Trial> {
         self.accepted.last().map(|accepted| &accepted.trial)
     }
 

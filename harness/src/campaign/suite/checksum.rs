@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use crc32fast::Hasher;
 
 use crate::spec::TestSpec;
+use crate::store::json;
 
 /// Computes the checksums of tests, and reads each program only once.
 #[derive(Default)]
@@ -16,15 +17,15 @@ pub(crate) struct Checksums {
 impl Checksums {
     /// Returns the checksum of a test and of the files that the command of its system names.
     pub(super) fn of(&mut self, spec: &TestSpec) -> u32 {
-        let system = spec.system.system().ok();
+        let system = spec.system.known();
         let source = system.as_ref().and_then(|system| system.source.as_ref());
 
         // The same files in another checkout are no change.
-        let test = serde_json::to_string(spec).unwrap_or_default();
+        let test = json::compact(spec).unwrap_or_default();
         let mut hasher = Hasher::new();
         hasher.update(source.map_or(test.clone(), |source| source.without_root(&test)).as_bytes());
 
-        let words = system.map(|system| system.command).unwrap_or_default();
+        let words = system.as_ref().map(|system| system.command.as_slice()).unwrap_or_default();
         let files = words.iter().flat_map(|word| word.split_whitespace().chain([word.as_str()])).map(Path::new);
         for file in files.filter(|file| file.is_absolute() && file.is_file()).collect::<BTreeSet<_>>() {
             hasher.combine(self.programs.entry(file.to_owned()).or_insert_with(|| hash_of_file(file)));

@@ -18,8 +18,8 @@ pub(crate) fn run_in(
     store: &Path,
     stop: &Stop,
 ) -> TestOutcome {
-    match test.spec.configured_system().and_then(|system| system.installed().map(|()| system)) {
-        Ok(system) => lab.note_installed(&system),
+    match test.spec.resolved().and_then(|test| test.system().installed().map(|()| test)) {
+        Ok(test) => lab.note_installed(test.system()),
         Err(error) if when_missing == WhenMissing::Skip => return TestOutcome::Skipped { reason: error.to_string() },
         Err(error) => return TestOutcome::Broken { reason: error.to_string() },
     }
@@ -37,9 +37,9 @@ pub(crate) fn run_in(
 /// Installs the releases of these tests. One that cannot be installed is reported here, and by each of its tests.
 pub(crate) fn install_releases(tests: &[SuiteTest]) {
     let mut tried = Installations::default();
-    for system in tests.iter().flat_map(|test| test.spec.configured_system()) {
-        if tried.note(&system)
-            && let Err(error) = system.install()
+    for test in tests.iter().flat_map(|test| test.spec.resolved()) {
+        if tried.note(test.system())
+            && let Err(error) = test.system().install()
         {
             tracing::warn!("{error}");
         }

@@ -48,27 +48,34 @@ use crate::spec::{self, Overrides, TestSpec};
 use crate::store::bundled::{self, BundledFile, BundledKind};
 use crate::system::{SystemRef, is_path};
 
-/// The whole file.
+/// A suite: many tests that are run as one.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-struct File {
+pub(crate) struct SuiteFile {
+    /// The time for the whole suite. Tests that do not fit are reported as not run.
     budget: Option<SignedDuration>,
     #[serde(default)]
     seeds: SeedSetting,
     #[serde(default)]
     when_missing: WhenMissing,
+    /// The options of all tests, as `grudge test` has them.
     #[serde(default)]
     set: Overrides,
     #[serde(default)]
+    #[cfg_attr(test, schemars(with = "Vec<Matrix>"))]
     matrix: Vec<Spanned<Matrix>>,
     #[serde(default)]
+    #[cfg_attr(test, schemars(with = "Vec<Single>"))]
     test: Vec<Spanned<Single>>,
     atlas: Option<AtlasSettings>,
+    #[cfg_attr(test, schemars(with = "Option<MuseumSettings>"))]
     museum: Option<Spanned<MuseumSettings>>,
 }
 
 /// A `[[matrix]]` of the file.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct Matrix {
     systems: Vec<String>,
@@ -86,6 +93,7 @@ struct Matrix {
 
 /// A set of faults, as the command line writes it.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "String"))]
 #[serde(try_from = "String")]
 struct Faults {
     text: String,
@@ -116,6 +124,7 @@ impl Faults {
 
 /// A rule that excludes all combinations of a matrix that match every given key.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct Exclusion {
     system: Option<String>,
@@ -133,6 +142,7 @@ impl Exclusion {
 
 /// A `[[test]]` of the file.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct Single {
     name: Option<String>,
@@ -167,7 +177,7 @@ impl Suite {
     /// Parses the text of a suite file.
     pub(crate) fn parse_for(backend: BackendKind, path: &Path, text: &str, seed: u64) -> Result<Suite, Failure> {
         let invalid = |error: &dyn Display| Failure::BadArguments(format!("{}: {error}", path.display()));
-        let file: File = toml::from_str(text).map_err(|error| invalid(&error))?;
+        let file: SuiteFile = toml::from_str(text).map_err(|error| invalid(&error))?;
         if file.budget.is_some_and(|budget| !budget.is_positive()) {
             return Err(invalid(&"`budget` must be more than 0"));
         }
@@ -250,7 +260,7 @@ struct Reader<'a> {
     folder: &'a Path,
     /// Set unless the suite comes with grudge.
     is_on_disk: bool,
-    file: &'a File,
+    file: &'a SuiteFile,
     rng: ChaCha8Rng,
     tests: Vec<SuiteTest>,
     left_out: Vec<ExcludedTests>,
@@ -455,6 +465,10 @@ impl Reader<'_> {
         };
 
         let mut spec = spec.map_err(|error| error.to_string())?;
+        if let SystemRef::Described(system) = &spec.system {
+            spec::warn_of_mistakes(system, Some(&path));
+        }
+
         let mut another = None;
         if let Some(word) = system {
             let (path, system_ref) = self.system_ref(word)?;
@@ -473,7 +487,7 @@ impl Reader<'_> {
     /// Returns the argument that names a system on a command line, and the system.
     fn system_ref(&self, word: &str) -> Result<(PathBuf, SystemRef), String> {
         let path = if is_path(word) { self.folder.join(word) } else { word.into() };
-        let system_ref = SystemRef::from(word).described(self.folder).map_err(|error| error.to_string())?;
+        let system_ref = spec::open_system(word, self.folder).map_err(|error| error.to_string())?;
         Ok((path, system_ref))
     }
 
@@ -482,7 +496,8 @@ impl Reader<'_> {
         let Draft { name, from, spec, expect, fault_set, museum } = draft;
         let sentence = |error: Failure| format!("{name}: {error}");
         spec.check().map_err(sentence)?;
-        let (_, workload) = spec.resolve(self.backend).map_err(sentence)?;
+        let test = spec.resolved().map_err(|error| sentence(error.into()))?;
+        let workload = test.workload_for(self.backend).map_err(sentence)?;
         lab::check(self.backend, &spec).map_err(sentence)?;
 
         let check = |finding: &_| spec.check_finding(finding, &workload);

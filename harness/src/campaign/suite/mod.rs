@@ -96,6 +96,7 @@ pub struct Suite {
 
 /// The result of a test if its system is not installed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum WhenMissing {
     /// An error of the harness, since a required test was not run.

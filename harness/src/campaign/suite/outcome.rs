@@ -111,6 +111,7 @@ impl TestOutcome {
 
 /// The expected outcome of a test.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "String"))]
 #[serde(try_from = "String", into = "String")]
 pub enum Expect {
     /// All checks pass.

@@ -18,6 +18,7 @@ use super::{ExcludedTests, Suite, junit, markdown};
 use crate::console::exit::Exit;
 use crate::console::names::{counted, quoted};
 use crate::store;
+use crate::store::json;
 
 /// The report of a suite, as `suite.json` holds it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -169,7 +170,7 @@ impl SuiteReport {
     /// # Errors
     /// None that a suite can cause.
     pub fn to_json(&self) -> Result<String> {
-        Ok(serde_json::to_string_pretty(self).context("cannot write the results as JSON")? + "\n")
+        Ok(json::pretty(self).context("cannot write the results as JSON")? + "\n")
     }
 
     /// Writes `suite.json`, `suite.md` and `junit.xml` into the suite's folder, and `museum.md` if it has a museum.

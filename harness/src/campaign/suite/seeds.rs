@@ -13,6 +13,7 @@ const MAX_SEEDS: u64 = 1_000_000;
 
 /// Seeds as a suite file sets them: `3` for so many new ones, `[1, 2]` for these, `"0..10"` for a range.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged, expecting = "`seeds` is a number of new seeds, a list such as [1, 2], or a range such as \"0..10\"")]
 pub enum SeedSetting {
     /// So many, drawn from the suite's seed.

@@ -18,6 +18,7 @@ use crate::report::Results;
 use crate::report::html::layout::table;
 use crate::report::plot::picture::HistoryPlots;
 use crate::store::RunFolder;
+use crate::store::table;
 
 /// Maximum length of a cell in characters.
 const MAX_FACT_LENGTH: usize = 1_000;
@@ -108,6 +109,6 @@ fn faults(run: &Results) -> Facts {
 }
 
 fn test(run: &Results) -> Facts {
-    let table = toml::Table::try_from(&run.spec).unwrap_or_default();
-    table.into_iter().map(|(key, value)| (key, value.to_string())).collect()
+    let keys = table::of(&run.spec).unwrap_or_default();
+    keys.into_iter().map(|(key, value)| (key, value.to_string())).collect()
 }

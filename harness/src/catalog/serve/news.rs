@@ -77,7 +77,13 @@ impl<'c> News<'c> {
     /// Says in how many runs a defect has shown since its first, of the tests that have ever shown it.
     pub(super) fn rate(&self, defect: &FailureGroup<'c>) -> String {
         let since = defect.first_seen().started;
-        let tests: BTreeSet<_> = defect.runs.iter().copied().map(Test::of).collect();
+        let mut tests = Vec::new();
+        for test in defect.runs.iter().copied().map(Test::of) {
+            if !tests.contains(&test) {
+                tests.push(test);
+            }
+        }
+
         let runs: usize = tests.iter().map(|test| self.by_test[test].partition_point(|run| run.started >= since)).sum();
         format!("{} of {}", defect.runs.len(), counted(runs, "run"))
     }

@@ -262,5 +262,5 @@ fn parse_skew(text: &str) -> Result<SignedDuration, String> {
 /// Parses JSON, or takes a bare word as a string.
 #[expect(clippy::unnecessary_wraps, reason = "the shape of a parser of arguments")]
 fn parse_json(text: &str) -> Result<Value, String> {
-    Ok(serde_json::from_str(text).unwrap_or_else(|_| Value::String(text.to_owned())))
+    Ok(serde_json::from_slice(text.as_bytes()).unwrap_or_else(|_| Value::String(text.to_owned())))
 }

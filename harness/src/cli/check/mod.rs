@@ -22,6 +22,7 @@ use crate::console::status::StatusLine;
 use crate::console::text::escaped;
 use crate::report::terminal;
 use crate::store;
+use crate::store::json;
 
 mod args;
 mod bytes;
@@ -96,7 +97,7 @@ pub(super) fn run(args: &CheckArgs) -> Result<Exit, Failure> {
 
 fn print(judged: &[CheckedHistory], args: &CheckArgs) -> anyhow::Result<()> {
     let text = if args.json {
-        serde_json::to_string_pretty(judged).context("cannot write the results as JSON")? + "\n"
+        json::pretty(judged).context("cannot write the results as JSON")? + "\n"
     } else {
         judged.iter().map(CheckedHistory::to_text).collect::<String>() + &checked::summary(judged)
     };
@@ -213,7 +214,9 @@ impl<'a> Task<'a> {
 
     /// Returns a note if `--independent` has had no effect.
     fn unsplit_note(&self, is_keyed: bool) -> Option<String> {
-        let has_no_effect = self.args.independent == Some(true) && !is_keyed;
-        has_no_effect.then(|| "--independent had no effect, since the history has keys of its own".to_owned())
+        if self.args.independent != Some(true) || is_keyed {
+            return None;
+        }
+        Some("--independent had no effect, since the history has keys of its own".to_owned())
     }
 }

@@ -24,7 +24,7 @@ pub(super) fn check(folder: &Path, args: &CheckArgs) -> Result<CheckedHistory, F
     let results = Results::read(&run).map_err(unreadable)?;
     let history = history_file::read(&run.history()).map_err(unreadable)?;
 
-    let workload = results.spec.workload_over(results.spec.system.system()?.client_binding())?;
+    let workload = results.spec.workload_over(results.spec.system.description()?.client_binding())?;
     let checks = workload.checks.into_iter().map(|check| check.repeating(&results.judgements));
     let mut checks = check_all(checks.collect(), &history);
     let calls = history.events.iter().filter(|event| event.kind == Kind::Invoke && event.process != Process::Nemesis);
@@ -33,8 +33,12 @@ pub(super) fn check(folder: &Path, args: &CheckArgs) -> Result<CheckedHistory, F
     let mut recorded = results.judgements;
     recorded.retain(|record| checks.iter().all(|check| check.checker != record.checker));
     let names: Vec<&str> = recorded.iter().map(|record| record.checker.as_str()).collect();
-    let note = (!names.is_empty())
-        .then(|| format!("these need more than the history, and are as the run recorded them: {}", names.join(", ")));
+    let note = match names.is_empty() {
+        true => None,
+        false => {
+            Some(format!("these need more than the history, and are as the run recorded them: {}", names.join(", ")))
+        }
+    };
 
     checks.extend(recorded);
     let checked = CheckedHistory::of_run(name, calls.count(), checks, note);

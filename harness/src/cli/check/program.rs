@@ -77,7 +77,7 @@ impl ModelProgram {
     fn ask(&mut self, question: &Question) -> Result<Option<Value>, String> {
         writeln!(self.questions, "{}", line(question)).map_err(|_| ENDED)?;
         let answer = self.answer()?;
-        match serde_json::from_str(&answer) {
+        match serde_json::from_slice(answer.as_bytes()) {
             Ok(Value::Null) => Ok(None),
             Ok(Value::Object(mut answer)) if answer.len() == 1 && answer.contains_key("state") => {
                 Ok(answer.remove("state"))

@@ -58,8 +58,10 @@ impl Watchdog {
         let memory = self.memory?;
         let most = (memory as u64).saturating_add(memory as u64 / 10).max(MIN_BYTES);
         let status = procfs::process::Process::myself().and_then(|process| process.statm()).ok()?;
-        let is_exceeded = status.resident * procfs::page_size() > most;
-        is_exceeded.then(|| format!("out of memory ({memory} bytes); a larger --memory may decide it"))
+        if status.resident * procfs::page_size() <= most {
+            return None;
+        }
+        Some(format!("out of memory ({memory} bytes); a larger --memory may decide it"))
     }
 }
 

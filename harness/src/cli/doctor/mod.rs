@@ -14,6 +14,7 @@ use super::hosts_args::HostsArgs;
 use crate::cluster::doctor::{CapabilityCheck, CapabilityState, examine};
 use crate::console::exit::{Exit, Failure};
 use crate::report::terminal;
+use crate::store::json;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -57,11 +58,7 @@ fn show(
     checks: &[CapabilityCheck],
     text: impl FnOnce() -> String,
 ) -> Result<Exit, Failure> {
-    let text = if json {
-        serde_json::to_string_pretty(value).context("cannot write the results as JSON")? + "\n"
-    } else {
-        text()
-    };
+    let text = if json { json::pretty(value).context("cannot write the results as JSON")? + "\n" } else { text() };
 
     terminal::print(&text);
     let missing = checks.iter().any(|check| matches!(check.state, CapabilityState::Missing { .. }));

@@ -33,12 +33,12 @@ pub(super) fn on_start(system: &System, error: &str) -> String {
 
     if error.contains("was not ready") {
         let port = system.client_port;
-        advice.extend((!was_reached).then(|| {
-            format!(
+        if !was_reached {
+            advice.push(format!(
                 "Each node must accept connections on port {port} (`client-port`) of its address {{ip}}, or of \
                  0.0.0.0. Clients cannot reach one that listens on localhost."
-            )
-        }));
+            ));
+        }
         advice.push("If it only starts slowly, set `patience = \"2m\"`.".to_owned());
     }
     advice.join("\n")

@@ -1,6 +1,6 @@
 //! `grudge maelstrom`: tests a program for Maelstrom, with Maelstrom's options.
 //!
-//! The options become a system and the arguments of `grudge test` or `grudge explore`, which do the rest.
+//! The options become a system and the request for a test or a search, which do the rest.
 
 mod ignored;
 mod models;
@@ -12,19 +12,22 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::PossibleValuesParser;
-use clap::{Args, Command, FromArgMatches, Subcommand};
+use clap::{Args, Subcommand};
 use grudge_workloads::maelstrom::{self, LoadOptions, Share};
+use jiff::SignedDuration;
 use serde_json::json;
 
 use self::ignored::IgnoredArgs;
 use self::models::ConsistencyModel;
 use super::explore::{self, ExploreArgs};
 use super::serve::{self, ServeArgs};
+use super::spec_args::SpecArgs;
 use super::test::{self, TestArgs};
 use crate::console::exit::{Exit, Failure};
 use crate::linux::net::MAX_NODES;
-use crate::nemesis::FaultSelector;
-use crate::spec::fresh_seed;
+use crate::nemesis::{FaultSet, TimeRange};
+use crate::spec::require::Require;
+use crate::spec::{self, Overrides, Rate, fresh_seed};
 use crate::system::{LatencyDistribution, Limit, Limits, MaelstromOptions, System, Topology};
 
 const EXAMPLES: &str = "\
@@ -35,6 +38,9 @@ Examples:
 
 /// The number of nodes if no option gives one.
 const DEFAULT_NODES: usize = 5;
+/// Maelstrom's length of a test, and its rate, if no option gives them.
+const DEFAULT_TIME: Duration = Duration::from_secs(60);
+const DEFAULT_RATE: Rate = Rate::PerSecond(5.0);
 
 /// The characters that typesetting puts in the place of hyphens.
 const DASHES: [char; 6] = ['\u{2010}', '\u{2011}', '\u{2012}', '\u{2013}', '\u{2014}', '\u{2212}'];
@@ -71,13 +77,13 @@ struct MaelstromTest {
 #[derive(Debug, Args)]
 struct MaelstromSearch {
     /// Time limit of the search
-    #[arg(long, value_name = "T", default_value = "10m")]
-    budget: String,
+    #[arg(long, value_name = "T", default_value = "10m", value_parser = explore::parse_budget)]
+    budget: SignedDuration,
     /// End the search at its first finding, and shrink that
     #[arg(long)]
     until_failure: bool,
     /// Number of runs at a time [default: as many as the machine carries]
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
     #[command(flatten)]
     program: ProgramArgs,
@@ -114,11 +120,11 @@ struct ProgramArgs {
     time_limit: Option<Duration>,
     /// Requests a second of all clients together, 0 for none, or `max` [default: 5]
     #[arg(long, value_name = "RATE")]
-    rate: Option<String>,
+    rate: Option<Rate>,
     /// The faults, separated by commas: partition, and beyond Maelstrom pause, kill, clock, messages:drop:TYPE and all
     /// others of `grudge list faults` [default: none; in a search partition, pause, clock and messages]
     #[arg(long, alias = "faults", value_name = "F,…")]
-    nemesis: Option<String>,
+    nemesis: Option<FaultSet>,
     /// Mean latency of messages between nodes and services, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 0, value_parser = clap::value_parser!(u32).range(..=60_000))]
     latency: u32,
@@ -156,14 +162,14 @@ struct ProgramArgs {
     #[arg(long)]
     require_recovery: bool,
     /// Time limit of the last phase, after all faults; sets and counters are read when half of it has passed
-    #[arg(long, value_name = "T", default_value = "20s")]
-    recovery: String,
+    #[arg(long, value_name = "T", default_value = "20s", value_parser = spec::parse_duration)]
+    recovery: SignedDuration,
     /// Seed of the operations, faults and latencies [default: random, printed with the result]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
     /// Write the run's folder below this directory
     #[arg(long, value_name = "DIR", default_value = "store")]
-    store: String,
+    store: PathBuf,
     /// Print JSON instead of the summary
     #[arg(long)]
     json: bool,
@@ -193,27 +199,6 @@ fn parse_availability(text: &str) -> Result<Share, &'static str> {
     Share::try_from(share)
 }
 
-/// The arguments of another command.
-struct Line(Vec<String>);
-
-impl Line {
-    fn option(&mut self, name: &str, value: Option<impl ToString>) {
-        self.0.extend(value.map(|value| format!("--{name}={}", value.to_string())));
-    }
-
-    fn flag(&mut self, name: &str, is_set: bool) {
-        self.0.extend(is_set.then(|| format!("--{name}")));
-    }
-
-    fn parse<T: Args + FromArgMatches>(self) -> Result<T, Failure> {
-        let matches = T::augment_args(Command::new("maelstrom").no_binary_name(true)).try_get_matches_from(self.0);
-        matches.and_then(|matches| T::from_arg_matches(&matches)).map_err(|error| {
-            let message = error.to_string().replace("--faults", "--nemesis");
-            Failure::BadArguments(message.lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned())
-        })
-    }
-}
-
 pub(super) fn run(args: &MaelstromArgs) -> Result<Exit, Failure> {
     match &args.command {
         MaelstromCommand::Test(args) => run_test(args),
@@ -223,44 +208,49 @@ pub(super) fn run(args: &MaelstromArgs) -> Result<Exit, Failure> {
 }
 
 fn run_test(MaelstromTest { program, nemesis_interval, test_count }: &MaelstromTest) -> Result<Exit, Failure> {
-    let mut line = program.line()?;
-    let time = program.time_limit.unwrap_or(Duration::from_secs(60));
-    line.option("time", program.time_limit.is_none().then(|| milliseconds(time)));
-    line.option("rate", program.rate.is_none().then_some(5));
-    line.option("concurrency", program.concurrency.is_none().then(|| program.node_count().unwrap_or(DEFAULT_NODES)));
-    line.option("faults", Some(program.possible_faults()));
-
-    // A short test must not end before its first fault.
-    let range = |mean: Duration| format!("{}..{}", milliseconds(mean / 2), milliseconds(mean * 3 / 2));
-    line.option("fault-gap", Some(range((time / 4).min(*nemesis_interval))));
-    line.option("fault-hold", Some(range(*nemesis_interval)));
-
-    let seed = program.seed.unwrap_or_else(fresh_seed);
-    match test_count {
-        1 => line.option("seed", Some(seed)),
-        _ => line.option("seeds", Some(format!("{seed}..{}", seed.saturating_add(u64::from(*test_count))))),
+    let mut options = program.options()?;
+    let time = program.time_limit.unwrap_or(DEFAULT_TIME);
+    options.time = Some(whole_milliseconds(time));
+    options.concurrency.get_or_insert(program.node_count().unwrap_or(DEFAULT_NODES));
+    if program.rate.is_none() {
+        options.rate = Some(DEFAULT_RATE);
     }
 
-    let mut args: TestArgs = line.parse()?;
-    args.spec.described = Some(program.system()?);
-    test::run(&args)
+    // A short test must not end before its first fault.
+    options.fault_gap = Some(TimeRange::around((time / 4).min(*nemesis_interval)));
+    options.fault_hold = Some(TimeRange::around(*nemesis_interval));
+
+    let first = program.seed.unwrap_or_else(fresh_seed);
+    let (seed, seeds) = match test_count {
+        1 => (Some(first), None),
+        _ => (None, Some(first..first.saturating_add(u64::from(*test_count)))),
+    };
+
+    let faults = program.possible_faults();
+    let spec = SpecArgs::of(program.system()?, Some(faults), seed, options);
+    test::run(&TestArgs::of(spec, seeds, program.store.clone(), program.json))
 }
 
 fn run_search(MaelstromSearch { program, budget, until_failure, jobs }: &MaelstromSearch) -> Result<Exit, Failure> {
-    let mut line = program.line()?;
-    line.option("faults", program.nemesis.as_ref());
-    line.option("budget", Some(budget));
-    line.option("jobs", *jobs);
-    line.option("seed", program.seed);
-    line.flag("until-failure", *until_failure);
-
-    let mut args: ExploreArgs = line.parse()?;
-    args.spec.described = Some(program.system()?);
-    explore::run(&args)
+    let options = program.options()?;
+    explore::run(&ExploreArgs {
+        budget: *budget,
+        runs: None,
+        until_failure: *until_failure,
+        shrink: None,
+        real: false,
+        jobs: *jobs,
+        fresh: false,
+        without: Vec::new(),
+        spec: SpecArgs::of(program.system()?, program.nemesis.clone(), program.seed, options),
+        store: program.store.clone(),
+        json: program.json,
+    })
 }
 
-fn milliseconds(time: Duration) -> String {
-    format!("{}ms", time.as_millis())
+/// Drops the rest that a fraction of seconds leaves, which a test's file would show.
+fn whole_milliseconds(time: Duration) -> SignedDuration {
+    SignedDuration::from_millis(time.as_millis() as i64)
 }
 
 impl ProgramArgs {
@@ -273,17 +263,23 @@ impl ProgramArgs {
     }
 
     /// Returns the faults of a test. Maelstrom lets a single node pass with partitions, so these are left out for one.
-    fn possible_faults(&self) -> String {
-        let is_impossible = |entry: &&str| {
-            self.node_count() == Some(1) && entry.trim().parse().is_ok_and(|it: FaultSelector| it.needs_two_nodes())
-        };
-        let (impossible, possible): (Vec<&str>, Vec<&str>) =
-            self.nemesis.iter().flat_map(|faults| faults.split(',')).partition(is_impossible);
+    fn possible_faults(&self) -> FaultSet {
+        let mut faults = self.nemesis.clone().unwrap_or(FaultSet::These(Vec::new()));
 
-        if !impossible.is_empty() {
-            tracing::warn!("a single node cannot be partitioned, so this test has no `{}`", impossible.join(","));
+        if self.node_count() == Some(1)
+            && let FaultSet::These(named) | FaultSet::Plus(_, named) = &mut faults
+        {
+            let impossible = named.extract_if(.., |selector| selector.needs_two_nodes());
+            let impossible: Vec<String> = impossible.map(|selector| selector.to_string()).collect();
+            if !impossible.is_empty() {
+                tracing::warn!("a single node cannot be partitioned, so this test has no `{}`", impossible.join(","));
+            }
         }
-        if possible.is_empty() { "none".to_owned() } else { possible.join(",") }
+
+        match faults {
+            FaultSet::Plus(set, named) if named.is_empty() => *set,
+            faults => faults,
+        }
     }
 
     /// Warns of arguments that do less than they seem to.
@@ -307,7 +303,7 @@ impl ProgramArgs {
     }
 
     fn is_idle(&self) -> bool {
-        self.rate.as_deref().and_then(|rate| rate.parse().ok()) == Some(0.0)
+        self.rate == Some(Rate::PerSecond(0.0))
     }
 
     /// Returns true if the ids of the nodes begin with `n0`.
@@ -330,29 +326,30 @@ impl ProgramArgs {
         Ok(Some(number.parse::<usize>().map_err(invalid)?.saturating_mul(factor)))
     }
 
-    /// Returns the arguments that `test` and `explore` share.
-    fn line(&self) -> Result<Line, Failure> {
+    /// Returns the options that a test and a search share.
+    fn options(&self) -> Result<Overrides, Failure> {
         self.warn();
-
-        let mut line = Line(vec!["maelstrom".to_owned()]);
-        line.option("workload", Some(&self.workload));
-        line.option("nodes", self.node_count());
-        line.option("concurrency", self.workers()?);
-        line.option("time", self.time_limit.map(milliseconds));
-        line.option("rate", self.rate.as_ref().filter(|_| !self.is_idle()));
-        line.option("keys", self.key_count);
-        line.option("recovery", Some(&self.recovery));
-        line.option("require", Some("ok=1"));
-        line.option("store", Some(&self.store));
-        line.flag("json", self.json);
 
         // These are the timeouts of Maelstrom's clients.
         let timeout = if self.workload == "lin-kv" { (10 * self.latency).max(1000) } else { 5000 };
-        line.option("timeout", Some(format!("{timeout}ms")));
 
-        let must_recover = self.require_recovery || maelstrom::has_final_reads(&self.workload);
-        line.option("known", (!must_recover).then_some("liveness"));
-        Ok(line)
+        let mut known = Vec::new();
+        if !self.require_recovery && !maelstrom::has_final_reads(&self.workload) {
+            known.push("liveness".parse().expect("it is the name of a check"));
+        }
+
+        Ok(Overrides {
+            nodes: self.node_count(),
+            concurrency: self.workers()?,
+            time: self.time_limit.map(whole_milliseconds),
+            rate: self.rate.filter(|_| !self.is_idle()),
+            keys: self.key_count,
+            recovery: Some(self.recovery),
+            timeout: Some(SignedDuration::from_millis(timeout.into())),
+            require: Some(Require { ok: 1, ..Require::default() }),
+            known,
+            ..Overrides::default()
+        })
     }
 
     fn system(&self) -> Result<System, Failure> {
@@ -404,8 +401,9 @@ impl ProgramArgs {
             "command": Vec::from_iter([program.display().to_string()].into_iter().chain(self.arguments.clone())),
             "patience": "10s",
             "tolerates": ["partition", "pause", "clock", "messages"],
-            "maelstrom": options,
         });
-        serde_json::from_slice(description.to_string().as_bytes()).map_err(|error| unusable(&error))
+        let system = System { maelstrom: Some(options), ..System::from_json(&description)? };
+        system.check_keys().map_err(|mistake| Failure::BadArguments(mistake.to_string()))?;
+        Ok(system)
     }
 }

@@ -11,6 +11,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
 
+use crate::store::json;
+
 /// The longest line in bytes: a set with a million elements fits.
 const MAX_LINE_BYTES: u64 = 16 << 20;
 
@@ -166,7 +168,7 @@ impl ClientResponse {
 
 /// Encodes a message as a line.
 pub(crate) fn encode(line: &impl Serialize) -> io::Result<Vec<u8>> {
-    let mut bytes = serde_json::to_vec(line)?;
+    let mut bytes = json::compact(line)?.into_bytes();
     bytes.push(b'\n');
     Ok(bytes)
 }

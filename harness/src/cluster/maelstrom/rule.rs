@@ -10,6 +10,7 @@ pub(crate) const ANY_TYPE: &str = "*";
 
 /// What happens to a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum MessageEffect {
     /// It is lost.

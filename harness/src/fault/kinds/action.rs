@@ -20,6 +20,7 @@ use crate::tasks::join_all;
 
 /// An action is performed on these nodes, and undone at the end if it can be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ActionFault {
     /// Its name in the system's file. It is empty in a fault that stands for all actions.

@@ -38,6 +38,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Clients are disconnected, stopped or killed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ClientFault {
     /// The clients.
@@ -48,6 +49,7 @@ pub struct ClientFault {
 
 /// The effect of a fault on a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum ClientTrouble {
     /// Its connections are reset at one moment; new ones can be made.

@@ -46,6 +46,7 @@ const DRAWN_PERCENT: std::ops::Range<u8> = 1..30;
 
 /// The processes of these nodes get little CPU time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CpuFault {
     /// The nodes.

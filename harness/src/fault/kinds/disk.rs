@@ -19,6 +19,8 @@ use crate::fault::simulation::NodeFaults;
 use crate::fault::targets::Resolved;
 use crate::fault::{DiskCheck, Evidence, FaultError, FlippedBit, Preparation, Receipt, Targets};
 use crate::linux::disk::{DATA, DefectEnd, Disk, DiskDefect, DiskDefects, DiskProbe, Flip};
+#[cfg(test)]
+use crate::store::schema;
 use crate::system::System;
 use crate::tasks::{join_all, try_join_all};
 
@@ -27,11 +29,13 @@ const DRAWN_DELAY: std::ops::Range<u64> = 10..500;
 
 /// The disks of these nodes are slow, full or broken.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DiskFault {
     /// The nodes.
     pub targets: Targets,
     /// The defect.
+    #[cfg_attr(test, schemars(with = "schema::DiskTrouble"))]
     pub trouble: DiskDefect,
 }
 

@@ -17,6 +17,8 @@ use crate::fault::recovery::Recovery;
 use crate::fault::targets::{Resolved, Selector};
 use crate::fault::{ChangedFile, Evidence, FaultError, Preparation, Receipt, Targets};
 use crate::linux::disk::{DamageOrder, FileChange, FileChoice, FileDamage, FilePattern};
+#[cfg(test)]
+use crate::store::schema;
 use crate::system::System;
 
 /// The name of these faults in errors.
@@ -24,17 +26,21 @@ const FAULT: &str = "file";
 
 /// Files of these nodes are damaged, and stay so.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct FileFault {
     /// The nodes.
     pub targets: Targets,
     /// The files; all in the data folder if absent.
     #[serde(default = "all_data")]
+    #[cfg_attr(test, schemars(with = "String"))]
     pub pattern: FilePattern,
     /// The choice among them.
     #[serde(default)]
+    #[cfg_attr(test, schemars(with = "schema::Words<FileChoice>"))]
     pub which: FileChoice,
     /// The damage.
+    #[cfg_attr(test, schemars(with = "schema::Words<FileDamage>"))]
     pub damage: FileDamage,
     /// The byte at which a file is flipped or cut, from its end if negative; a random one if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -18,6 +18,7 @@ use crate::tasks::try_join_all;
 
 /// All processes of these nodes get SIGKILL.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct KillFault(pub Targets);
 
 impl Definition for KillFault {

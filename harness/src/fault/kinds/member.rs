@@ -24,6 +24,7 @@ use crate::system::{MEMBER_ACTION, System};
 
 /// One node leaves the cluster and comes back with an empty disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MemberFault(pub Targets);
 
 impl Definition for MemberFault {

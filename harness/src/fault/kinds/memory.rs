@@ -33,6 +33,7 @@ const DRAWN_HEADROOM: std::ops::Range<u32> = 1..16;
 
 /// The processes of these nodes get little more memory than they have.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MemoryFault {
     /// The nodes.

@@ -24,6 +24,7 @@ use crate::system::System;
 
 /// Messages of one type that these nodes send, or get from services, are dropped, delayed or duplicated.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MessageFault {
     /// The nodes; all if absent.

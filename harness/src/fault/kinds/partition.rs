@@ -23,6 +23,7 @@ const MAX_LISTED: usize = 6;
 
 /// Packets over the links of this shape are dropped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PartitionFault(pub PartitionShape);
 
 impl Definition for PartitionFault {

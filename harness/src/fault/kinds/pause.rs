@@ -30,6 +30,7 @@ const LOOKS_AT_SLEEPER: usize = 50;
 
 /// All processes of these nodes get SIGSTOP, and SIGCONT at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PauseFault(pub Targets);
 
 impl Definition for PauseFault {

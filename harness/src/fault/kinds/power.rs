@@ -18,6 +18,7 @@ use crate::tasks::try_join_all;
 
 /// The machines of these nodes lose their power, and start again at the end. The last record of a log may be torn.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PowerFault(pub Targets);
 
 impl Definition for PowerFault {

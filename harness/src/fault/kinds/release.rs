@@ -24,10 +24,12 @@ use crate::system::{NodeCall, System, Version};
 
 /// These nodes move to the next newer release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UpgradeFault(pub Targets);
 
 /// These nodes move to the next older release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DowngradeFault(pub Targets);
 
 impl Definition for UpgradeFault {

@@ -15,6 +15,7 @@ use crate::system::System;
 
 /// The connections of these nodes with other nodes are reset.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ResetFault(pub Targets);
 
 impl Definition for ResetFault {

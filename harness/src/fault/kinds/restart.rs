@@ -39,6 +39,7 @@ const DRAWN_TIMES: std::ops::RangeInclusive<u8> = 2..=5;
 
 /// Processes are killed and started again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RestartFault {
     /// The nodes.
@@ -49,6 +50,7 @@ pub struct RestartFault {
 
 /// The order of a series of restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum RestartPattern {
     /// One node after the other, each once; the next when the last serves again.

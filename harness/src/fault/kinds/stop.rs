@@ -15,6 +15,8 @@ use crate::fault::kinds::kill::DeadNodes;
 use crate::fault::shutdown::DEFAULT_GRACE;
 use crate::fault::targets::Resolved;
 use crate::fault::{Evidence, Receipt, Targets};
+#[cfg(test)]
+use crate::store::schema;
 use crate::tasks::try_join_all;
 
 /// The longest time for a shutdown.
@@ -22,6 +24,7 @@ const MAX_GRACE: Duration = Duration::from_secs(3_600);
 
 /// All processes of these nodes get a signal, and SIGKILL if they do not exit in time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "schema::Either<Targets, LongForm>"))]
 #[serde(try_from = "toml::Value")]
 pub struct StopFault {
     /// The nodes.
@@ -35,11 +38,13 @@ pub struct StopFault {
 
 /// The long form of a stop in a file. The short one has only the targets, as a kill does.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct LongForm {
     targets: Targets,
     signal: Option<StopSignal>,
     #[serde(default, with = "compact::optional")]
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     grace: Option<Duration>,
 }
 
@@ -61,6 +66,7 @@ impl TryFrom<toml::Value> for StopFault {
 
 /// A signal that asks a process to end: `SIGTERM`, `INT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "String"))]
 #[serde(try_from = "String", into = "String")]
 pub struct StopSignal(Signal);
 

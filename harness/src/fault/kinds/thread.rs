@@ -31,6 +31,7 @@ const ACTIVITY_WINDOW: Duration = Duration::from_millis(25);
 
 /// One thread of each of these nodes is stopped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ThreadFault(pub Targets);
 
 impl Definition for ThreadFault {

@@ -18,6 +18,7 @@ use crate::tasks::{join_all, try_join_all};
 
 /// These nodes lose all their files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WipeFault(pub Targets);
 
 impl Definition for WipeFault {

@@ -11,6 +11,7 @@ use super::{ClientCandidates, ClusterView, Resolved, Selector, without_one, word
 /// The clients that a fault hits, by their workers. All but numbered ones are picked among clients that run without a
 /// fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum ClientTargets {
     /// A random client.

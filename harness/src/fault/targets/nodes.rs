@@ -10,6 +10,7 @@ use super::{CLIENTS, ClusterView, NO_TRIGGER, Resolved, RoleTargets, Selector, n
 
 /// The nodes that a fault hits. All but named ones are picked among the nodes that run and are not paused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Targets {
     /// A random node.

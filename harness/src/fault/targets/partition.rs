@@ -11,10 +11,12 @@ use serde::{Deserialize, Serialize};
 use super::{
     CLIENTS, ClusterView, NO_TRIGGER, Resolved, RoleTargets, Selector, node_list, party_name, word, word_or_role,
 };
+use crate::console::names::distinct;
 use crate::linux::net::Links;
 
 /// The links that a partition cuts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum PartitionShape {
     /// Two halves; of an odd number of nodes, one half has one more.
@@ -212,9 +214,9 @@ impl Selector for PartitionShape {
     fn simpler(&self) -> Vec<PartitionShape> {
         match self {
             PartitionShape::Links(cuts) => {
-                let names: BTreeSet<&String> = cuts.keys().chain(cuts.values().flatten()).collect();
+                let names = distinct(cuts.keys().chain(cuts.values().flatten()).map(String::as_str).collect());
                 let nodes = names.into_iter().filter(|name| *name != CLIENTS);
-                let isolated = nodes.map(|name| PartitionShape::Node(name.clone()));
+                let isolated = nodes.map(|name| PartitionShape::Node(name.to_owned()));
                 [PartitionShape::Leader, PartitionShape::LeaderMute].into_iter().chain(isolated).collect()
             }
             PartitionShape::Node(_) => vec![PartitionShape::Leader],

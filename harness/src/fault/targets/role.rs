@@ -10,6 +10,7 @@ use super::{ClusterView, Targets, word};
 
 /// All nodes with a role, as in `shard2`, or some of them, as in `shard2.leader`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "String"))]
 #[serde(try_from = "String", into = "String")]
 pub struct RoleTargets {
     pub(super) name: String,

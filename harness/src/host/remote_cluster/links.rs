@@ -150,10 +150,11 @@ impl HostLinks {
 
             // The receiver of a link drops its packets. Only those to the clients are dropped by their sender.
             let deaf_to = links.iter().filter(|(_, to)| *to == node).flat_map(|(from, _)| sources_of(*from)).collect();
-            let mute_to = links.contains(&(node, clients)).then_some(of_clients).into_iter().collect();
+            let mute_to = if links.contains(&(node, clients)) { vec![of_clients] } else { Vec::new() };
             endpoint.agent.tell(AgentCommand::Shut { deaf_to, mute_to })
         });
-        try_join_all(each).await.map(drop)
+        try_join_all(each).await?;
+        Ok(())
     }
 
     async fn probe(&self, expected: &Links) -> Result<Links, HostError> {

@@ -183,7 +183,8 @@ async fn start_all(starts: Vec<NodeStart>, agents: &[Agent], spec: &ClusterSpec)
         let parameters = StartNode { start, prepare: spec.prepare.clone(), patience: spec.patience };
         agent.tell(AgentCommand::Start(Box::new(parameters)))
     });
-    try_join_all(started).await.map(drop)
+    try_join_all(started).await?;
+    Ok(())
 }
 
 /// Checks that a host has what the system and the test need.

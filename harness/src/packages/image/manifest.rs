@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
+use crate::console::names::distinct;
 use crate::linux::rooted;
 use crate::packages::cache;
 
@@ -191,8 +192,8 @@ impl Manifest {
 }
 
 fn chosen(mut images: Vec<Listed>, tag: Option<&str>) -> Result<Listed> {
-    let names: BTreeSet<&str> = images.iter().flat_map(Listed::names).collect();
-    let names = if names.is_empty() { "none".to_owned() } else { Vec::from_iter(names).join(", ") };
+    let names = distinct(images.iter().flat_map(Listed::names).collect());
+    let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
     ensure!(!images.is_empty(), "it has no image for linux/{ARCHITECTURE}");
 
     if tag.is_some() || images.len() > 1 {

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Installation, MARK, cache, lock};
 use crate::linux::{rooted, sandbox};
+use crate::store::json;
 use engine::Engine;
 use manifest::{ImageConfig, LISTS, Manifest};
 pub use name::ImageName;
@@ -105,7 +106,7 @@ impl ImageName {
         let record = cache::beside(&place, "json");
         let new_record = cache::beside(&place, "new");
         let written =
-            fs::write(&new_record, serde_json::to_vec(&image)?).and_then(|()| fs::rename(new_record, &record));
+            fs::write(&new_record, json::compact(&image)?.into_bytes()).and_then(|()| fs::rename(new_record, &record));
         written.with_context(|| cache::unwritable(&record))?;
         Ok(image)
     }

@@ -23,19 +23,23 @@ const MAX_LINE_CHARS: usize = 300;
 /// Returns the log around a crash, or else the last lines before the violation. Nodes may have logged nothing.
 pub(super) fn blocks(run: &FailedRun<'_>) -> Vec<String> {
     let crashed = run.results.crash_reason().and_then(CrashReason::parse);
-    let of_crash = crashed.or_else(|| fatal_line(run)).and_then(|crash| {
+    let mut of_crash = Vec::new();
+    if let Some(crash) = crashed.or_else(|| fatal_line(run)) {
         let lines = around_last_words(run, crash).unwrap_or_else(|| quoted_lines(run));
-        (!lines.is_empty()).then(|| [format!("The log of {} at its failure:", prose(crash.node)), block(run, &lines)])
-    });
+        if !lines.is_empty() {
+            of_crash = vec![format!("The log of {} at its failure:", prose(crash.node)), block(run, &lines)];
+        }
+    }
 
     let lines = run.lead_up.lines().into_iter().filter(|line| seconds(line.time) >= run.beginning());
     let lines: Vec<_> =
         lines.map(|line| format!("{:.1} s {}: {}", seconds(line.time), line.node, shown_line(&line.text))).collect();
-    let of_all = (!lines.is_empty() && (of_crash.is_none() || !run.witness.events.is_empty())).then(|| {
-        ["The last distinct lines and errors that the nodes logged in that time:".to_owned(), block(run, &lines)]
-    });
+    if lines.is_empty() || (!of_crash.is_empty() && run.witness.events.is_empty()) {
+        return of_crash;
+    }
 
-    of_all.into_iter().chain(of_crash).flatten().collect()
+    let heading = "The last distinct lines and errors that the nodes logged in that time:".to_owned();
+    [vec![heading, block(run, &lines)], of_crash].concat()
 }
 
 /// Returns a fatal line that a node has survived, like the last words of a crash.

@@ -1,6 +1,5 @@
 //! The reason of a check, reworded for a reader who does not know Grudge.
 
-use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use regex_lite::{Captures, Regex};
@@ -8,6 +7,7 @@ use regex_lite::{Captures, Regex};
 use super::FailedRun;
 use super::markdown::{code, prose};
 use super::story::Story;
+use crate::console::names::distinct;
 use crate::console::names::{capitalized, listed, shortened};
 use crate::finding::CheckId;
 use crate::report::CrashReason;
@@ -59,6 +59,6 @@ pub(super) fn of_crash(run: &FailedRun<'_>, crash: CrashReason<'_>) -> String {
 
 /// Names a list of workers by their nodes.
 fn clients(workers: &Captures<'_>) -> String {
-    let nodes: BTreeSet<_> = workers[0].split(", ").filter_map(|worker| worker.rsplit(' ').next()).collect();
-    format!("clients of {}", listed(&Vec::from_iter(nodes)))
+    let nodes = workers[0].split(", ").filter_map(|worker| worker.rsplit(' ').next()).collect();
+    format!("clients of {}", listed(&distinct(nodes)))
 }

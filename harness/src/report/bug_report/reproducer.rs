@@ -15,6 +15,7 @@ use crate::report::small_test::Evidence;
 use crate::report::{Results, test_text};
 use crate::spec::TestSpec;
 use crate::store;
+use crate::store::json;
 use crate::system::{System, SystemRef};
 
 /// The file of a run in which the tries of its reproducer are counted.
@@ -110,8 +111,7 @@ impl Reproducer {
     pub(crate) fn count(&self, more: Tries) -> Result<()> {
         let before = self.tries().unwrap_or_default();
         let tries = Tries { failed: before.failed + more.failed, runs: before.runs + more.runs };
-        let json =
-            serde_json::to_string(&CountedTries { test: self.hash(), tries }).context("cannot write the tries")?;
+        let json = json::compact(&CountedTries { test: self.hash(), tries }).context("cannot write the tries")?;
         store::write(&self.run.join(TRIES_FILE), (json + "\n").as_bytes())
     }
 
@@ -169,7 +169,7 @@ impl Reproducer {
     fn needs(&self, results: &Results) -> String {
         let version =
             results.environment.grudge.as_ref().map(|version| format!(" {}", code(version))).unwrap_or_default();
-        let system = self.spec.system.system().ok();
+        let system = self.spec.system.known();
         let mut text = match &system {
             _ if self.is_simulated => format!("This needs only Grudge{version}, on Linux."),
             Some(system) if system.release.is_some() => format!(
@@ -188,7 +188,7 @@ impl Reproducer {
             text += &format!(" Run it in the folder that has {}.", names(files));
         }
 
-        let secrets = Vec::from_iter(system.iter().flat_map(System::secret_names));
+        let secrets = Vec::from_iter(system.iter().flat_map(|system| system.secret_names()));
         if !secrets.is_empty() {
             text += &format!(" Secrets are left out: set {} in the environment.", names(secrets));
         }

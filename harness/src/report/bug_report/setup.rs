@@ -7,6 +7,7 @@ use super::markdown::{code, fenced, folded};
 use crate::console::names::{counted, quoted, shortened, value_name};
 use crate::console::text::plain;
 use crate::linux::net::{self, MAX_NODES};
+use crate::system::ClientKind;
 use crate::system::{NodeStart, System};
 
 /// The length at which a command continues on the next line.
@@ -50,13 +51,18 @@ fn facts(run: &FailedRun<'_>) -> Vec<String> {
     let settings = settings.map(|(name, value)| format!("{name}={}", value.0));
     let settings = settings.chain(system.into_iter().flat_map(|system| system.settings.clone()));
     let settings: Vec<_> = settings.map(|setting| code(&shortened(&run.public(&setting), 200))).collect();
-    facts.extend((!settings.is_empty()).then(|| format!("Settings: {}", settings.join(", "))));
+    if !settings.is_empty() {
+        facts.push(format!("Settings: {}", settings.join(", ")));
+    }
 
     facts.extend(spec.bugs.iter().map(|bug| format!("A bug that was built in on purpose: {}", code(&value_name(bug)))));
-    facts.extend(spec.misuse.then(|| "The clients made a mistake on purpose".to_owned()));
-    facts.extend(
-        spec.local_reads.then(|| "Reads went to each client's own node, even if that was a replica".to_owned()),
-    );
+    if spec.misuse {
+        facts.push("The clients made a mistake on purpose".to_owned());
+    }
+    if spec.local_reads {
+        facts.push("Reads went to each client's own node, even if that was a replica".to_owned());
+    }
+
     facts.extend(system.and_then(sql_table));
     facts.push(format!("Clients waited up to {:#} for an answer", spec.timeout));
     facts
@@ -64,12 +70,11 @@ fn facts(run: &FailedRun<'_>) -> Vec<String> {
 
 /// Describes the table of the built-in clients of SQL, which the requests of a counterexample do not show.
 fn sql_table(system: &System) -> Option<String> {
-    let is_sql = matches!(system.protocol, Some(Protocol::Postgres | Protocol::MySql)) && system.client.is_empty();
-    is_sql.then(|| {
-        "The table was `grudge (k bigint PRIMARY KEY, v text NOT NULL)`; each session set its isolation level when it \
-         connected"
-            .to_owned()
-    })
+    let ClientKind::Protocol(Protocol::Postgres | Protocol::MySql) = system.client_kind() else { return None };
+
+    let sentence = "The table was `grudge (k bigint PRIMARY KEY, v text NOT NULL)`; each session set its isolation level \
+                    when it connected";
+    Some(sentence.to_owned())
 }
 
 /// Shows the start of the first node, and of those that differ from all before them.

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::source::{ExportSource, ExportedCall, ExportedFault};
+use crate::store::json;
 
 /// Keeps lines short, because a collector reads at most 1 MiB of a line by default.
 const MAX_SPANS_PER_LINE: usize = 256;
@@ -100,7 +101,7 @@ impl SpanWriter<'_> {
             json!({ "resourceSpans": [{ "resource": resource, "scopeSpans": [{ "scope": { "name": "grudge" } }] }] });
         line["resourceSpans"][0]["scopeSpans"][0]["spans"] = std::mem::take(&mut self.batch).into();
 
-        self.sink.write_all(&serde_json::to_vec(&line)?)?;
+        self.sink.write_all(json::compact(&line)?.as_bytes())?;
         Ok(writeln!(self.sink)?)
     }
 }

@@ -52,7 +52,8 @@ pub(super) fn write(source: &ExportSource<'_>, sink: &mut (dyn Write + Send)) ->
     })?;
 
     group.write(file.next_row_group()?)?;
-    Ok(file.close().map(drop)?)
+    file.close()?;
+    Ok(())
 }
 
 /// Returns the schema in Parquet's text form.
@@ -83,7 +84,8 @@ impl RowGroup {
     fn write<W: Write + Send>(self, mut writer: SerializedRowGroupWriter<'_, W>) -> Result<()> {
         self.numbers.into_iter().try_for_each(|cells| write_column::<Int64Type, W>(&mut writer, cells))?;
         self.texts.into_iter().try_for_each(|cells| write_column::<ByteArrayType, W>(&mut writer, cells))?;
-        Ok(writer.close().map(drop)?)
+        writer.close()?;
+        Ok(())
     }
 }
 

@@ -13,6 +13,7 @@ use crate::console::names::shortened;
 use crate::console::text::plain;
 use crate::report::calls::{brief, has_result};
 use crate::report::plot::{band_colour, seconds};
+use crate::store::json;
 
 /// Of a longer history, the page has so many operations around the violation.
 const MAX_OPERATIONS: usize = 100_000;
@@ -96,7 +97,7 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
     let Some((first, last)) = calls.first().zip(calls.last()) else { return Markup::default() };
 
     // Inside a script element, only `<` could be taken for markup.
-    let json = serde_json::to_string(&data(run, calls)).unwrap_or_default().replace('<', "\\u003c");
+    let json = json::compact(&data(run, calls)).unwrap_or_default().replace('<', "\\u003c");
     html! {
         section #history {
             h2 { "Every operation" }

@@ -67,7 +67,7 @@ struct Heights {
 impl Diagram {
     /// Creates the diagram of these messages, with the faults that were in force during them.
     pub(super) fn of(results: &Results, messages: Vec<MessageRecord>) -> Diagram {
-        let options = results.spec.system.system().ok().and_then(|system| system.maelstrom);
+        let options = results.spec.system.known().and_then(|system| system.maelstrom.clone());
         let node_zero = options.filter(|options| options.from_zero).map(|_| format!("n{}", results.spec.nodes));
 
         let first = messages.iter().map(|message| message.sent).reduce(f64::min);

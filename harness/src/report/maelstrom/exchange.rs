@@ -1,12 +1,13 @@
 //! Finds the messages of an operation: its client's requests, the replies with their `msg_id`, and the messages
 //! between nodes that may have led from one to the other.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use grudge_checkers::history::{Kind, Operation};
 use serde_json::Value;
 
 use super::{involves_client, is_client};
+use crate::console::names::distinct;
 use crate::report::plot::seconds;
 use crate::store::messages::{Fate, MessageRecord};
 
@@ -139,9 +140,9 @@ impl<'h> Exchange<'h> {
     fn reached_from(&self, request: &MessageRecord) -> Vec<&MessageRecord> {
         // Nodes pass requests on under their own type, and those of other operations did not follow from this one.
         let requests = self.of_clients.iter().filter(|it| is_client(&it.from));
-        let kinds: BTreeSet<&str> = requests.map(|it| it.kind.as_str()).collect();
+        let kinds = distinct(requests.map(|it| it.kind.as_str()).collect());
         let is_foreign =
-            |it: &MessageRecord| !is_service(&it.to) && kinds.contains(it.kind.as_str()) && !self.could_send(it);
+            |it: &MessageRecord| !is_service(&it.to) && kinds.contains(&it.kind.as_str()) && !self.could_send(it);
 
         let mut messages: Vec<&MessageRecord> = self.between_servers.iter().filter(|it| !is_foreign(it)).collect();
         messages.sort_by_key(|message| message.id);

@@ -122,6 +122,10 @@ pub(crate) fn plot(axis: &TimeAxis<'_>, nodes: usize, events: &[LaneEvent]) -> P
     let lanes = TimeAxis { span: axis.span.clone(), faults: &[], moment: axis.moment };
     let title = "Nodes: last known role, faults, and what they logged";
     let frame = lanes.chart(title, tops.len() as u32 * PITCH, levels, Vec::new());
-    let down = (!crashes.is_empty()).then_some(("down", DOWN));
-    Plot { legend: shown.map(|kind| (kind.1, kind.2)).chain(down).collect(), svg_only: data, ..frame }
+
+    let mut legend: Vec<_> = shown.map(|kind| (kind.1, kind.2)).collect();
+    if !crashes.is_empty() {
+        legend.push(("down", DOWN));
+    }
+    Plot { legend, svg_only: data, ..frame }
 }

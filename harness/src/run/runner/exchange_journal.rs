@@ -11,6 +11,7 @@ use grudge_workloads::client::Exchange;
 
 use crate::store;
 use crate::store::exchanges::{ERRORS_FILE, ErrorSample, OPERATIONS_FILE, OperationExchanges};
+use crate::store::json;
 
 /// The size at which the file of all operations ends.
 const MAX_FILE_BYTES: usize = 1 << 30;
@@ -70,7 +71,7 @@ impl ExchangeJournal {
         if self.samples.is_empty() {
             return Ok(());
         }
-        store::write(&self.run.join(ERRORS_FILE), &serde_json::to_vec_pretty(&self.samples)?)
+        store::write(&self.run.join(ERRORS_FILE), json::pretty(&self.samples)?.as_bytes())
     }
 
     /// Counts an error, and keeps its exchanges if it is the first of its kind. One status of HTTP may stand for many
@@ -109,7 +110,7 @@ impl ExchangeJournal {
             return Ok(());
         }
 
-        let mut line = serde_json::to_vec(operation)?;
+        let mut line = json::compact(operation)?.into_bytes();
         line.push(b'\n');
         self.bytes += line.len();
         if self.bytes > MAX_FILE_BYTES {

@@ -13,6 +13,7 @@ use grudge_checkers::history::{Operation, Outcome, Process};
 use grudge_workloads::operation::{LOCAL_OPERATIONS, is_timeout};
 
 use super::core::UnrecoveredWorker;
+use crate::console::names::distinct;
 use crate::nemesis::FaultTimes;
 
 /// Calls that were given up explain a silence if they take this share of it. The speed of a server is only estimated.
@@ -86,9 +87,9 @@ impl Stall<'_> {
     /// Excuses operations that have never succeeded: nothing shows that they take less than the timeout.
     fn never_in_time(&self) -> Option<String> {
         let errors = self.unrecovered.iter().flat_map(|worker| &worker.errors);
-        let waiting: BTreeSet<&str> = errors.filter_map(|error| Some(error.split_once(' ')?.0)).collect();
+        let waiting = distinct(errors.filter_map(|error| Some(error.split_once(' ')?.0)).collect());
 
-        let has_succeeded = self.operations.iter().any(|call| succeeded(call) && waiting.contains(call.f()));
+        let has_succeeded = self.operations.iter().any(|call| succeeded(call) && waiting.contains(&call.f()));
         let f = waiting.first().filter(|_| !has_succeeded)?;
         Some(format!(
             "no `{f}` was answered in time in the whole run, so the system may only be slower than --timeout: raise that"

@@ -14,7 +14,6 @@ use std::time::Duration;
 use anyhow::Result;
 use futures::FutureExt;
 use grudge_checkers::history::Kind;
-use grudge_nodes::kind::ReplicaKind;
 use grudge_workloads::check::Check;
 use grudge_workloads::generator::Generator;
 use grudge_workloads::operation::Invocation;
@@ -51,8 +50,8 @@ const STANDSTILL: Duration = Duration::from_millis(20);
 pub(super) struct Setup {
     pub(super) world: Box<dyn World>,
     pub(super) workload: Workload,
-    /// The kind of its nodes, if they are replicas whose failpoints random faults can use.
-    pub(super) replica: Option<ReplicaKind>,
+    /// The faults of the test, for nodes of this kind.
+    pub(super) scheduler: FaultScheduler,
     /// If its nodes report roles, the run begins when all of them serve. Otherwise it begins at once.
     pub(super) leaders: LeaderDiscovery,
 }
@@ -62,10 +61,10 @@ pub(super) struct Setup {
 /// # Errors
 /// The harness failed.
 pub(super) fn play(spec: &TestSpec, setup: Setup, study: Study) -> Result<SimulatedRun> {
-    let Setup { world, mut workload, replica, leaders } = setup;
+    let Setup { world, mut workload, scheduler, leaders } = setup;
     known::unwatch(&mut workload.checks, &spec.known);
     let monitor = ViolationMonitor::new(&mut workload.checks, spec.fail_fast);
-    let mut run = SimRun::new(spec, world, spec.scheduler(replica, leaders), monitor, study.branch);
+    let mut run = SimRun::new(spec, world, scheduler, monitor, study.branch);
 
     if leaders == LeaderDiscovery::Known {
         run.wait_until_ready()?;

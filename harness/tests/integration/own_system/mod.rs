@@ -1,6 +1,7 @@
 //! A user's own server, from its first file over a red night to the replay in another checkout.
 
 mod exchanges;
+mod mistakes;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -176,8 +177,8 @@ fn wrong_names_of_faults_and_extensions_are_shown_with_their_lines() {
     checkout.write("misspelt.toml", "like = 'base.toml'\nname = 'misspelt'\nextensions = ['tll']\n");
 
     let test = "sim misspelt.toml --time 1s --faults none";
-    for (line, code) in [("list systems misspelt.toml", 254), ("init misspelt.toml", 254), (test, 0)] {
-        let said = checkout.run(line, code);
+    for line in ["list systems misspelt.toml", test] {
+        let said = checkout.run(line, 0);
         assert!(said.contains("base.toml, line 5: `tolerates` has `kil` (did you mean `kill`?)"), "{said}");
         assert!(said.contains("misspelt.toml, line 3: `extensions` has `tll`"), "{said}");
     }

@@ -11,6 +11,7 @@ use super::matcher::{ResponseMatcher, check_pointer};
 
 /// Requests that read and write registers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct HttpBinding {
     /// Consistency of reads.
@@ -30,6 +31,7 @@ pub struct HttpBinding {
 
 /// Consistency of a register's reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum ReadGuarantee {
     /// It sees every write that was acknowledged before it began.
@@ -47,6 +49,7 @@ impl ReadGuarantee {
 
 /// A request with placeholders, and the rules that classify its answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Call {
     /// Its method and its path.

@@ -9,6 +9,7 @@ use super::session::HttpResponse;
 
 /// A condition on an answer. All of its parts have to match.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ResponseMatcher {
     /// The status.

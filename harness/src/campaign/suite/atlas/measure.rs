@@ -1,12 +1,12 @@
 //! One row of the atlas, from the history of a run on real processes.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use grudge_checkers::history::{History, Operation, Outcome};
 use serde::{Serialize, Serializer};
 
 use super::levels::{Finding, Findings};
+use crate::console::names::distinct;
 use crate::console::names::value_name;
 use crate::report::{FaultSpan, Results};
 
@@ -93,7 +93,7 @@ impl AtlasRow {
         };
 
         if results.operations.contains_key("write") {
-            let system = results.spec.system.system().ok()?;
+            let system = results.spec.system.known()?;
             row.findings = Some(Findings::promised(&system, &row.workload));
         }
         row.add_run(row.findings.as_ref().map(|_| Findings::of_run(history.clone(), &results.spec.workload, command)));
@@ -148,9 +148,8 @@ fn serving_nodes(calls: &[&Operation<'_>], window: Interval, dead: &[&str]) -> O
 
     // The clients of a dead node may be served by another.
     let served = calls.iter().filter(|call| Interval::of_success(call).is_some_and(|call| window.contains(call)));
-    let nodes: BTreeSet<_> =
-        served.filter_map(|call| call.invoke.node.as_deref()).filter(|node| !dead.contains(node)).collect();
-    Some(nodes.len())
+    let nodes = served.filter_map(|call| call.invoke.node.as_deref()).filter(|node| !dead.contains(node)).collect();
+    Some(distinct(nodes).len())
 }
 
 /// Returns the median latency of the calls that succeeded until that second.

@@ -32,6 +32,7 @@ const DEFAULT_SEEDS: u64 = 100;
 
 /// The table `[atlas]` of a suite file.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AtlasSettings {
     /// The script whose tests are the rows, as their `file` names it.
@@ -115,7 +116,7 @@ impl Atlas {
             }
 
             status.set_step(format!("simulating {name}"));
-            for findings in refute::simulate(&name.system()?, &row.workload, settings.simulations, lab, budget)? {
+            for findings in refute::simulate(&*name.description()?, &row.workload, settings.simulations, lab, budget)? {
                 row.add_run(Some(findings));
             }
         }

@@ -8,6 +8,7 @@ use super::Exhibit;
 
 /// The table `[museum.explored]` of a suite file. The suite does not measure it, since that takes hours.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExploredRows {
     /// The budget of each search.

@@ -30,6 +30,7 @@ pub use tally::MuseumRun;
 
 /// The table `[museum]` of a suite file.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct MuseumSettings {
     /// The folder with the folders of the rows, or `planted`; the museum that comes with grudge if absent.
@@ -51,6 +52,7 @@ pub struct MuseumSettings {
 
 /// A report that was tried, and not found again.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MissedReport {
     /// The report.

@@ -1,12 +1,12 @@
 //! The museum as a page of Markdown.
 
-use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use super::tally::Tally;
 use super::{Exhibit, ExhibitKind, ExploredRows, MissedReport, Museum, PublicReport, RunRole};
 use crate::campaign::suite::report::SuiteReport;
 use crate::campaign::suite::row::TestRow;
+use crate::console::names::distinct;
 use crate::console::names::{counted, quoted};
 
 const METHOD: &str = "\
@@ -75,7 +75,7 @@ pub(super) fn markdown(museum: &Museum, report: &SuiteReport) -> String {
 
 /// Returns the first paragraph.
 pub(super) fn introduction(rows: &[&Exhibit]) -> String {
-    let products: BTreeSet<&String> = rows.iter().map(|row| row.product.as_ref().unwrap_or(&row.system)).collect();
+    let products = distinct(rows.iter().map(|row| row.product.as_deref().unwrap_or(&row.system)).collect());
     let size = format!("{} over {}", counted(rows.len(), "row"), counted(products.len(), "product"));
     format!("Defects and trade-offs of released systems, each found by a test: {size}.")
 }

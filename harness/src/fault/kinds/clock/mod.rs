@@ -49,6 +49,7 @@ const DRAWN_DRIFT: std::ops::RangeInclusive<i64> = 1_000..=50_000;
 
 /// The clocks of these nodes are wrong.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ClockFault {
     /// The nodes.
@@ -62,6 +63,7 @@ pub struct ClockFault {
 
 /// The clocks of a process that a fault changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Clocks {
     /// Those that the same defect of a real machine would change: the wall clock, and for a drift both.
@@ -83,6 +85,7 @@ impl Clocks {
 
 /// The way in which a clock is wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum ClockChange {
     /// It jumps forwards or backwards.
@@ -96,6 +99,7 @@ pub enum ClockChange {
         by: SignedDuration,
         /// The time between two jumps.
         #[serde(with = "unsigned_duration::friendly::compact::required")]
+        #[cfg_attr(test, schemars(with = "String"))]
         every: Duration,
     },
 }

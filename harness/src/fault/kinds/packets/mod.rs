@@ -38,6 +38,7 @@ const FAULT: &str = "packets";
 
 /// Packets to and from some nodes are lost, delayed or damaged. At least one effect is not zero.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct PacketFault {
     /// The nodes whose links are affected.
@@ -62,9 +63,11 @@ pub struct PacketFault {
     pub corrupt: u8,
     /// Delay of every packet.
     #[serde(default, skip_serializing_if = "Duration::is_zero", with = "compact::required")]
+    #[cfg_attr(test, schemars(with = "String"))]
     pub delay: Duration,
     /// The longest additional, random delay.
     #[serde(default, skip_serializing_if = "Duration::is_zero", with = "compact::required")]
+    #[cfg_attr(test, schemars(with = "String"))]
     pub jitter: Duration,
     /// Limit of each link in kbit/s; none if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -73,6 +76,7 @@ pub struct PacketFault {
 
 /// The packets that a fault affects, seen from its nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Direction {
     /// Sent and received ones.

@@ -26,15 +26,15 @@ use super::run::Setup;
 use crate::console::exit::Failure;
 use crate::fault::BackendKind;
 use crate::nemesis::LeaderDiscovery;
-use crate::spec::TestSpec;
-use crate::system::System;
+use crate::spec::{ResolvedTest, TestSpec};
+use crate::system::ClientKind;
 use adapter::ReplicaWorld;
 use protocol::SimReplica;
 
 /// A test whose nodes are replicas that can be simulated.
 pub(super) struct ReplicaTest<'a> {
     spec: &'a TestSpec,
-    system: System,
+    resolved: ResolvedTest<'a>,
     /// The arguments of node 1. Those of the others differ only in the number.
     node: NodeArgs,
 }
@@ -45,12 +45,13 @@ impl<'a> ReplicaTest<'a> {
     /// # Errors
     /// The system is no replica, or does not support the test.
     pub(super) fn new(spec: &'a TestSpec) -> Result<ReplicaTest<'a>, Failure> {
-        let system = spec.configured_system()?;
+        let resolved = spec.resolved()?;
+        let system = resolved.system();
         system.check_nodes(spec.nodes)?;
         system.accept(&spec.bugs)?;
-        spec.check_faults(BackendKind::Simulation, system.replica)?;
+        resolved.check_faults(BackendKind::Simulation, system.replica)?;
 
-        if !system.client.is_empty() {
+        if system.has_client_program() {
             return Err(Failure::BadArguments(format!(
                 "a client program (--client, or `client` in the system's file) is not supported in simulation: {}; use \
                  `grudge test`",
@@ -58,15 +59,15 @@ impl<'a> ReplicaTest<'a> {
             )));
         }
 
-        let node = arguments::of_first_node(spec, &system)?;
-        let test = ReplicaTest { spec, system, node };
-        spec.check_leaders(test.leaders())?;
+        let node = arguments::of_first_node(spec, system)?;
+        let test = ReplicaTest { spec, resolved, node };
+        test.resolved.check_leaders(test.leaders())?;
         Ok(test)
     }
 
     /// Returns true if the system's file describes no requests of its own.
     pub(super) fn has_builtin_clients(&self) -> bool {
-        self.system.http.is_none()
+        self.resolved.system().client_kind() != ClientKind::Http
     }
 
     /// Starts the replicas.
@@ -89,7 +90,8 @@ impl<'a> ReplicaTest<'a> {
         config: impl Fn(NodeArgs, Time) -> P::Config + Send + 'static,
     ) -> Setup {
         let world = Box::new(ReplicaWorld::<P>::new(self.spec, self.node.clone(), &workload, config));
-        Setup { world, workload, replica: Some(self.node.protocol), leaders: self.leaders() }
+        let scheduler = self.resolved.scheduler(Some(self.node.protocol), self.leaders());
+        Setup { world, workload, scheduler, leaders: self.leaders() }
     }
 }
 
@@ -108,11 +110,11 @@ impl ReplicaVisitor for &ReplicaTest<'_> {
 
     fn http(self, launcher: Launcher) -> Self::Output {
         launcher.check(&self.node.service_config(Time::ZERO)).map_err(Failure::BadArguments)?;
-        let workload = self.spec.workload_to_run(self.system.client_binding())?;
+        let workload = self.spec.workload_to_run(self.resolved.system().client_binding())?;
         if workload.connect.rest().is_none() {
             return Err(Failure::BadArguments(format!(
                 "the clients of `{}` cannot be simulated; use `grudge test`",
-                self.system.name
+                self.resolved.system().name
             )));
         }
 

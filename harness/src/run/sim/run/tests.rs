@@ -116,7 +116,7 @@ fn run_with(script: &str, kind: NodeEventKind) -> SimulatedRun {
     let setup = Setup {
         world: Box::new(RegisterWorld { events, ..RegisterWorld::default() }),
         workload: FakeRegister::new(RegisterBehaviour::Correct).workload(spec::to_std(spec.time)),
-        replica: None,
+        scheduler: spec.scheduler(None, LeaderDiscovery::Known),
         leaders: LeaderDiscovery::Known,
     };
     play(&spec, setup, Study::default()).expect("the harness does not fail")

@@ -9,47 +9,34 @@ mod tests;
 use std::path::Path;
 
 use grudge_nodes::replica::bugs::Bug;
-use serde::Deserialize;
-use serde::de::IgnoredAny;
+use toml::Table;
 
-use super::{Exhibit, ExhibitFiles, ExhibitKind};
+use super::ExhibitFiles;
 use crate::campaign::hunt::scenario::BugScenario;
 use crate::console::names::value_name;
 use crate::fault::BackendKind;
-use crate::finding::{CheckId, Finding};
+use crate::finding::CheckId;
 use crate::lab::Abilities;
-use crate::spec::{Overrides, TestSpec};
 use crate::store::bundled::{self, BundledFile, BundledKind, ROW_FILE};
+use crate::store::table;
 
 /// The value of `rows` by which a suite names these rows.
 pub(super) const ROWS: &str = "planted";
-/// The option that makes the control of a test.
-const CONTROL: &str = "--without-bugs";
 
-/// The file `row.toml` of a planted bug.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct PlantedRow {
-    wrong: String,
-    expect: Vec<Finding>,
-    hunt: BugScenario,
-    /// Only the test that writes `nodes/BUGS.md` reads this table.
-    #[serde(rename = "catalogue")]
-    _catalogue: IgnoredAny,
-}
-
-impl PlantedRow {
-    fn named(name: &str) -> Option<PlantedRow> {
-        let text = bundled::planted_file(name, ROW_FILE)?;
-        Some(toml::from_str(text).unwrap_or_else(|error| panic!("planted/{name}/{ROW_FILE}: {error}")))
-    }
+/// Returns the keys of the file `row.toml` of a planted bug.
+fn keys_of(name: &str) -> Option<Table> {
+    let text = bundled::planted_file(name, ROW_FILE)?;
+    Some(toml::from_str(text).unwrap_or_else(|error| panic!("planted/{name}/{ROW_FILE}: {error}")))
 }
 
 /// Returns the tests by which a bug is hunted. A bug that a user's program has added has none.
 ///
 /// This does not need the row's `test.toml`, which is made of what the first hunt finds.
 pub(crate) fn scenario(bug: Bug) -> Option<BugScenario> {
-    PlantedRow::named(&value_name(&bug)).map(|row| row.hunt)
+    let name = value_name(&bug);
+    let keys = keys_of(&name)?;
+    let hunt = keys.get("hunt")?.as_table()?;
+    Some(table::read(hunt).unwrap_or_else(|error| panic!("planted/{name}/{ROW_FILE}: {error}")))
 }
 
 /// Returns all rows, in the order of their names.
@@ -65,30 +52,12 @@ pub(crate) fn named(word: &Path) -> Option<ExhibitFiles> {
 }
 
 fn row_of(file: BundledFile) -> ExhibitFiles {
-    let PlantedRow { wrong, expect, .. } = PlantedRow::named(file.name).expect("a planted bug's test has a row");
-    let mut test = file.test().unwrap_or_else(|error| panic!("{error}"));
+    let mut keys = keys_of(file.name).expect("a planted bug's test has a row");
 
-    // Options put a test into its normal form, and the command line always has some.
-    Overrides::default().apply_to(&mut test);
-    let control = TestSpec { bugs: Vec::new(), ..test.clone() };
-
-    let exhibit = Exhibit {
-        name: file.name.to_owned(),
-        kind: ExhibitKind::Defect,
-        report: None,
-        wrong,
-        system: test.system.name().to_owned(),
-        product: None,
-        release: None,
-        expect,
-        evidence: None,
-        precondition: None,
-        identified_by: Some("Without the planted bug, the same test finds no violation.".to_owned()),
-        steps: test.script.len(),
-        command: format!("grudge test {}", file.name),
-        control: CONTROL.to_owned(),
-    };
-    ExhibitFiles { exhibit, source: file.name.into(), test, control }
+    // These tables are for the hunt, and for the test that writes `nodes/BUGS.md`.
+    keys.remove("hunt");
+    keys.remove("catalogue");
+    ExhibitFiles::planted(file, keys).unwrap_or_else(|error| panic!("planted/{}: {error}", file.name))
 }
 
 /// Returns the reason why a row cannot find its planted bug with this backend, if there is one. Any other row that
@@ -103,11 +72,4 @@ pub(in crate::campaign::suite) fn obstacle(row: &ExhibitFiles, backend: BackendK
         return Some("only the check `replicas` finds its bug, which needs --sim".to_owned());
     }
     row.test.check_faults(backend, row.test.system.replica()).err().map(|failure| failure.to_string())
-}
-
-impl Exhibit {
-    /// Returns true if it is the row of a planted bug.
-    pub(in crate::campaign::suite) fn is_planted(&self) -> bool {
-        self.control == CONTROL
-    }
 }

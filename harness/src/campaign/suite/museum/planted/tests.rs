@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use jiff::Timestamp;
+use serde::Deserialize;
 
 use super::*;
 use crate::campaign::suite::Suite;
