@@ -15,6 +15,7 @@
 # make package     target/package/grudge-VERSION-x86_64-linux.tar.gz: a static binary, and all that belongs to it
 # make bench       how many simulated seconds pass in a second, checkers included; the checkers by themselves; a hooked
 #                  clock; the layer under a disk
+# make bench-build how long the demo, the release and a user's crate take to build; BEFORE=PATH compares another checkout
 # make bench-explore   how soon `grudge explore` finds each planted bug; MODE=real or MODE=museum on real processes: hours
 # make bench-locks ZooKeeper's lock beside that of Redis
 # make bench-logs  a million rows from ten hosts whose clocks differ
@@ -40,7 +41,7 @@ GRUDGE := target/release/grudge
 DEMO_GRUDGE := target/demo/grudge
 DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
 
-.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-maelstrom bench-network bench-replicas bench-runner bench-shrink bench-triage fuzz alone build proto fmt clippy doc ruff mypy python deps cargo iptables
+.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-build bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-maelstrom bench-network bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
 	cargo build --profile demo --locked -p grudge --bin grudge --no-default-features --features zab
@@ -54,6 +55,9 @@ bench: build bench-checkers bench-clock bench-disk
 # A folder with the layer under it that disk faults want, beside one without.
 bench-disk: cargo
 	cargo bench -p grudge --locked --bench disk
+
+bench-build: cargo
+	python3 -B harness/benches/build.py $(if $(BEFORE),--before $(BEFORE))
 
 bench-checkers: cargo
 	cargo bench -p grudge-checkers --locked --benches
@@ -141,10 +145,10 @@ test test-long: nextest $(if $(GRUDGE_REQUIRE),test-setup)
 # The crates with uncommitted changes, or else all.
 CRATES := checkers nodes workloads harness
 CRATE ?= $(or $(shell git status --porcelain -- $(CRATES) 2>/dev/null | cut -c 4- | tr -d '"' | cut -d / -f 1 | sort -u),$(CRATES))
-PACKAGES = $(subst grudge-harness,grudge,$(addprefix grudge-,$(CRATE)))
+PACKAGES = $(subst grudge-harness*,grudge grudge-linux,$(patsubst %,grudge-%*,$(CRATE)))
 
 quick: nextest fmt
-	cargo nextest run $(TESTS) --profile quick $(foreach package,$(PACKAGES),--filterset 'package(=$(package))')
+	cargo nextest run $(TESTS) --profile quick $(foreach package,$(PACKAGES),--filterset 'package($(package))')
 
 # It begins with the workspace's versions of the libraries.
 .PHONY: example
@@ -209,10 +213,10 @@ etcd3-source: python
 	  && tar xf etcd3-*.tar.gz && mv etcd3-*/ source; }
 
 # With the profile of the tests, the lints use the macros and build scripts that were compiled for those.
-lint: fmt clippy alone doc ruff mypy
+lint: fmt clippy alone lean doc ruff mypy
 
 ruff: python
-	target/python/bin/ruff check --no-cache harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
+	target/python/bin/ruff check --no-cache harness/benches/build.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
 	  harness/pins harness/tests/integration/processes.py .ci/stock-clients/features_test.py
@@ -230,6 +234,11 @@ clippy: cargo
 # The checkers are a library of their own: nobody else's features may hide what it lacks.
 alone: cargo
 	cargo clippy -p grudge-checkers --profile test --locked -- -D warnings
+
+# What a user's crate and the demo compile.
+lean: cargo
+	cargo clippy -p grudge --no-default-features --profile test --locked -- -D warnings
+	cargo clippy -p grudge --no-default-features --features zab --profile test --locked -- -D warnings
 
 doc: cargo
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --document-private-items --profile test --locked

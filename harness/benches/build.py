@@ -14,6 +14,8 @@ import shutil
 import subprocess
 import tempfile
 import time
+import tomllib
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cache
@@ -71,17 +73,22 @@ def example(checkout: Path, scratch: Path) -> Build:
 BUILDS: dict[str, Callable[[Path, Path], Build]] = {"demo": demo, "release": release, "example": example}
 
 
-def longest_chain(timings: str) -> float:
-    """Reads the page of `cargo build --timings`, which says for each unit which others it has unblocked."""
-    units = {unit["i"]: unit for unit in json.loads(find(r"const UNIT_DATA = (\[.*?^\]);", timings))}
+def longest_chain(timings: str, lock: str) -> float:
+    """Reads the times from the page of `cargo build --timings`, and the dependencies from `Cargo.lock`."""
+    seconds: Counter[str] = Counter()
+    for unit in json.loads(find(r"const UNIT_DATA = (\[.*?^\]);", timings)):
+        seconds[f"{unit['name']} {unit['version']}"] += unit["duration"]
+
+    packages = {f"{package['name']} {package['version']}": package for package in tomllib.loads(lock)["package"]}
+    # The lock file gives the version of a dependency only if there are several.
+    by_name = {package["name"]: key for key, package in packages.items()}
 
     @cache
-    def starting_at(index: int) -> float:
-        unit = units[index]
-        later = unit["unblocked_units"] + unit["unblocked_rmeta_units"]
-        return float(unit["duration"]) + max((starting_at(other) for other in later if other in units), default=0.0)
+    def ending_at(key: str) -> float:
+        needed = [by_name.get(name, name) for name in packages[key].get("dependencies", [])]
+        return seconds[key] + max((ending_at(other) for other in needed if other in seconds), default=0.0)
 
-    return max(map(starting_at, units))
+    return max(map(ending_at, seconds))
 
 
 def cpu_of_children() -> float:
@@ -99,7 +106,8 @@ def measure(name: str, checkout: Path) -> Times:
         cpu_before = cpu_of_children()
         subprocess.run([*build.command, "--quiet", "--timings", "--target-dir", target], cwd=build.folder, check=True)
 
-        chain = longest_chain((target / "cargo-timings/cargo-timing.html").read_text())
+        timings = (target / "cargo-timings/cargo-timing.html").read_text()
+        chain = longest_chain(timings, (build.folder / "Cargo.lock").read_text())
         return Times(time.monotonic() - started, cpu_of_children() - cpu_before, chain)
 
 

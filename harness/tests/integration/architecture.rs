@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the harness lives in the workspace").to_path_buf()
@@ -20,11 +21,22 @@ fn dependencies(member: &str, table: &str) -> BTreeSet<String> {
 
 #[test]
 fn crates_depend_only_on_permitted_crates() {
-    let permitted: [(&str, &[&str]); 4] = [
+    const CORE: &str = "grudge-nodes-core";
+    const RAFT: &str = "grudge-nodes-raft";
+    const PROTOCOLS: &str = "grudge-nodes-protocols";
+
+    let permitted: &[(&str, &[&str])] = &[
         ("checkers", &[]),
-        ("nodes", &[]),
+        ("nodes/core", &[]),
+        ("nodes/raft", &[CORE]),
+        ("nodes/zab", &[CORE]),
+        ("nodes/etcd", &[CORE, RAFT]),
+        ("nodes/protocols", &[CORE, RAFT]),
+        ("nodes/registries", &[CORE, RAFT, PROTOCOLS]),
+        ("nodes", &[CORE, RAFT, PROTOCOLS, "grudge-nodes-zab", "grudge-nodes-etcd", "grudge-nodes-registries"]),
         ("workloads", &["grudge-checkers"]),
-        ("harness", &["grudge-checkers", "grudge-nodes", "grudge-workloads"]),
+        ("harness/linux", &[]),
+        ("harness", &["grudge-checkers", "grudge-linux", "grudge-nodes", "grudge-workloads"]),
     ];
 
     for (member, allowed) in permitted {
@@ -35,6 +47,24 @@ fn crates_depend_only_on_permitted_crates() {
                 assert!(allowed.contains(&name.as_str()), "{member}/Cargo.toml: {table} may not name {name}");
             }
         }
+    }
+}
+
+#[test]
+fn a_crate_without_features_compiles_no_tls_grpc_ssh_or_font() {
+    let tree = Command::new(env!("CARGO"))
+        .args(["tree", "--frozen", "--package=grudge", "--no-default-features", "--edges=no-dev", "--prefix=none"])
+        .current_dir(root())
+        .output()
+        .expect("cargo has built this test");
+    assert!(tree.status.success(), "{}", String::from_utf8_lossy(&tree.stderr));
+
+    let tree = String::from_utf8_lossy(&tree.stdout);
+    let compiled: BTreeSet<&str> = tree.lines().filter_map(|line| line.split(' ').next()).collect();
+    assert!(compiled.contains("grudge-nodes-core"), "{tree}");
+
+    for absent in ["rustls", "ring", "tonic", "h2", "openssh", "noto-sans-mono-bitmap", "grudge-nodes-raft"] {
+        assert!(!compiled.contains(absent), "{absent} belongs behind a feature");
     }
 }
 
@@ -144,9 +174,9 @@ fn a_layer_of_the_harness_uses_only_those_below_it() {
 
 #[test]
 fn a_layer_of_the_replicas_uses_only_those_below_it() {
-    let layers = "replica storage runtime service protocols stores frontends own_replicas kind event_loops systems \
- command fuzzing";
-    assert_layers("nodes", &Vec::from_iter(layers.split(' ')));
+    assert_layers("nodes/core", &["replica", "storage", "runtime", "service", "own_replicas", "kind"]);
+    assert_layers("nodes/raft", &["raft", "kv"]);
+    assert_layers("nodes/zab", &["zab", "znode", "zookeeper"]);
 }
 
 #[test]

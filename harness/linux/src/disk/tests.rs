@@ -130,7 +130,7 @@ fn writes_behind_a_truncation_survive_only_with_it() {
         let old = left.contains(&b'a');
         let new = left.contains(&b'b');
 
-        assert!(!(old && new), "{model:?}; again: GRUDGE_SEED={seed} cargo test -p grudge --lib disk");
+        assert!(!(old && new), "{model:?}; again: GRUDGE_SEED={seed} cargo test -p grudge-linux disk");
         outcomes[usize::from(new)] += 1;
     }
 
@@ -185,7 +185,7 @@ fn a_file_loses_what_was_not_synced_and_nothing_else() {
         dirty.lose(model, &mut rng).expect("it can be changed");
 
         let left = fs::read(&path).expect("it is there");
-        let again = format!("{model:?}; again: GRUDGE_SEED={seed} cargo test -p grudge --lib disk");
+        let again = format!("{model:?}; again: GRUDGE_SEED={seed} cargo test -p grudge-linux disk");
         if model == CrashModel::Nothing {
             assert!(left == expected.durable, "{} bytes are left of {}; {again}", left.len(), expected.durable.len());
         }
@@ -390,7 +390,7 @@ fn found(root: &std::path::Path, below: &str, found: &mut BTreeMap<String, Optio
 #[test]
 fn unsynced_names_are_lost_in_order() {
     for seed in seeds(150) {
-        let again = format!("again: GRUDGE_SEED={seed} cargo test -p grudge --lib disk");
+        let again = format!("again: GRUDGE_SEED={seed} cargo test -p grudge-linux disk");
         let place = tempfile::tempdir().expect("a folder for the test");
         let data = place.path().join("data");
         let trash = place.path().join("trash");

@@ -56,12 +56,12 @@ pub struct Violation {
 }
 
 impl Violation {
-    /// Returns the command that runs the same seed again, from inside a test of this package.
+    /// Returns the command that runs the same seed again, from inside a test of this workspace.
     #[must_use]
     pub fn repeat(&self) -> String {
         let thread = std::thread::current();
         let test = thread.name().filter(|name| *name != "main").unwrap_or("");
-        format!("GRUDGE_SEED={} cargo test -p grudge-nodes {test} -- --nocapture", self.seed)
+        format!("GRUDGE_SEED={} cargo test --workspace {test} -- --nocapture", self.seed)
     }
 }
 
