@@ -156,7 +156,7 @@ impl Retold<Mutex> {
     /// Does the same for a mutex.
     #[must_use]
     #[inline(never)]
-    pub fn begin(self, limits: &Limits) -> Box<dyn Checking> {
+    pub fn begin_mutex(self, limits: &Limits) -> Box<dyn Checking> {
         linearizability::begin_retold(self, Mutex, limits)
     }
 }

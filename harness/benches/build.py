@@ -14,7 +14,6 @@ import shutil
 import subprocess
 import tempfile
 import time
-import tomllib
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -73,20 +72,24 @@ def example(checkout: Path, scratch: Path) -> Build:
 BUILDS: dict[str, Callable[[Path, Path], Build]] = {"demo": demo, "release": release, "example": example}
 
 
-def longest_chain(timings: str, lock: str) -> float:
-    """Reads the times from the page of `cargo build --timings`, and the dependencies from `Cargo.lock`."""
+def longest_chain(timings: str, folder: Path) -> float:
+    """Reads the times from the page of `cargo build --timings`, and asks cargo for the dependencies."""
     seconds: Counter[str] = Counter()
     for unit in json.loads(find(r"const UNIT_DATA = (\[.*?^\]);", timings)):
         seconds[f"{unit['name']} {unit['version']}"] += unit["duration"]
 
-    packages = {f"{package['name']} {package['version']}": package for package in tomllib.loads(lock)["package"]}
-    # The lock file gives the version of a dependency only if there are several.
-    by_name = {package["name"]: key for key, package in packages.items()}
+    command = ["cargo", "metadata", "--format-version=1", "--filter-platform=host-tuple"]
+    metadata = json.loads(subprocess.check_output(command, cwd=folder))
+    names = {package["id"]: f"{package['name']} {package['version']}" for package in metadata["packages"]}
+
+    needs: dict[str, list[str]] = {}
+    for node in metadata["resolve"]["nodes"]:
+        built = [dep for dep in node["deps"] if any(kind["kind"] != "dev" for kind in dep["dep_kinds"])]
+        needs[names[node["id"]]] = [names[dep["pkg"]] for dep in built]
 
     @cache
-    def ending_at(key: str) -> float:
-        needed = [by_name.get(name, name) for name in packages[key].get("dependencies", [])]
-        return seconds[key] + max((ending_at(other) for other in needed if other in seconds), default=0.0)
+    def ending_at(name: str) -> float:
+        return seconds[name] + max((ending_at(other) for other in needs[name] if other in seconds), default=0.0)
 
     return max(map(ending_at, seconds))
 
@@ -107,7 +110,7 @@ def measure(name: str, checkout: Path) -> Times:
         subprocess.run([*build.command, "--quiet", "--timings", "--target-dir", target], cwd=build.folder, check=True)
 
         timings = (target / "cargo-timings/cargo-timing.html").read_text()
-        chain = longest_chain(timings, (build.folder / "Cargo.lock").read_text())
+        chain = longest_chain(timings, build.folder)
         return Times(time.monotonic() - started, cpu_of_children() - cpu_before, chain)
 
 

@@ -1,4 +1,6 @@
 #![doc = include_str!("api/README.md")]
+// Some code serves only what a feature adds.
+#![cfg_attr(not(all(feature = "hosts", feature = "replicas")), allow(dead_code, unused_imports))]
 
 // The folders are layers, each of which uses only those before it in ARCHITECTURE.md. They are public for the tests and
 // benchmarks of this workspace and for programs that used them, and are not meant for new ones.

@@ -16,7 +16,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-use crate::check::{Check, Property};
+use crate::check::Check;
 use crate::client::Program;
 use crate::generator::{Build, Generator, Next, Worker};
 use crate::operation::Invocation;
@@ -53,8 +53,7 @@ fn build(setup: &Setup<'_>) -> Behaviour {
 
     let checks = vec![
         Check::named("atomic-commit"),
-        // These replicas have no levels of isolation to choose from.
-        Check::named("bank+fresh-reads").testing(Property::Other),
+        Check::named("bank+fresh-reads"),
         Check::paired("non-blocking", non_blocking).informational(),
     ];
     Behaviour { main: options.timed(main.boxed()), liveness: last.patient(RETRY_PAUSE).boxed(), checks }

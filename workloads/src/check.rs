@@ -161,6 +161,8 @@ pub(crate) enum Property {
     SnapshotRules,
     /// That acknowledged writes are kept, as far as `max-loss` demands it.
     Durability,
+    /// Atomic commit, whose replicas have no levels of isolation to choose from.
+    AtomicCommit,
     /// Something that no option concerns.
     Other,
 }
@@ -170,8 +172,22 @@ impl Property {
         match checker {
             Checker::Transactions(promise) => Property::Isolation(promise.level),
             _ if checker.needs_snapshots() => Property::SnapshotRules,
-            _ => Property::Other,
+            _ => Property::declared_by(&checker.title()),
         }
+    }
+
+    /// Returns the property that a name begins with. A user's check has no other way to say what it tests.
+    fn declared_by(name: &str) -> Property {
+        let mut beginnings = vec![
+            ("atomic commit", Property::AtomicCommit),
+            ("bank", Property::SnapshotRules),
+            ("durability", Property::Durability),
+            ("monotonic", Property::SnapshotRules),
+        ];
+        beginnings.extend(Isolation::ALL.map(|level| (level.name(), Property::Isolation(level))));
+
+        let declared = beginnings.into_iter().find(|(beginning, _)| name.starts_with(beginning));
+        declared.map_or(Property::Other, |(_, property)| property)
     }
 }
 
@@ -243,6 +259,7 @@ impl Check {
             result.map_or_else(|witness| Verdict::Invalid { witness }, |()| Verdict::Valid)
         };
         Check::scoped(name, Scope::Any, move |history| Some(Diagnosis::unnamed(verdict(check(history.operations())))))
+            .testing(Property::declared_by(name))
     }
 
     /// Creates the check of a workload that has none, so that its runs are not called valid.

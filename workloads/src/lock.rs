@@ -46,8 +46,11 @@ pub(crate) const UNFENCED: WorkloadInfo = WorkloadInfo {
     program: Program::PerProtocol,
     build: |setup| {
         let (main, liveness) = build(setup, FencingMode::Blind);
-        let strict =
-            Check::of_linearizability(STRICT.name, Scope::Checker(Checker::Holders), STRICT.begin(&Limits::default()));
+        let strict = Check::of_linearizability(
+            STRICT.name,
+            Scope::Checker(Checker::Holders),
+            STRICT.begin_mutex(&Limits::default()),
+        );
         Behaviour { main, liveness, checks: vec![strict, overlaps()] }
     },
 };

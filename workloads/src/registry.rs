@@ -200,7 +200,7 @@ fn check_options(workload: &Workload, options: &Options) -> Result<(), Unsupport
     let has_transactions =
         matches!(workload.program, Program::Transactions(_)) || workload.connect.honours(ClientOption::Isolation);
 
-    let has_rules = tests(Property::SnapshotRules);
+    let has_rules = tests(Property::SnapshotRules) && !tests(Property::AtomicCommit);
     let has_level = |level| tests(Property::Isolation(level)) || (has_rules && level == Isolation::SnapshotIsolation);
 
     let applies = [
@@ -244,7 +244,8 @@ fn check_client_options(
     // The single statement of a register's read is the same at every level.
     let is_serializable = clients.isolation.unwrap_or_default() == SqlIsolation::Serializable;
     let reads_at_standby = clients.local_reads && binding.protocol() == Some(Protocol::Postgres);
-    let has_registers = info.like.unwrap_or(info.name) == register::REGISTER.name;
+    let has_registers =
+        [info.name, info.like.unwrap_or_default()].iter().any(|name| name.starts_with(register::REGISTER.name));
     if reads_at_standby && is_serializable && !has_registers {
         return Err(Unsupported::SerializableStandby);
     }

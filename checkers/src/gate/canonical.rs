@@ -44,11 +44,8 @@ impl<'a> Canonical<'a> {
         Some(format!("a transaction writes the initial value {initial}, so its readers cannot be told apart"))
     }
 
-    /// Returns true if it may rewrite an event of a history with these contents.
-    pub(super) fn may_change(&self, census: &Census) -> bool {
-        if self.profile.has_steps {
-            return census.has_keys() || self.initial.is_some();
-        }
+    /// Returns true if it may rename an operation of a history with these contents.
+    pub(super) fn may_rename(&self, census: &Census) -> bool {
         census.names().any(|name| self.may_rewrite(name))
     }
 

@@ -109,10 +109,6 @@ impl Census {
         self.counts.iter().map(|count| count.name.as_str())
     }
 
-    pub(super) fn has_keys(&self) -> bool {
-        self.has_keys
-    }
-
     pub(super) fn has_successes(&self) -> bool {
         self.counts.iter().any(|count| count.succeeded > 0)
     }

@@ -5,6 +5,7 @@
 
 use std::cell::OnceCell;
 
+use super::profile::Others;
 use super::{Assumptions, Canonical, Census, Criterion, Profile, versions};
 use crate::checker::Checker;
 use crate::diagnosis::Diagnosis;
@@ -52,22 +53,21 @@ impl<'g, 'h> RunGate<'g, 'h> {
         let criterion = Criterion::Checker(checker);
         let canonical = Canonical::new(self.history.history(), &criterion, assumptions);
         let census = self.census();
-        if !canonical.may_change(census) && !census.names().any(|name| passed_over.contains(&name)) {
+        if !canonical.may_rename(census) && !census.names().any(|name| passed_over.contains(&name)) {
             return self.diagnose_canonical(checker, assumptions);
         }
 
-        let mut rewriter = canonical.rewriter();
-        let mut rewritten = History::default();
+        // Transactions stay as they are: the clients of a run share their objects, whatever the operations' keys.
+        let mut renamed = History::default();
         for event in self.history.events() {
             if !passed_over.contains(&event.f.as_str()) {
-                rewritten.events.push(rewriter.apply(event).clone());
+                let mut event = event.clone();
+                canonical.rename(&mut event);
+                renamed.events.push(event);
             }
         }
 
-        match canonical.doubt() {
-            Some(reason) => Diagnosis::unknown(reason),
-            None => Diagnosis::of(&rewritten, |history| RunGate::new(history).diagnose_canonical(checker, assumptions)),
-        }
+        Diagnosis::of(&renamed, |history| RunGate::new(history).diagnose_canonical(checker, assumptions))
     }
 
     /// Lets the diagnosis of any other check stand as far as that has looked. The operations whose names are
@@ -94,7 +94,13 @@ impl<'g, 'h> RunGate<'g, 'h> {
 
     /// Checks a history that has the form which the checker knows.
     fn diagnose_canonical(&self, checker: Checker, assumptions: &Assumptions) -> Diagnosis {
-        let profile = checker.profile();
+        let mut profile = checker.profile();
+
+        // A plan may do anything while it holds a lock, and beside its pairs.
+        if matches!(checker, Checker::Holders | Checker::Pairs) {
+            profile.others = Others::AllHarmless;
+        }
+
         let mut diagnosis = checker.diagnose_assuming(self.history, assumptions, &Limits::default());
         if versions::is_in_doubt(&diagnosis.verdict, &profile, assumptions) {
             diagnosis = self.diagnose_values(checker, assumptions);

@@ -6,7 +6,7 @@ use super::budget::{Budget, BudgetExhausted};
 use super::containers;
 use super::key_history::{KeyHistory, ModelCall};
 use crate::by_number;
-use crate::models::{Algorithms, Datum, Family, Model};
+use crate::models::{Datum, Family, Model};
 
 /// An error that prevents a result.
 #[derive(Debug)]
@@ -58,11 +58,11 @@ pub(super) fn expire<M: Model>(
         return Ok(Vec::new());
     }
 
-    if const { M::ALGORITHMS.include(Algorithms::Containers) } && model.family().is_container() {
+    if model.family().is_container() {
         containers::expire(model, calls, budget)?;
     }
 
-    if const { !M::ALGORITHMS.include(Algorithms::Registers) } || model.family() != Family::Register {
+    if model.family() != Family::Register {
         return Ok(Vec::new());
     }
 

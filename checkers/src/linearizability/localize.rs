@@ -14,7 +14,7 @@ use super::budget::SharedBudget;
 use super::key_history::{KeyHistory, ModelCall};
 use super::search::SearchResult;
 use super::shrink::{calls_as_of, search_part};
-use crate::models::{Algorithms, Family, Model};
+use crate::models::{Family, Model};
 
 /// Length of the first suffix; no more calls than this are taken as they are.
 const INITIAL_SUFFIX: usize = 64;
@@ -27,7 +27,7 @@ pub(super) fn localize<M: Model>(
     calls: Vec<ModelCall<M::Op>>,
     shared: &SharedBudget,
 ) -> Vec<ModelCall<M::Op>> {
-    if const { !M::ALGORITHMS.include(Algorithms::Registers) } || model.family() != Family::Register {
+    if model.family() != Family::Register {
         return calls;
     }
 

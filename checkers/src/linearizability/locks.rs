@@ -12,7 +12,7 @@ use rustc_hash::FxHashMap;
 use super::budget::{Budget, BudgetExhausted};
 use super::key_history::ModelCall;
 use super::search::SearchResult;
-use crate::models::{Algorithms, Family, Model};
+use crate::models::{Family, Model};
 
 /// Result of the check of a lock.
 pub(super) enum LockResult {
@@ -32,7 +32,7 @@ pub(super) fn judge<M: Model>(
     calls: &[ModelCall<M::Op>],
     budget: &mut Budget<'_>,
 ) -> Result<LockResult, BudgetExhausted> {
-    if const { !M::ALGORITHMS.include(Algorithms::Locks) } || model.family() != Family::Lock {
+    if model.family() != Family::Lock {
         return Ok(LockResult::Undecided);
     }
 

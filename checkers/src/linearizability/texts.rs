@@ -21,7 +21,7 @@ use super::choices::Choices;
 use super::key_history::{KeyHistory, ModelCall};
 use super::registers;
 use super::search::SearchResult;
-use crate::models::{Algorithms, AnyRegister, Decomposition, KvOp, Model, Piece, Pieces, RegisterOp, RegisterRules};
+use crate::models::{AnyRegister, Decomposition, KvOp, Model, Piece, Pieces, RegisterOp, RegisterRules};
 
 /// Result of the check of a string.
 pub(super) enum TextResult {
@@ -43,9 +43,7 @@ pub(super) fn judge<M: Model>(
     calls: &[ModelCall<M::Op>],
     budget: &mut Budget<'_>,
 ) -> Result<TextResult, BudgetExhausted> {
-    if const { !M::ALGORITHMS.include(Algorithms::Texts) }
-        || calls.first().is_none_or(|call| model.text(&call.op).is_none())
-    {
+    if calls.first().is_none_or(|call| model.text(&call.op).is_none()) {
         return Ok(TextResult::Undecided);
     }
 

@@ -8,7 +8,7 @@ use super::selected_events::SelectedEvents;
 use super::told_calls::ToldCalls;
 use super::{localize, minimize, shrink};
 use crate::history::Tape;
-use crate::models::{Algorithms, Model};
+use crate::models::Model;
 use crate::verdict::Witness;
 
 /// A key that is not linearizable.
@@ -40,9 +40,7 @@ impl<M: Model> KeyViolation<M> {
         let deadline = shared.deadline();
         let calls = match self.contradiction {
             Some(_) => self.calls,
-            None if const { M::ALGORITHMS.include(Algorithms::Containers) } && model.family().is_container() => {
-                containers::shrink(model, &self.history, self.calls, deadline)
-            }
+            None if model.family().is_container() => containers::shrink(model, &self.history, self.calls, deadline),
             None => {
                 // Each stage is more thorough than the one before, and affordable only on the fewer calls that it
                 // leaves.
@@ -63,18 +61,11 @@ impl<M: Model> KeyViolation<M> {
         };
 
         let explanation = match &self.contradiction {
-            Some(contradiction) if const { may_contradict(M::ALGORITHMS) } => {
-                containers::explain(model, &self.history, contradiction, &selected)
-            }
-            _ => explain::explain(&told, &selected),
+            Some(contradiction) => containers::explain(model, &self.history, contradiction, &selected),
+            None => explain::explain(&told, &selected),
         };
         show(self.key.as_deref(), &told, &selected, explanation)
     }
-}
-
-/// Returns true if one of these algorithms can find a [`ContainerContradiction`].
-const fn may_contradict(algorithms: Algorithms) -> bool {
-    algorithms.include(Algorithms::Containers) || algorithms.include(Algorithms::Sets)
 }
 
 /// Collects the events that an explanation rests on.

@@ -184,8 +184,6 @@ macro_rules! container_model {
             type State = Contents;
             type Op = Access;
 
-            const ALGORITHMS: crate::models::Algorithms = crate::models::Algorithms::Containers;
-
             fn name(&self) -> &'static str {
                 self.order().model
             }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
-use super::{Algorithms, Data, Meaning, Model};
+use super::{Data, Meaning, Model};
 use crate::history::{Operation, Outcome};
 
 /// The question for the next state: an operation, and the state before it.
@@ -94,8 +94,6 @@ impl Told {
 impl Model for Told {
     type State = u32;
     type Op = u32;
-
-    const ALGORITHMS: Algorithms = Algorithms::None;
 
     fn name(&self) -> &'static str {
         "of a program"

@@ -12,7 +12,7 @@
 
 use serde_json::Value;
 
-use super::{Algorithms, Data, Datum, Forced, Meaning, Model, Needs, Story, unknown_f};
+use super::{Data, Datum, Forced, Meaning, Model, Needs, Story, unknown_f};
 use crate::history::{Operation, Outcome};
 
 /// A lock with growing fencing tokens.
@@ -42,8 +42,6 @@ pub struct FencedState {
 impl Model for FencedMutex {
     type State = FencedState;
     type Op = FencedOp;
-
-    const ALGORITHMS: Algorithms = Algorithms::None;
 
     fn name(&self) -> &'static str {
         "fenced-mutex"

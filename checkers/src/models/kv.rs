@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::{Algorithms, Data, Decomposition, Forced, Meaning, Model, Needs, Pieces, Story, argument, unknown_f};
+use super::{Data, Decomposition, Forced, Meaning, Model, Needs, Pieces, Story, argument, unknown_f};
 use crate::history::{Operation, Outcome};
 
 /// A string with put, append and get.
@@ -75,8 +75,6 @@ impl Hash for Text {
 impl Model for Kv {
     type State = Text;
     type Op = KvOp;
-
-    const ALGORITHMS: Algorithms = Algorithms::Texts;
 
     fn name(&self) -> &'static str {
         "kv"

@@ -13,7 +13,7 @@
 
 use smallvec::SmallVec;
 
-use super::{Algorithms, Data, Family, Meaning, Model, Needs, unknown_f};
+use super::{Data, Family, Meaning, Model, Needs, unknown_f};
 use crate::history::{Operation, Outcome, Process};
 
 /// A lock with owners.
@@ -68,8 +68,6 @@ impl Lock {
 impl Model for Lock {
     type State = Holders;
     type Op = LockOp;
-
-    const ALGORITHMS: Algorithms = Algorithms::Locks;
 
     fn name(&self) -> &'static str {
         match self {

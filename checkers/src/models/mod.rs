@@ -54,10 +54,6 @@ pub trait Model: Sync {
     /// One operation with its result, as far as it is known.
     type Op: Clone + Eq + Hash + Debug + Send + Sync;
 
-    /// The algorithms without a search that are compiled for it. Naming only those that [`family`](Model::family) and
-    /// [`text`](Model::text) can choose shortens the build. A wrong choice makes a check slower, and no verdict wrong.
-    const ALGORITHMS: Algorithms = Algorithms::All;
-
     /// Returns its name on a command line.
     fn name(&self) -> &'static str;
 
@@ -196,34 +192,6 @@ impl Family {
     /// operations on one value.
     pub(crate) fn is_container(self) -> bool {
         matches!(self, Family::Queue | Family::Stack | Family::PriorityQueue)
-    }
-}
-
-/// The algorithms without a search that are compiled for a model.
-#[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
-pub enum Algorithms {
-    /// All.
-    All,
-    /// None.
-    None,
-    /// Those of [`Family::Register`].
-    Registers,
-    /// Those of queues, stacks and priority queues.
-    Containers,
-    /// That of [`Family::Set`].
-    Sets,
-    /// That of [`Family::Lock`].
-    Locks,
-    /// That of texts.
-    Texts,
-}
-
-impl Algorithms {
-    /// Returns true if these are among them. Call it in a `const` block: only then is the branch that a model does not
-    /// take left out of the build.
-    pub(crate) const fn include(self, these: Algorithms) -> bool {
-        matches!(self, Algorithms::All) || self as u8 == these as u8
     }
 }
 

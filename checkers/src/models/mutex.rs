@@ -3,7 +3,7 @@
 //! A lock that rests on leases cannot give this guarantee when a holder is paused for longer than its lease; see
 //! [`FencedMutex`](super::FencedMutex) for the guarantee that it can give.
 
-use super::{Algorithms, Data, Meaning, Model, Needs, unknown_f};
+use super::{Data, Meaning, Model, Needs, unknown_f};
 use crate::history::{Operation, Outcome};
 
 /// A lock that is held or free. As is usual, any process may release it, since a client that lost its connection
@@ -24,8 +24,6 @@ impl Model for Mutex {
     /// True while it is held.
     type State = bool;
     type Op = MutexOp;
-
-    const ALGORITHMS: Algorithms = Algorithms::None;
 
     fn name(&self) -> &'static str {
         "mutex"

@@ -12,7 +12,7 @@
 
 use serde_json::Value;
 
-use super::{Algorithms, Data, Datum, Family, Forced, Meaning, Model, Needs, Story, argument, unknown_f};
+use super::{Data, Datum, Family, Forced, Meaning, Model, Needs, Story, argument, unknown_f};
 use crate::history::{Operation, Outcome};
 
 /// Properties of registers that are not in the operations.
@@ -229,8 +229,6 @@ macro_rules! register_model {
         impl Model for $model {
             type State = Datum;
             type Op = RegisterOp;
-
-            const ALGORITHMS: Algorithms = Algorithms::Registers;
 
             fn name(&self) -> &'static str {
                 let has_cas: fn(&Self) -> bool = $has_cas;

@@ -1,6 +1,6 @@
 //! A model with another interpretation of operations.
 
-use super::{Access, Algorithms, Data, Datum, Family, Forced, KvOp, Meaning, Model, Needs, Story};
+use super::{Access, Data, Datum, Family, Forced, KvOp, Meaning, Model, Needs, Story};
 use crate::history::Operation;
 
 /// A replacement for [`Model::read`].
@@ -20,8 +20,6 @@ pub struct Retold<M: Model> {
 impl<M: Model> Model for Retold<M> {
     type State = M::State;
     type Op = M::Op;
-
-    const ALGORITHMS: Algorithms = M::ALGORITHMS;
 
     fn name(&self) -> &'static str {
         self.name

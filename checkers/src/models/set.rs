@@ -12,7 +12,7 @@
 use serde_json::Value;
 use smallvec::SmallVec;
 
-use super::{Access, Algorithms, Data, Datum, Family, Meaning, Membership, Model, unknown_f};
+use super::{Access, Data, Datum, Family, Meaning, Membership, Model, unknown_f};
 use crate::history::{Operation, Outcome};
 
 /// A set with add, remove and contains.
@@ -34,8 +34,6 @@ pub type Elements = SmallVec<[Datum; 8]>;
 impl Model for Set {
     type State = Elements;
     type Op = SetOp;
-
-    const ALGORITHMS: Algorithms = Algorithms::Sets;
 
     fn name(&self) -> &'static str {
         "lin-set"

@@ -117,8 +117,8 @@ pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
     report.file = Some(file.display().to_string());
 
     if let Some(museum) = &mut report.museum {
-        let world = if args.sim { ", under `--sim`" } else { "" };
-        museum.machine = format!("{}, {} at a time{world}", atlas::hardware(), counted(args.jobs.get(), "test"));
+        museum.is_simulated = args.sim;
+        museum.machine = format!("{}, {} at a time", atlas::hardware(), counted(args.jobs.get(), "test"));
         museum.check_evidence(&mut report.tests, &folder);
     }
 

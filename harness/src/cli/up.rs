@@ -48,6 +48,7 @@ pub(super) struct UpArgs {
 pub(super) fn run(args: &UpArgs) -> Result<Exit, Failure> {
     args.firewall.apply()?;
     let mut system = spec::open_system(&args.system, Path::new(""))?.system()?;
+    system.check_compiled()?;
     system.set_parameters(&args.parameters.values())?;
 
     let nodes = args.nodes.map_or(system.nodes.usual, usize::from);

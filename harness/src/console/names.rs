@@ -2,13 +2,7 @@
 
 use std::fmt::Display;
 
-use clap::ValueEnum;
-
-/// Returns the name of a value on the command line and in files.
-#[must_use]
-pub fn value_name<T: ValueEnum>(value: &T) -> String {
-    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
-}
+pub use grudge_nodes::replica::extensible::name_of as value_name;
 
 /// Sorts names, and keeps one of each. A `BTreeSet` would be compiled anew for each kind of name and of iterator.
 pub(crate) fn distinct(mut names: Vec<&str>) -> Vec<&str> {

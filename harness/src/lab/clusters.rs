@@ -84,9 +84,10 @@ impl Clusters {
         }
     }
 
-    /// Creates clusters with the same folders and the same number of jobs.
+    /// Creates clusters with the same folders and the same number of jobs, which know what these have learned of the
+    /// machine.
     pub(super) fn another(&self) -> Clusters {
-        Clusters::new(self.jobs, self.folders.clone())
+        Clusters { load: self.load.clone(), overhead: self.overhead, ..Clusters::new(self.jobs, self.folders.clone()) }
     }
 
     pub(super) fn run(&mut self, campaign: &mut impl Campaign, mut budget: Budget) -> Result<(), Failure> {
@@ -193,16 +194,20 @@ impl Clusters {
     ) -> Result<(), Failure> {
         let outcome = ended.child.read(status);
         let RunningJob { job, child, store, ticks, had_company } = ended;
+        let took = child.began.elapsed();
+        let was_cut_short = child.was_cut_short();
+
+        // Its scratch folder lies in the store, which may be removed from here on.
+        drop(child);
 
         let run = match outcome {
             Ok(run) => run,
             // A run that was interrupted before its cluster was up has failed for no other reason.
-            Err(_) if child.was_cut_short() => return Ok(()),
+            Err(_) if was_cut_short => return Ok(()),
             Err(failure) => return campaign.absorb(job, Err(failure)),
         };
 
         // A cluster that does not recover takes much longer than the next one will.
-        let took = child.began.elapsed();
         let beyond = took.saturating_sub(spec::to_std(job.spec.time));
         self.overhead = if self.overhead.is_zero() { beyond } else { beyond.min(self.overhead * 3 / 2) };
         self.load.learn(run.results.environment.longest_stall, others);

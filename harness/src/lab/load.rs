@@ -24,6 +24,7 @@ pub fn all_cores() -> usize {
 }
 
 /// Decides when to start another cluster.
+#[derive(Clone)]
 pub(super) struct MachineLoad {
     /// The limit, which stalls lower: in a container, the processors of the machine may look idle all the same.
     limit: usize,

@@ -181,7 +181,7 @@ impl TestSpec {
         }
 
         if written.nodes.is_none() {
-            spec.nodes = spec.system.description()?.nodes.usual;
+            spec.nodes = spec.system.description().map_err(|error| invalid(&error))?.nodes.usual;
         }
 
         if written.workload.is_none() {

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use grudge_nodes::kind::{ReplicaCode, ReplicaKind};
+use grudge_nodes::kind::ReplicaKind;
 use grudge_workloads::workload::Workload;
 
 use super::{TestSpec, to_std};
@@ -76,15 +76,7 @@ impl ResolvedTest<'_> {
         system.accept(&spec.bugs)?;
         self.check_faults(backend, system.replica)?;
         self.check_leaders(system.leaders())?;
-
-        if let Some(replica) = system.replica {
-            replica.check_compiled().map_err(|left_out| Failure::BadArguments(left_out.to_string()))?;
-        }
-        if let Some(protocol) = system.protocol
-            && let Some(feature) = protocol.missing_feature()
-        {
-            return Err(Failure::left_out(&format!("the client for {protocol}"), feature));
-        }
+        system.check_compiled()?;
 
         spec.workload_to_run(system.client_binding())
     }

@@ -4,12 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use grudge_nodes::kind::ReplicaCode;
 use grudge_nodes::replica::NodeId;
 use grudge_workloads::client::{Access, Asks, Client, Connect, Protocol, Role, Target};
 use grudge_workloads::client_binding::ClientBinding;
 use grudge_workloads::registry;
 
 use super::{Mistake, System};
+use crate::console::exit::Failure;
 use crate::linux::net::MAX_NODES;
 
 /// The ability of a system to name its leader.
@@ -66,10 +68,26 @@ impl System {
         }
     }
 
+    /// Checks that this build contains its replica and its clients.
+    ///
+    /// # Errors
+    /// A feature is off.
+    pub(crate) fn check_compiled(&self) -> Result<(), Failure> {
+        if let Some(replica) = self.replica {
+            replica.check_compiled().map_err(|left_out| Failure::BadArguments(left_out.to_string()))?;
+        }
+        if let Some(protocol) = self.protocol
+            && let Some(feature) = protocol.missing_feature()
+        {
+            return Err(Failure::left_out(&format!("the client for {protocol}"), feature));
+        }
+        Ok(())
+    }
+
     /// Returns a connector that asks its nodes for their roles.
     #[must_use]
     pub fn asks(&self) -> Arc<dyn Connect> {
-        let inner = match self.protocol.filter(|_| self.leader.is_none()) {
+        let inner = match self.protocol.filter(|protocol| protocol.is_compiled() && self.leader.is_none()) {
             // The clients of any workload can ask for a role, so the first that fits is taken.
             Some(protocol) => registry::all()
                 .find_map(|workload| protocol.clients(workload.operations(), workload.program))
@@ -143,8 +161,8 @@ impl System {
             return Err(mistake);
         }
 
-        if let Some(api) = &self.http {
-            api.check().map_err(|why| Mistake::new(&["http"], why))?;
+        if let Some(mistake) = self.http.as_ref().and_then(|api| api.first_mistake()) {
+            return Err(Mistake::new(&["http"], mistake.sentence).in_entry(&mistake.call));
         }
         if let Some(leader) = &self.leader {
             leader.check().map_err(|why| Mistake::new(&["leader"], why))?;

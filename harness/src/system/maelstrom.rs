@@ -143,7 +143,7 @@ impl System {
     }
 
     /// Checks that it has what Maelstrom's protocol needs, and nothing that would write to a node's standard output.
-    pub(super) fn check_maelstrom(&self) -> Result<(), Mistake> {
+    pub(crate) fn check_maelstrom(&self) -> Result<(), Mistake> {
         let names: Vec<&str> = WORKLOADS.iter().map(|workload| workload.name).collect();
         let has_workload = self.workload.as_deref().is_some_and(|name| names.contains(&name));
         let limits = self.maelstrom.as_ref().map(|options| options.limits).unwrap_or_default();

@@ -407,7 +407,9 @@ impl System {
     /// Returns the sentence of one of its mistakes, after its file and line. `file` has described or named the system.
     pub(crate) fn describe(&self, mistake: &Mistake, file: Option<&Path>) -> String {
         let source = self.source.as_ref().map(SourceFile::path);
-        let place = source.as_deref().into_iter().chain(file).find_map(|file| mistake.place_from(file));
+
+        // A description that is `like` another has inherited its source.
+        let place = file.into_iter().chain(source.as_deref()).find_map(|file| mistake.place_from(file));
         let place = place.unwrap_or_else(|| format!("system `{}`", self.name));
         escaped(&format!("{place}: {mistake}"))
     }

@@ -108,7 +108,9 @@ impl System {
             true => format!("there is no source for release {unknown}: add `[[releases]]` to the system's file"),
             false => format!("there is no source for release {unknown}; the releases are {}", listed.join(", ")),
         };
-        Err(Mistake::new(&["release", "upgrade", "downgrade"], sentence).in_text(unknown.as_str()))
+        let keys: &[&str] =
+            if self.release.as_ref() == Some(unknown) { &["release"] } else { &["upgrade", "downgrade"] };
+        Err(Mistake::new(keys, sentence).in_text(unknown.as_str()))
     }
 
     /// Returns the packages of a release.

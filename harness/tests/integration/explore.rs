@@ -158,6 +158,16 @@ fn a_series_runs_each_of_its_seeds() {
 }
 
 #[test]
+fn a_series_removes_its_valid_runs_without_a_warning() {
+    let Some(_turn) = binary::turn("a_series_removes_its_valid_runs_without_a_warning") else { return };
+    let folder = folder();
+    let line = "test raft --nodes 1 --faults none --time 1s --require ok=1 --seeds 4..6";
+
+    let output = binary::command(folder.path(), line).output().expect("grudge starts");
+    assert!(output.status.success() && !printed(&output).contains("cannot remove"), "{}", printed(&output));
+}
+
+#[test]
 fn a_series_names_the_seeds_that_could_not_be_run_and_gives_up_after_three() {
     let Some(_turn) = binary::turn("a_series_names_the_seeds_that_could_not_be_run") else { return };
     let folder = folder();

@@ -125,7 +125,7 @@ fn a_bad_suite_is_refused_with_its_line() {
 
     let output = grudge(&["suite", path(&file)]);
     assert_eq!(output.status.code(), Some(254), "{}", printed(&output));
-    assert!(text(&output.stderr).contains("line 2: chubby-register: unknown system `chubby`"), "{}", printed(&output));
+    assert!(text(&output.stderr).contains("line 2: unknown system `chubby`"), "{}", printed(&output));
 
     let shard = grudge(&["suite", &small(), "--shard", "3/2"]);
     assert_eq!(shard.status.code(), Some(254), "{}", printed(&shard));

@@ -7,7 +7,7 @@ use grudge_nodes_raft::kv::KvReplica;
 
 mod commit;
 pub mod parts;
-pub mod paxos;
+mod paxos;
 mod replication;
 pub mod running_clock;
 pub mod swim;

@@ -59,14 +59,27 @@ fn a_violation_has_its_name_under_other_names_of_the_operations() {
 }
 
 #[test]
-fn transactions_on_different_keys_share_no_objects() {
+fn transactions_on_different_keys_share_their_objects() {
     let append = r#"[["append",1,7]]"#;
     let history = history(&[
         ["0", "txn", "a", append, append, ""],
-        ["0", "txn", "b", r#"[["r",1,null]]"#, r#"[["r",1,[]]]"#, ""],
+        ["0", "txn", "b", r#"[["r",1,null]]"#, r#"[["r",1,[7]]]"#, ""],
     ]);
 
     assert_checked(Check::named("list-append:strict-serializable"), &history, "valid", "");
+}
+
+#[test]
+fn a_plan_may_have_operations_of_its_own_inside_a_lock() {
+    let history = history(&[
+        ["0", "acquire", "a", "", "", ""],
+        ["1", "acquire", "a", "", "", ""],
+        ["0", "write", "a", "1", "1", ""],
+        ["0", "release", "a", "", "", ""],
+        ["1", "release", "a", "", "", ""],
+    ]);
+
+    assert_checked(Check::named("holders"), &history, "invalid", "");
 }
 
 #[test]

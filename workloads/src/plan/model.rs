@@ -5,7 +5,7 @@ use std::hash::Hash;
 use std::marker::PhantomData;
 
 use grudge_checkers::history::{Operation, Outcome};
-use grudge_checkers::model::{self, Algorithms, Data, Meaning};
+use grudge_checkers::model::{self, Data, Meaning};
 use serde_json::Value;
 
 /// An operation as a [`Model`] gets it. Those that have failed are left out, since they did not happen.
@@ -44,8 +44,6 @@ pub(crate) struct Searched<M>(pub PhantomData<fn() -> M>);
 impl<M: Model> model::Model for Searched<M> {
     type State = M;
     type Op = Call;
-
-    const ALGORITHMS: Algorithms = Algorithms::None;
 
     fn name(&self) -> &'static str {
         M::NAME

@@ -30,7 +30,7 @@ use super::budget::{Budget, BudgetExhausted, SharedBudget};
 use super::key_history::{KeyHistory, ModelCall};
 use crate::by_number;
 use crate::judgement::Decider;
-use crate::models::{Algorithms, Family, Model};
+use crate::models::{Family, Model};
 use contents::{ContainerPart, Contents, ContentsError};
 use lost_removals::IndeterminateRemovals;
 
@@ -107,11 +107,8 @@ fn minimize_deadline(shared: &SharedBudget) -> Instant {
 /// Checks a key, if its object is a container.
 pub(super) fn judge<M: Model>(model: &M, history: &KeyHistory<M>, shared: &SharedBudget) -> (Decider, ContainerResult) {
     match model.family() {
-        Family::Set if const { M::ALGORITHMS.include(Algorithms::Sets) } => {
-            (Decider::Set, set::judge(model, history, shared))
-        }
-        _ if const { M::ALGORITHMS.include(Algorithms::Containers) } => judge_calls(model, &history.calls, shared),
-        _ => (Decider::Search, ContainerResult::NotOfThisKind),
+        Family::Set => (Decider::Set, set::judge(model, history, shared)),
+        _ => judge_calls(model, &history.calls, shared),
     }
 }
 

@@ -26,7 +26,7 @@ mod versions;
 use super::budget::{Budget, BudgetExhausted};
 use super::key_history::KeyHistory;
 use crate::judgement::Decider;
-use crate::models::{Algorithms, Model};
+use crate::models::Model;
 use blocks::BlockOrderError;
 use clusters::Clusters;
 
@@ -47,10 +47,6 @@ pub(super) fn judge<M: Model>(
     history: &KeyHistory<M>,
     budget: &mut Budget<'_>,
 ) -> Result<RegisterResult, BudgetExhausted> {
-    if const { !M::ALGORITHMS.include(Algorithms::Registers) } {
-        return Ok(RegisterResult::Undecided);
-    }
-
     let Some(clusters) = Clusters::new(model, history, budget)? else {
         // The values are not unique, but the versions that the system reported may still give a legal order.
         let order = versions::order(model, history, budget)?;

@@ -134,7 +134,10 @@ impl Shrinker {
     /// Runs candidates as far as the time allows.
     fn try_in_time(&mut self, tests: &[TestSpec], cutoff: Option<Cutoff>) -> Result<Vec<Outcome>, Failure> {
         let Shrinker { lab, goal, policy, time, .. } = self;
-        let mut attempts = Attempts { lab, goal, seeds: policy.seeds, cutoff, budget: Budget::UNLIMITED };
+
+        // The lab also knows how long a cluster takes to start and to end.
+        let budget = if policy.always_runs_once { Budget::UNLIMITED } else { time.budget };
+        let mut attempts = Attempts { lab, goal, seeds: policy.seeds, cutoff, budget };
         attempts.run_if(tests, &mut |test| time.start(test.time))
     }
 

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::museum::RunRole;
 use super::outcome::TestOutcome;
 use super::run::INTERRUPTED;
 use super::{SuiteTest, WhenMissing};
@@ -27,8 +28,15 @@ pub(crate) fn run_in(
     let arguments = test.fault_set.iter().flat_map(|set| ["--faults".to_owned(), set.clone()]).collect();
     let trial = lab.run_one_until(stop, Job { arguments, ..Job::from(test.spec.clone()) });
 
+    let is_control = test.museum.as_ref().is_some_and(|run| run.role == RunRole::Control);
     match trial.and_then(|trial| trial.map(|trial| trial.keep(store)).transpose()) {
-        Ok(Some(run)) => TestOutcome::of(&run.results, &test.expect),
+        Ok(Some(run)) => match TestOutcome::of(&run.results, &test.expect) {
+            // A control that was cut short must not be excused as too small for a verdict.
+            TestOutcome::Unknown { .. } if is_control && stop.requested() => {
+                TestOutcome::NotRun { reason: INTERRUPTED.to_owned() }
+            }
+            outcome => outcome,
+        },
         Ok(None) => TestOutcome::NotRun { reason: INTERRUPTED.to_owned() },
         Err(failure) => TestOutcome::Broken { reason: failure.to_string() },
     }

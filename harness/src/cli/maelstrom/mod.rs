@@ -403,7 +403,7 @@ impl ProgramArgs {
             "tolerates": ["partition", "pause", "clock", "messages"],
         });
         let system = System { maelstrom: Some(options), ..System::from_json(&description)? };
-        system.check_keys().map_err(|mistake| Failure::BadArguments(mistake.to_string()))?;
+        system.check_maelstrom().map_err(|mistake| Failure::BadArguments(mistake.to_string()))?;
         Ok(system)
     }
 }

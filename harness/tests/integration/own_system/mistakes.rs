@@ -109,6 +109,15 @@ fn a_system_in_a_test_file_has_the_lines_of_that_file() {
 }
 
 #[test]
+fn a_mistake_beside_like_is_not_blamed_on_the_other_file() {
+    let checkout = checkout_with("tolerates = ['kill']");
+    checkout.write("inline.toml", "[system]\nlike = 'wrong.toml'\ntolerates = ['kil']\n");
+
+    let said = checkout.run(&format!("sim inline.toml {OPTIONS}"), 0);
+    assert!(said.contains("inline.toml, line 3: `tolerates` has `kil`"), "{said}");
+}
+
+#[test]
 fn a_run_with_a_mistake_that_it_never_met_still_opens() {
     let checkout = checkout_with("tolerates = ['kil']");
     checkout.run(&format!("sim wrong.toml {OPTIONS}"), 0);

@@ -58,7 +58,8 @@ impl<T: ValueEnum> Extension<T> {
 }
 
 /// Returns the name of a value on the command line and in files.
-pub(crate) fn name_of<T: ValueEnum>(value: &T) -> String {
+#[must_use]
+pub fn name_of<T: ValueEnum>(value: &T) -> String {
     value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 

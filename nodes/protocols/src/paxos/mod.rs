@@ -4,7 +4,7 @@
 mod acceptor;
 pub(crate) mod basic;
 pub(crate) mod fast;
-pub mod multi;
+pub(crate) mod multi;
 mod proposer;
 mod roles;
 mod survey;

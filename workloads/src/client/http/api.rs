@@ -80,18 +80,34 @@ pub struct Call {
     pub value: String,
 }
 
+/// A mistake in the description of one call.
+#[derive(Debug)]
+pub struct CallMistake {
+    /// The key of the call, such as `write`.
+    pub call: &'static str,
+    /// What is wrong.
+    pub sentence: String,
+}
+
 impl HttpBinding {
     /// Checks that the description makes sense.
     ///
     /// # Errors
     /// One sentence that names the first mistake.
     pub fn check(&self) -> Result<(), String> {
+        self.first_mistake().map_or(Ok(()), |mistake| Err(mistake.sentence))
+    }
+
+    /// Returns the first mistake of the description.
+    #[must_use]
+    pub fn first_mistake(&self) -> Option<CallMistake> {
         let calls = [("read", Some(&self.read)), ("write", Some(&self.write)), ("cas", self.cas.as_ref())];
         for (name, call) in calls {
-            let Some(call) = call else { continue };
-            call.check(name).map_err(|error| format!("http.{name}: {error}"))?;
+            if let Some(Err(error)) = call.map(|call| call.check(name)) {
+                return Some(CallMistake { call: name, sentence: format!("http.{name}: {error}") });
+            }
         }
-        Ok(())
+        None
     }
 }
 

@@ -25,7 +25,7 @@ pub(crate) mod session;
 mod text;
 pub(crate) mod value;
 
-pub use api::{Call, HttpBinding, ReadGuarantee};
+pub use api::{Call, CallMistake, HttpBinding, ReadGuarantee};
 pub(crate) use clients::DescribedClients;
 pub use line::RequestLine;
 pub(super) use line::percent_encode;

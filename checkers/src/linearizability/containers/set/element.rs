@@ -1,7 +1,7 @@
 //! A model of one element of a set: it is there or not.
 
 use crate::history::Operation;
-use crate::models::{Algorithms, Data, Meaning, Membership, Model};
+use crate::models::{Data, Meaning, Membership, Model};
 
 pub(super) struct ElementModel;
 
@@ -9,8 +9,6 @@ impl Model for ElementModel {
     /// True if it is there.
     type State = bool;
     type Op = Membership;
-
-    const ALGORITHMS: Algorithms = Algorithms::None;
 
     fn name(&self) -> &'static str {
         "element"

@@ -64,7 +64,7 @@ impl Mounted {
         }
 
         let mut command = Command::new(env::current_exe().expect("this program"));
-        command.args(["--exact", "linux::disk::tests::mounted::layer", "--nocapture"]).env(LAYER, &folder);
+        command.args(["--exact", "disk::tests::mounted::layer", "--nocapture"]).env(LAYER, &folder);
         let mut layer = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it runs");
         let mut answers = BufReader::new(layer.stdout.take().expect("a pipe"));
         let mut printed = String::new();
@@ -525,7 +525,7 @@ fn all_tests_pass_in_a_user_namespace() {
     }
 
     let mut command = Command::new(env::current_exe().expect("this program"));
-    command.args(["linux::disk::tests::mounted::", "--test-threads", "2"]).env(ORDINARY, "1");
+    command.args(["disk::tests::mounted::", "--test-threads", "2"]).env(ORDINARY, "1");
 
     // Tests that are skipped there run here.
     command.env_remove("GRUDGE_REQUIRE").env_remove("GRUDGE_SKIPPED");

@@ -76,6 +76,9 @@ pub struct Museum {
     pub explored: Option<ExploredRows>,
     /// The machine, and how many tests it has run at a time; empty before the suite is run.
     pub machine: String,
+    /// Set if the suite was run under `--sim`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_simulated: bool,
 }
 
 impl MuseumSettings {
@@ -105,7 +108,14 @@ impl MuseumSettings {
 
         let out_of_reach = self.out_of_reach.clone();
         let explored = self.explored.clone();
-        Ok(Museum { allowed_misses: self.runs - self.hits, rows, out_of_reach, explored, machine: String::new() })
+        Ok(Museum {
+            allowed_misses: self.runs - self.hits,
+            rows,
+            out_of_reach,
+            explored,
+            machine: String::new(),
+            is_simulated: false,
+        })
     }
 }
 

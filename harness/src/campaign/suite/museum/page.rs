@@ -39,9 +39,10 @@ pub(super) fn markdown(museum: &Museum, report: &SuiteReport) -> String {
 
     let mut page = format!(
         "# The museum\n\n{introduction}\n\n{method}\n\n\
-         Written by `grudge suite {} --seed {}` on {},\nwith {}.\n",
+         Written by `grudge suite {} --seed {}{}` on {},\nwith {}.\n",
         quoted(report.file.as_ref().unwrap_or(&report.suite)),
         report.seed,
+        if museum.is_simulated { " --sim" } else { "" },
         report.started.strftime("%Y-%m-%d"),
         museum.machine,
     );

@@ -7,7 +7,7 @@ use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
 use grudge_nodes_core::runtime::sim::{Crash, SimOptions, Violation, World};
 use grudge_nodes_core::storage::snapshot::{encode_head, written_and_read};
-use grudge_nodes_protocols::paxos::multi::MultiPaxos;
+use grudge_nodes_protocols::MultiPaxos;
 
 use super::cluster::{ask, put};
 use crate::kv::api::*;

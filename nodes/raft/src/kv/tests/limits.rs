@@ -6,7 +6,7 @@ use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
 use grudge_nodes_core::runtime::sim::{Crash, DiskFaults, ProcessorCost, SimOptions, Violation, World};
 use grudge_nodes_core::storage::snapshot::{SnapshotState, encode_head};
-use grudge_nodes_protocols::paxos::multi::MultiPaxos;
+use grudge_nodes_protocols::MultiPaxos;
 
 use super::cluster::{ask, get, put};
 use crate::kv::api::{Error, KvRequest};

@@ -18,7 +18,7 @@ macro_rules! scripts {
 
         #[test]
         fn every_script_has_a_test() {
-            let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/protocols/raft/tests/scripts");
+            let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/raft/tests/scripts");
             assert_eq!(folder.read_dir().expect("the folder exists").count(), [$(stringify!($name)),+].len());
         }
     };
