@@ -385,6 +385,12 @@ impl Raft {
             return;
         }
 
+        // No leader has an entry of a later term, and no log comes near the end of the indices.
+        if snapshot.last.term > self.term || snapshot.last.index > Index::MAX / 2 {
+            tracing::warn!(node = %self.id, %from, "dropped a snapshot that no leader can have");
+            return;
+        }
+
         // A late snapshot must not take the state machine back.
         if snapshot.last.index > self.commit {
             // Unless the log has the snapshot's last entry, all of it is discarded (Fig. 13).

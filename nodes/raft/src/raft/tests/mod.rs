@@ -1,6 +1,7 @@
 //! Scripted tests: each file of `scripts/` is a scenario, and its output is compared with a snapshot.
 
 mod cluster;
+mod forged;
 mod show;
 
 use std::path::Path;
