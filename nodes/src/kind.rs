@@ -1,6 +1,7 @@
 //! The code of each kind of replica, as far as this build contains it.
 
 pub use grudge_nodes_core::kind::ReplicaKind;
+use grudge_nodes_core::kind::Visit;
 #[cfg(feature = "replicas")]
 use {grudge_nodes_protocols as protocols, grudge_nodes_raft::raft::Raft, grudge_nodes_registries as registries};
 
@@ -36,32 +37,28 @@ pub struct LeftOut {
     feature: &'static str,
 }
 
-/// The code of a [`ReplicaKind`].
-pub trait ReplicaCode {
-    /// Checks that this build contains it.
-    ///
-    /// # Errors
-    /// Its feature is off.
-    fn check_compiled(self) -> Result<(), LeftOut>;
-
-    /// Calls the visitor's method for its API.
-    ///
-    /// # Panics
-    /// If [`check_compiled`](Self::check_compiled) fails.
-    fn visit<V: ReplicaVisitor>(self, visitor: V) -> V::Output;
-}
+/// Stands for the code in this crate, so that it may implement [`Visit`].
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Compiled;
 
 macro_rules! code {
     ($($Kind:ident => $api:ident $(<$Log:ty>)? $(($launcher:expr))? if $feature:literal;)*) => {
-        impl ReplicaCode for ReplicaKind {
-            fn check_compiled(self) -> Result<(), LeftOut> {
-                match self {
-                    $(ReplicaKind::$Kind if !cfg!(feature = $feature) => Err(LeftOut { kind: self, feature: $feature }),)*
-                    _ => Ok(()),
-                }
+        /// Checks that this build contains a replica. [`ReplicaKind::visit`] panics for one that it does not contain.
+        ///
+        /// # Errors
+        /// Its feature is off.
+        pub fn check_compiled(kind: ReplicaKind) -> Result<(), LeftOut> {
+            match kind {
+                $(ReplicaKind::$Kind if !cfg!(feature = $feature) => Err(LeftOut { kind, feature: $feature }),)*
+                _ => Ok(()),
             }
+        }
 
-            fn visit<V: ReplicaVisitor>(self, visitor: V) -> V::Output {
+        impl<V: ReplicaVisitor> Visit<Compiled, V> for ReplicaKind {
+            type Output = V::Output;
+
+            fn call(self, visitor: V) -> V::Output {
                 match self {
                     $(
                         #[cfg(feature = $feature)]

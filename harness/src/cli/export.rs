@@ -44,6 +44,10 @@ pub(super) struct PlotArgs {
 }
 
 pub(super) fn export(args: &ExportArgs) -> Result<Exit, Failure> {
+    if matches!(args.to, ExportFormat::Parquet) && !cfg!(feature = "parquet") {
+        return Err(Failure::left_out("Parquet", "parquet"));
+    }
+
     let input = HistoryInput::of_run(&args.run)?;
     let folder = RunFolder::open(&args.run).ok();
     let results = folder.as_ref().and_then(|folder| Results::read(folder).ok());

@@ -55,6 +55,7 @@ pub(super) struct TryArgs {
 impl TryArgs {
     fn installed_system(&self, word: &str) -> Result<System, Failure> {
         let mut system = spec::open_system(word, Path::new(""))?.system()?;
+        system.check_compiled()?;
         system.set_parameters(&self.parameters.values())?;
 
         // The programs of a release are found once it is installed.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use grudge_nodes::kind::ReplicaCode;
+use grudge_nodes::kind;
 use grudge_nodes::replica::NodeId;
 use grudge_workloads::client::{Access, Asks, Client, Connect, Protocol, Role, Target};
 use grudge_workloads::client_binding::ClientBinding;
@@ -74,7 +74,7 @@ impl System {
     /// A feature is off.
     pub(crate) fn check_compiled(&self) -> Result<(), Failure> {
         if let Some(replica) = self.replica {
-            replica.check_compiled().map_err(|left_out| Failure::BadArguments(left_out.to_string()))?;
+            kind::check_compiled(replica).map_err(|left_out| Failure::BadArguments(left_out.to_string()))?;
         }
         if let Some(protocol) = self.protocol
             && let Some(feature) = protocol.missing_feature()

@@ -30,7 +30,7 @@ pub use kv_args::KvArgs;
 pub use line::{NodeLine, ZooFileArgs};
 use process::Process;
 
-use crate::kind::{ReplicaCode, ReplicaKind, ReplicaVisitor};
+use crate::kind::{ReplicaKind, ReplicaVisitor, check_compiled};
 use crate::replica::address::HostPort;
 use crate::replica::bugs::Bug;
 use crate::replica::history_limit::HistoryLimit;
@@ -174,7 +174,7 @@ impl NodeLine {
         match self {
             NodeLine::Options(args) => run(args),
             #[cfg(not(feature = "zab"))]
-            NodeLine::ZooFile(_) => Ok(ReplicaKind::Zab.check_compiled()?),
+            NodeLine::ZooFile(_) => Ok(check_compiled(ReplicaKind::Zab)?),
             #[cfg(feature = "zab")]
             NodeLine::ZooFile(args) => run_process(|runtime| {
                 check_bugs(&args.bugs, ReplicaKind::Zab).map_err(InvalidSettings)?;
@@ -271,7 +271,7 @@ impl NodeArgs {
     /// # Errors
     /// One sentence that says how to correct them.
     pub fn check(&self) -> anyhow::Result<NodeId> {
-        self.protocol.check_compiled()?;
+        check_compiled(self.protocol)?;
 
         let id = NodeId(self.id);
         let peers = self.addresses();

@@ -25,7 +25,7 @@ use rand_chacha::ChaCha8Rng;
 
 use self::lockstep::{Lockstep, Scripted};
 use crate::command::NodeArgs;
-use crate::kind::{ReplicaCode, ReplicaVisitor};
+use crate::kind::ReplicaVisitor;
 use crate::replica::replicated_log::ReplicatedLog;
 use crate::service::{HttpReplica, HttpRequest, HttpResponse, Launcher};
 use crate::stores::kv::KvReplica;

@@ -5,13 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::replica::NodeId;
-use crate::replica::info::ReplicaInfo;
-use crate::replica::request_id::RequestId;
-use crate::service::registers::RegisterOp;
-use crate::service::{Handled, HttpRequest, Io, Service};
-
-pub(crate) const INFO: ReplicaInfo = ReplicaInfo { systems: &["push"], ..ReplicaInfo::LEADERLESS };
+use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::request_id::RequestId;
+use grudge_nodes_core::service::registers::RegisterOp;
+use grudge_nodes_core::service::{Handled, HttpRequest, Io, Service};
 
 #[derive(Debug)]
 pub(crate) struct Push(BTreeMap<String, String>);

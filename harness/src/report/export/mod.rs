@@ -20,7 +20,6 @@ pub(crate) enum ExportFormat {
     /// OpenTelemetry spans as JSON lines: one trace, with a span for each operation and fault
     Otlp,
     /// A table with a row for each operation
-    #[cfg(feature = "parquet")]
     Parquet,
 }
 
@@ -29,7 +28,6 @@ impl ExportFormat {
         match self {
             ExportFormat::Perfetto => "pftrace",
             ExportFormat::Otlp => "otlp.jsonl",
-            #[cfg(feature = "parquet")]
             ExportFormat::Parquet => "parquet",
         }
     }
@@ -40,6 +38,8 @@ impl ExportFormat {
             ExportFormat::Otlp => otlp::write(source, sink),
             #[cfg(feature = "parquet")]
             ExportFormat::Parquet => parquet::write(source, sink),
+            #[cfg(not(feature = "parquet"))]
+            ExportFormat::Parquet => anyhow::bail!("this build cannot write Parquet"),
         }
     }
 }

@@ -6,8 +6,22 @@ use std::path::{Path, PathBuf};
 use super::page::Page;
 
 /// A path that begins like this is one of the repository. Others in `nodes/` belong to the folder of a run.
-const FOLDERS: [&str; 8] =
-    [".ci/", ".github/actions/", "checkers/", "docs/", "harness/", "nodes/src/", "nodes/systems/", "workloads/"];
+const FOLDERS: [&str; 14] = [
+    ".ci/",
+    ".github/actions/",
+    "checkers/",
+    "docs/",
+    "harness/",
+    "nodes/core/",
+    "nodes/etcd/",
+    "nodes/protocols/",
+    "nodes/raft/",
+    "nodes/registries/",
+    "nodes/src/",
+    "nodes/systems/",
+    "nodes/zab/",
+    "workloads/",
+];
 /// The files that the reader of a page creates.
 const CREATED: [&str; 2] = ["nodes/protocols/src/replication/push.rs", "nodes/systems/push.toml"];
 /// Folders at the root that are no part of the repository.

@@ -72,7 +72,24 @@ replicas! {
     Nacos = "nacos-like", info::NACOS;
 }
 
+/// Calls the method of a visitor `V` for a replica. The crate that has the `Code` of all replicas implements it.
+pub trait Visit<Code, V> {
+    /// The visitor's result.
+    type Output;
+
+    /// Calls the method.
+    fn call(self, visitor: V) -> Self::Output;
+}
+
 impl ReplicaKind {
+    /// Calls the method of a `ReplicaVisitor` for its API.
+    pub fn visit<Code, V>(self, visitor: V) -> <Self as Visit<Code, V>>::Output
+    where
+        Self: Visit<Code, V>,
+    {
+        self.call(visitor)
+    }
+
     /// Adds the replicas of a program. It can do so once.
     ///
     /// # Errors

@@ -15,9 +15,8 @@ mod session;
 mod workers;
 
 use grudge_nodes::command::NodeArgs;
-use grudge_nodes::kind::{ReplicaCode, ReplicaVisitor};
+use grudge_nodes::kind::ReplicaVisitor;
 use grudge_nodes::replica::Time;
-#[cfg(feature = "replicas")]
 use grudge_nodes::replica::replicated_log::ReplicatedLog;
 use grudge_nodes::service::{HttpReplica, Launcher};
 use grudge_workloads::workload::Workload;
@@ -106,6 +105,17 @@ impl ReplicaVisitor for &ReplicaTest<'_> {
     #[cfg(feature = "zab")]
     fn zookeeper(self) -> Self::Output {
         builtin::zookeeper::start(self)
+    }
+
+    // Another crate of the program may have asked `grudge-nodes` for replicas whose clients are left out here.
+    #[cfg(not(feature = "replicas"))]
+    fn etcd<L: ReplicatedLog>(self) -> Self::Output {
+        Err(Failure::left_out("the simulated clients of etcd", "replicas"))
+    }
+
+    #[cfg(not(feature = "zab"))]
+    fn zookeeper(self) -> Self::Output {
+        Err(Failure::left_out("the simulated clients of ZooKeeper", "zab"))
     }
 
     fn http(self, launcher: Launcher) -> Self::Output {

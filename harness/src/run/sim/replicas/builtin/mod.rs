@@ -2,7 +2,7 @@
 
 #[cfg(feature = "replicas")]
 pub(super) mod etcd;
-#[cfg(test)]
+#[cfg(all(test, feature = "replicas"))]
 mod tests;
 #[cfg(feature = "zab")]
 pub(super) mod zookeeper;
