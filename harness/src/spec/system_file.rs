@@ -34,7 +34,7 @@ pub(crate) fn warn_of_mistakes(system: &System, test: Option<&Path>) {
     // A suite names a system for each of its tests, and a command may resolve its test several times.
     static WARNED: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-    for mistake in [system.latent_mistakes(), system.wrong_tolerated(), system.wrong_extensions()].concat() {
+    for mistake in system.passed_mistakes() {
         let warning = system.describe(&mistake, test);
 
         let mut warned = WARNED.lock().expect("no holder panics");
@@ -68,6 +68,11 @@ impl System {
         let mut lacking = extensions();
         lacking.retain(|name| !self.extensions.iter().any(|listed| listed == name));
         Ok(lacking)
+    }
+
+    /// Returns the mistakes that reading it has let pass.
+    fn passed_mistakes(&self) -> Vec<Mistake> {
+        [self.latent_mistakes(), self.wrong_tolerated(), self.wrong_extensions()].concat()
     }
 
     fn wrong_tolerated(&self) -> Vec<Mistake> {
@@ -118,8 +123,7 @@ mod tests {
         let of_tests = tests.map(|file| file.test().expect(file.name).system.system().expect(file.name));
 
         for system in System::all().into_iter().chain(of_tests) {
-            let mistakes = [system.latent_mistakes(), system.wrong_tolerated(), system.wrong_extensions()].concat();
-            assert_eq!(mistakes, [], "{}", system.name);
+            assert_eq!(system.passed_mistakes(), [], "{}", system.name);
         }
     }
 }
