@@ -168,6 +168,17 @@ fn a_series_removes_its_valid_runs_without_a_warning() {
 }
 
 #[test]
+fn a_replica_names_its_modules_as_the_triggers_of_stored_tests_do() {
+    let Some(_turn) = binary::turn("a_replica_names_its_modules_as_the_triggers_of_stored_tests_do") else { return };
+    let folder = folder();
+    json(folder.path(), "test raft --nodes 1 --faults none --time 1s --require ok=1", 0);
+
+    let log = folder.path().join("store/raft-register/latest/nodes/n1/log");
+    let log = std::fs::read_to_string(log).expect("the node has a log");
+    assert!(log.contains(" INFO grudge_nodes::runtime::driver::core: ") && !log.contains("grudge_nodes_"), "{log}");
+}
+
+#[test]
 fn a_series_names_the_seeds_that_could_not_be_run_and_gives_up_after_three() {
     let Some(_turn) = binary::turn("a_series_names_the_seeds_that_could_not_be_run") else { return };
     let folder = folder();

@@ -7,6 +7,7 @@
 mod kv;
 mod kv_args;
 mod line;
+mod log;
 mod process;
 #[cfg(feature = "replicas")]
 mod restore;
@@ -22,9 +23,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail, ensure};
 use tokio::net::TcpListener;
-use tracing_subscriber::filter::{LevelFilter, Targets};
-use tracing_subscriber::layer::SubscriberExt;
-use tracing_subscriber::util::SubscriberInitExt;
 
 pub use kv_args::KvArgs;
 pub use line::{NodeLine, ZooFileArgs};
@@ -186,7 +184,7 @@ impl NodeLine {
 }
 
 fn run_process(serve: impl FnOnce(&tokio::runtime::Runtime) -> anyhow::Result<StopReason>) -> anyhow::Result<()> {
-    log_to_stderr();
+    log::to_stderr();
 
     // The allocator asks for huge pages, with which each barely used region takes 2 MB. A refusal only costs memory.
     let _ = nix::sys::prctl::set_thp_disable(true);
@@ -412,16 +410,6 @@ fn yield_to_running_processes() {
 fn wall_ms() -> anyhow::Result<i64> {
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).context("the system clock is before 1970")?;
     i64::try_from(wall.as_millis()).context("the system clock is out of range")
-}
-
-/// Logs to stderr. `GRUDGE_LOG` takes a level, or levels for modules such as `grudge_nodes=debug`.
-fn log_to_stderr() {
-    let given = std::env::var("GRUDGE_LOG").ok().and_then(|text| text.parse().ok());
-    let filter = given.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
-    let lines = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(std::io::stderr);
-
-    // A caller in the same process may have installed a subscriber already.
-    let _ = tracing_subscriber::registry().with(lines).with(filter).try_init();
 }
 
 #[cfg(all(test, feature = "replicas"))]

@@ -1,0 +1,51 @@
+//! The log of a replica's process.
+
+use std::fmt;
+
+use tracing::{Event, Subscriber};
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::fmt::format::{Format, Writer};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::registry::LookupSpan;
+use tracing_subscriber::util::SubscriberInitExt;
+
+/// The modules of the replicas' crates, each with its name in the log. Stored tests have triggers that wait for whole
+/// lines, so these names must not follow the code when it moves.
+const MODULES: [(&str, &str); 9] = [
+    ("grudge_nodes_core", "grudge_nodes"),
+    ("grudge_nodes_etcd", "grudge_nodes::frontends::etcd"),
+    ("grudge_nodes_protocols", "grudge_nodes::protocols"),
+    ("grudge_nodes_raft::kv", "grudge_nodes::stores::kv"),
+    ("grudge_nodes_raft::raft", "grudge_nodes::protocols::raft"),
+    ("grudge_nodes_registries", "grudge_nodes::protocols::registry"),
+    ("grudge_nodes_zab::zab", "grudge_nodes::protocols::zab"),
+    ("grudge_nodes_zab::znode", "grudge_nodes::stores::znode"),
+    ("grudge_nodes_zab::zookeeper", "grudge_nodes::frontends::zookeeper"),
+];
+
+/// Logs to stderr. `GRUDGE_LOG` takes a level, or levels for modules such as `grudge_nodes=debug`.
+pub(super) fn to_stderr() {
+    let given = std::env::var("GRUDGE_LOG").ok().and_then(|text| text.parse().ok());
+    let filter = given.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
+    let lines = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(std::io::stderr).event_format(Lines);
+
+    // A caller in the same process may have installed a subscriber already.
+    let _ = tracing_subscriber::registry().with(lines).with(filter).try_init();
+}
+
+/// The usual format of lines, with the names of [`MODULES`].
+struct Lines;
+
+impl<S: Subscriber + for<'a> LookupSpan<'a>, N: for<'a> FormatFields<'a> + 'static> FormatEvent<S, N> for Lines {
+    fn format_event(&self, context: &FmtContext<'_, S, N>, mut writer: Writer<'_>, event: &Event<'_>) -> fmt::Result {
+        let mut line = String::new();
+        Format::default().format_event(context, Writer::new(&mut line), event)?;
+
+        let target = event.metadata().target();
+        if let Some((module, name)) = MODULES.iter().find(|(module, _)| target.starts_with(module)) {
+            line = line.replacen(module, name, 1);
+        }
+        writer.write_str(&line)
+    }
+}
