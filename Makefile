@@ -38,13 +38,13 @@ demo build install package: export GRUDGE_COMMIT := $(shell git describe --alway
 
 GRUDGE := target/release/grudge
 # Not optimized, and without the features that the demo does not need.
-DEMO_GRUDGE := target/demo/grudge
+DEMO_GRUDGE := target/demo/grudge-core
 DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
 
 .PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-build bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-maelstrom bench-network bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
-	cargo build --profile demo --locked -p grudge --bin grudge --no-default-features --features zab
+	cargo build --profile demo --locked -p grudge-core --features zab
 	./$(DEMO_GRUDGE) $(DEMO)
 
 bench: build bench-checkers bench-clock bench-disk
@@ -145,7 +145,7 @@ test test-long: nextest $(if $(GRUDGE_REQUIRE),test-setup)
 # The crates with uncommitted changes, or else all.
 CRATES := checkers nodes workloads harness
 CRATE ?= $(or $(shell git status --porcelain -- $(CRATES) 2>/dev/null | cut -c 4- | tr -d '"' | cut -d / -f 1 | sort -u),$(CRATES))
-PACKAGES = $(subst grudge-harness*,grudge grudge-linux,$(patsubst %,grudge-%*,$(CRATE)))
+PACKAGES = $(subst grudge-harness*,grudge grudge-core grudge-linux grudge-reports grudge-testbed,$(patsubst %,grudge-%*,$(CRATE)))
 
 quick: nextest fmt
 	cargo nextest run $(TESTS) --profile quick $(foreach package,$(PACKAGES),--filterset 'package($(package))')
@@ -237,8 +237,9 @@ alone: cargo
 
 # What a user's crate and the demo compile.
 lean: cargo
+	cargo clippy -p grudge-core --profile test --locked -- -D warnings
+	cargo clippy -p grudge-core --features zab --profile test --locked -- -D warnings
 	cargo clippy -p grudge --no-default-features --profile test --locked -- -D warnings
-	cargo clippy -p grudge --no-default-features --features zab --profile test --locked -- -D warnings
 
 doc: cargo
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --document-private-items --profile test --locked

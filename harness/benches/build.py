@@ -59,7 +59,8 @@ def release(checkout: Path, _scratch: Path) -> Build:
 def example(checkout: Path, scratch: Path) -> Build:
     program = find(r"^```rust\n(.*?)^```", (checkout / "docs/own-protocol.md").read_text())
     manifest = find(r"^```toml\n(\[dependencies\].*?)^```", (checkout / "docs/rust.md").read_text())
-    manifest = manifest.replace('git = "URL"', f"path = {json.dumps(str(checkout / 'harness'))}")
+    folder = checkout / ("harness/core" if "grudge-core" in manifest else "harness")
+    manifest = manifest.replace('git = "URL"', f"path = {json.dumps(str(folder))}")
 
     crate = scratch / "push"
     (crate / "src").mkdir(parents=True)

@@ -1,4 +1,6 @@
 //! The mechanisms of Linux on which clusters and faults are built. They know nothing of tests, histories or verdicts.
+// Some code serves only what a feature adds.
+#![cfg_attr(not(feature = "disks"), allow(dead_code))]
 
 pub mod clock;
 pub mod container;

@@ -23,6 +23,11 @@ fn dependencies(member: &str, table: &str) -> BTreeSet<String> {
 fn crates_depend_only_on_permitted_crates() {
     const CORE: &str = "grudge-nodes-core";
     const RAFT: &str = "grudge-nodes-raft";
+    const CHECKERS: &str = "grudge-checkers";
+    const LINUX: &str = "grudge-linux";
+    const REPORTS: &str = "grudge-reports";
+    const TESTBED: &str = "grudge-testbed";
+    const WORKLOADS: &str = "grudge-workloads";
     const PROTOCOLS: &str = "grudge-nodes-protocols";
 
     let permitted: &[(&str, &[&str])] = &[
@@ -34,9 +39,12 @@ fn crates_depend_only_on_permitted_crates() {
         ("nodes/protocols", &[CORE, RAFT]),
         ("nodes/registries", &[CORE, RAFT, PROTOCOLS]),
         ("nodes", &[CORE, RAFT, PROTOCOLS, "grudge-nodes-zab", "grudge-nodes-etcd", "grudge-nodes-registries"]),
-        ("workloads", &["grudge-checkers"]),
+        ("workloads", &[CHECKERS]),
         ("harness/linux", &[]),
-        ("harness", &["grudge-checkers", "grudge-linux", "grudge-nodes", "grudge-workloads"]),
+        ("harness/testbed", &[CHECKERS, WORKLOADS, "grudge-nodes", LINUX]),
+        ("harness/reports", &[CHECKERS, WORKLOADS, LINUX, TESTBED]),
+        ("harness/core", &[CHECKERS, WORKLOADS, "grudge-nodes", LINUX, TESTBED, REPORTS]),
+        ("harness", &[LINUX, TESTBED, REPORTS, "grudge-core"]),
     ];
 
     for (member, allowed) in permitted {
@@ -50,21 +58,37 @@ fn crates_depend_only_on_permitted_crates() {
     }
 }
 
-#[test]
-fn a_crate_without_features_compiles_no_tls_grpc_ssh_or_font() {
+/// Returns the crates that are compiled for a package without its default features.
+fn compiled_for(package: &str) -> BTreeSet<String> {
     let tree = Command::new(env!("CARGO"))
-        .args(["tree", "--frozen", "--package=grudge", "--no-default-features", "--edges=no-dev", "--prefix=none"])
+        .args(["tree", "--frozen", "--package", package, "--no-default-features", "--edges=no-dev", "--prefix=none"])
         .current_dir(root())
         .output()
         .expect("cargo has built this test");
     assert!(tree.status.success(), "{}", String::from_utf8_lossy(&tree.stderr));
 
     let tree = String::from_utf8_lossy(&tree.stdout);
-    let compiled: BTreeSet<&str> = tree.lines().filter_map(|line| line.split(' ').next()).collect();
+    let compiled: BTreeSet<String> = tree.lines().filter_map(|line| line.split(' ').next()).map(From::from).collect();
     assert!(compiled.contains("grudge-nodes-core"), "{tree}");
+    compiled
+}
 
+#[test]
+fn a_crate_without_features_compiles_no_tls_grpc_ssh_or_font() {
+    let compiled = compiled_for("grudge");
     for absent in ["rustls", "ring", "tonic", "h2", "openssh", "noto-sans-mono-bitmap", "grudge-nodes-raft"] {
         assert!(!compiled.contains(absent), "{absent} belongs behind a feature");
+    }
+}
+
+#[test]
+fn only_the_core_leaves_out_disks_clocks_and_the_web_server() {
+    let of_core = compiled_for("grudge-core");
+    let of_grudge = compiled_for("grudge");
+
+    for library in ["fuser", "axum", "zstd", "flate2", "prost", "object"] {
+        assert!(!of_core.contains(library), "{library} belongs behind a feature");
+        assert!(of_grudge.contains(library), "programs of earlier releases have {library} without any feature");
     }
 }
 
@@ -79,7 +103,7 @@ fn checkers_need_no_runtime_no_system_and_no_clock() {
 #[test]
 fn workloads_have_no_system_or_cli_dependencies() {
     let names = dependencies("workloads", "dependencies");
-    for absent in ["nix", "procfs", "rtnetlink", "clap"] {
+    for absent in ["nix", "procfs", "netlink-sys", "clap"] {
         assert!(!names.contains(absent), "workloads/Cargo.toml names {absent}: only the harness injects faults");
     }
 }
@@ -139,7 +163,7 @@ fn assert_layers(member: &str, layers: &[&str]) {
     for file in rust_files(&sources) {
         let relative = file.strip_prefix(&sources).expect("it was found there").with_extension("");
         let module = relative.iter().next().and_then(|name| name.to_str()).expect("a module has a name");
-        if ["lib", "main", "released_paths"].contains(&module) || relative.iter().any(|part| part == "tests") {
+        if ["lib", "main"].contains(&module) || relative.iter().any(|part| part == "tests") {
             continue;
         }
 
@@ -167,9 +191,9 @@ fn is_separator(character: char) -> bool {
 
 #[test]
 fn a_layer_of_the_harness_uses_only_those_below_it() {
-    let layers = "tasks linux console store finding packages system cluster fault nemesis host spec report run \
- lab campaign catalog cli api fuzzing";
-    assert_layers("harness", &Vec::from_iter(layers.split(' ')));
+    let testbed = ["console", "store", "finding", "packages", "system", "cluster", "fault", "nemesis", "host", "spec"];
+    assert_layers("harness/testbed", &testbed);
+    assert_layers("harness/core", &["schema", "run", "lab", "campaign", "catalog", "cli", "api", "fuzzing"]);
 }
 
 #[test]
@@ -187,7 +211,7 @@ fn no_campaign_names_a_world() {
 
     // The functions of earlier releases each stand for one world.
     let is_exempt = |file: &PathBuf| file.ends_with("tests.rs") || file.ends_with("campaign/released.rs");
-    for file in rust_files(&root().join("harness/src/campaign")).into_iter().filter(|file| !is_exempt(file)) {
+    for file in rust_files(&root().join("harness/core/src/campaign")).into_iter().filter(|file| !is_exempt(file)) {
         let text = read(&file);
         let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
 

@@ -1,4 +1,4 @@
-//! What the unit tests of three crates share that derive JSON schemas. A type is described only in the tests of its own
+//! What the unit tests of several crates share that derive JSON schemas. A type is described only in the tests of its own
 //! crate, so that no other build compiles `schemars`.
 #![allow(dead_code, reason = "no crate uses all of it")]
 
@@ -11,13 +11,16 @@ use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// If this variable is set, the tests write the schemas instead of comparing them.
 const REWRITE: &str = "GRUDGE_REWRITE_DOCS";
 
 /// The tables of a system's file whose types are those of the workloads. The harness's schemas include them.
 pub const CLIENT_TABLES: &str = "workloads/tests/schema/definitions.json";
+
+/// The tables of a suite's file whose types are those of the testbed.
+pub const TEST_TABLES: &str = "harness/testbed/tests/schema/definitions.json";
 
 /// Derives the schema of a type, in the draft that editors of TOML understand best.
 pub fn derive<T: JsonSchema>() -> Value {
@@ -31,7 +34,8 @@ pub fn derive<T: JsonSchema>() -> Value {
 
 /// Returns a path of the repository.
 pub fn path(file: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name(file)
+    let mut folders = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+    folders.find(|folder| folder.join("Cargo.lock").exists()).expect("the workspace has this file").join(file)
 }
 
 /// Asserts that a file of the repository has this schema.
@@ -66,6 +70,36 @@ impl<T: DeserializeOwned> JsonSchema for Words<T> {
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({ "type": "string", "enum": words::<T>() })
     }
+}
+
+/// Stands for a type that is described by another crate, see [`with_tables`].
+pub struct Imported<T>(PhantomData<T>);
+
+impl<T> JsonSchema for Imported<T> {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        short_name::<T>().into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        Schema::new_ref(format!("#/definitions/{}", short_name::<T>()))
+    }
+}
+
+/// Adds the definitions that the tests of another crate have written to this file.
+pub fn with_tables(mut schema: Value, file: &str) -> Value {
+    let text = fs::read_to_string(path(file)).expect("the file can be read");
+    let tables: Map<String, Value> = serde_json::from_str(&text).expect("it is JSON");
+    assert!(!tables.is_empty(), "{file} is empty: let the tests of its crate write it first");
+
+    for (name, table) in tables {
+        assert!(schema["definitions"].get(&name).is_none(), "two types are called {name}");
+        schema["definitions"][name] = table;
+    }
+    schema
 }
 
 /// Returns the name of a type without its path.

@@ -1,9 +1,10 @@
 //! The log of a replica's process.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use tracing::{Event, Subscriber};
-use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::filter::{LevelFilter, Targets, filter_fn};
 use tracing_subscriber::fmt::format::{Format, Writer};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::layer::SubscriberExt;
@@ -27,11 +28,17 @@ const MODULES: [(&str, &str); 9] = [
 /// Logs to stderr. `GRUDGE_LOG` takes a level, or levels for modules such as `grudge_nodes=debug`.
 pub(super) fn to_stderr() {
     let given = std::env::var("GRUDGE_LOG").ok().and_then(|text| text.parse().ok());
-    let filter = given.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
+    let levels = given.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
+    let filter = filter_fn(move |line| levels.would_enable(&name_in_log(line.target()), line.level()));
     let lines = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(std::io::stderr).event_format(Lines);
 
     // A caller in the same process may have installed a subscriber already.
     let _ = tracing_subscriber::registry().with(lines).with(filter).try_init();
+}
+
+fn name_in_log(target: &str) -> Cow<'_, str> {
+    let moved = MODULES.iter().find_map(|(module, name)| Some(format!("{name}{}", target.strip_prefix(module)?)));
+    moved.map_or(Cow::Borrowed(target), Cow::Owned)
 }
 
 /// The usual format of lines, with the names of [`MODULES`].
@@ -43,9 +50,6 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>, N: for<'a> FormatFields<'a> + 'stat
         Format::default().format_event(context, Writer::new(&mut line), event)?;
 
         let target = event.metadata().target();
-        if let Some((module, name)) = MODULES.iter().find(|(module, _)| target.starts_with(module)) {
-            line = line.replacen(module, name, 1);
-        }
-        writer.write_str(&line)
+        writer.write_str(&line.replacen(target, &name_in_log(target), 1))
     }
 }

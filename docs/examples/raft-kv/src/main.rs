@@ -33,6 +33,13 @@ mod tests {
     }
 
     #[test]
+    fn the_store_passes_a_sweep() -> Result<(), Error> {
+        let sweep = grudge::sweep(0..4, ["raft-kv", "--time", "5s"])?;
+        assert_eq!((&sweep.verdict, sweep.runs), (&Verdict::Valid, 4), "{sweep}");
+        Ok(())
+    }
+
+    #[test]
     fn the_same_code_runs_as_processes() -> Result<(), Error> {
         let line = "raft-kv --nodes 3 --faults power@before-persist --time 3s --fault-gap 1s --fault-hold 1s --seed 1";
         let run = grudge::test(line.split(' '))?;

@@ -38,32 +38,32 @@ pub mod offset;
 mod protocol;
 
 // Only a part of each is used where clocks cannot be changed.
-#[cfg_attr(not(target_arch = "x86_64"), allow(dead_code))]
+#[cfg_attr(not(all(feature = "clocks", target_arch = "x86_64")), allow(dead_code))]
 mod memory;
-#[cfg_attr(not(target_arch = "x86_64"), allow(dead_code))]
+#[cfg_attr(not(all(feature = "clocks", target_arch = "x86_64")), allow(dead_code))]
 mod param_block;
-#[cfg_attr(not(target_arch = "x86_64"), allow(dead_code))]
+#[cfg_attr(not(all(feature = "clocks", target_arch = "x86_64")), allow(dead_code))]
 mod raw_clock;
-#[cfg_attr(not(target_arch = "x86_64"), allow(dead_code))]
+#[cfg_attr(not(all(feature = "clocks", target_arch = "x86_64")), allow(dead_code))]
 mod timed_waits;
 
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
 mod code;
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
 mod execute;
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
 mod hook;
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
 pub mod prologue;
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
 mod stop_threads;
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
 mod target;
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
 mod time_out;
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
 pub mod vdso;
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
 mod vdso_mirror;
 
 pub use helper::{COMMAND, ask, ask_with_nodes, serve};
@@ -76,8 +76,11 @@ pub use protocol::{
 pub use raw_clock::{monotonic, time_of_day};
 pub use timed_waits::timed_waits;
 
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
 use execute::execute;
+
+/// Whether this build can change clocks, on machines that allow it.
+pub const IS_BUILT: bool = cfg!(feature = "clocks");
 
 /// The largest lag of the coarse clocks in nanoseconds: two ticks of the slowest kernel.
 pub const MAX_COARSE_LAG: i64 = 20_000_000;
@@ -86,24 +89,25 @@ pub const MAX_COARSE_LAG: i64 = 20_000_000;
 ///
 /// # Errors
 /// One sentence with the reason why they cannot be.
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
 pub fn method() -> Result<&'static str, String> {
     hook::Hook::for_this_kernel().map(|hook| hook.method.description())
 }
 
-#[cfg(not(target_arch = "x86_64"))]
-const UNSUPPORTED: &str = "clock faults are supported on x86-64 only";
+#[cfg(not(all(feature = "clocks", target_arch = "x86_64")))]
+const UNSUPPORTED: &str =
+    if IS_BUILT { "clock faults are supported on x86-64 only" } else { "this build lacks the feature `clocks`" };
 
 /// Describes how clocks are changed on this machine.
 ///
 /// # Errors
 /// One sentence with the reason why they cannot be.
-#[cfg(not(target_arch = "x86_64"))]
+#[cfg(not(all(feature = "clocks", target_arch = "x86_64")))]
 pub fn method() -> Result<&'static str, String> {
     Err(UNSUPPORTED.to_owned())
 }
 
-#[cfg(not(target_arch = "x86_64"))]
+#[cfg(not(all(feature = "clocks", target_arch = "x86_64")))]
 fn execute(_: &ClockRequest, _: &mut [WholeNode]) -> Result<ClockResponse, String> {
     Err(UNSUPPORTED.to_owned())
 }

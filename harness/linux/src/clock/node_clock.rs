@@ -17,9 +17,9 @@ use super::{MAX_COARSE_LAG, raw_clock};
 use crate::seccomp::{Call, Rule};
 
 /// The system call with which a program begins. Where clocks cannot be changed, no call has this number.
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
 const FIRST_CALL: libc::c_long = libc::SYS_arch_prctl;
-#[cfg(not(target_arch = "x86_64"))]
+#[cfg(not(all(feature = "clocks", target_arch = "x86_64")))]
 const FIRST_CALL: libc::c_long = -1;
 /// Its first argument (arch_prctl(2)).
 const ARCH_SET_FS: i32 = 0x1002;
@@ -93,7 +93,7 @@ impl NodeClock {
 }
 
 /// Installs the hook in a process that waits in its first system call, and so need not be stopped.
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
 fn install(pid: i32, parameters: &ParamBlock) -> Result<(), String> {
     use std::sync::LazyLock;
 
@@ -116,7 +116,7 @@ fn install(pid: i32, parameters: &ParamBlock) -> Result<(), String> {
     if target.param_block()? == *parameters { Ok(()) } else { target.set_params(parameters) }
 }
 
-#[cfg(not(target_arch = "x86_64"))]
+#[cfg(not(all(feature = "clocks", target_arch = "x86_64")))]
 fn install(_: i32, _: &ParamBlock) -> Result<(), String> {
     Err(super::UNSUPPORTED.to_owned())
 }

@@ -57,11 +57,13 @@
 //! `O_TMPFILE`, `FALLOC_FL_COLLAPSE_RANGE`, `FALLOC_FL_INSERT_RANGE` (all EOPNOTSUPP).
 //! Access control lists are rejected here (EOPNOTSUPP).
 
+#[cfg(feature = "disks")]
 mod attributes;
 mod damage;
 mod defect;
 mod dirty_pages;
 mod extents;
+#[cfg(feature = "disks")]
 mod filesystem;
 mod gate;
 mod harness_file;
@@ -70,6 +72,7 @@ mod mount;
 mod name_journal;
 mod pattern;
 mod probe;
+#[cfg(feature = "disks")]
 mod server;
 mod state;
 pub mod sync_calls;
@@ -91,8 +94,12 @@ pub use layers::{Layer, MACHINE_FOLDER};
 pub use mount::{Disk, DiskError};
 pub use pattern::FilePattern;
 pub use probe::{DefectEnd, DiskProbe};
+#[cfg(feature = "disks")]
 pub use server::serve;
 pub use sync_calls::SyncInterceptor;
+
+/// Whether this build has the file system.
+pub const IS_BUILT: bool = cfg!(feature = "disks");
 
 /// The source of its mounts, as proc_pid_mountinfo(5) shows it.
 pub(crate) const FILE_SYSTEM_NAME: &str = "grudge";

@@ -15,10 +15,11 @@ use netlink_packet_core::{
 };
 use netlink_packet_sock_diag::inet::{ExtensionFlags, InetRequest, SocketId, StateFlags};
 use netlink_packet_sock_diag::{AF_INET, AF_INET6, IPPROTO_TCP, SockDiagDestroy, SockDiagMessage};
+use netlink_sys::Socket;
 use netlink_sys::protocols::NETLINK_SOCK_DIAG;
-use netlink_sys::{Socket, SocketAddr};
 
 use super::address::index;
+use super::netlink;
 use super::veth::{inside, ipv4_of};
 
 /// Result of resetting connections.
@@ -135,10 +136,7 @@ fn connection_names(ends: &[ConnectionEnd]) -> Vec<String> {
 
 impl SockDiag {
     fn open() -> io::Result<SockDiag> {
-        let mut socket = Socket::new(NETLINK_SOCK_DIAG)?;
-        socket.bind_auto()?;
-        socket.connect(&SocketAddr::new(0, 0))?;
-        Ok(SockDiag(socket))
+        netlink::connect(NETLINK_SOCK_DIAG).map(SockDiag)
     }
 
     /// Returns the ends of all connections between nodes.

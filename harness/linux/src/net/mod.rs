@@ -16,6 +16,8 @@ mod error;
 mod exec;
 mod firewall;
 mod host_firewall;
+mod interfaces;
+mod netlink;
 pub mod packet_probe;
 mod reachability;
 mod sampler;
@@ -75,10 +77,10 @@ impl Net {
             return Err(failed(NO_NET_ADMIN)(GRANT_NET_ADMIN));
         }
 
-        let bridge = Bridge::up().await?;
-        let nodes = veth::node_namespaces(&bridge, count).await?;
+        let mut bridge = Bridge::up()?;
+        let nodes = veth::node_namespaces(&mut bridge, count)?;
         let switch = match packet_faults {
-            Some(seed) => Some(start_switch(seed, &bridge, &nodes).await?),
+            Some(seed) => Some(start_switch(seed, &mut bridge, &nodes)?),
             None => None,
         };
 
@@ -135,7 +137,7 @@ impl Net {
 
         // A fault is to hit single packets, not the large segments that stand for many.
         for sender in senders(after).difference(&senders_before) {
-            self.bridge.split_segments(self.nodes.get(*sender), true).await?;
+            self.bridge.split_segments(self.nodes.get(*sender), true)?;
         }
 
         switch.treat(&self.treated)?;
@@ -143,7 +145,7 @@ impl Net {
         switch.treat(after)?;
 
         for sender in senders_before.difference(&senders(after)) {
-            self.bridge.split_segments(self.nodes.get(*sender), false).await?;
+            self.bridge.split_segments(self.nodes.get(*sender), false)?;
         }
 
         self.treated.clone_from(after);
@@ -197,9 +199,9 @@ pub fn may_configure_networks() -> bool {
     !status.is_ok_and(|status| status.capeff & CAP_NET_ADMIN == 0)
 }
 
-async fn start_switch(seed: u64, bridge: &Bridge, nodes: &[NodeNamespace]) -> Result<RunningSwitch, NetError> {
+fn start_switch(seed: u64, bridge: &mut Bridge, nodes: &[NodeNamespace]) -> Result<RunningSwitch, NetError> {
     let nodes = nodes.iter().map(|node| node.port).collect();
-    let ports = Ports { nodes, bridge: bridge.index(), to_clients: bridge.add_inlet().await? };
+    let ports = Ports { nodes, bridge: bridge.index(), to_clients: bridge.add_inlet()? };
     RunningSwitch::start(seed, ports).map_err(failed("open a packet socket for packet faults"))
 }
 

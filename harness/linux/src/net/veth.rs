@@ -1,23 +1,21 @@
-//! Namespaces, the bridge, and the veth pairs between them, through rtnetlink.
+//! Namespaces, the bridge, and the veth pairs between them.
 
 use std::fs::{self, File};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::thread;
 
-use futures::TryStreamExt;
 use nix::sched::{CloneFlags, setns, unshare};
-use rtnetlink::packet_route::link::{InfoData, InfoVeth, LinkAttribute};
-use rtnetlink::{Handle, LinkBridge, LinkBridgePort, LinkUnspec, LinkVeth, new_connection};
 use tokio::runtime;
 
 use super::address::{HUB, address, party};
 use super::error::{NetError, failed};
+use super::interfaces::{FarEnd, Interfaces};
 use super::reachability::ProbeSockets;
-use crate::tasks::{self, try_join_all};
 
 const BRIDGE: &str = "grudge0";
+const LOOPBACK: &str = "lo";
 /// The device of each node in its own namespace.
 const OWN: &str = "eth0";
 /// The ends of the veth pair through which the switch reaches the clients: the bridge's port, and the switch's own.
@@ -31,8 +29,10 @@ const PREFIX6: u8 = 64;
 
 /// The bridge in the hub, and the hub's own address on it.
 pub(super) struct Bridge {
-    links: Handle,
+    links: Interfaces,
     index: u32,
+    /// The names of its ports.
+    ports: Vec<String>,
     sockets: ProbeSockets,
 }
 
@@ -44,8 +44,7 @@ pub(super) struct NodeNamespace {
     pub namespace: OwnedFd,
     /// Datagram sockets inside it, for probes.
     pub sockets: ProbeSockets,
-    /// A netlink socket inside it.
-    pub links: Handle,
+    links: Interfaces,
     /// The index of its interface to the bridge.
     pub interface: u32,
     /// The index of the bridge's port to it, in the hub.
@@ -55,49 +54,44 @@ pub(super) struct NodeNamespace {
 }
 
 impl Bridge {
-    pub(super) async fn up() -> Result<Bridge, NetError> {
-        let (connection, links, _) = new_connection().map_err(failed("open a netlink socket"))?;
-        tasks::spawn(connection);
-        loopback_up(&links).await?;
+    pub(super) fn up() -> Result<Bridge, NetError> {
+        let links = Interfaces::open().map_err(failed("open a netlink socket"))?;
+        bring_up(&links, LOOPBACK)?;
 
         // A node could send packets past a cut through a hub that forwards them.
         try_to_set("ipv4/ip_forward", "0");
         allow_ipv6(true);
-
-        let bridge = LinkBridge::new(BRIDGE).address(hardware(HUB).to_vec()).build();
-        links.link().add(bridge).execute().await.map_err(failed(format!("add bridge {BRIDGE}")))?;
+        links.add_bridge(BRIDGE, hardware(HUB)).map_err(failed(format!("add bridge {BRIDGE}")))?;
+        let index = bring_up(&links, BRIDGE)?;
 
         // The clients are on the bridge itself; its ports need no addresses.
         allow_ipv6(false);
-        let index = index_of(&links, BRIDGE).await?;
         let sockets = ProbeSockets::open(0).map_err(failed("open sockets of the bridge"))?;
-        add_addresses(&links, index, HUB, sockets.have_ipv6()).await?;
-        Ok(Bridge { links, index, sockets })
+        add_addresses(&links, index, HUB, sockets.have_ipv6())?;
+        Ok(Bridge { links, index, ports: Vec::new(), sockets })
     }
 
     /// Adds a device whose frames arrive at the bridge, and returns its index.
-    pub(super) async fn add_inlet(&self) -> Result<u32, NetError> {
-        let pair = LinkVeth::new(SWITCH_PORT, SWITCH_END).controller(self.index).build();
-        self.links.link().add(pair).execute().await.map_err(failed("add the link of the switch"))?;
-        let port = index_of(&self.links, SWITCH_PORT).await?;
-        let end = index_of(&self.links, SWITCH_END).await?;
+    pub(super) fn add_inlet(&mut self) -> Result<u32, NetError> {
+        let port = self.add_port(SWITCH_PORT, &FarEnd { name: SWITCH_END, namespace: None, hardware: None })?;
 
         // Both ends are in the hub, so the clients would get whatever the bridge floods, past the firewall.
-        let unflooded = LinkBridgePort::new(port).flood(false).mcast_flood(false).bcast_flood(false).build();
-        self.links.link().set_port(unflooded).execute().await.map_err(failed("configure the port of the switch"))?;
+        self.links.stop_flooding(port).map_err(failed("configure the port of the switch"))?;
+        bring_up(&self.links, SWITCH_END)
+    }
 
-        for index in [end, port] {
-            set_up(&self.links, index).await.map_err(failed("bring the link of the switch up"))?;
-        }
-        Ok(end)
+    /// Adds a port that is up, and returns its index. No frame passes it until the far end is up, too.
+    fn add_port(&mut self, name: &str, far: &FarEnd<'_>) -> Result<u32, NetError> {
+        self.links.add_port(self.index, name, far).map_err(failed(format!("add link {name}")))?;
+        self.ports.push(name.to_owned());
+        bring_up(&self.links, name)
     }
 
     /// Sets whether a node, or else the clients, split large segments into packets before they send them (no GSO).
-    pub(super) async fn split_segments(&self, sender: Option<&NodeNamespace>, is_on: bool) -> Result<(), NetError> {
+    pub(super) fn split_segments(&self, sender: Option<&NodeNamespace>, is_on: bool) -> Result<(), NetError> {
         let (links, index) = sender.map_or((&self.links, self.index), |node| (&node.links, node.interface));
-        let limit = LinkAttribute::GsoMaxSegs(if is_on { 1 } else { DEFAULT_GSO_SEGMENTS });
-        let device = LinkUnspec::new_with_index(index).append_extra_attribute(limit);
-        links.link().set(device.build()).execute().await.map_err(failed("limit segmentation offload (GSO)"))
+        let packets = if is_on { 1 } else { DEFAULT_GSO_SEGMENTS };
+        links.limit_segments(index, packets).map_err(failed("limit segmentation offload (GSO)"))
     }
 
     pub(super) fn index(&self) -> u32 {
@@ -125,12 +119,12 @@ pub fn inside<T: Send>(namespace: BorrowedFd<'_>, task: impl FnOnce() -> io::Res
 }
 
 /// Creates a namespace on the bridge for each of `count` nodes.
-pub(super) async fn node_namespaces(bridge: &Bridge, count: usize) -> Result<Vec<NodeNamespace>, NetError> {
+pub(super) fn node_namespaces(bridge: &mut Bridge, count: usize) -> Result<Vec<NodeNamespace>, NetError> {
     let port = bridge.sockets.port().map_err(failed("ask for the port of a socket"))?;
     let namespaces = (0..count).map(|node| NewNamespace::new(node, port)).collect::<Result<Vec<_>, _>>()?;
     let addresses: Vec<Ipv4Addr> = namespaces.iter().map(|new| new.address).collect();
-    add_neighbours(&bridge.links, bridge.index, &addresses, bridge.sockets.have_ipv6()).await?;
-    try_join_all(namespaces.into_iter().map(|new| new.connect(bridge, &addresses))).await
+    add_neighbours(&bridge.links, bridge.index, &addresses, bridge.sockets.have_ipv6())?;
+    namespaces.into_iter().map(|new| new.connect(bridge, &addresses)).collect()
 }
 
 /// A new namespace that is not connected to the bridge yet.
@@ -138,7 +132,7 @@ struct NewNamespace {
     name: String,
     address: Ipv4Addr,
     namespace: OwnedFd,
-    links: Handle,
+    links: Interfaces,
     sockets: ProbeSockets,
 }
 
@@ -158,74 +152,43 @@ impl NewNamespace {
         allow_ipv6(true);
 
         let _inside = runtime.enter();
-        let (connection, links, _) = new_connection().map_err(failed(format!("open a netlink socket of {name}")))?;
-        runtime.spawn(connection);
+        let links = Interfaces::open().map_err(failed(format!("open a netlink socket of {name}")))?;
         let sockets = ProbeSockets::open(probes).map_err(failed(format!("open sockets of {name}")))?;
         Ok(NewNamespace { name, address: address(node), namespace: namespace.into(), links, sockets })
     }
 
-    async fn connect(self, bridge: &Bridge, all: &[Ipv4Addr]) -> Result<NodeNamespace, NetError> {
+    fn connect(self, bridge: &mut Bridge, all: &[Ipv4Addr]) -> Result<NodeNamespace, NetError> {
         let NewNamespace { name, address, namespace, links, sockets } = self;
         let ipv6 = sockets.have_ipv6();
-        let inner = LinkUnspec::new_with_name(OWN);
-        let inner = inner.setns_by_fd(namespace.as_raw_fd()).address(hardware(address).to_vec()).build();
-        let pair = LinkVeth::new(&name, OWN)
-            .set_info_data(InfoData::Veth(InfoVeth::Peer(inner)))
-            .controller(bridge.index)
-            .up()
-            .build();
 
-        bridge.links.link().add(pair).execute().await.map_err(failed(format!("add the link of {name}")))?;
-        let port = index_of(&bridge.links, &name).await?;
-        loopback_up(&links).await?;
-
-        let inner = index_of(&links, OWN).await?;
-        set_up(&links, inner).await.map_err(failed(format!("bring the link of {name} up")))?;
-        add_addresses(&links, inner, address, ipv6).await?;
+        let far = FarEnd { name: OWN, namespace: Some(namespace.as_fd()), hardware: Some(hardware(address)) };
+        let port = bridge.add_port(&name, &far)?;
+        bring_up(&links, LOOPBACK)?;
+        let interface = bring_up(&links, OWN)?;
+        add_addresses(&links, interface, address, ipv6)?;
 
         let others: Vec<Ipv4Addr> = all.iter().copied().filter(|other| *other != address).chain([HUB]).collect();
-        add_neighbours(&links, inner, &others, ipv6).await?;
-        Ok(NodeNamespace { address, namespace, sockets, links, interface: inner, port, name })
+        add_neighbours(&links, interface, &others, ipv6)?;
+        Ok(NodeNamespace { address, namespace, sockets, links, interface, port, name })
     }
 }
 
 impl Drop for Bridge {
-    /// Deletes the bridge and the links on it, both ends of each. Blocks for as long as that takes, a few milliseconds,
-    /// on a thread and a netlink socket of its own: a cluster may be dropped with its runtime already gone.
+    /// Deletes the bridge and the links on it, both ends of each. That takes a few milliseconds.
     fn drop(&mut self) {
-        let bridge = self.index;
-        let deletion = move || -> Result<(), NetError> {
-            let runtime = runtime::Builder::new_current_thread().enable_all().build();
-            runtime.map_err(failed("start a runtime"))?.block_on(delete_with_ports(bridge))
-        };
-
-        match thread::spawn(deletion).join() {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!("{error}"),
-            Err(_) => tracing::warn!("deleting the cluster's network interfaces panicked"),
+        for name in self.ports.iter().map(String::as_str).chain([BRIDGE]) {
+            if let Err(error) = self.links.delete(name) {
+                tracing::warn!("cannot delete the cluster's link {name}: {error}");
+            }
         }
     }
 }
 
-async fn delete_with_ports(bridge: u32) -> Result<(), NetError> {
-    let (connection, links, _) = new_connection().map_err(failed("open a netlink socket"))?;
-    tasks::spawn(connection);
-    let all: Vec<_> = links.link().get().execute().try_collect().await.map_err(failed("list links"))?;
-    let ports = all.into_iter().filter(|link| link.attributes.contains(&LinkAttribute::Controller(bridge)));
-
-    for index in ports.map(|link| link.header.index).chain([bridge]) {
-        links.link().del(index).execute().await.map_err(failed(format!("delete link {index}")))?;
-    }
-    Ok(())
-}
-
-async fn loopback_up(links: &Handle) -> Result<(), NetError> {
-    let index = index_of(links, "lo").await?;
-    set_up(links, index).await.map_err(failed("bring the loopback link up"))
-}
-
-async fn set_up(links: &Handle, index: u32) -> Result<(), rtnetlink::Error> {
-    links.link().set(LinkUnspec::new_with_index(index).up().build()).execute().await
+/// Brings a link up, and returns its index.
+fn bring_up(links: &Interfaces, name: &str) -> Result<u32, NetError> {
+    let index = links.index_of(name).map_err(failed(format!("find link {name}")))?;
+    links.bring_up(index).map_err(failed(format!("bring link {name} up")))?;
+    Ok(index)
 }
 
 /// Allows or forbids IPv6 on links that are created from now on in the namespace of the calling thread. Skips duplicate
@@ -249,11 +212,10 @@ fn set(file: &str, value: &str) -> Result<(), NetError> {
 }
 
 /// Adds the addresses of a node or of the hub; the kernel itself adds the link-local one.
-async fn add_addresses(links: &Handle, index: u32, address: Ipv4Addr, ipv6: bool) -> Result<(), NetError> {
+fn add_addresses(links: &Interfaces, index: u32, address: Ipv4Addr, ipv6: bool) -> Result<(), NetError> {
     let global = ipv6.then(|| (IpAddr::V6(global(address)), PREFIX6));
     for (address, prefix) in [(IpAddr::V4(address), PREFIX)].into_iter().chain(global) {
-        let add = links.address().add(index, address, prefix);
-        add.execute().await.map_err(failed(format!("add address {address}")))?;
+        links.add_address(index, address, prefix).map_err(failed(format!("add address {address}")))?;
     }
     Ok(())
 }
@@ -293,25 +255,16 @@ pub(super) fn party_of(hardware_address: [u8; 6], nodes: usize) -> Option<usize>
 
 /// Adds permanent neighbour entries for the others. Address resolution would retry only after a second if the first
 /// request was lost because a link was coming up.
-async fn add_neighbours(links: &Handle, index: u32, others: &[Ipv4Addr], ipv6: bool) -> Result<(), NetError> {
+fn add_neighbours(links: &Interfaces, index: u32, others: &[Ipv4Addr], ipv6: bool) -> Result<(), NetError> {
     for other in others {
         let by_ipv6 = [link_local(*other), global(*other)].map(IpAddr::V6);
         let addresses = [IpAddr::V4(*other)].into_iter().chain(by_ipv6.into_iter().filter(|_| ipv6));
         for address in addresses {
-            let neighbour = links.neighbours().add(index, address).link_layer_address(&hardware(*other));
-            // The kernel may have learned the address from a packet already.
-            neighbour.replace().execute().await.map_err(failed(format!("add neighbour {address}")))?;
+            links
+                .set_neighbour(index, address, hardware(*other))
+                .map_err(failed(format!("add neighbour {address}")))?;
         }
     }
 
     Ok(())
-}
-
-async fn index_of(links: &Handle, name: &str) -> Result<u32, NetError> {
-    let step = || format!("find link {name}");
-    let mut found = std::pin::pin!(links.link().get().match_name(name).execute());
-    match found.try_next().await.map_err(failed(step()))? {
-        Some(link) => Ok(link.header.index),
-        None => Err(failed(step())("not found")),
-    }
 }

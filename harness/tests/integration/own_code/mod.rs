@@ -1,6 +1,8 @@
 //! A test in Rust with a client, a workload, a model and a fault of its own, run from `cargo test`. The example in
 //! `docs/examples/raft-kv` does the same for a replica.
 
+mod campaigns;
+
 use std::fs;
 
 use grudge::tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -102,5 +104,5 @@ fn an_unknown_fault_is_an_error_that_lists_those_of_the_program() {
 #[test]
 fn the_manual_begins_with_the_example_that_is_compiled() {
     let example = |text: &'static str| text.split("```").nth(1).and_then(|block| block.split_once('\n')).map(|it| it.1);
-    assert_eq!(example(include_str!("../../../../docs/rust.md")), example(include_str!("../../../src/api/README.md")));
+    assert_eq!(example(include_str!("../../../../docs/rust.md")), example(include_str!("../../../src/README.md")));
 }

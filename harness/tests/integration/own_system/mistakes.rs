@@ -115,6 +115,9 @@ fn a_mistake_beside_like_is_not_blamed_on_the_other_file() {
 
     let said = checkout.run(&format!("sim inline.toml {OPTIONS}"), 0);
     assert!(said.contains("inline.toml, line 3: `tolerates` has `kil`"), "{said}");
+
+    let said = checkout.run("explore inline.toml --quiet --runs 1", 254);
+    assert!(said.contains("inline.toml, line 3: `tolerates` has `kil`"), "{said}");
 }
 
 #[test]

@@ -5,12 +5,12 @@
 
 use std::io;
 
-use netlink_packet_core::{
-    ErrorBuffer, NLA_F_NESTED, NLM_F_ACK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_REQUEST, NLMSG_ERROR, NetlinkBuffer,
-};
+use netlink_packet_core::{NLM_F_ACK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_REQUEST};
+use netlink_sys::Socket;
 use netlink_sys::protocols::NETLINK_NETFILTER;
-use netlink_sys::{Socket, SocketAddr};
 use nix::libc::{self, c_int};
+
+use crate::net::netlink::{self, attribute, nested, text};
 
 /// The table of all chains and sets. It belongs to the family of bridges.
 const TABLE: &str = "grudge";
@@ -29,10 +29,7 @@ pub(super) enum Port {
 /// Opens a socket for the transactions in the namespace of the calling thread. It is meant to be kept: closing it waits
 /// until the kernel has freed the replaced rules, which takes longer than a transaction.
 pub(super) fn connect() -> io::Result<Socket> {
-    let mut socket = Socket::new(NETLINK_NETFILTER)?;
-    socket.bind_auto()?;
-    socket.connect(&SocketAddr::new(0, 0))?;
-    Ok(socket)
+    netlink::connect(NETLINK_NETFILTER)
 }
 
 /// Messages to the kernel that take effect together.
@@ -151,27 +148,8 @@ impl Transaction {
         socket.send(&self.bytes, 0)?;
 
         // After a success each message is answered in order; after a failure only one of them is.
-        let last = self.messages - 2;
-        loop {
-            let (answers, _) = socket.recv_from_full()?;
-            let mut rest = answers.as_slice();
-            while !rest.is_empty() {
-                let answer = NetlinkBuffer::new_checked(rest).map_err(io::Error::other)?;
-                let number = answer.sequence_number();
-
-                if answer.message_type() == NLMSG_ERROR {
-                    let error = ErrorBuffer::new_checked(answer.payload()).map_err(io::Error::other)?;
-                    if let Some(code) = error.code() {
-                        return Err(io::Error::from_raw_os_error(-code.get()));
-                    }
-                }
-
-                if number == last {
-                    return Ok(());
-                }
-                rest = rest.get(answer.length().next_multiple_of(4) as usize..).unwrap_or_default();
-            }
-        }
+        netlink::answer(socket, self.messages - 2)?;
+        Ok(())
     }
 
     #[cfg(test)]
@@ -191,21 +169,12 @@ impl Transaction {
     }
 
     fn message(&mut self, kind: c_int, flags: u16, family: c_int, resource: c_int, attributes: &[u8]) {
-        const HEADERS: usize = 20;
-        let bytes = &mut self.bytes;
-
-        // struct nlmsghdr: length, type, flags, sequence number and port id.
-        bytes.extend(((HEADERS + attributes.len()) as u32).to_ne_bytes());
-        bytes.extend((kind as u16).to_ne_bytes());
-        bytes.extend(flags.to_ne_bytes());
-        bytes.extend(self.messages.to_ne_bytes());
-        bytes.extend(0_u32.to_ne_bytes());
-
         // struct nfgenmsg: family, version and resource id.
-        bytes.extend([family as u8, libc::NFNETLINK_V0 as u8]);
-        bytes.extend((resource as u16).to_be_bytes());
+        let mut payload = vec![family as u8, libc::NFNETLINK_V0 as u8];
+        payload.extend((resource as u16).to_be_bytes());
+        payload.extend(attributes);
 
-        bytes.extend(attributes);
+        self.bytes.extend(netlink::message(kind as u16, flags, self.messages, &payload));
         self.messages += 1;
     }
 }
@@ -219,26 +188,8 @@ fn expression(name: &str, data: impl IntoIterator<Item = Vec<u8>>) -> Vec<u8> {
     nested(NFTA_LIST_ELEM, [text(NFTA_EXPR_NAME, name), nested(NFTA_EXPR_DATA, data)])
 }
 
-fn nested(kind: u16, attributes: impl IntoIterator<Item = Vec<u8>>) -> Vec<u8> {
-    attribute(kind | NLA_F_NESTED, &attributes.into_iter().collect::<Vec<_>>().concat())
-}
-
-fn text(kind: u16, value: &str) -> Vec<u8> {
-    attribute(kind, &[value.as_bytes(), &[0]].concat())
-}
-
 fn number(kind: u16, value: c_int) -> Vec<u8> {
     attribute(kind, &value.to_be_bytes())
-}
-
-fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
-    const HEADER: usize = 4;
-    let length = u16::try_from(HEADER + value.len()).expect("an attribute holds less than 64 KiB");
-    let mut bytes = [length.to_ne_bytes(), kind.to_ne_bytes()].concat();
-    bytes.extend(value);
-    // Attributes are padded to four bytes, but their length does not count the padding.
-    bytes.resize(bytes.len().next_multiple_of(4), 0);
-    bytes
 }
 
 const NFTA_LIST_ELEM: u16 = 1;

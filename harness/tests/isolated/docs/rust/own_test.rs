@@ -80,3 +80,12 @@ fn tickets_survive_kills() -> Result<(), grudge::Error> {
     assert_eq!(run.verdict, grudge::Verdict::Valid, "{run}");
     Ok(())
 }
+
+fn no_seed_and_no_search_breaks_it() -> Result<(), grudge::Error> {
+    let sweep = grudge::sweep(0..200, ["push", "--faults", "partition,kill"])?;
+    assert_eq!(sweep.verdict, grudge::Verdict::Valid, "{sweep}");
+
+    let search = grudge::explore(["push", "--runs", "500", "--seed", "1", "--fresh"])?;
+    assert_eq!(search.verdict, grudge::Verdict::Valid, "{search}");
+    Ok(())
+}

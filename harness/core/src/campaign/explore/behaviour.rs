@@ -1,0 +1,217 @@
+//! The behaviour of a run, as a set of features. A run with a feature that no other had has shown something new.
+//!
+//! Features say what happened in which state and order, but not when or at which node, so that there are few enough to
+//! be seen again. This follows the abstract timelines of Mallory (Meng, Pîrlea, Roychoudhury and Sergey, "Greybox
+//! Fuzzing of Distributed Systems", 2023), from what can be seen without instrumenting a program.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::Hash;
+use std::time::Duration;
+
+use grudge_checkers::history::{History, Kind, Process};
+use grudge_testbed::cluster::{Observation, ObservedRole};
+use grudge_testbed::fault::FaultKind;
+use grudge_testbed::finding::first_words;
+use grudge_testbed::nemesis::episodes::cues::{Cue, Cues};
+use serde::{Deserialize, Serialize};
+
+use super::timeline::{Happening, What};
+
+/// A node that has applied so many entries fewer than another is behind, and not just about to apply them.
+const BEHIND: u64 = 2;
+
+/// The hash of a feature.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Feature(u32);
+
+/// The features of a run's history: each outcome of an operation with the kind of the latest fault.
+pub(super) struct Outcomes(BTreeSet<Feature>);
+
+/// A telling cue, with the state of the cluster that it was first seen in.
+pub(super) struct Moment {
+    pub(super) feature: Feature,
+    pub(super) cue: Cue,
+    /// The time of the run.
+    pub(super) at: Duration,
+    /// The number of times that any node had shown the cue before.
+    pub(super) earlier: usize,
+}
+
+/// What a run has shown.
+#[derive(Default)]
+pub(super) struct Behaviour {
+    pub(super) features: BTreeSet<Feature>,
+    /// The features from which another run can go on.
+    pub(super) moments: Vec<Moment>,
+    /// The times at which each telling cue was shown.
+    pub(super) times: BTreeMap<Cue, Vec<Duration>>,
+}
+
+/// The state of a node, as far as features tell states apart.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct NodeState {
+    role: Option<ObservedRole>,
+    is_down: bool,
+    /// Set if it is paused or cut off.
+    is_away: bool,
+    is_behind: bool,
+    has_old_epoch: bool,
+    /// Set if it has followed no other node since it led. Its log may have entries that no other has.
+    has_led: bool,
+}
+
+/// All that is known of a node at a point of the timeline.
+#[derive(Clone, Default)]
+struct NodeView<'a> {
+    role: Option<ObservedRole>,
+    faults: Vec<FaultKind>,
+    applied: u64,
+    epoch: u64,
+    has_led: bool,
+    /// The different cues since the cluster last changed, the latest last.
+    cues: Vec<&'a Cue>,
+}
+
+impl Feature {
+    fn of(parts: impl Hash) -> Feature {
+        let mut hasher = crc32fast::Hasher::new();
+        parts.hash(&mut hasher);
+        Feature(hasher.finalize())
+    }
+}
+
+impl Outcomes {
+    pub(super) fn of(workload: &str, history: &History) -> Outcomes {
+        let mut features = BTreeSet::new();
+        let mut fault = "";
+        let mut seen = Vec::new();
+
+        for event in history.events.iter().filter(|event| event.kind != Kind::Invoke) {
+            if event.process == Process::Nemesis {
+                fault = event.f.strip_prefix("start-").filter(|_| event.kind == Kind::Ok).unwrap_or(fault);
+                seen.clear();
+            } else if !seen.contains(&(&event.f, &event.error)) {
+                seen.push((&event.f, &event.error));
+
+                let outcome = (event.kind == Kind::Info, event.error.as_deref().map(first_words));
+                features.insert(Feature::of(("outcome", workload, &event.f, outcome, fault)));
+            }
+        }
+        Outcomes(features)
+    }
+}
+
+impl Behaviour {
+    /// Returns the behaviour of a run with so many nodes. `cues` says which of its cues are telling.
+    pub(super) fn of(timeline: &[Happening], nodes: usize, outcomes: Outcomes, cues: &Cues) -> Behaviour {
+        let mut behaviour = Behaviour::default();
+        behaviour.add_timeline(timeline, nodes, cues);
+        behaviour.features.extend(outcomes.0);
+        behaviour
+    }
+
+    fn add(&mut self, parts: impl Hash) {
+        self.features.insert(Feature::of(parts));
+    }
+
+    /// Adds the states of the cluster, each cue and fault with the state of its node, and pairs of cues.
+    fn add_timeline(&mut self, timeline: &[Happening], nodes: usize, cues: &Cues) {
+        let telling: Vec<&Cue> = cues.all().filter(|cue| cues.is_telling(cue)).collect();
+        let mut views = vec![NodeView::default(); nodes];
+        let mut last: Option<(usize, &Cue)> = None;
+
+        for &Happening { at, node, ref what } in timeline.iter().filter(|happening| happening.node < nodes) {
+            views[node].update(what);
+            let is_change = matches!(
+                what,
+                What::FaultBegan(_) | What::FaultEnded(_) | What::Cue(Cue::Observed(Observation::Role(_)))
+            );
+
+            match what {
+                What::FaultBegan(kind) => self.add(("hit", kind, views[node].cues.last())),
+                What::Cue(cue) => {
+                    let is_first = !views[node].cues.contains(&cue);
+                    if telling.binary_search(&cue).is_ok() {
+                        let earlier = self.count(cue, at);
+                        if is_first {
+                            let feature = Feature::of(("moment", cue, (state(&views, node), states(&views))));
+                            self.add_moment(Moment { feature, cue: cue.clone(), at, earlier });
+                        }
+                    }
+
+                    if is_first {
+                        views[node].cues.push(cue);
+                        self.add(("cue", cue, state(&views, node)));
+                        if let Some((other, before)) = last.replace((node, cue)) {
+                            self.add(("pair", before, cue, other == node));
+                        }
+                    }
+                }
+                _ => {}
+            }
+
+            if is_change {
+                for view in &mut views {
+                    view.cues.clear();
+                }
+                self.add(("states", states(&views)));
+            }
+        }
+    }
+
+    /// Notes the time of a telling cue, and returns how often it was shown before.
+    fn count(&mut self, cue: &Cue, at: Duration) -> usize {
+        let times = self.times.entry(cue.clone()).or_default();
+        times.push(at);
+        times.len() - 1
+    }
+
+    /// Adds a moment, unless this run has had it before.
+    fn add_moment(&mut self, moment: Moment) {
+        if self.features.insert(moment.feature) {
+            self.moments.push(moment);
+        }
+    }
+}
+
+impl NodeView<'_> {
+    fn update(&mut self, what: &What) {
+        match what {
+            What::Applied(position) => self.applied = *position,
+            What::Epoch(epoch) => self.epoch = *epoch,
+            What::Cue(Cue::Observed(Observation::Role(role))) => {
+                self.role = Some(*role);
+                self.has_led = *role == ObservedRole::Leader || (self.has_led && *role == ObservedRole::Looking);
+            }
+            What::Cue(_) => {}
+            What::FaultBegan(kind) => {
+                self.faults.push(*kind);
+                if kind.about().keeps_down {
+                    self.role = None;
+                }
+            }
+            What::FaultEnded(kind) => {
+                if let Some(index) = self.faults.iter().position(|other| other == kind) {
+                    self.faults.swap_remove(index);
+                }
+            }
+        }
+    }
+}
+
+/// Returns the different states that nodes are in.
+fn states(views: &[NodeView<'_>]) -> BTreeSet<NodeState> {
+    (0..views.len()).map(|node| state(views, node)).collect()
+}
+
+fn state(views: &[NodeView<'_>], node: usize) -> NodeState {
+    let view = &views[node];
+    NodeState {
+        role: view.role,
+        is_down: view.faults.iter().any(|kind| kind.about().keeps_down),
+        is_away: view.faults.iter().any(|kind| matches!(kind, FaultKind::Pause | FaultKind::Partition)),
+        is_behind: views.iter().any(|other| other.applied.saturating_sub(view.applied) > BEHIND),
+        has_old_epoch: views.iter().any(|other| other.epoch > view.epoch),
+        has_led: view.has_led,
+    }
+}

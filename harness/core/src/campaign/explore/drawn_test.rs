@@ -1,0 +1,91 @@
+//! A test as the corpus keeps it.
+
+use grudge_testbed::nemesis::{FaultSelector, Step};
+use grudge_testbed::spec::TestSpec;
+use grudge_testbed::system::ParameterValues;
+use jiff::SignedDuration;
+use serde::{Deserialize, Serialize};
+
+use super::space::SearchSpace;
+
+/// What a search has drawn of a test. The system is not a part of it: the next search tests that of its own day.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct DrawnTest {
+    workload: String,
+    nodes: usize,
+    concurrency: usize,
+    keys: Option<usize>,
+    rate: Option<f64>,
+    value_size: Option<usize>,
+    resume: bool,
+    burst: Option<SignedDuration>,
+    lull: Option<SignedDuration>,
+    timeout: SignedDuration,
+    parameters: ParameterValues,
+    time: SignedDuration,
+    seed: u64,
+    faults: Vec<FaultSelector>,
+    script: Vec<Step>,
+}
+
+impl DrawnTest {
+    pub(super) fn of(spec: &TestSpec) -> DrawnTest {
+        DrawnTest { script: spec.script.clone(), ..DrawnTest::without_script(spec) }
+    }
+
+    pub(super) fn without_script(spec: &TestSpec) -> DrawnTest {
+        DrawnTest {
+            workload: spec.workload.clone(),
+            nodes: spec.nodes,
+            concurrency: spec.concurrency,
+            keys: spec.keys,
+            rate: spec.rate,
+            value_size: spec.value_size,
+            resume: spec.resume,
+            burst: spec.burst,
+            lull: spec.lull,
+            timeout: spec.timeout,
+            parameters: spec.parameters.clone(),
+            time: spec.time,
+            seed: spec.seed,
+            faults: spec.faults.clone(),
+            script: Vec::new(),
+        }
+    }
+
+    /// Returns the whole test, with all that the user has fixed for this search.
+    pub(super) fn to_spec(&self, space: &SearchSpace) -> TestSpec {
+        let mut drawn = self.clone();
+        let base = space.base().clone();
+        let spec = TestSpec { time: drawn.time, seed: drawn.seed, faults: drawn.faults, script: drawn.script, ..base };
+        if space.is_fixed() {
+            return spec;
+        }
+
+        drawn.parameters.retain(|name, value| space.parameters.get(name).is_some_and(|values| values.contains(value)));
+        drawn.parameters.extend(spec.parameters.clone());
+        space.with_overrides(TestSpec {
+            workload: drawn.workload,
+            nodes: drawn.nodes,
+            concurrency: drawn.concurrency,
+            keys: drawn.keys,
+            rate: drawn.rate,
+            value_size: drawn.value_size,
+            resume: drawn.resume,
+            burst: drawn.burst,
+            lull: drawn.lull,
+            timeout: drawn.timeout,
+            parameters: drawn.parameters,
+            ..spec
+        })
+    }
+
+    /// Returns true if this search could have drawn it.
+    pub(super) fn fits(&self, space: &SearchSpace) -> bool {
+        space.workloads.contains(&self.workload)
+            && space.nodes.iter().any(|(nodes, _)| *nodes == self.nodes)
+            && self.faults.iter().all(|selector| space.has(selector.kind()))
+            && self.script.iter().all(|step| space.allows(&step.fault))
+    }
+}

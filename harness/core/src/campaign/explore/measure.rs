@@ -1,0 +1,396 @@
+//! Measures a system before the search: a healthy run, an election, and the restart of a node.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use grudge_linux::disk::FileCall;
+use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::interrupt;
+use grudge_testbed::console::names::value_name;
+use grudge_testbed::fault::{Fault, FaultKind, KillFault, PartitionFault, PartitionShape, Targets};
+use grudge_testbed::nemesis::episodes::TimeScale;
+use grudge_testbed::nemesis::episodes::cues::Cue;
+use grudge_testbed::nemesis::{FaultSelector, Step, Trigger};
+use grudge_testbed::spec::{self, TestSpec};
+use jiff::SignedDuration;
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+use serde::Serialize;
+
+use super::Progress;
+use super::announcer::Announcer;
+use super::recording::Recording;
+use super::recovery::Recovery;
+use super::space::SearchSpace;
+use super::timeline::What;
+use crate::lab::{Budget, Campaign, Job, Lab, Trial};
+use crate::run::runner::caveats::{NO_FAILOVER, Warning};
+
+/// The lengths of the runs that wait for an election. The second is tried if the first sees none.
+const ELECTION_RUNS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(40)];
+/// Two runs of the same length wait for an election for times that differ by at most so many seconds.
+const WAIT_TOLERANCE: f64 = 1.0;
+/// How often an election and a restart are measured where runs are cheap. One may take twice as long as most.
+const CHEAP_TRIES: usize = 5;
+/// The same where each run takes a noticeable part of the budget.
+const COSTLY_TRIES: usize = 2;
+/// The length of the other runs. It is short, since the budget does not limit them.
+const SHORT_RUN: Duration = Duration::from_secs(5);
+/// The healthy run is so many times as long if that is cheap: a few hundred operations end before the first snapshot.
+const CHEAP_HEALTHY_FACTOR: i32 = 6;
+/// The time for which a crashed node stays down. It misses operations, and has most of the rest to catch up.
+const DOWNTIME: Duration = Duration::from_millis(2_500);
+/// The time of a run at which its fault begins: after the first operations, and with most of the run still to come.
+const FAULT_BEGINS: Duration = Duration::from_millis(500);
+/// The unit of faults for a system without elections, unless a restart takes longer. It is a guess at an election.
+const DEFAULT_ELECTION: Duration = Duration::from_millis(500);
+/// The smallest unit of faults. Many last only a fraction of it, and would be over before they have any effect.
+const MIN_ELECTION: Duration = Duration::from_millis(100);
+
+/// Parts of the names that systems give to the files of their snapshots.
+const SNAPSHOT_NAMES: [&str; 5] = ["snap", "dump", "checkpoint", "ckpt", ".rdb"];
+
+/// An election that did not happen while the leader was out.
+#[derive(Clone, Copy, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct MissedElection {
+    /// The longest time for which it was waited for.
+    pub(super) seconds: f64,
+    /// Set if the system's file has a `[leader]`. Some systems whose protocol tells the leader have no failover.
+    pub(super) is_expected: bool,
+}
+
+impl MissedElection {
+    /// Returns true if it was waited for in the longest run, which no usual election timeout explains.
+    pub(super) fn had_enough_time(self) -> bool {
+        self.seconds > ELECTION_RUNS[0].as_secs_f64()
+    }
+}
+
+impl fmt::Display for MissedElection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{NO_FAILOVER}: no node has become leader while the leader was out for {:.0} s; check that all nodes vote when \
+             a run begins, and that each tells its role. If the system has no failover, name --faults that spare the leader",
+            self.seconds
+        )
+    }
+}
+
+/// A run that has measured the system.
+pub(super) struct MeasuringRun {
+    pub(super) recording: Recording,
+    pub(super) ended: Instant,
+}
+
+/// What was measured. Times are in seconds.
+#[derive(Clone, Debug, Default, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Measurements {
+    /// From the start of a node's process until it accepts clients.
+    pub(super) start: Option<f64>,
+    /// From then until an operation succeeds there.
+    pub(super) catch_up: Option<f64>,
+    /// From cutting the leader off until another node leads.
+    pub(super) election: Option<f64>,
+    /// The number of successful operations from one snapshot to the next.
+    pub(super) snapshot_every: Option<u64>,
+}
+
+impl Measurements {
+    pub(super) fn scale(&self, spec: &TestSpec) -> TimeScale {
+        let restart = Duration::from_secs_f64(self.start.unwrap_or_default() + self.catch_up.unwrap_or_default());
+        let election = self.election.map_or(DEFAULT_ELECTION.max(restart), Duration::from_secs_f64);
+        TimeScale {
+            election: election.max(MIN_ELECTION),
+            restart,
+            ttl: spec::to_std(spec.ttl),
+            snapshot_every: self.snapshot_every,
+        }
+    }
+}
+
+/// The kinds of runs.
+#[derive(Clone, PartialEq)]
+enum Probe {
+    Healthy,
+    Restart {
+        crash: Fault,
+    },
+    /// A restart that shows the calls on files. Recording them slows it down, so it measures no time.
+    RecordedRestart {
+        crash: Fault,
+    },
+    /// `attempt` is the index of its length.
+    Election {
+        deposition: Fault,
+        attempt: usize,
+    },
+}
+
+/// The measuring runs of a system, and their results.
+pub(super) struct Survey<'a> {
+    space: &'a SearchSpace,
+    store: &'a Path,
+    /// All probes, of which so many have begun.
+    probes: Vec<Probe>,
+    begun: usize,
+    /// The results of each run.
+    results: Vec<Measurements>,
+    /// The kinds of faults that this machine cannot inject.
+    pub(super) lacking: Vec<FaultKind>,
+    pub(super) runs: Vec<MeasuringRun>,
+    pub(super) announcer: Announcer,
+    on_progress: &'a dyn Fn(Progress<'_>),
+    /// The seconds for which a run has waited in vain for an election, at most.
+    longest_wait: Option<f64>,
+}
+
+impl<'a> Survey<'a> {
+    /// Measures a system. Runs that fail and cannot be repeated are kept in `store` at once.
+    pub(super) fn take(
+        space: &'a SearchSpace,
+        lab: &mut Lab,
+        store: &'a Path,
+        on_progress: &'a dyn Fn(Progress<'_>),
+    ) -> Result<Survey<'a>, Failure> {
+        let probes = vec![Probe::Healthy];
+        let mut survey = Survey {
+            space,
+            store,
+            probes,
+            begun: 0,
+            results: Vec::new(),
+            lacking: Vec::new(),
+            runs: Vec::new(),
+            announcer: Announcer::new(),
+            on_progress,
+            longest_wait: None,
+        };
+
+        let restart = crash(space).map(|crash| Probe::Restart { crash });
+        let election = deposition(space).map(|deposition| Probe::Election { deposition, attempt: 0 });
+        let tries = if space.abilities().is_cheap { CHEAP_TRIES } else { COSTLY_TRIES };
+        for _ in 0..tries {
+            survey.probes.extend(restart.iter().chain(&election).cloned());
+        }
+
+        lab.run(&mut survey, Budget::UNLIMITED)?;
+        Ok(survey)
+    }
+
+    fn test(&self, probe: &Probe) -> TestSpec {
+        let step = |fault: &Fault, hold| Step::new(Trigger::At(FAULT_BEGINS), fault.clone(), hold);
+        let (time, script) = match probe {
+            Probe::Healthy => (SHORT_RUN, Vec::new()),
+            Probe::Restart { crash } | Probe::RecordedRestart { crash } => (SHORT_RUN, vec![step(crash, DOWNTIME)]),
+            Probe::Election { deposition, attempt } => {
+                let until = Some(Trigger::Leader { nth: 1, then: Duration::ZERO });
+                let time = ELECTION_RUNS[*attempt];
+                (time, vec![Step { until, ..step(deposition, time) }])
+            }
+        };
+
+        let time = SignedDuration::try_from(time).unwrap_or_default();
+        let plain = self.space.plain_test();
+
+        let is_cheap = *probe == Probe::Healthy && self.space.abilities().is_cheap;
+        let seed = plain.seed.wrapping_add(self.begun as u64);
+        TestSpec { time: if is_cheap { time * CHEAP_HEALTHY_FACTOR } else { time }, script, seed, ..plain }
+    }
+
+    /// Returns the median of each measurement; of two values, the lower one.
+    pub(super) fn measurements(&self) -> Measurements {
+        let median = |value: fn(&Measurements) -> Option<f64>| {
+            let mut values: Vec<f64> = self.results.iter().filter_map(value).collect();
+            values.sort_by(f64::total_cmp);
+            values.get(values.len().checked_sub(1)? / 2).copied()
+        };
+
+        Measurements {
+            start: median(|it| it.start),
+            catch_up: median(|it| it.catch_up),
+            election: median(|it| it.election),
+            snapshot_every: self.results.iter().find_map(|it| it.snapshot_every),
+        }
+    }
+
+    /// Returns the election that was waited for, if no run has seen one.
+    pub(super) fn missed_election(&self) -> Option<MissedElection> {
+        let seconds = self.longest_wait.filter(|_| self.results.iter().all(|result| result.election.is_none()))?;
+        Some(MissedElection { seconds, is_expected: self.space.system.leader.is_some() })
+    }
+
+    /// Notes a run that has seen no election, and says so if it has waited longer than any before.
+    fn note_missed_election(&mut self, run: &Recording) {
+        let was_out = run.schedule.faults.first().filter(|fault| fault.error.is_none() && !interrupt::requested());
+        let Some(seconds) = was_out.map(|fault| run.spec.time.as_secs_f64() - fault.start) else { return };
+
+        if self.longest_wait.is_none_or(|longest| seconds > longest + WAIT_TOLERANCE) {
+            self.longest_wait = Some(seconds);
+            if let Some(missed) = self.missed_election() {
+                tracing::warn!("{missed}");
+            }
+        }
+    }
+
+    fn read(&mut self, probe: Probe, run: Recording) {
+        self.announcer.announce(&run.symptoms, &Warning::all(&run.judgements), &run.spec, self.on_progress);
+
+        let mut result = Measurements::default();
+        match probe {
+            Probe::Healthy => {
+                result.snapshot_every = snapshot_interval(&run);
+
+                let shows_files = run.timeline.iter().any(|it| matches!(it.what, What::Cue(Cue::File(..))));
+                if shows_files && let Some(crash) = crash(self.space) {
+                    self.probes.push(Probe::RecordedRestart { crash });
+                }
+            }
+            Probe::RecordedRestart { .. } => {}
+            Probe::Restart { .. } => {
+                result.start = run.recovery.and_then(Recovery::start).map(|time| time.as_secs_f64());
+                result.catch_up = run.recovery.and_then(Recovery::catch_up).map(|time| time.as_secs_f64());
+            }
+            Probe::Election { deposition, attempt } => {
+                // An interruption heals the fault, too.
+                result.election = election(&run).filter(|_| !interrupt::requested());
+                if result.election.is_none() {
+                    self.note_missed_election(&run);
+                }
+
+                let longer = Probe::Election { deposition, attempt: attempt + 1 };
+                if result.election.is_none() && attempt + 1 < ELECTION_RUNS.len() && !self.probes.contains(&longer) {
+                    self.probes.push(longer);
+                }
+            }
+        }
+
+        self.results.push(result);
+        self.runs.push(MeasuringRun { recording: run, ended: Instant::now() });
+    }
+}
+
+impl<'a> Campaign for Survey<'a> {
+    type Essence = Trial;
+
+    fn next(&mut self) -> Option<Job> {
+        let probe = self.probes.get(self.begun)?.clone();
+        let job = Job { label: self.begun, ..Recording::job(self.test(&probe)) };
+        self.begun += 1;
+
+        if !self.space.abilities().runs_programs {
+            return Some(job);
+        }
+
+        // With `all`, the run names the faults that the machine lacks. None is due before it ends.
+        Some(match probe {
+            Probe::Healthy => {
+                let spec = TestSpec { record_files: true, ..job.spec };
+                Job { spec, arguments: ["--faults", "all", "--fault-gap", "1h"].map(str::to_owned).into(), ..job }
+            }
+            Probe::RecordedRestart { .. } => Job { spec: TestSpec { record_files: true, ..job.spec }, ..job },
+            _ => job,
+        })
+    }
+
+    fn examiner(&self) -> impl FnOnce(Trial) -> Result<Trial, Failure> + Send + use<'a> {
+        Ok
+    }
+
+    fn absorb(&mut self, job: Job, outcome: Result<Trial, Failure>) -> Result<(), Failure> {
+        let probe = self.probes[job.label].clone();
+        let trial = match outcome {
+            Ok(trial) => trial,
+            Err(failure) if self.space.abilities().repeats_exactly => return Err(failure),
+            // One cluster in many fails to start, which must not cost a night's search.
+            Err(failure @ Failure::Harness(_)) if job.label == 0 && !interrupt::requested() => {
+                tracing::warn!("the first cluster could not be run, and is tried again: {failure}");
+                self.probes.push(probe);
+                return Ok(());
+            }
+            Err(failure) if probe == Probe::Healthy => return Err(failure),
+            // The machine may lack its fault.
+            Err(failure) => {
+                tracing::warn!("a measurement has failed: {failure}");
+                return Ok(());
+            }
+        };
+
+        self.lacking.extend(trial.left_out());
+
+        let mut recording = Recording::of(trial)?;
+        recording.spec.record_files = false;
+        if let Some(failed) = &mut recording.failed {
+            failed.preserve(self.store)?;
+        }
+
+        self.read(probe, recording);
+        Ok(())
+    }
+}
+
+/// Returns a fault of the search that ends the process of a node, if it has one.
+fn crash(space: &SearchSpace) -> Option<Fault> {
+    let targets = if space.has_leader() { Targets::Leader } else { Targets::One };
+
+    let mut rng = ChaCha8Rng::seed_from_u64(space.base().seed);
+    let usual = FaultKind::CRASHES.into_iter().filter_map(|kind| kind.on(&targets.to_string(), &mut rng).ok());
+    let named = space.faults.iter().filter_map(|selector| match selector {
+        FaultSelector::On(fault) if fault.kind().is_crash() => Some(fault.clone()),
+        _ => None,
+    });
+    usual.chain(named).find(|fault| space.allows(fault))
+}
+
+/// Returns a fault of the search that makes the other nodes replace their leader, if it has one.
+fn deposition(space: &SearchSpace) -> Option<Fault> {
+    // A kill closes connections, which some systems notice long before a timeout.
+    let faults: [Fault; 2] = [PartitionFault(PartitionShape::Leader).into(), KillFault(Targets::Leader).into()];
+    let has_elections = space.has_leader() && space.fewest_nodes() > 1;
+    faults.into_iter().find(|fault| has_elections && space.allows(fault))
+}
+
+/// Returns the seconds for which the leader was cut off, if the election of another has ended that.
+fn election(run: &Recording) -> Option<f64> {
+    let fault = run.schedule.faults.first().filter(|fault| fault.error.is_none())?;
+    let healed = run.recovery.map(|recovery| recovery.began).filter(|healed| *healed < spec::to_std(run.spec.time))?;
+    Some(healed.as_secs_f64() - fault.start)
+}
+
+/// Returns the operations between two snapshots of a healthy node: it says so, or it writes a file that is named like one.
+fn snapshot_interval(run: &Recording) -> Option<u64> {
+    let mut counts: BTreeMap<&Cue, u64> = BTreeMap::new();
+    for happening in run.timeline.iter().filter(|happening| happening.node == 0) {
+        let What::Cue(cue) = &happening.what else { continue };
+        let is_snapshot = match cue {
+            Cue::Point(point) => value_name(point).ends_with("snapshot-taken"),
+            Cue::File(call, file) => is_snapshot_call(*call, file),
+            Cue::Observed(_) => false,
+        };
+        *counts.entry(cue).or_default() += u64::from(is_snapshot);
+    }
+
+    let snapshots = counts.into_values().max()?;
+    run.acknowledged.checked_div(snapshots).filter(|interval| *interval > 0)
+}
+
+/// Returns true if a call puts a snapshot in place. Many systems also replace their metadata, or all data, by a rename.
+fn is_snapshot_call(call: FileCall, file: &str) -> bool {
+    let file = file.to_lowercase();
+    matches!(call, FileCall::Rename | FileCall::Create) && SNAPSHOT_NAMES.iter().any(|name| file.contains(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_file_that_is_named_like_a_snapshot_is_one() {
+        let files = ["data/dump.tmp", "data/version-2/snapshot.*", "data/journal.meta", "data/state.json.gz.tmp"];
+        assert_eq!(files.map(|file| is_snapshot_call(FileCall::Rename, file)), [true, true, false, false]);
+    }
+}

@@ -1,0 +1,292 @@
+//! Draws the next test of a search: a new one, or a variation of a test of the corpus.
+
+use std::time::Duration;
+
+use clap::ValueEnum;
+use grudge_testbed::cluster::Observation;
+use grudge_testbed::fault::FaultKind;
+use grudge_testbed::fault::targets::KnownRoles;
+use grudge_testbed::nemesis::episodes::cues::{Cue, Cues, Occasion};
+use grudge_testbed::nemesis::episodes::{self, Palette, Tempo, TimeScale};
+use grudge_testbed::nemesis::{FaultSelector, FaultSet, Step, TimeRange};
+use grudge_testbed::spec::TestSpec;
+use jiff::SignedDuration;
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use serde::Serialize;
+
+use super::chance::Chance;
+use super::corpus::{Corpus, Entry};
+use super::occasions::Sample;
+use super::space::SearchSpace;
+use crate::lab::Abilities;
+
+/// The length of a run in recoveries, each an election and a restart, so that it has room for several episodes.
+const RECOVERIES: u32 = 20;
+/// The limits of a cheap run's length, however fast or slowly its system recovers.
+const CHEAP_LENGTHS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(60)];
+/// The same for a costly run. Its cluster takes seconds to start, which should be the smaller part of its time.
+const COSTLY_LENGTHS: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(60)];
+/// A script is longer than its run by one in so many parts, since cues may come sooner than estimated.
+const SPARE_SCRIPT_PART: u32 = 4;
+/// No episode is added to a script of so many steps, however long its run is and however short they are.
+const MAX_STEPS: usize = 1_000;
+
+/// Tests that are variations. Most are new, since a variation only goes on from a moment that is known.
+const VARIATION: Chance = Chance::new(1, 4);
+/// New tests that have the faults of `grudge test`, so that the search misses nothing that those find soon.
+const USUAL_FAULTS: Chance = Chance::new(1, 12);
+
+/// Runs that have a fault of which the patterns of episodes are made. Few episodes can do without these.
+const BASIC_FAULT: Chance = Chance::new(3, 4);
+/// Runs that have one of the other faults. Leaving most of them out lets the rest meet more often.
+const FURTHER_FAULT: Chance = Chance::new(1, 4);
+
+/// Runs of a main workload whose faults follow each other fast. They test replication, and so its recoveries.
+const FAST_WITH_MAIN_WORKLOAD: Chance = Chance::new(5, 6);
+/// The same for the other workloads. They mostly test what is built on replication, such as sessions and leases.
+const FAST_WITH_OTHER_WORKLOAD: Chance = Chance::new(1, 6);
+/// The same for the only workload of a search, which has to serve both purposes.
+const FAST_WITH_ONLY_WORKLOAD: Chance = Chance::new(2, 6);
+
+/// Cheap runs that have a main workload. There are enough runs for the rest to go round all others.
+const CHEAP_MAIN_WORKLOAD: Chance = Chance::new(50, 100);
+/// The same for costly runs, of which a search has only a few dozen.
+const COSTLY_MAIN_WORKLOAD: Chance = Chance::new(65, 100);
+
+/// A part of the search that can be switched off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Mechanism {
+    /// Other workloads, nodes, rates, keys, sizes and parameters than the usual ones
+    Settings,
+    /// Short faults that overlap, in place of faults of 2 to 5 seconds
+    Episodes,
+    /// Faults at things that nodes do
+    Cues,
+    /// The cues that only the built-in replicas have: failpoints and messages
+    Failpoints,
+    /// Variations of the episodes that have led to a rare moment
+    Variations,
+}
+
+/// The source of a search's tests.
+pub(super) struct Planner {
+    pub(super) space: SearchSpace,
+    pub(super) scale: TimeScale,
+    pub(super) cues: Cues,
+    pub(super) corpus: Corpus,
+    without: Vec<Mechanism>,
+    /// The length of a run with episodes.
+    length: Duration,
+    /// The limit for the length of a run with the usual faults.
+    longest: Duration,
+    /// Tests that failed in earlier searches, and have not been run again.
+    failures: Vec<TestSpec>,
+    rng: ChaCha8Rng,
+}
+
+impl Planner {
+    /// Creates a planner whose runs on real processes take no longer than `longest`, unless the user says so.
+    pub(super) fn new(
+        space: SearchSpace,
+        scale: TimeScale,
+        corpus: Corpus,
+        without: &[Mechanism],
+        longest: Duration,
+    ) -> Planner {
+        let Abilities { is_cheap, runs_programs, .. } = space.abilities();
+        let [shortest, most] = if is_cheap { CHEAP_LENGTHS } else { COSTLY_LENGTHS };
+        let length = (RECOVERIES * (scale.election + scale.restart)).clamp(shortest, most);
+        let longest = if is_cheap { Duration::MAX } else { Duration::from_secs(longest.as_secs().max(1)) };
+
+        let mut cues = Cues::default();
+        if runs_programs && space.fewest_nodes() > 1 && !without.contains(&Mechanism::Cues) {
+            // No run records connections, but a node that comes back has to make them.
+            cues.learn(Occasion::Restart, [&Cue::Observed(Observation::Connection)]);
+        }
+
+        let failures = corpus.failures.iter().rev().filter(|test| test.fits(&space));
+        Planner {
+            failures: failures.map(|test| test.to_spec(&space)).collect(),
+            length: space.given_time().unwrap_or(Duration::from_secs(length.as_secs()).min(longest)),
+            longest: space.given_time().unwrap_or(longest),
+            rng: ChaCha8Rng::seed_from_u64(space.base().seed),
+            without: without.to_vec(),
+            space,
+            scale,
+            cues,
+            corpus,
+        }
+    }
+
+    fn uses(&self, mechanism: Mechanism) -> bool {
+        !self.without.contains(&mechanism)
+    }
+
+    /// Learns on which occasions the nodes of a run have shown which cues.
+    pub(super) fn learn(&mut self, samples: &[Sample]) {
+        let is_inside =
+            |cue: &Cue| matches!(cue, Cue::Point(_) | Cue::Observed(Observation::Sent(_) | Observation::Received(_)));
+        let uses_cues = self.uses(Mechanism::Cues);
+        let uses_inside = self.uses(Mechanism::Failpoints);
+
+        // A replica that is built on Raft reports its failpoints, but cannot be stopped there.
+        let replica = self.space.system.replica;
+        let is_foreign = |cue: &Cue| matches!(cue, Cue::Point(point) if Some(point.protocol()) != replica);
+        let is_usable = |cue: &&Cue| (uses_inside || !is_inside(cue)) && !is_foreign(cue);
+
+        for Sample { occasion, cues } in samples.iter().filter(|_| uses_cues) {
+            self.cues.learn(*occasion, cues.iter().filter(is_usable));
+        }
+    }
+
+    pub(super) fn next(&mut self) -> TestSpec {
+        if let Some(failure) = self.failures.pop() {
+            return failure;
+        }
+
+        if !self.uses(Mechanism::Variations) || !VARIATION.draw(&mut self.rng) {
+            return self.fresh();
+        }
+
+        let fits = |Entry { test, approach, .. }: &Entry| {
+            let mut cues = approach.steps.iter().flat_map(Step::triggers).filter_map(Cue::of);
+            let can_wait = self.cues.has(&approach.cue) && cues.all(|cue| self.cues.has(&cue));
+            let can_inject = approach.steps.iter().all(|step| self.space.allows(&step.fault));
+            approach.is_whole() && can_wait && can_inject && test.fits(&self.space)
+        };
+        match self.corpus.choose(fits, &mut self.rng) {
+            Some(entry) => self.variation(&entry),
+            None => self.fresh(),
+        }
+    }
+
+    fn fresh(&mut self) -> TestSpec {
+        // Half of the tests with the usual faults have the usual settings, too.
+        let is_usual = USUAL_FAULTS.draw(&mut self.rng);
+        let is_plain = !self.uses(Mechanism::Settings) || (is_usual && self.rng.random());
+
+        let mut spec = self.space.plain_test();
+        if !is_plain {
+            let workload = self.next_workload();
+            spec = self.space.draw_settings(workload, self.scale, &mut self.rng);
+        }
+        spec.seed = self.next_seed();
+
+        // A failure detector is judged by long kills that come alone, which only the usual faults provide.
+        let detects_failures = spec.workload_info().is_some_and(|info| info.detection_time(spec.nodes).is_some());
+        if is_usual || detects_failures || !self.uses(Mechanism::Episodes) {
+            let longest = SignedDuration::try_from(self.longest).unwrap_or(spec.time);
+            return self.with_usual_faults(TestSpec { time: spec.time.min(longest), ..spec });
+        }
+
+        spec.time = SignedDuration::try_from(self.length).unwrap_or(spec.time);
+        self.fill(spec, |palette, rng| palette.episode(rng))
+    }
+
+    /// Gives a test the random faults of `grudge test`.
+    fn with_usual_faults(&self, spec: TestSpec) -> TestSpec {
+        let all = FaultSet::All.choices_of(self.space.backend, &self.space.base().system).into_iter();
+        let at_moments = all.filter(|selector| match selector {
+            FaultSelector::AtFailpoint(kind, _) => {
+                self.uses(Mechanism::Failpoints) && self.space.faults.contains(&FaultSelector::Any(*kind))
+            }
+            _ => false,
+        });
+        let faults = self.space.faults.iter().cloned().chain(at_moments).collect();
+
+        // The usual faults have episodes, too, unless their duration is given.
+        let mut fault_hold = spec.fault_hold;
+        if !self.uses(Mechanism::Episodes) {
+            fault_hold.get_or_insert(TimeRange::USUAL_HOLD);
+        }
+        TestSpec { faults, fault_hold, ..spec }
+    }
+
+    /// Repeats the episode that has led to a moment, each time with other faults from there on.
+    fn variation(&mut self, entry: &Entry) -> TestSpec {
+        let time = SignedDuration::try_from(self.length).unwrap_or_default();
+        let spec = TestSpec { seed: self.next_seed(), time, ..entry.test.to_spec(&self.space) };
+        self.fill(spec, |palette, rng| palette.sequel(&entry.approach, rng))
+    }
+
+    /// Gives a test episodes until they outlast the run.
+    fn fill(&mut self, spec: TestSpec, draw: impl Fn(Palette<'_>, &mut ChaCha8Rng) -> Vec<Step>) -> TestSpec {
+        let faults = self.swarm();
+        let tempo = self.tempo(&spec);
+        let lock_holder = spec.workload_info().is_some_and(|info| info.takes_locks);
+        let palette = Palette {
+            faults: &faults,
+            nodes: spec.nodes,
+            roles: KnownRoles { leader: self.space.has_leader(), lock_holder, nodes: spec.nodes },
+            backend: self.space.backend,
+            scale: self.scale,
+            tempo,
+            cues: &self.cues,
+        };
+
+        let time = spec.time.unsigned_abs();
+        let mut script = Vec::new();
+        while palette.length(&script) < time + time / SPARE_SCRIPT_PART && script.len() < MAX_STEPS {
+            script.extend(draw(palette, &mut self.rng));
+        }
+
+        let has_disks = self.space.has(FaultKind::Disk) || self.space.has(FaultKind::Power);
+        let waits_for_files = self.cues.all().any(|cue| matches!(cue, Cue::File(..)));
+        let record_files = self.space.abilities().runs_programs && (has_disks || waits_for_files);
+        TestSpec { script, record_files, ..spec }
+    }
+
+    /// Draws the faults of one run. Leaving some out lets the others meet more often: Groce et al., "Swarm Testing",
+    /// 2012.
+    fn swarm(&mut self) -> Vec<FaultSelector> {
+        let mut faults = Vec::new();
+        for selector in &self.space.faults {
+            let is_basic = episodes::is_outage(selector.kind()) || episodes::is_procedure(selector.kind());
+            let chance = if is_basic { BASIC_FAULT } else { FURTHER_FAULT };
+            if chance.draw(&mut self.rng) {
+                faults.push(selector.clone());
+            }
+        }
+
+        if faults.is_empty() { self.space.faults.clone() } else { faults }
+    }
+
+    /// Draws the tempo of one run.
+    fn tempo(&mut self, spec: &TestSpec) -> Tempo {
+        let fast = if self.space.workloads.len() == 1 {
+            FAST_WITH_ONLY_WORKLOAD
+        } else if self.space.main_workloads().contains(&spec.workload) {
+            FAST_WITH_MAIN_WORKLOAD
+        } else {
+            FAST_WITH_OTHER_WORKLOAD
+        };
+        if fast.draw(&mut self.rng) { Tempo::Fast } else { Tempo::Slow }
+    }
+
+    /// Returns one of the main workloads, one of the basic ones, or the next of all in turn.
+    fn next_workload(&mut self) -> String {
+        let main = if self.space.abilities().is_cheap { CHEAP_MAIN_WORKLOAD } else { COSTLY_MAIN_WORKLOAD };
+        let favourites = if main.draw(&mut self.rng) {
+            self.space.main_workloads()
+        } else if self.rng.random() {
+            self.space.basic_workloads()
+        } else {
+            Vec::new()
+        };
+        if let Some(workload) = favourites.choose(&mut self.rng) {
+            return workload.clone();
+        }
+
+        // The turns go on where the last search has stopped.
+        let turn = self.corpus.turns;
+        self.corpus.turns += 1;
+        self.space.workloads[turn % self.space.workloads.len()].clone()
+    }
+
+    fn next_seed(&mut self) -> u64 {
+        u64::from(self.rng.random::<u32>())
+    }
+}

@@ -1,0 +1,116 @@
+//! What the search keeps of one run.
+
+use std::time::Duration;
+
+use grudge_reports::CheckRecord;
+use grudge_testbed::console::exit::Failure;
+use grudge_testbed::nemesis::Schedule;
+use grudge_testbed::nemesis::episodes::TimeScale;
+use grudge_testbed::nemesis::episodes::cues::Cues;
+use grudge_testbed::spec::TestSpec;
+use grudge_workloads::check::FailureClass;
+
+use super::behaviour::{Behaviour, Outcomes};
+use super::occasions::{self, Sample};
+use super::recovery::{self, Recovery};
+use super::timeline::{self, Happening};
+use crate::campaign::symptom::{self, Symptom};
+use crate::lab::{Job, Study, Trial};
+use crate::run::runner::caveats::Warning;
+
+/// A test that is made of a moment goes on after it, so this much more time counts towards its cost.
+const TIME_BEYOND_MOMENT: Duration = Duration::from_secs(2);
+/// The unit of costs. Finer differences say nothing, since the cost is an estimate.
+const HAPPENINGS_PER_COST: f64 = 100.0;
+
+/// What a run has recorded, as far as it can be told before the system is measured. Its history is not kept.
+pub(super) struct Recording {
+    pub(super) spec: TestSpec,
+    pub(super) schedule: Schedule,
+    pub(super) timeline: Vec<Happening>,
+    pub(super) judgements: Vec<CheckRecord>,
+    leader_changes: u64,
+    pub(super) symptoms: Vec<Symptom>,
+    outcomes: Outcomes,
+    /// The number of operations that have succeeded.
+    pub(super) acknowledged: u64,
+    pub(super) recovery: Option<Recovery>,
+    /// The run itself if it has symptoms, so that it can be kept.
+    pub(super) failed: Option<Trial>,
+}
+
+/// The essence of a run.
+pub(super) struct Essence {
+    pub(super) spec: TestSpec,
+    pub(super) schedule: Schedule,
+    pub(super) symptoms: Vec<Symptom>,
+    /// The reason why its operations were not checked, if they were not.
+    pub(super) doubt: Option<String>,
+    pub(super) warnings: Vec<Warning>,
+    pub(super) leader_changes: u64,
+    /// The reason why it did not recover, if its test does not count that.
+    pub(super) excused_outage: Option<String>,
+    pub(super) behaviour: Behaviour,
+    pub(super) samples: Vec<Sample>,
+    pub(super) acknowledged: u64,
+    /// The number of things that have happened at its nodes, for each second of its main phase.
+    pace: f64,
+    /// The run itself if it has symptoms, so that it can be kept.
+    pub(super) failed: Option<Trial>,
+}
+
+impl Essence {
+    /// Estimates the work that a run of this test takes up to a time and a little beyond; at least 1.
+    pub(super) fn cost_until(&self, at: Duration) -> u64 {
+        (self.pace * (at + TIME_BEYOND_MOMENT).as_secs_f64() / HAPPENINGS_PER_COST) as u64 + 1
+    }
+}
+
+impl Recording {
+    /// Returns the job of a test whose run is to be recorded.
+    pub(super) fn job(spec: TestSpec) -> Job {
+        Job { study: Study { keeps_activity: true, branch: None }, ..Job::from(spec) }
+    }
+
+    pub(super) fn of(mut trial: Trial) -> Result<Recording, Failure> {
+        let schedule = trial.schedule()?;
+        let timeline = timeline::of(trial.take_observations(), &schedule);
+
+        let history = trial.history()?;
+        let mut recording = Recording {
+            spec: trial.spec.clone(),
+            judgements: trial.judgements().to_vec(),
+            leader_changes: trial.leader_changes(),
+            symptoms: Symptom::of_trial(&trial),
+            outcomes: Outcomes::of(&trial.spec.workload, &history),
+            acknowledged: recovery::successes(&history).count() as u64,
+            recovery: Recovery::of(&history, &schedule),
+            failed: None,
+            schedule,
+            timeline,
+        };
+
+        if !recording.symptoms.is_empty() {
+            recording.failed = Some(trial);
+        }
+        Ok(recording)
+    }
+
+    pub(super) fn into_essence(self, scale: TimeScale, cues: &Cues) -> Essence {
+        let outage = self.judgements.iter().find(|it| it.finding && it.class == Some(FailureClass::Liveness));
+        Essence {
+            excused_outage: outage.and_then(|record| record.verdict.reason()).map(str::to_owned),
+            doubt: symptom::doubt(&self.judgements, &self.symptoms),
+            warnings: Warning::all(&self.judgements),
+            leader_changes: self.leader_changes,
+            behaviour: Behaviour::of(&self.timeline, self.spec.nodes, self.outcomes, cues),
+            samples: occasions::samples(&self.timeline, scale),
+            acknowledged: self.acknowledged,
+            pace: self.timeline.len() as f64 / self.spec.time.as_secs_f64().max(1.0),
+            spec: self.spec,
+            schedule: self.schedule,
+            symptoms: self.symptoms,
+            failed: self.failed,
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! `explore.json`: the result of a search.
+
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use grudge_testbed::console::exit::Exit;
+use grudge_testbed::store;
+use grudge_testbed::store::json;
+use jiff::Timestamp;
+use serde::Serialize;
+
+use super::Mechanism;
+use super::coverage::{Coverage, Outlook};
+use super::defects::Defect;
+use super::measure::{Measurements, MissedElection};
+use crate::run::runner::caveats::NO_FAILOVER;
+
+/// The result of a search.
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct SearchReport {
+    pub(super) system: String,
+    pub(super) simulated: bool,
+    pub(super) started: Timestamp,
+    pub(super) seed: u64,
+    /// The time of the search, without shrinking.
+    pub(super) seconds: f64,
+    /// The most runs at a time.
+    pub(super) side_by_side: usize,
+    pub(super) without: Vec<Mechanism>,
+    pub(super) interrupted: bool,
+    pub(super) measurements: Measurements,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) missed_election: Option<MissedElection>,
+    pub(super) defects: Vec<Defect>,
+    pub(super) coverage: Coverage,
+    pub(super) outlook: Outlook,
+    pub(super) folder: String,
+}
+
+/// The report as its file has it.
+#[derive(Serialize)]
+struct WithDoubt<'a> {
+    #[serde(flatten)]
+    report: &'a SearchReport,
+    /// The reason for the verdict `unknown`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    doubt: Option<&'static str>,
+}
+
+impl SearchReport {
+    /// Returns the reason why the search says nothing although it has found no defect, if so.
+    pub(super) fn doubt(&self) -> Option<&'static str> {
+        let drawn = self.coverage.runs - self.coverage.measuring_runs + self.coverage.failed_starts();
+        if self.interrupted {
+            Some("the search was interrupted")
+        } else if self.lacks_failover() {
+            Some("no node replaced a leader that was cut off, so failover was not tested in all runs")
+        } else if drawn == 0 {
+            Some("the budget was too short for any run beyond the measurements")
+        } else if self.coverage.runs_with_faults <= drawn / 2 {
+            Some("most runs could not be checked, or had no fault")
+        } else {
+            None
+        }
+    }
+
+    /// Returns true if a cluster that should elect leaders has not when it was measured. Failovers of later runs make
+    /// up for that only if the measurement may have been too short: otherwise the cluster is not whole when a run
+    /// begins, and the search knows no election time to fit its faults to.
+    fn lacks_failover(&self) -> bool {
+        let Some(missed) = self.missed_election.filter(|missed| missed.is_expected) else { return false };
+
+        let runs_without = self.coverage.warnings.get(NO_FAILOVER).map_or(0, |setback| setback.runs);
+        missed.had_enough_time() || self.coverage.runs_with_failover <= runs_without
+    }
+
+    pub(crate) fn exit(&self) -> Exit {
+        match self.doubt() {
+            _ if !self.defects.is_empty() => Exit::Invalid,
+            Some(_) => Exit::Unknown,
+            None => Exit::Valid,
+        }
+    }
+
+    pub(crate) fn to_json(&self) -> Result<String> {
+        let doubted = WithDoubt { report: self, doubt: self.doubt().filter(|_| self.defects.is_empty()) };
+        Ok(json::pretty(&doubted).context("cannot write the search's report as JSON")? + "\n")
+    }
+
+    /// Writes it to the folder of its search, and points `latest` at that.
+    pub(super) fn save(&self, folder: &Path) -> Result<()> {
+        store::write(&folder.join("explore.json"), self.to_json()?.as_bytes())?;
+        store::point_latest(folder).with_context(|| format!("cannot write {}: {}", folder.display(), store::ADVICE))
+    }
+}

@@ -1,0 +1,411 @@
+//! The space of a search: the workloads, faults and settings that it chooses from.
+
+use std::collections::BTreeMap;
+use std::ops::{Range, RangeInclusive};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use grudge_testbed::console::exit::Failure;
+use grudge_testbed::fault::{BackendKind, Fault, FaultKind};
+use grudge_testbed::nemesis::episodes::{TimeScale, log_uniform};
+use grudge_testbed::nemesis::{FaultSelector, FaultSet};
+use grudge_testbed::spec::{Overrides, TestSpec};
+use grudge_testbed::system::{LeaderDiscovery, MEMBER_ACTION, ParameterValue, Promise, System};
+use grudge_workloads::registry;
+use grudge_workloads::workload::Demand;
+use jiff::SignedDuration;
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
+use serde::Serialize;
+
+use super::chance::Chance;
+use crate::lab::Abilities;
+
+/// Workloads that show most defects of replication, beside the system's own. They get most of the runs.
+const MAIN_WORKLOADS: [&str; 3] = ["set", "set-eventual", "reconfig"];
+/// Workloads that each test another part of a server. The rest mostly use those parts in other ways.
+const BASIC_WORKLOADS: [&str; 10] =
+    ["lease", "watch", "session", "multi", "lock", "log", "list-append", "container", "ttl", "persistent-watch"];
+/// The sizes of clusters with their weights. Most defects need only three nodes, and show soonest with them.
+const NODES: [(usize, u32); 3] = [(3, 16), (4, 1), (5, 3)];
+/// The weight of four nodes if the voters change. Only an even number of voters can fall into two halves that are each a
+/// majority after a single change.
+const FOUR_WITH_CHANGES: u32 = 24;
+
+/// Operations a second, with their weights. A simulation costs by its operations, so each of its ranges gets about
+/// the same processor time.
+const CHEAP_RATES: &[(Range<u64>, u32)] = &[(5..15, 16), (15..45, 18), (45..135, 6), (135..400, 1)];
+/// The same for costly runs, which a low rate would not make any cheaper.
+const COSTLY_RATES: &[(Range<u64>, u32)] = &[(15..45, 12), (45..135, 4), (135..400, 1)];
+/// A system whose elections take longer gets lower rates in simulation, so that a fault costs as many operations.
+const BRISK_ELECTION: Duration = Duration::from_millis(400);
+/// Its rates are at most so many times lower, since operations still have to meet.
+const MAX_SLOWDOWN: f64 = 2.0;
+
+/// The workers of each node. With more than one, a node has work while one of them waits for a timeout.
+const WORKERS_PER_NODE: RangeInclusive<u64> = 2..=7;
+/// The fewest workers of a test, so that operations overlap on a single node, too.
+const MIN_WORKERS: usize = 4;
+
+/// The numbers of keys that are equally likely. At a low rate, operations meet only if there are very few keys.
+const KEYS: [Keys; 6] = [Keys::One, Keys::One, Keys::Few, Keys::Usual, Keys::Usual, Keys::Usual];
+/// The number of keys that counts as few.
+const FEW_KEYS: RangeInclusive<u64> = 2..=20;
+
+/// A short timeout in elections. Clients then try again while the fault still lasts.
+const SHORT_TIMEOUT_ELECTIONS: RangeInclusive<u64> = 1..=3;
+/// The shortest timeout in milliseconds, so that the operations of a healthy cluster still succeed.
+const MIN_TIMEOUT_MILLIS: u64 = 400;
+
+/// Tests whose clients come in bursts. In the lulls, faults meet an idle cluster, but nothing is checked.
+const BURSTS: Chance = Chance::new(1, 8);
+/// The length of a burst or a lull in elections, so that a whole election fits into either.
+const BURST_ELECTIONS: RangeInclusive<u64> = 1..=6;
+
+/// Tests with large values. They make each operation more costly, so few tests have them.
+const LARGE_VALUES: Chance = Chance::new(1, 10);
+/// The bytes of such a value: from a fraction of a disk's block to several.
+const LARGE_VALUE_BYTES: RangeInclusive<u64> = 100..=20_000;
+
+/// Tests whose clients resume their sessions. Most keep the usual clients, as `grudge test` has them.
+const RESUMING_CLIENTS: Chance = Chance::new(1, 4);
+
+/// A number of keys.
+#[derive(Clone, Copy)]
+enum Keys {
+    One,
+    Few,
+    /// That of the workload.
+    Usual,
+}
+
+/// What the user has asked to search.
+pub(crate) struct SearchRequest {
+    /// The test that all others are made of. Its script is not used.
+    pub(crate) base: TestSpec,
+    /// Set if only the faults of that test may vary.
+    pub(crate) is_fixed: bool,
+    /// The file of the test, if that chooses the system.
+    pub(crate) file: Option<PathBuf>,
+    /// The only workload, if one is named.
+    pub(crate) workload: Option<String>,
+    pub(crate) faults: Option<FaultSet>,
+    /// Options that hold for all runs.
+    pub(crate) overrides: Overrides,
+}
+
+/// Something that the search does not try.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct LeftOut {
+    pub(super) what: Vec<String>,
+    pub(super) why: String,
+}
+
+/// All that a search may choose.
+pub(super) struct SearchSpace {
+    request: SearchRequest,
+    pub(super) system: System,
+    pub(super) backend: BackendKind,
+    pub(super) workloads: Vec<String>,
+    pub(super) faults: Vec<FaultSelector>,
+    pub(super) nodes: Vec<(usize, u32)>,
+    pub(super) parameters: BTreeMap<String, Vec<ParameterValue>>,
+    pub(super) left_out: Vec<LeftOut>,
+}
+
+impl SearchSpace {
+    pub(super) fn new(mut request: SearchRequest, backend: BackendKind) -> Result<SearchSpace, Failure> {
+        request.base.script.clear();
+        request.base.faults.clear();
+        request.base.first_leader = None;
+        // A drawn script is longer than its run on purpose, and may wait for cues that do not come.
+        request.base.overtime.get_or_insert_default();
+
+        let (system, _) = request.base.resolve(backend)?;
+        let mut space = SearchSpace {
+            nodes: node_counts(&request, &system),
+            parameters: if request.is_fixed { BTreeMap::new() } else { system.explored_parameters() },
+            request,
+            system,
+            backend,
+            workloads: Vec::new(),
+            faults: Vec::new(),
+            left_out: Vec::new(),
+        };
+
+        space.choose_workloads()?;
+        space.choose_faults()?;
+
+        // An option that no run could have is refused now, and not by each run.
+        space.with_overrides(space.plain_test()).resolved()?.workload_for(backend)?;
+        Ok(space)
+    }
+
+    pub(super) fn abilities(&self) -> Abilities {
+        Abilities::of(self.backend)
+    }
+
+    fn choose_workloads(&mut self) -> Result<(), Failure> {
+        let base = &self.request.base;
+        if self.request.is_fixed || self.request.workload.is_some() || self.system.is_maelstrom() {
+            self.workloads = vec![base.workload.clone()];
+            return Ok(());
+        }
+
+        let system = &self.system;
+        let promises = |level| system.promises.as_ref().is_none_or(|all| all.reads.iter().any(|it| it.implies(level)));
+        let supported = system.client_binding().workloads();
+        let lacking = system.lacking_extensions(self.request.file.as_deref())?;
+
+        let mut broken = Vec::new();
+        let mut unfit = Vec::new();
+        let mut undeclared = Vec::new();
+
+        for info in registry::list().iter().filter(|info| supported.contains(&info.name)) {
+            let is_promised = match info.demand() {
+                Demand::Eventual => promises(Promise::Eventual),
+                Demand::Strong => promises(Promise::Strong),
+                Demand::Impossible => false,
+            };
+            let spec = TestSpec { workload: info.name.to_owned(), ..base.clone() };
+            match is_promised {
+                _ if lacking.contains(&info.name) => undeclared.push(spec.workload),
+                false => broken.push(spec.workload),
+                true if spec.workload_over(system.client_binding()).is_err() => unfit.push(spec.workload),
+                true => self.workloads.push(spec.workload),
+            }
+        }
+
+        self.leave_out(broken, "they check more than the system promises; name one with --workload");
+        self.leave_out(undeclared, "the system's file does not list them under `extensions`");
+        self.leave_out(unfit, "the given options do not apply to them");
+        if self.workloads.is_empty() {
+            let name = &self.system.name;
+            let sentence = format!("`{name}` promises nothing that a workload checks: name one with --workload");
+            return Err(Failure::BadArguments(sentence));
+        }
+        Ok(())
+    }
+
+    fn choose_faults(&mut self) -> Result<(), Failure> {
+        let named = self.request.faults.as_ref().map(|set| set.choices_of(self.backend, &self.request.base.system));
+        if let Some(named) = &named {
+            let spec = TestSpec { faults: named.clone(), nodes: self.fewest_nodes(), ..self.request.base.clone() };
+            spec.resolved()?.workload_for(self.backend)?;
+        }
+
+        // Episodes choose their own moments, so only the kind of `kill@point` counts.
+        let is_named = named.is_some();
+        for selector in named.unwrap_or_else(|| self.all_faults()).iter().flat_map(|it| it.for_system(&self.system)) {
+            let selector =
+                if matches!(selector, FaultSelector::On(_)) { selector } else { FaultSelector::Any(selector.kind()) };
+            let changes_members = matches!(&selector, FaultSelector::On(Fault::Action(it)) if it.name == MEMBER_ACTION);
+            let is_possible =
+                (self.fewest_nodes() > 1 || !selector.needs_two_nodes()) && (is_named || !changes_members);
+            if is_possible && !self.faults.contains(&selector) {
+                self.faults.push(selector);
+            }
+        }
+
+        if !is_named {
+            let tolerated = self.system.tolerated_faults(self.request.file.as_deref())?;
+            let kinds: Vec<FaultKind> = self.kinds().into_iter().filter(|kind| !tolerated.contains(kind)).collect();
+            self.remove_faults(&kinds, "the system's file does not list them under `tolerates`");
+        }
+        self.require_faults()
+    }
+
+    /// Returns all faults that destroy no data: those of `all`, the system's actions, and its other releases.
+    fn all_faults(&self) -> Vec<FaultSelector> {
+        let system = &self.system;
+        let further = [
+            (FaultKind::Action, true),
+            (FaultKind::Upgrade, system.upgrade.is_some()),
+            (FaultKind::Downgrade, system.downgrade.is_some()),
+        ];
+        let further = further.into_iter().filter(|(kind, is_declared)| *is_declared && kind.supports(self.backend));
+        let all = FaultSet::All.choices_of(self.backend, &self.request.base.system).into_iter();
+        let usual = all.filter(|selector| matches!(selector, FaultSelector::Any(_)));
+        usual.chain(further.map(|(kind, _)| FaultSelector::Any(kind))).collect()
+    }
+
+    /// Fails if no fault is left.
+    pub(super) fn require_faults(&self) -> Result<(), Failure> {
+        if self.faults.is_empty() {
+            let sentence =
+                "no fault is left to search with: name others with --faults, or run `grudge test --faults none`";
+            return Err(Failure::BadArguments(sentence.to_owned()));
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove_faults(&mut self, kinds: &[FaultKind], why: &str) {
+        let removed = self.kinds().into_iter().filter(|kind| kinds.contains(kind));
+        self.leave_out(removed.map(|kind| kind.to_string()).collect(), why);
+        self.faults.retain(|selector| !kinds.contains(&selector.kind()));
+    }
+
+    pub(super) fn leave_out(&mut self, what: Vec<String>, why: &str) {
+        if !what.is_empty() {
+            self.left_out.push(LeftOut { what, why: why.to_owned() });
+        }
+    }
+
+    /// Returns the kinds of its faults, in their usual order.
+    pub(super) fn kinds(&self) -> Vec<FaultKind> {
+        FaultKind::ALL.iter().copied().filter(|kind| self.has(*kind)).collect()
+    }
+
+    pub(super) fn has(&self, kind: FaultKind) -> bool {
+        self.faults.iter().any(|selector| selector.kind() == kind)
+    }
+
+    /// Returns true if this search could have drawn the fault.
+    pub(super) fn allows(&self, fault: &Fault) -> bool {
+        self.faults.iter().any(|selector| match selector {
+            FaultSelector::On(named) => named.kind() == fault.kind() && named.selection() == fault.selection(),
+            _ => selector.kind() == fault.kind(),
+        })
+    }
+
+    pub(super) fn has_leader(&self) -> bool {
+        self.system.leaders() == LeaderDiscovery::Known
+    }
+
+    pub(super) fn fewest_nodes(&self) -> usize {
+        self.nodes.iter().map(|(nodes, _)| *nodes).min().unwrap_or(self.request.base.nodes)
+    }
+
+    /// Returns the test that the user has given, without faults.
+    pub(super) fn base(&self) -> &TestSpec {
+        &self.request.base
+    }
+
+    /// Returns a test without faults, and with nothing unusual.
+    pub(super) fn plain_test(&self) -> TestSpec {
+        let base = self.base();
+        let workload = if self.workloads.contains(&base.workload) { &base.workload } else { &self.workloads[0] };
+        TestSpec { workload: workload.clone(), ..base.clone() }
+    }
+
+    /// Returns the workloads that get most of the runs. The usual one is listed twice, and so drawn twice as often.
+    pub(super) fn main_workloads(&self) -> Vec<String> {
+        let usual = self.plain_test().workload;
+        let others = self.workloads.iter().filter(|name| MAIN_WORKLOADS.contains(&name.as_str()));
+        [usual.clone(), usual].into_iter().chain(others.cloned()).collect()
+    }
+
+    /// Returns the workloads that get most of the other runs.
+    pub(super) fn basic_workloads(&self) -> Vec<String> {
+        self.workloads.iter().filter(|name| BASIC_WORKLOADS.contains(&name.as_str())).cloned().collect()
+    }
+
+    /// Draws the settings of a test with this workload.
+    pub(super) fn draw_settings(&self, workload: String, scale: TimeScale, rng: &mut ChaCha8Rng) -> TestSpec {
+        let mut spec = TestSpec { workload, ..self.base().clone() };
+        if self.request.is_fixed {
+            return spec;
+        }
+
+        let changes_voters = spec.workload == "reconfig";
+        let weight =
+            |&(nodes, usual): &(usize, u32)| if changes_voters && nodes == 4 { FOUR_WITH_CHANGES } else { usual };
+
+        spec.nodes = self.nodes.choose_weighted(rng, weight).map_or(spec.nodes, |(nodes, _)| *nodes);
+        spec.concurrency = (spec.nodes * draw(WORKERS_PER_NODE, 1, rng) as usize).max(MIN_WORKERS);
+        spec.rate = Some(self.draw_rate(scale, rng));
+
+        spec.keys = match KEYS[rng.random_range(0..KEYS.len() as u32) as usize] {
+            Keys::One => Some(1),
+            Keys::Few => Some(draw(FEW_KEYS, 1, rng) as usize),
+            Keys::Usual => None,
+        };
+
+        // Half of the tests have a short timeout.
+        let election = u64::try_from(scale.election.as_millis()).unwrap_or(u64::MAX);
+        if rng.random() {
+            let timeout = draw(SHORT_TIMEOUT_ELECTIONS, election, rng).max(MIN_TIMEOUT_MILLIS);
+            spec.timeout = spec.timeout.min(milliseconds(timeout));
+        }
+
+        if BURSTS.draw(rng) {
+            spec.burst = Some(milliseconds(draw(BURST_ELECTIONS, election, rng)));
+            spec.lull = Some(milliseconds(draw(BURST_ELECTIONS, election, rng)));
+        }
+
+        // Each parameter keeps its default in half of the tests.
+        for (name, values) in &self.parameters {
+            if let Some(value) = values.choose(rng)
+                && rng.random()
+            {
+                spec.parameters.insert(name.clone(), value.clone());
+            }
+        }
+
+        let value_size = Some(draw(LARGE_VALUE_BYTES, 1, rng) as usize);
+        if LARGE_VALUES.draw(rng) {
+            spec = self.if_supported(TestSpec { value_size, ..spec.clone() }).unwrap_or(spec);
+        }
+        if RESUMING_CLIENTS.draw(rng) && !self.system.has_client_program() {
+            spec = self.if_supported(TestSpec { resume: true, ..spec.clone() }).unwrap_or(spec);
+        }
+        self.with_overrides(spec)
+    }
+
+    fn draw_rate(&self, scale: TimeScale, rng: &mut ChaCha8Rng) -> f64 {
+        let is_cheap = self.abilities().is_cheap;
+        let ranges = if is_cheap { CHEAP_RATES } else { COSTLY_RATES };
+        let (range, _) = ranges.choose_weighted(rng, |(_, weight)| *weight).expect("there are rates");
+        let rate = log_uniform(rng, range.start, range.end) as f64;
+
+        let slowness = if is_cheap { scale.election.div_duration_f64(BRISK_ELECTION) } else { 1.0 };
+        (rate / slowness.clamp(1.0, MAX_SLOWDOWN)).ceil()
+    }
+
+    fn if_supported(&self, spec: TestSpec) -> Option<TestSpec> {
+        spec.workload_over(self.system.client_binding()).ok()?;
+        Some(spec)
+    }
+
+    /// Sets the options that the user has given.
+    pub(super) fn with_overrides(&self, mut spec: TestSpec) -> TestSpec {
+        self.request.overrides.apply_to(&mut spec);
+        spec
+    }
+
+    /// Returns the length of all runs, if the user has given one.
+    pub(super) fn given_time(&self) -> Option<Duration> {
+        self.request.overrides.given_time().map(SignedDuration::unsigned_abs)
+    }
+
+    /// Returns true if the user has set the duration of faults, or the pause between them.
+    pub(super) fn has_given_fault_times(&self) -> bool {
+        let given = self.with_overrides(TestSpec { fault_gap: None, fault_hold: None, ..self.base().clone() });
+        given.fault_gap.is_some() || given.fault_hold.is_some()
+    }
+
+    /// Returns true if only the faults vary.
+    pub(super) fn is_fixed(&self) -> bool {
+        self.request.is_fixed
+    }
+}
+
+/// Returns the sizes of clusters to try. A system with roles, or without a quorum, keeps its own.
+fn node_counts(request: &SearchRequest, system: &System) -> Vec<(usize, u32)> {
+    let usual = request.base.nodes;
+    let is_given = request.is_fixed || request.overrides.nodes.is_some();
+    if is_given || !system.roles.is_empty() || NODES.iter().all(|(nodes, _)| *nodes != usual) {
+        return vec![(usual, 1)];
+    }
+    NODES.into_iter().filter(|(nodes, _)| *nodes <= system.nodes.most).collect()
+}
+
+/// Draws a number from a range that is given in this unit. Each order of magnitude is as likely as any other.
+fn draw(range: RangeInclusive<u64>, unit: u64, rng: &mut ChaCha8Rng) -> u64 {
+    log_uniform(rng, range.start() * unit, range.end() * unit)
+}
+
+fn milliseconds(count: u64) -> SignedDuration {
+    SignedDuration::from_millis(count.cast_signed())
+}

@@ -1,0 +1,200 @@
+//! The result of a search as text.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use grudge_testbed::console::names::{counted, quoted};
+use grudge_testbed::console::program;
+use grudge_testbed::nemesis::{Repeat, Step};
+
+use super::SearchReport;
+use super::defects::{Defect, Sign};
+use crate::campaign::shrink::Reliability;
+use crate::run::runner::caveats::NO_FAILOVER;
+
+/// The most names in one line of the summary. The JSON has all.
+const MAX_NAMES: usize = 8;
+/// The most reasons of each kind for runs without a result. The JSON has all.
+const MAX_SETBACKS: usize = 4;
+
+impl SearchReport {
+    pub(crate) fn summary(&self) -> String {
+        let mut lines = vec![self.header(), self.measured(), String::new()];
+        lines.extend(self.covered());
+        lines.extend(self.warnings());
+
+        for (index, defect) in self.defects.iter().enumerate() {
+            lines.push(String::new());
+            lines.extend(self.defect(index + 1, defect));
+        }
+
+        lines.push(String::new());
+        lines.push(match (self.defects.len(), self.doubt()) {
+            (0, None) => "verdict: no defect found".to_owned(),
+            (0, Some(doubt)) => format!("verdict: unknown: {doubt}"),
+            (count, _) => format!("verdict: invalid: {}", counted(count, "defect")),
+        });
+        lines.push(format!("report: {}/explore.json\n", self.folder));
+        lines.join("\n")
+    }
+
+    fn header(&self) -> String {
+        let place = if self.simulated { "in simulation" } else { "on real processes" };
+        let runs = counted(self.coverage.runs, "run");
+        format!(
+            "{} {place}: {runs} in {:.0} s, up to {} at a time, seed {}",
+            self.system, self.seconds, self.side_by_side, self.seed
+        )
+    }
+
+    fn measured(&self) -> String {
+        let measured = &self.measurements;
+        let time = |seconds: Option<f64>| seconds.map_or("not seen".to_owned(), |seconds| format!("{seconds:.2} s"));
+        let snapshots =
+            measured.snapshot_every.map_or("not seen".to_owned(), |count| format!("every {count} operations"));
+        format!(
+            "measured: election {}, start {}, catch-up {}, snapshot {snapshots}",
+            time(measured.election),
+            time(measured.start),
+            time(measured.catch_up)
+        )
+    }
+
+    fn covered(&self) -> Vec<String> {
+        let SearchReport { coverage, outlook, .. } = self;
+        let mut lines = vec![
+            format!(
+                "covered: {}, {} successful operations, {}, of which {} began at {}",
+                counted(coverage.workloads.len(), "workload"),
+                coverage.operations,
+                counted(coverage.faults.values().sum::<u64>(), "fault"),
+                coverage.cues.values().sum::<u64>(),
+                counted(coverage.cues.len(), "cue"),
+            ),
+            format!("  faults: {}", counts(&coverage.faults)),
+            format!("  runs by nodes: {}", counts(&coverage.nodes)),
+        ];
+        if !coverage.parameters.is_empty() {
+            lines.push(format!("  runs by parameter: {}", counts(&coverage.parameters)));
+        }
+
+        let gaps = [
+            ("workloads never checked", &outlook.workloads_not_checked),
+            ("faults never injected", &outlook.faults_not_injected),
+            ("failpoints never reached", &outlook.failpoints_not_reached),
+            ("cues never hit", &outlook.cues_not_hit),
+        ];
+        for (title, all) in gaps {
+            if !all.is_empty() {
+                lines.push(format!("{title}: {}", names(all)));
+            }
+        }
+        lines.extend(outlook.left_out.iter().map(|it| format!("left out: {}: {}", names(&it.what), it.why)));
+
+        for (title, setbacks) in [
+            ("did not recover, which this test does not count", &coverage.not_recovered),
+            ("inconclusive", &coverage.inconclusive),
+            ("could not be run", &coverage.errors),
+        ] {
+            for setback in setbacks.values().take(MAX_SETBACKS) {
+                lines.push(format!("{title}: {}, as in: {}", counted(setback.runs, "run"), setback.example));
+            }
+        }
+
+        lines.push(format!(
+            "still new: {} of the last {} showed a new feature; {} were seen in {}, and at least about {} are unseen",
+            outlook.recent_runs_with_news,
+            counted(outlook.recent_runs, "run"),
+            outlook.features,
+            counted(outlook.corpus_runs, "run"),
+            outlook.unseen_features,
+        ));
+        lines
+    }
+
+    /// Says in which ways the search has tested less than it seems to.
+    fn warnings(&self) -> impl Iterator<Item = String> {
+        let of_runs = self.coverage.warnings.iter().filter(|(topic, _)| *topic != NO_FAILOVER);
+        let of_runs =
+            of_runs.map(|(topic, it)| format!("warning: {topic}: {}, as in: {}", counted(it.runs, "run"), it.example));
+        self.missed_election.map(|missed| format!("warning: {missed}")).into_iter().chain(of_runs)
+    }
+
+    fn defect(&self, number: usize, Defect { signs, small }: &Defect) -> Vec<String> {
+        let first = &signs[0];
+        let runs: u64 = signs.iter().map(|sign| sign.runs).sum();
+        let mut lines = vec![
+            format!("defect {number}: {}", first.symptoms[0]),
+            format!("  {}", first.symptoms[0].reason),
+            format!(
+                "  in {}, first in run {} after {:.0} s: {}",
+                counted(runs, "run"),
+                first.first_run,
+                first.seconds,
+                first.run
+            ),
+        ];
+
+        let others: Vec<String> =
+            signs.iter().flat_map(|sign: &Sign| &sign.symptoms).skip(1).map(ToString::to_string).collect();
+        if !others.is_empty() {
+            lines.push(format!("  seen with it, or caused by the same faults: {}", names(&others)));
+        }
+
+        let Some(small) = small else {
+            let real = if self.simulated { "" } else { " --real" };
+            let advice = format!("{} shrink {}{real}", program::name(), quoted(&first.run));
+            lines.push(format!("  no smaller test has shown it in the time for shrinking; try: {advice}"));
+            if number > 1 {
+                lines.push("  it may be a further sign of an earlier defect".to_owned());
+            }
+            return lines;
+        };
+
+        let reliability = match small.reliability {
+            Reliability::Exact { other_seeds } => format!("always fails with its seed, and with {other_seeds} others"),
+            _ => format!("has failed in {} runs", small.tries),
+        };
+        lines.push(format!("  small test: {} {} {}", program::name(), small.command, quoted(&small.file)));
+        lines.push(format!(
+            "    {}, {}, {:#}; {reliability}",
+            small.spec.workload,
+            small.spec.nodes_and_workers(),
+            small.spec.time
+        ));
+        lines.extend(small.spec.parameters.iter().map(|(name, value)| format!("    with {name}={value}")));
+        lines.extend(small.spec.script.iter().enumerate().map(|(index, step)| step_line(index + 1, step)));
+
+        if let Some(Repeat::Group { times, .. }) = small.spec.script.last().and_then(|step| step.repeat) {
+            lines.push(format!("    all of that {times} times"));
+        }
+
+        if let Some(explanation) = &small.explanation {
+            lines.push("  what had to happen:".to_owned());
+            lines.extend(explanation.lines().into_iter().map(|line| format!("    {line}")));
+        } else {
+            lines.push(format!("  not explained in the time; try: {} explain {}", program::name(), quoted(&small.run)));
+        }
+        lines.push(format!("  report: {}/report.html", small.run));
+        lines
+    }
+}
+
+fn step_line(number: usize, step: &Step) -> String {
+    let limit = if step.until.is_some() { "at most " } else { "" };
+    let hold = step.hold.map(|hold| format!(", for {limit}{:.3} s", hold.as_secs_f64()));
+    format!("    {number}. {step}{}", hold.unwrap_or_default())
+}
+
+fn counts(counts: &BTreeMap<impl Display, u64>) -> String {
+    let all: Vec<String> = counts.iter().map(|(name, count)| format!("{name} ({count})")).collect();
+    if all.is_empty() { "none".to_owned() } else { all.join(", ") }
+}
+
+fn names(all: &[String]) -> String {
+    let shown = all[..all.len().min(MAX_NAMES)].join(", ");
+    match all.len().saturating_sub(MAX_NAMES) {
+        0 => shown,
+        more => format!("{shown}, and {more} more"),
+    }
+}

@@ -1,0 +1,24 @@
+//! Work that takes many runs: a suite of tests, a series of seeds, the search for unknown defects, the hunt for
+//! planted bugs, and replaying, shrinking and explaining a failure.
+//!
+//! Each gets its runs from a [`Lab`](crate::lab::Lab), and none names a world.
+
+pub(crate) mod bisect;
+pub(crate) mod explain;
+pub(crate) mod explore;
+pub mod hunt;
+mod released;
+pub mod replay;
+pub(crate) mod series;
+pub mod shrink;
+pub mod suite;
+pub(crate) mod symptom;
+pub mod trials;
+
+/// Returns a test that differs from the defaults in several keys.
+#[cfg(test)]
+fn example_test() -> grudge_testbed::spec::TestSpec {
+    let keys = "system = 'zab'\nworkload = 'register'\nnodes = 3\nseed = 7\nkeys = 2\ntime = '90s'\ntimeout = '2500ms'\n\
+                faults = ['partition']\nbugs = ['zab-skip-trunc']";
+    grudge_testbed::spec::TestSpec::parse("example.toml".as_ref(), keys).expect("it is a test")
+}

@@ -1,0 +1,57 @@
+//! Shrinking: reduces a failing test to a small one that fails in the same way and that a person can read.
+//!
+//! # Guarantee
+//!
+//! The result fails as the original did: the checks that failed before fail again, with the same anomaly or crash.
+//! A [`ShrunkTest`] is made of a run in which it has failed, and says how often it did.
+//! It is not the smallest possible test, but no single simplification known here makes it smaller,
+//! unless the time limit was reached first. Where runs repeat exactly, it does not depend on the number of threads,
+//! unless that limit is reached.
+//!
+//! # Method
+//!
+//! Delta debugging (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002), greedy. The
+//! [search] begins with a script of the recorded faults that fails. A [pass](passes) lists simpler candidates, the
+//! boldest first; one that still fails replaces the test, and the pass is repeated. All passes run in turn until none
+//! helps any more. Every candidate is smaller than the test from which it was made, so this ends. A candidate that the
+//! harness refuses is skipped.
+//!
+//! The [`Shrinker`] runs the candidates in a lab, each [several times](attempts). Its [policy] says which passes are
+//! used, how often a candidate must fail, and how the result is confirmed.
+//!
+//! # Limits
+//!
+//! A test is never made larger temporarily in order to become smaller later.
+
+pub(super) mod attempts;
+mod episodes;
+mod failed_run;
+mod file;
+mod missed_steps;
+mod node_name;
+pub(super) mod omissions;
+mod passes;
+mod policy;
+mod search;
+mod shrinker;
+mod shrunk_test;
+#[cfg(test)]
+mod tests;
+mod time_limit;
+
+pub(crate) use attempts::Goal;
+pub(crate) use failed_run::Original;
+pub use failed_run::{FailedRun, scripted};
+pub use file::{recorded_failure, text};
+pub(super) use node_name::node_id;
+pub(crate) use policy::Origin;
+pub use search::{CandidateRunner, SearchStats, ShrinkSearch};
+pub(crate) use shrinker::{SearchEnd, Shrinker};
+pub(crate) use shrunk_test::{Reliability, ShrunkTest};
+
+#[doc(hidden)]
+pub use super::released::{
+    ExactRunner, ExactRunner as SimulationRunner, RepeatingRunner, RepeatingRunner as ProcessRunner, simulate,
+};
+#[doc(hidden)]
+pub use grudge_testbed::finding::Findings as FailureKind;

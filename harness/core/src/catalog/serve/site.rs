@@ -1,0 +1,73 @@
+//! The store that is served, with its catalog.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{Mutex, watch};
+
+use super::page::Refusal;
+use crate::catalog::Catalog;
+
+/// The time for which a page waits for a fresh catalog. With a large store it shows the one before.
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// The state that all requests share.
+pub(crate) struct Site {
+    store: PathBuf,
+    catalog: watch::Sender<Arc<Catalog>>,
+    /// Held during a refresh.
+    refreshing: Arc<Mutex<()>>,
+}
+
+impl Site {
+    /// Reads the store for the first time.
+    pub(crate) fn open(store: &Path) -> std::io::Result<Site> {
+        let store = store.canonicalize()?;
+
+        // The catalog passes over folders that it cannot read, so an unreadable store would look empty.
+        store.read_dir()?;
+
+        let catalog = watch::Sender::new(Arc::new(Catalog::default().refreshed(&store)));
+        Ok(Site { store, catalog, refreshing: Arc::default() })
+    }
+
+    /// Returns the newest catalog, after giving a refresh a moment to finish.
+    pub(super) async fn catalog(&self) -> Arc<Catalog> {
+        // Only one refresh runs at a time. Requests that arrive meanwhile get the catalog as it is.
+        if let Ok(refreshing) = Arc::clone(&self.refreshing).try_lock_owned() {
+            let store = self.store.clone();
+            let catalog = self.catalog.clone();
+            let before = self.catalog.borrow().clone();
+            let refresh = tokio::task::spawn_blocking(move || {
+                catalog.send_replace(Arc::new(before.refreshed(&store)));
+                drop(refreshing);
+            });
+
+            // After the timeout the refresh goes on, for the benefit of a later request.
+            let _ = tokio::time::timeout(REFRESH_TIMEOUT, refresh).await;
+        }
+
+        self.catalog.borrow().clone()
+    }
+
+    /// Returns the file or folder at a path of a request. With all links resolved it must lie in the store, and there
+    /// in the folder of a run or a suite.
+    pub(super) fn resolve(&self, path: &str) -> Result<PathBuf, Refusal> {
+        let is_served = |path: &PathBuf| {
+            let mut inside = path.ancestors().take_while(|folder| folder.starts_with(&self.store));
+            inside.any(|folder| grudge_testbed::store::is_run(folder) || grudge_testbed::store::is_suite(folder))
+        };
+
+        let found = self.store.join(path).canonicalize().ok().filter(is_served);
+        found.ok_or_else(|| Refusal::missing("The store has no such file. Its run may have been pruned."))
+    }
+
+    /// Returns true for the report of a run, and not for a file of that name that a node has written.
+    pub(super) fn is_report(&self, file: &Path) -> bool {
+        // The data of a node can look like a run, too. Only the outermost one is real.
+        let runs =
+            file.ancestors().filter(|folder| folder.starts_with(&self.store) && grudge_testbed::store::is_run(folder));
+        runs.last().is_some_and(|run| run.join("report.html") == file)
+    }
+}

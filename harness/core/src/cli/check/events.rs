@@ -1,0 +1,54 @@
+//! Checks a file of events in the order of time, while it is read.
+
+use grudge_checkers::gate::{self, Refusal};
+use grudge_checkers::history::Recording;
+use grudge_checkers::history::log::written_rows;
+use grudge_checkers::verdict::Verdict;
+use grudge_testbed::console::exit::Failure;
+
+use super::checked::CheckedHistory;
+use super::progress::ShownRead;
+use super::{Task, draw, own_checks};
+
+pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
+    let Task { args, readings, inputs, .. } = task;
+    let input = &inputs[0];
+    let open = || input.open().map(|read| ShownRead::new(read, task));
+    let recording = Recording::with(open, input.format(), readings.of_events.clone())
+        .map_err(|error| task.misfit(0, &format!("{}: {error}", input.name())))?;
+
+    let run = input.run_folder().filter(|_| args.is_plain());
+    let request = args.request(recording.is_jepsen())?;
+    let mut judged = match (task.timed(|| gate::judge(&recording, &request)), &run) {
+        (Ok(judged), _) => judged,
+        (Err(Refusal::NoModel(_)), Some(run)) => return own_checks::check(run, args),
+        (Err(refusal), _) => return Err(task.refused(&refusal)),
+    };
+
+    let judgement = &mut judged.judgement;
+    judgement.notes.extend(task.unsplit_note(recording.is_keyed()));
+    if let Some(run) = run.filter(|_| judgement.verdict != Verdict::Valid) {
+        let command = format!("grudge check {}", run.display());
+        judgement
+            .notes
+            .push(format!("its run may have asked for less than this model; `{command}` applies the run's own checks"));
+    }
+
+    let reading = &readings.of_log;
+    let jump = judged.time_jump.map(|jump| written_rows(input, reading, 1, &|position, _| position == jump.position));
+    if let (Some([row]), Verdict::Unknown { reason }) = (jump.as_deref(), &mut judgement.verdict) {
+        *reason = format!("{} {}: {reason}", row.unit, row.line);
+    }
+
+    if let Some(folder) = &args.draw {
+        let drawings = draw::Drawings::new(folder, input.name())?;
+        drawings.plots(&recording)?;
+        drawings.counterexample(judged.criterion.checker(), &recording, &judged.judgement.verdict)?;
+    }
+
+    let proof = args.verify.then(|| judged.verify(&recording, &request.assumptions));
+    if let Verdict::Invalid { witness } = &mut judged.judgement.verdict {
+        witness.reason = witness.reason_with_names();
+    }
+    Ok(CheckedHistory::new(task.name(), judged, proof))
+}

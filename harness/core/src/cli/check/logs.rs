@@ -1,0 +1,146 @@
+//! Checks files whose rows are put into order by their times, or need a mapping.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use anyhow::Context;
+use grudge_checkers::history::log::{LogError, LogFile, LogReading, OperationLog, RowPlace, ValueForm, written_rows};
+use grudge_checkers::log_check::{self, JudgedLog, LogRequest};
+use grudge_checkers::verdict::Verdict;
+use grudge_reports::terminal;
+use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::names::shortened;
+use grudge_testbed::spec;
+use serde_json::Value;
+
+use super::checked::CheckedHistory;
+use super::{Task, draw};
+
+/// The most operations of a graph that is written. Its edges are as many, times those that overlap.
+const MAX_DRAWN: usize = 100_000;
+/// A longer cell is shortened in a counterexample.
+const MAX_CELL_CHARS: usize = 60;
+
+pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
+    let args = task.args;
+    let graph = args.graph.as_deref().map(GraphFile::new).transpose()?;
+    let log = read(task, &task.readings.of_log)?;
+
+    let count = log.operation_count();
+    if graph.is_some() && count > MAX_DRAWN {
+        let problem = format!("--graph writes at most {MAX_DRAWN} operations, and {} has {count}", task.name());
+        return Err(Failure::BadArguments(problem));
+    }
+    if let Some(status) = task.status {
+        status.set_step(format!("{count} operations read; checking, with a search of at most {:#}", args.limit));
+    }
+
+    let mut request = LogRequest::default();
+    request.request = args.request(false)?;
+    if let (Some(initial @ (Value::Number(_) | Value::Bool(_))), ValueForm::Text) =
+        (&mut request.request.assumptions.initial, task.readings.of_log.mapping.values)
+    {
+        *initial = initial.to_string().into();
+    }
+    request.clock_skew = args.clock_skew.map(spec::to_std).unwrap_or_default();
+    request.finds_skew = args.find_skew;
+    request.verifies = args.verify;
+
+    let unsplit = task.unsplit_note(log.is_keyed());
+
+    // A verification has no limit of time.
+    let judge = || log_check::judge(log, &request);
+    let mut judged = if args.verify { judge() } else { task.timed(judge) }.map_err(|refusal| task.refused(&refusal))?;
+    judged.judged.judgement.notes.extend(unsplit);
+
+    graph.map(|graph| graph.write(&judged)).transpose()?;
+    args.draw.as_deref().map(|folder| draw(folder, task, &judged)).transpose()?;
+
+    let rows = table(task, &judged.rows);
+    let skew = judged.explaining_skew;
+    Ok(CheckedHistory::new(task.name(), judged.judged, judged.proof).of_log(rows, skew))
+}
+
+pub(super) fn read(task: &Task<'_>, reading: &LogReading) -> Result<OperationLog, Failure> {
+    let files: Vec<&dyn LogFile> = task.inputs.iter().map(|input| input as &dyn LogFile).collect();
+    OperationLog::read(&files, reading).map_err(|error| match &error {
+        LogError::Row { file, .. } => task.misfit(*file, &error.to_string()),
+        _ => Failure::BadArguments(format!("{}: {error}", task.name())),
+    })
+}
+
+fn draw(folder: &Path, task: &Task<'_>, judged: &JudgedLog) -> Result<(), Failure> {
+    let drawings = draw::Drawings::new(folder, task.inputs[0].name())?;
+    let events = judged.events();
+    drawings.plots(&events)?;
+
+    let verdict = &judged.judged.judgement.verdict;
+    drawings.counterexample(judged.judged.criterion.checker(), &events, verdict)?;
+
+    // The order of the events says more than is known, so the graph is replaced by the log's own.
+    if let Verdict::Invalid { .. } = verdict {
+        drawings.write("dot", &judged.counterexample_dot())?;
+    }
+    Ok(())
+}
+
+/// Renders rows as their files have them.
+fn table(task: &Task<'_>, places: &[RowPlace]) -> String {
+    let mut written = BTreeMap::new();
+    for (file, input) in task.inputs.iter().enumerate() {
+        let lines: BTreeSet<u64> = places.iter().filter(|place| place.file == file).map(|place| place.line).collect();
+        if !lines.is_empty() {
+            let rows = written_rows(input, &task.readings.of_log, lines.len(), &|_, line| lines.contains(&line));
+            written.extend(rows.into_iter().map(|row| (RowPlace { file, line: row.line }, row)));
+        }
+    }
+
+    let mut columns: Vec<&String> = Vec::new();
+    for (name, _) in written.values().flat_map(|row| &row.cells) {
+        if !columns.contains(&name) {
+            columns.push(name);
+        }
+    }
+
+    let rows = places.iter().filter_map(|place| {
+        let row = written.get(place)?;
+        let file = if task.inputs.len() > 1 { format!("{}:", task.inputs[place.file].name()) } else { String::new() };
+        let cell = |column: &&String| row.cells.iter().find(|(name, _)| name == *column).map(|(_, text)| text);
+        let cells =
+            columns.iter().map(|column| cell(column).map(|it| shortened(it, MAX_CELL_CHARS)).unwrap_or_default());
+        Some([format!("{file}{}", row.line)].into_iter().chain(cells).collect())
+    });
+
+    let Some(first) = written.values().next() else { return String::new() };
+    terminal::indented_table(
+        [first.unit.to_owned()].into_iter().chain(columns.iter().copied().cloned()).collect(),
+        rows,
+    )
+}
+
+/// The file of `--graph`.
+enum GraphFile<'p> {
+    Dot(&'p Path),
+    Json(&'p Path),
+}
+
+impl<'p> GraphFile<'p> {
+    fn new(path: &'p Path) -> Result<GraphFile<'p>, Failure> {
+        let refuse = |problem: &str| Err(Failure::BadArguments(format!("cannot write {}: {problem}", path.display())));
+        match path.extension().and_then(|extension| extension.to_str()) {
+            // An existing file may be one of the logs.
+            _ if path.symlink_metadata().is_ok() => refuse("it exists already"),
+            Some("dot" | "gv") => Ok(GraphFile::Dot(path)),
+            Some("json") => Ok(GraphFile::Json(path)),
+            _ => refuse("unknown extension; use .dot or .json"),
+        }
+    }
+
+    fn write(&self, judged: &JudgedLog) -> anyhow::Result<()> {
+        let (path, text) = match self {
+            GraphFile::Dot(path) => (path, judged.graph_dot()),
+            GraphFile::Json(path) => (path, judged.graph_json().to_string() + "\n"),
+        };
+        std::fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))
+    }
+}

@@ -1,0 +1,211 @@
+//! `grudge init`: writes the file of a system, tries it, and says what is missing.
+
+mod advice;
+
+use std::cmp::Reverse;
+use std::fs::File;
+use std::io::{ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::Args;
+use grudge_checkers::verdict::Verdict;
+use grudge_reports::{Results, terminal};
+use grudge_testbed::console::exit::{Exit, Failure};
+use grudge_testbed::console::interrupt;
+use grudge_testbed::console::names::quoted;
+use grudge_testbed::console::status::StatusLine;
+use grudge_testbed::fault::BackendKind;
+use grudge_testbed::finding::{CheckId, Findings};
+use grudge_testbed::spec::{TestSpec, fresh_seed, warn_of_mistakes};
+use grudge_testbed::store::exchanges::{self, ErrorSample};
+use grudge_testbed::system::{System, SystemRef, SystemTemplate};
+use grudge_workloads::operation::is_timeout;
+use jiff::SignedDuration;
+
+use crate::lab::Lab;
+
+/// The length of the load of the trial, and the time for which its recovery may make no progress.
+const TRIAL_TIME: SignedDuration = SignedDuration::from_secs(2);
+/// The timeout of a second trial, if calls of the first have timed out.
+const SLOW_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
+/// The time in which the nodes must begin to serve. A file with a mistake should not keep its author waiting.
+const TRIAL_PATIENCE: Duration = Duration::from_secs(15);
+
+const AFTER_HELP: &str = "\
+Examples:
+  grudge init
+  grudge init kv.toml --port 8000 -- python3 kv.py {ip} 8000 {data}
+  grudge init cache.toml --protocol redis --port 6379 -- redis-server --bind {ip} --dir {data} --protected-mode no
+
+In the command, {ip} is the address of a node, {id} its number, {data} its folder, and {peers} the addresses of all \
+nodes, separated by commas. A file that exists is not changed, only tried.
+
+Exit codes: 0 the system runs, 1 it runs and has shown a violation, 2 something is missing, 254 bad arguments.";
+
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct InitArgs {
+    /// The file to write; the system is named after it
+    #[arg(value_name = "FILE.toml", default_value = "my-system.toml")]
+    file: PathBuf,
+    /// The port on which a node serves clients [default: 8000]
+    #[arg(long, value_name = "N", requires = "command")]
+    port: Option<u16>,
+    /// The protocol of its clients, such as etcd, zookeeper, redis or postgres [default: GET and PUT over HTTP]
+    #[arg(long, value_name = "NAME", requires = "command")]
+    protocol: Option<String>,
+    /// The number of nodes [default: 3 if the command has {peers}, otherwise 1]
+    #[arg(long, value_name = "N")]
+    nodes: Option<usize>,
+    /// Write the folder of the trial below this directory
+    #[arg(long, value_name = "DIR", default_value = "store")]
+    store: PathBuf,
+    /// The command that starts one node [default: a built-in server, for you to replace]
+    #[arg(last = true, value_name = "COMMAND")]
+    command: Vec<String>,
+}
+
+pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
+    let file = if args.file.extension().is_some() { args.file.clone() } else { args.file.with_extension("toml") };
+    let name = quoted(&file.display().to_string());
+
+    let is_plain_trial = file.exists() && args.command.is_empty();
+    if !is_plain_trial {
+        write(args, &file)?;
+        terminal::print(&format!("written: {name}\n"));
+    }
+
+    let system = System::read(&file)?;
+    warn_of_mistakes(&system, None);
+
+    interrupt::install_handlers().context("cannot install signal handlers")?;
+    let store = args.store.join("init");
+    let trial = try_out(&system, &store);
+    if interrupt::requested() {
+        terminal::print_error("the trial was interrupted");
+        return Ok(Exit::Unknown);
+    }
+
+    let is_slow = trial.as_ref().is_ok_and(|results| results.spec.timeout == SLOW_TIMEOUT && !has_timeouts(results));
+    let (exit, findings) = match trial {
+        Ok(results) => judge(&system, &results, &store.join(results.spec.name()).join("latest")),
+        Err(Failure::Harness(error)) => (Exit::Unknown, advice::on_start(&system, &format!("{error:#}"))),
+        Err(refusal) => return Err(refusal),
+    };
+
+    let next = match exit {
+        Exit::Valid if is_slow => format!(
+            "Its calls can take longer than the usual timeout. Next, test it under faults: grudge test {name} --timeout \
+             {SLOW_TIMEOUT:#}"
+        ),
+        Exit::Valid => format!("Next, test it under faults: grudge test {name}"),
+        _ => format!("Change the file or the server, and try it again: grudge init {name}"),
+    };
+    terminal::print(&terminal::escaped(&format!("{findings}\n{next}\n")));
+    Ok(exit)
+}
+
+/// Writes a new file, if the arguments describe a system.
+fn write(args: &InitArgs, file: &Path) -> Result<(), Failure> {
+    let stem = file.file_stem().unwrap_or_default().to_string_lossy();
+    let name = stem.replace(|c: char| !c.is_ascii_alphanumeric() && !"_.".contains(c), "-");
+    if !file.with_file_name(".").is_dir() {
+        return Err(Failure::BadArguments(format!("the folder of {} does not exist", file.display())));
+    }
+
+    let mut template = match args.command.as_slice() {
+        [] => SystemTemplate::stand_in(&name),
+        command => SystemTemplate::of_command(&name, command, &file.with_file_name(".")),
+    };
+    template.protocol = args.protocol.clone().or(template.protocol).filter(|protocol| protocol != "http");
+    template.port = args.port.unwrap_or(template.port);
+    template.nodes = args.nodes.unwrap_or(template.nodes);
+
+    let text = template.text();
+    System::parse(file, &text)?;
+
+    match File::create_new(file).and_then(|mut new| new.write_all(text.as_bytes())) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(Failure::BadArguments(format!(
+            "{} exists: name another file, or leave out the command to try this one",
+            file.display()
+        ))),
+        written => Ok(written.with_context(|| format!("cannot write {}", file.display()))?),
+    }
+}
+
+/// Runs a short test without faults.
+fn try_out(system: &System, store: &Path) -> Result<Results, Failure> {
+    let _status = StatusLine::new("trying the system without faults");
+
+    // A time limit that the file has raised stays.
+    let patience = if system.has_default_patience() { TRIAL_PATIENCE } else { system.patience };
+    let system = SystemRef::Described(Box::new(System { patience, ..system.clone() }));
+
+    let usual = TestSpec::usual(system, None, fresh_seed(), BackendKind::Processes);
+    let trial = TestSpec { faults: Vec::new(), time: TRIAL_TIME, recovery: TRIAL_TIME, ..usual };
+
+    let mut lab = Lab::clusters(1, store);
+    let mut run = |test: TestSpec| Ok(lab.run_one(test)?.keep(store)?.results);
+    let results = run(trial.clone())?;
+
+    // A server that is only slow passes with a longer timeout. Slowness does not explain a wrong answer.
+    let has_wrong_answer = Findings::of(&results.judgements).iter().any(|found| *found.check() != CheckId::Liveness);
+    if has_timeouts(&results) && !has_wrong_answer {
+        return run(TestSpec { timeout: SLOW_TIMEOUT, ..trial });
+    }
+    Ok(results)
+}
+
+fn has_timeouts(results: &Results) -> bool {
+    results.operations.values().flat_map(|calls| calls.errors.keys()).any(|error| is_timeout(error))
+}
+
+/// Says whether the system works, and otherwise what is most likely wrong.
+fn judge(system: &System, results: &Results, run: &Path) -> (Exit, String) {
+    let errors = advice::on_errors(system, &errors_to_show(results, run));
+    let never_succeeded = results.operations.iter().filter(|(_, calls)| calls.ok == 0);
+    let mut refused: Vec<String> =
+        never_succeeded.map(|(f, calls)| format!("No `{f}` has succeeded: {}.", calls.frequent_errors(3))).collect();
+
+    if !refused.is_empty() {
+        refused.push(results.headline());
+        refused.extend(errors);
+        refused.push(match system.http.is_some() {
+            true => "The table [http] must have the requests of your server, and its answer for a missing key.".into(),
+            false => "The `protocol` or `client` of the file must be one that the server understands.".into(),
+        });
+        return (Exit::Unknown, refused.join("\n"));
+    }
+
+    let served = format!(
+        "The system runs: {} operations have succeeded on {}.",
+        results.total().ok,
+        results.spec.nodes_and_workers()
+    );
+    let errors: String = errors.iter().map(|line| format!("\n{line}")).collect();
+    let hint = match results.verdict {
+        Verdict::Valid => return (Exit::Valid, served + &errors),
+        Verdict::Invalid { .. } if results.spec.nodes > 1 => " Do the nodes know each other, by {peers}?",
+        _ => "",
+    };
+    (
+        Exit::from(&results.verdict),
+        format!("{served}\nBut the trial is {}. {}{hint}{errors}", results.verdict.name(), results.headline()),
+    )
+}
+
+/// Returns the errors that may show a mistake in the file, the likeliest first. In a valid trial, a definite failure such as that of a
+/// compare-and-set is ordinary, unless the operation has never succeeded.
+fn errors_to_show(results: &Results, run: &Path) -> Vec<ErrorSample> {
+    let is_suspect = |sample: &ErrorSample| {
+        let calls = results.operations.get(&sample.f);
+        advice::is_refused_read(sample) || calls.is_some_and(|calls| calls.ok == 0 || calls.info > 0)
+    };
+
+    let mut samples = exchanges::errors(run);
+    samples.retain(|sample| is_suspect(sample) || results.verdict != Verdict::Valid);
+    samples.sort_by_key(|sample| Reverse((is_suspect(sample), sample.count)));
+    samples
+}

@@ -1,0 +1,43 @@
+//! What a world can do, as far as campaigns act on it.
+
+use grudge_testbed::fault::BackendKind;
+
+/// The abilities of a world.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Abilities {
+    /// A test with its seed always gives the same run. One try is then enough, and a run need not be kept.
+    pub(crate) repeats_exactly: bool,
+    /// A run takes a small part of the time that its test names, so a campaign can afford thousands.
+    pub(crate) is_cheap: bool,
+    /// A run can be repeated up to a moment and continued otherwise, and shows every step of its nodes.
+    pub(crate) can_branch: bool,
+    /// Its nodes are programs, which have to be installed, and which have files and connections.
+    pub(crate) runs_programs: bool,
+    /// The command that runs one test there.
+    pub(crate) command: &'static str,
+    /// What stands before the name of a test in the folders of a store.
+    pub(crate) folder_prefix: &'static str,
+}
+
+impl Abilities {
+    pub(crate) fn of(backend: BackendKind) -> Abilities {
+        match backend {
+            BackendKind::Simulation => Abilities {
+                repeats_exactly: true,
+                is_cheap: true,
+                can_branch: true,
+                runs_programs: false,
+                command: "sim",
+                folder_prefix: backend.folder_prefix(),
+            },
+            BackendKind::Processes | BackendKind::Hosts => Abilities {
+                repeats_exactly: false,
+                is_cheap: false,
+                can_branch: false,
+                runs_programs: true,
+                command: "test",
+                folder_prefix: backend.folder_prefix(),
+            },
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Simulated runs on several threads.
+//!
+//! Tests are drawn and absorbed on the calling thread, and absorbed in the order in which they were drawn. So what a
+//! campaign learns does not depend on the number of threads, unless its budget ends first.
+
+use std::collections::BTreeMap;
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::{Mutex, mpsc};
+use std::thread;
+use std::time::Duration;
+
+use anyhow::Context;
+use grudge_testbed::console::exit::Failure;
+use tracing::{Dispatch, dispatcher};
+
+use super::{Budget, Campaign, Job, Trial};
+use crate::run::sim;
+
+/// So many results for each thread may wait for an earlier run to end.
+const MAX_AHEAD: usize = 16;
+
+/// The settings of the simulator.
+pub(super) struct Simulator {
+    pub(super) jobs: usize,
+    /// Set if the replicas write to the log.
+    pub(super) has_log: bool,
+}
+
+/// A test for a thread.
+struct Task<Examine> {
+    number: usize,
+    job: Job,
+    examine: Examine,
+}
+
+/// What has become of a task. A panic is passed on to the calling thread, which would otherwise wait for ever.
+struct Done<T> {
+    number: usize,
+    job: Job,
+    outcome: thread::Result<Result<T, Failure>>,
+}
+
+impl Simulator {
+    pub(super) fn new(jobs: usize) -> Simulator {
+        Simulator { jobs, has_log: false }
+    }
+
+    pub(super) fn run_one(&self, job: &Job) -> Result<Trial, Failure> {
+        let simulate = || sim::study(&job.spec, job.study);
+        let run = if self.has_log { simulate() } else { dispatcher::with_default(&Dispatch::none(), simulate) };
+        Ok(Trial::simulated(job.spec.clone(), run?))
+    }
+
+    pub(super) fn run(&self, campaign: &mut impl Campaign, mut budget: Budget) -> Result<(), Failure> {
+        if self.jobs > 1 {
+            return self.run_on_threads(campaign, budget);
+        }
+
+        while let Some(job) = next_job(campaign, &mut budget) {
+            let outcome = self.run_one(&job).and_then(campaign.examiner());
+            campaign.absorb(job, outcome)?;
+        }
+        Ok(())
+    }
+
+    fn run_on_threads(&self, campaign: &mut impl Campaign, mut budget: Budget) -> Result<(), Failure> {
+        let (task_sender, tasks) = mpsc::channel();
+        let tasks = Mutex::new(tasks);
+        let (done_sender, results) = mpsc::channel();
+
+        thread::scope(|scope| {
+            // The threads end when this is dropped, however the campaign ends.
+            let task_sender = task_sender;
+
+            let mut threads = 0;
+            let mut drawn = 0;
+            let mut absorbed = 0;
+            let mut waiting: BTreeMap<usize, Done<_>> = BTreeMap::new();
+
+            loop {
+                let running = drawn - absorbed - waiting.len();
+                let has_room = running < self.jobs && waiting.len() < MAX_AHEAD * self.jobs;
+
+                // Threads get their work first, so that none is idle while a result is absorbed.
+                if has_room && let Some(job) = next_job(campaign, &mut budget) {
+                    if threads == running {
+                        thread::Builder::new()
+                            .spawn_scoped(scope, || self.work(&tasks, &done_sender))
+                            .context("cannot start threads: is there a limit on processes (ulimit -u)?")?;
+                        threads += 1;
+                    }
+
+                    let task = Task { number: drawn, job, examine: campaign.examiner() };
+                    task_sender.send(task).expect("the receiver outlives the threads");
+                    drawn += 1;
+                } else if let Some(Done { job, outcome, .. }) = waiting.remove(&absorbed) {
+                    absorbed += 1;
+                    campaign.absorb(job, outcome.unwrap_or_else(|panic| panic::resume_unwind(panic)))?;
+                    if campaign.is_over() {
+                        return Ok(());
+                    }
+                } else if running > 0 {
+                    let done: Done<_> = results.recv().expect("a sender outlives the threads");
+                    waiting.insert(done.number, done);
+                } else {
+                    return Ok(());
+                }
+            }
+        })
+    }
+
+    /// Runs tasks until there are no more.
+    fn work<T, Examine>(&self, tasks: &Mutex<mpsc::Receiver<Task<Examine>>>, results: &mpsc::Sender<Done<T>>)
+    where
+        Examine: FnOnce(Trial) -> Result<T, Failure>,
+    {
+        let next_task = || tasks.lock().expect("no holder panics").recv();
+        while let Ok(Task { number, job, examine }) = next_task() {
+            let outcome = panic::catch_unwind(AssertUnwindSafe(|| self.run_one(&job).and_then(examine)));
+            results.send(Done { number, job, outcome }).expect("the receiver outlives the threads");
+        }
+    }
+}
+
+/// Draws a test if there is time left. The length of the test does not count, since it is simulated.
+fn next_job(campaign: &mut impl Campaign, budget: &mut Budget) -> Option<Job> {
+    if campaign.is_over() || !budget.admit(Duration::ZERO) {
+        return None;
+    }
+    campaign.next()
+}

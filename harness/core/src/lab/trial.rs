@@ -1,0 +1,215 @@
+//! A run that has ended with a verdict, in whichever world.
+
+use std::borrow::Cow;
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::Context;
+use grudge_checkers::history::History;
+use grudge_checkers::verdict::Verdict;
+use grudge_nodes::runtime::sim::Activity;
+use jiff::Timestamp;
+
+use super::clusters::TemporaryStore;
+use super::crowding;
+use grudge_reports::{CheckRecord, FaultSpan, Triage};
+pub(crate) use grudge_testbed::cluster::role_after;
+use grudge_testbed::console::exit::Failure;
+use grudge_testbed::fault::FaultKind;
+use grudge_testbed::nemesis::Schedule;
+use grudge_testbed::spec::TestSpec;
+use grudge_testbed::store::file_calls::{self, FileCallRow};
+use grudge_testbed::store::lanes::{self, LaneEvent};
+use grudge_testbed::store::{self, RunFolder};
+
+use crate::run::FinishedRun;
+use crate::run::runner::history_file;
+use crate::run::sim::SimulatedRun;
+
+/// A finished run of a lab.
+pub(crate) struct Trial {
+    pub(crate) spec: TestSpec,
+    /// The time of this machine that it took, with the start and the end of its cluster.
+    pub(crate) took: Duration,
+    record: Record,
+}
+
+enum Record {
+    InMemory(Box<SimulatedRun>),
+    InFolder(Box<StoredRecord>),
+}
+
+struct StoredRecord {
+    run: FinishedRun,
+    /// The results of its checks, without those that the lab itself may have caused.
+    judgements: Vec<CheckRecord>,
+    /// Present if its folder is removed unless it is kept.
+    temporary: Option<TemporaryStore>,
+}
+
+/// What was seen of the nodes of a run.
+pub(crate) enum Observations {
+    /// All that they did, if the [job](super::Job::study) has asked for that.
+    Steps(Vec<Activity>),
+    /// What shows from outside: roles and log lines, and calls on files if the test records those.
+    Signs { lanes: Vec<LaneEvent>, calls: Vec<FileCallRow> },
+}
+
+impl Trial {
+    pub(super) fn simulated(spec: TestSpec, run: SimulatedRun) -> Trial {
+        Trial { spec, took: run.wall, record: Record::InMemory(Box::new(run)) }
+    }
+
+    /// `was_crowded` is set if it has shared saturated processors with other runs of its lab.
+    pub(super) fn stored(
+        spec: TestSpec,
+        run: FinishedRun,
+        took: Duration,
+        temporary: Option<TemporaryStore>,
+        was_crowded: bool,
+    ) -> Trial {
+        let mut judgements = run.results.judgements.clone();
+        if was_crowded {
+            crowding::excuse_timeouts(&mut judgements);
+        }
+        Trial { spec, took, record: Record::InFolder(Box::new(StoredRecord { run, judgements, temporary })) }
+    }
+
+    /// Returns the results of its checks. A failure to recover that the lab itself may have caused is `unknown` here.
+    pub(crate) fn judgements(&self) -> &[CheckRecord] {
+        match &self.record {
+            Record::InMemory(run) => &run.judgements,
+            Record::InFolder(stored) => &stored.judgements,
+        }
+    }
+
+    /// Returns the verdict that its report has.
+    pub(crate) fn verdict(&self) -> Verdict {
+        match &self.record {
+            Record::InMemory(run) => run.verdict(),
+            Record::InFolder(stored) => stored.run.results.verdict.clone(),
+        }
+    }
+
+    /// Returns the class and the fingerprint that its report has, unless it is valid.
+    pub(crate) fn triage(&self) -> Option<Triage> {
+        match &self.record {
+            Record::InMemory(run) => Triage::of(&self.spec.name(), &run.judgements, 0.0),
+            Record::InFolder(stored) => stored.run.results.triage.clone(),
+        }
+    }
+
+    /// Returns the longest time for which the machine stood still, in seconds.
+    pub(crate) fn longest_stall(&self) -> f64 {
+        match &self.record {
+            Record::InMemory(_) => 0.0,
+            Record::InFolder(stored) => stored.run.results.environment.longest_stall,
+        }
+    }
+
+    pub(crate) fn leader_changes(&self) -> u64 {
+        match &self.record {
+            Record::InMemory(run) => run.leader_changes,
+            Record::InFolder(stored) => stored.run.results.leader_changes.unwrap_or_default(),
+        }
+    }
+
+    /// Returns the kinds of faults of its test that this machine cannot inject.
+    pub(crate) fn left_out(&self) -> &[FaultKind] {
+        match &self.record {
+            Record::InMemory(_) => &[],
+            Record::InFolder(stored) => &stored.run.results.environment.left_out,
+        }
+    }
+
+    /// Returns the number of operations that its clients have invoked.
+    pub(crate) fn operations(&self) -> u64 {
+        match &self.record {
+            Record::InMemory(run) => run.operations(),
+            Record::InFolder(stored) => stored.run.results.total().sum(),
+        }
+    }
+
+    /// Returns its length by the clock of its world.
+    pub(crate) fn length(&self) -> Duration {
+        match &self.record {
+            Record::InMemory(run) => run.simulated,
+            Record::InFolder(stored) => Duration::from_secs_f64(stored.run.results.seconds),
+        }
+    }
+
+    /// Returns a digest of its history and its faults, if another run can have the same.
+    pub(crate) fn digest(&self) -> anyhow::Result<Option<u32>> {
+        match &self.record {
+            Record::InMemory(run) => run.digest().map(Some),
+            Record::InFolder(_) => Ok(None),
+        }
+    }
+
+    /// Returns its faults as its report lists them.
+    pub(crate) fn faults(&self) -> Vec<FaultSpan> {
+        match &self.record {
+            Record::InMemory(run) => run.results(&self.spec, Timestamp::UNIX_EPOCH).faults,
+            Record::InFolder(stored) => stored.run.results.faults.clone(),
+        }
+    }
+
+    /// Returns its faults, for a test that repeats them.
+    pub(crate) fn schedule(&self) -> Result<Schedule, Failure> {
+        match &self.record {
+            Record::InMemory(run) => Ok(run.schedule.clone()),
+            Record::InFolder(stored) => stored.run.results.faults_to_repeat(&stored.run.folder),
+        }
+    }
+
+    pub(crate) fn history(&self) -> anyhow::Result<Cow<'_, History>> {
+        match &self.record {
+            Record::InMemory(run) => Ok(Cow::Borrowed(&run.history)),
+            Record::InFolder(stored) => Ok(Cow::Owned(history_file::read(&stored.run.folder.history())?)),
+        }
+    }
+
+    pub(crate) fn into_history(self) -> anyhow::Result<History> {
+        match self.record {
+            Record::InMemory(run) => Ok(run.history),
+            Record::InFolder(_) => self.history().map(Cow::into_owned),
+        }
+    }
+
+    /// Hands out what was seen of its nodes. A second call may find nothing.
+    pub(crate) fn take_observations(&mut self) -> Observations {
+        match &mut self.record {
+            Record::InMemory(run) => Observations::Steps(std::mem::take(&mut run.activity)),
+            Record::InFolder(stored) => {
+                let folder = &stored.run.folder;
+                Observations::Signs { lanes: lanes::read(&folder.lanes()), calls: file_calls::read(folder.path()) }
+            }
+        }
+    }
+
+    /// Gives it a folder in `store` that stays, with its report. One that lasts already stays where it is.
+    pub(crate) fn keep(mut self, store: &Path) -> Result<FinishedRun, Failure> {
+        self.preserve(store)?;
+        match self.record {
+            Record::InMemory(run) => run.save(&self.spec, Timestamp::now(), store),
+            Record::InFolder(stored) => Ok(stored.run),
+        }
+    }
+
+    /// Moves its folder to `store` if that is temporary. A run without a folder can be repeated, and gets none.
+    pub(crate) fn preserve(&mut self, store: &Path) -> Result<(), Failure> {
+        let stored = match &mut self.record {
+            Record::InFolder(stored) if stored.temporary.is_some() => stored,
+            _ => return Ok(()),
+        };
+
+        let kept = RunFolder::create(store, &stored.run.results.test, stored.run.results.started)?;
+        let moved = fs::remove_dir(kept.nodes()).and_then(|()| fs::rename(stored.run.folder.path(), kept.path()));
+        moved.with_context(|| format!("cannot move a run to {}: {}", kept.path().display(), store::ADVICE))?;
+
+        stored.run = FinishedRun { results: grudge_reports::rewrite(&kept)?, folder: kept };
+        stored.temporary = None;
+        Ok(())
+    }
+}

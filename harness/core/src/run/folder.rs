@@ -1,0 +1,36 @@
+//! The folder of a run, in any world.
+
+use std::path::Path;
+
+use grudge_checkers::paired::PairedHistory;
+use grudge_checkers::verdict::Verdict;
+use grudge_reports::Results;
+use grudge_testbed::console::exit::Failure;
+use grudge_testbed::fault::BackendKind;
+use grudge_testbed::spec::TestSpec;
+use grudge_testbed::store::{self, RunFolder};
+use jiff::Timestamp;
+
+use super::FinishedRun;
+
+/// Creates the folder of a run below `store`, with its test.
+pub(super) fn create(
+    store: &Path,
+    backend: BackendKind,
+    spec: &TestSpec,
+    started: Timestamp,
+) -> Result<RunFolder, Failure> {
+    let folder = RunFolder::create(store, &format!("{}{}", backend.folder_prefix(), spec.name()), started)?;
+    spec.write(&folder.test())?;
+    Ok(folder)
+}
+
+/// Writes the results and the report. The folder must have the lanes by now, since the report reads them there.
+pub(super) fn finish(folder: RunFolder, results: Results, history: &PairedHistory<'_>) -> Result<FinishedRun, Failure> {
+    if results.verdict == Verdict::Valid {
+        store::exchanges::discard_operations(folder.path());
+    }
+
+    results.write_paired(&folder, history)?;
+    Ok(FinishedRun { results, folder })
+}

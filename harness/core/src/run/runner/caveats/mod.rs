@@ -1,0 +1,114 @@
+//! Caveats: the ways in which a run tests less than it seems to.
+//!
+//! A caveat is [announced](Caveat::announce) when it becomes clear, and [added](Caveat::add_to) to the check
+//! `completeness` in the end. From there it reaches the summary, the report, `results.json` and the summary of a search.
+
+mod answers;
+
+use std::time::Duration;
+
+use grudge_checkers::verdict::Verdict;
+use grudge_workloads::check::CheckRecord;
+
+pub(super) use self::answers::{AnswerTally, is_unreadable};
+use grudge_testbed::finding::CheckId;
+
+use super::check_outcome::CheckOutcome;
+
+/// The beginning of a note that is a caveat.
+const WARNING: &str = "warning: ";
+/// The topic of a run in which no node has replaced a leader that was out.
+pub(crate) const NO_FAILOVER: &str = "no failover";
+
+/// One way in which a run tests less than it seems to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Caveat {
+    /// A few words that are the same in every run, without a colon.
+    topic: &'static str,
+    /// What was seen, and what to do.
+    sentence: String,
+    /// Set if what is left is too little for the verdict `valid`.
+    leaves_too_little: bool,
+}
+
+impl Caveat {
+    /// Creates one that does not change the verdict.
+    pub(crate) fn warning(topic: &'static str, sentence: String) -> Caveat {
+        Caveat { topic, sentence, leaves_too_little: false }
+    }
+
+    /// Creates one that makes the verdict `unknown`, unless a violation was found.
+    pub(crate) fn too_little(topic: &'static str, sentence: String) -> Caveat {
+        Caveat { topic, sentence, leaves_too_little: true }
+    }
+
+    /// Creates the one for a leader that was out for so long at most, and was never replaced. It is only a warning:
+    /// short faults are a test of their own, and some systems have no failover.
+    pub(super) fn no_failover(longest_outage: Duration) -> Caveat {
+        let sentence = format!(
+            "the leader was out for up to {:.1} s, and no other node has become leader; if one should, make the faults \
+             longer than the election timeout, and check that all nodes vote (--require leader-changes=1 insists on it)",
+            longest_outage.as_secs_f64()
+        );
+        Caveat::warning(NO_FAILOVER, sentence)
+    }
+
+    /// Says it on standard error, and in the run's log.
+    pub(crate) fn announce(&self) {
+        tracing::warn!("{}: {}", self.topic, self.sentence);
+    }
+
+    /// Adds it to the results of a run's checks.
+    pub(crate) fn add_to(self, judgements: &mut Vec<CheckRecord>) {
+        let position = judgements.iter().position(|record| CheckId::Completeness.made(record)).unwrap_or_else(|| {
+            judgements.push(CheckOutcome::Passed.record(CheckId::Completeness));
+            judgements.len() - 1
+        });
+
+        let record = &mut judgements[position];
+        let text = format!("{}: {}", self.topic, self.sentence);
+        if self.leaves_too_little && record.verdict == Verdict::Valid {
+            let notes = std::mem::take(&mut record.notes);
+            *record = CheckRecord { notes, ..CheckOutcome::TooLittle(text).record(CheckId::Completeness) };
+        } else {
+            record.notes.push(format!("{WARNING}{text}"));
+        }
+    }
+}
+
+/// A caveat that has not decided the verdict, as the results of a run have it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Warning {
+    pub(crate) topic: String,
+    pub(crate) sentence: String,
+}
+
+impl Warning {
+    /// Returns those of a run.
+    pub(crate) fn all(judgements: &[CheckRecord]) -> Vec<Warning> {
+        let notes =
+            judgements.iter().filter(|record| CheckId::Completeness.made(record)).flat_map(|record| &record.notes);
+        let parts = notes.filter_map(|note| note.strip_prefix(WARNING)?.split_once(": "));
+        parts.map(|(topic, sentence)| Warning { topic: topic.to_owned(), sentence: sentence.to_owned() }).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use grudge_workloads::check::overall;
+
+    use super::*;
+
+    #[test]
+    fn a_warning_keeps_the_verdict_and_outlives_a_caveat_that_decides_it() {
+        let mut judgements = Vec::new();
+        Caveat::warning("few keys", "use more: --keys".to_owned()).add_to(&mut judgements);
+        assert_eq!(overall(&judgements), Verdict::Valid);
+
+        Caveat::too_little("no reads", "all have failed".to_owned()).add_to(&mut judgements);
+        assert_eq!(overall(&judgements).reason(), Some("no reads: all have failed"));
+
+        let warning = Warning { topic: "few keys".to_owned(), sentence: "use more: --keys".to_owned() };
+        assert_eq!(Warning::all(&judgements), [warning]);
+    }
+}

@@ -1,0 +1,457 @@
+//! The runner's logic without I/O: the state and process number of each worker, and the rows of the history.
+//!
+//! Two runners use it: the [`interpreter`](super::interpreter) with a task for each worker, in real time, and that of
+//! `sim` in virtual time. So both record the same kind of history. The clock is that of the [`HistoryWriter`]; nothing
+//! here waits.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+use anyhow::Result;
+use grudge_checkers::history::{Event, Kind, Process};
+use grudge_testbed::nemesis::NemesisEvent;
+use grudge_workloads::client::Exchange;
+use grudge_workloads::generator::{Generator, Next, Worker};
+use grudge_workloads::operation::{Invocation, Outcome};
+use serde_json::Value;
+
+use super::caveats::AnswerTally;
+use super::monitor::{DetectedViolation, ViolationMonitor};
+use super::recovery::{Recovery, RecoveryClock};
+
+/// The time that a workload's main phase may take beyond that of the nemesis, in which lock holders release their
+/// locks.
+pub(crate) const WIND_DOWN: Duration = Duration::from_secs(10);
+/// The first pause of a worker whose node could not be reached. It doubles with each further failure.
+const MIN_BACKOFF: Duration = Duration::from_millis(50);
+/// The limit of that pause.
+const MAX_BACKOFF: Duration = Duration::from_millis(500);
+/// The time until a generator that has named a time in the past is asked again, so that it cannot spin the loop.
+pub(crate) const STEP: Duration = Duration::from_micros(200);
+/// Number of a worker's last errors that are kept for the recovery check.
+const MAX_ERRORS: usize = 3;
+
+/// An event without index and time.
+#[derive(Clone, Debug)]
+pub(crate) struct NewEvent {
+    pub(crate) process: Process,
+    pub(crate) kind: Kind,
+    pub(crate) f: String,
+    pub(crate) key: Option<String>,
+    pub(crate) value: Value,
+    pub(crate) node: Option<String>,
+    pub(crate) error: Option<String>,
+    pub(crate) version: Option<i64>,
+}
+
+impl NewEvent {
+    /// Returns the event with its index and time.
+    pub(crate) fn at(self, index: usize, time: Duration) -> Event {
+        Event {
+            index: index as u64,
+            time: u64::try_from(time.as_nanos()).expect("a run is shorter than 584 years"),
+            process: self.process,
+            kind: self.kind,
+            f: self.f,
+            key: self.key,
+            value: self.value,
+            node: self.node,
+            error: self.error,
+            version: self.version,
+            extra: Vec::new(),
+        }
+    }
+}
+
+/// The writer of a history, and the clock for its events.
+pub(crate) trait HistoryWriter {
+    /// Returns the time since the start of the run.
+    fn now(&self) -> Duration;
+
+    /// Appends an event with the present time.
+    ///
+    /// # Errors
+    /// The history cannot be written, which is a failure of the harness.
+    fn append(&mut self, entry: NewEvent) -> Result<&Event>;
+}
+
+/// The end of a worker's operation.
+#[derive(Debug)]
+pub(crate) struct Completion {
+    pub(crate) worker: Worker,
+    pub(crate) outcome: Outcome,
+    /// Set if the node was reached; otherwise the worker pauses.
+    pub(crate) reached: bool,
+    /// The node that got the call, if that may be another than the worker's own.
+    pub(crate) node: Option<String>,
+    /// The words with which the node has refused the call, if the error does not have them.
+    pub(crate) said: Option<String>,
+    /// Its requests and answers, if they were recorded.
+    pub(crate) exchanges: Vec<Exchange>,
+}
+
+/// New operations for workers, and the latest time to ask again.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Dispatch {
+    pub(crate) calls: Vec<(Worker, Invocation)>,
+    pub(crate) wake: Duration,
+}
+
+/// A worker that has not finished a phase.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UnrecoveredWorker {
+    pub(crate) worker: Worker,
+    pub(crate) process: u64,
+    pub(crate) node: String,
+    /// Its last errors, oldest first.
+    pub(crate) errors: Vec<String>,
+    /// The words of the node at the last of them.
+    pub(crate) said: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum WorkerState {
+    /// It is idle, and may get an operation from this time on.
+    Free(Duration),
+    /// It performs an operation.
+    Busy,
+    /// The phase's generator has no more operations for it.
+    Done,
+}
+
+struct WorkerSlot {
+    state: WorkerState,
+    process: u64,
+    node: String,
+    /// The operation in progress.
+    current: Option<Invocation>,
+    /// The length of its next pause.
+    backoff: Duration,
+    /// Its last errors, oldest first.
+    errors: VecDeque<String>,
+    /// The words of the node at the last of them.
+    said: Option<String>,
+}
+
+/// The state of all workers, with the history `H`.
+pub(crate) struct RunnerCore<H> {
+    history: H,
+    monitor: ViolationMonitor,
+    slots: Vec<WorkerSlot>,
+    /// The workers that are neither busy nor done.
+    free: BTreeSet<usize>,
+    /// The number of busy workers.
+    busy: usize,
+    /// The worker with which the next round of `dispatch` begins.
+    turn: usize,
+    /// No worker gets an operation before this time, unless an event is written first.
+    idle_until: Option<Duration>,
+    /// Present during the recovery phase.
+    recovery: Option<RecoveryClock>,
+    /// Present if caveats are announced while the run goes on.
+    answers: Option<AnswerTally>,
+}
+
+impl<H: HistoryWriter> RunnerCore<H> {
+    /// Creates workers, the i-th bound to node i modulo their number.
+    pub(crate) fn new(history: H, monitor: ViolationMonitor, nodes: &[String], concurrency: usize) -> RunnerCore<H> {
+        assert!(!nodes.is_empty(), "workers need a node");
+        let slots = (0..concurrency)
+            .map(|i| WorkerSlot {
+                state: WorkerState::Free(Duration::ZERO),
+                process: i as u64,
+                node: nodes[i % nodes.len()].clone(),
+                current: None,
+                backoff: MIN_BACKOFF,
+                errors: VecDeque::new(),
+                said: None,
+            })
+            .collect();
+
+        let free = (0..concurrency).collect();
+        RunnerCore { history, monitor, slots, free, busy: 0, turn: 0, idle_until: None, recovery: None, answers: None }
+    }
+
+    /// Lets it announce the caveats that the outcomes of operations show.
+    pub(crate) fn announcing_caveats(self) -> RunnerCore<H> {
+        RunnerCore { answers: Some(AnswerTally::new(self.slots.len())), ..self }
+    }
+
+    pub(crate) fn history(&self) -> &H {
+        &self.history
+    }
+
+    /// Returns the history, to set its clock or flush it.
+    pub(crate) fn history_mut(&mut self) -> &mut H {
+        &mut self.history
+    }
+
+    pub(crate) fn into_history(self) -> H {
+        self.history
+    }
+
+    /// Begins a phase: workers that were done in the last one are free.
+    pub(crate) fn begin(&mut self) {
+        self.idle_until = None;
+        for i in 0..self.slots.len() {
+            // Errors from under a fault do not explain a failure to recover.
+            self.slots[i].errors.clear();
+
+            if self.slots[i].state == WorkerState::Done {
+                self.enter(i, WorkerState::Free(Duration::ZERO));
+            }
+        }
+    }
+
+    /// Begins the recovery phase, which ends after so long without progress.
+    pub(crate) fn begin_recovery(&mut self, recovery: Duration) {
+        self.begin();
+        self.recovery = Some(RecoveryClock::new(self.history.now(), recovery));
+    }
+
+    /// Returns the time at which the recovery phase ends, unless there is further progress; none if it is over. An
+    /// operation that is still pending then may yet be progress, and continue the phase.
+    pub(crate) fn recovery_deadline(&mut self) -> Option<Duration> {
+        let end = self.recovery.as_mut()?.end();
+        let is_over = self.history.now() >= end || self.finished() || self.violation().is_some();
+        if is_over { None } else { Some(end) }
+    }
+
+    /// Ends the recovery phase.
+    pub(crate) fn end_recovery(&mut self, generator: &mut dyn Generator<Invocation>) -> Recovery {
+        let now = self.history.now();
+
+        // A worker whose last operation has ended after the deadline has not heard yet that it is done.
+        for i in self.free.clone() {
+            if generator.next(now, Worker(i)) == Next::Done {
+                self.enter(i, WorkerState::Done);
+            }
+        }
+
+        let was_progressing = self.recovery.take().is_some_and(|mut clock| now < clock.standstill());
+        Recovery { unrecovered: self.unrecovered(), was_progressing }
+    }
+
+    /// Returns true if the phase's generator has no more operations for any worker.
+    pub(crate) fn finished(&self) -> bool {
+        self.free.is_empty() && self.busy == 0
+    }
+
+    /// Returns the workers for which the phase's generator has no more operations.
+    pub(crate) fn done(&self) -> impl Iterator<Item = Worker> {
+        self.slots.iter().enumerate().filter(|(_, slot)| slot.state == WorkerState::Done).map(|(i, _)| Worker(i))
+    }
+
+    /// Returns the first violation that was detected during the run.
+    pub(crate) fn violation(&self) -> Option<&DetectedViolation> {
+        self.monitor.violation()
+    }
+
+    /// Returns true if a worker performs an operation.
+    pub(crate) fn busy(&self) -> bool {
+        self.busy > 0
+    }
+
+    /// Asks the generator for each free worker until none gets an operation. The invocations are written before this
+    /// returns, and so before they are sent.
+    pub(crate) fn dispatch(&mut self, generator: &mut dyn Generator<Invocation>, end: Duration) -> Result<Dispatch> {
+        let mut calls = Vec::new();
+
+        // Nothing has happened since the last round, so the generator's answers still hold.
+        if let Some(wake) = self.idle_until.filter(|wake| self.history.now() < *wake) {
+            return Ok(Dispatch { calls, wake });
+        }
+
+        loop {
+            let mut wake = end;
+            let before = calls.len();
+            let in_turn: Vec<usize> =
+                self.free.range(self.turn..).chain(self.free.range(..self.turn)).copied().collect();
+
+            for i in in_turn {
+                let now = self.history.now();
+
+                // A worker that is backing off is not offered an operation.
+                if let WorkerState::Free(from) = self.slots[i].state
+                    && from > now
+                {
+                    wake = wake.min(from);
+                    continue;
+                }
+
+                match generator.next(now, Worker(i)) {
+                    Next::Op(invocation) => {
+                        self.invoke(i, &invocation, generator)?;
+                        calls.push((Worker(i), invocation));
+                    }
+                    Next::At(time) => wake = wake.min(time.max(now + STEP)),
+                    Next::Wait => {}
+                    Next::Done => self.enter(i, WorkerState::Done),
+                }
+            }
+
+            // An invocation updates the generator, which may then have an operation for a worker that it has just
+            // passed over. So only a round without any operation is the last.
+            if calls.len() == before {
+                self.idle_until = Some(wake);
+                return Ok(Dispatch { calls, wake });
+            }
+
+            // The next round begins with another worker, so that a scarce operation does not always go to the first. A
+            // round without any operation changes nothing, so the number of idle rounds does not influence the run.
+            self.turn = (self.turn + 1) % self.slots.len();
+        }
+    }
+
+    /// Records an invocation, and marks its worker as busy.
+    fn invoke(&mut self, i: usize, invocation: &Invocation, generator: &mut dyn Generator<Invocation>) -> Result<()> {
+        let slot = &mut self.slots[i];
+        let event = self.history.append(NewEvent {
+            process: Process::Client(slot.process),
+            kind: Kind::Invoke,
+            f: invocation.f.to_owned(),
+            key: invocation.key.clone(),
+            value: invocation.value.clone(),
+            node: Some(slot.node.clone()),
+            error: None,
+            version: None,
+        })?;
+
+        self.monitor.check(event);
+        if let Some(clock) = &mut self.recovery {
+            clock.record(Worker(i), event);
+        }
+
+        generator.update(Duration::from_nanos(event.time), Some(Worker(i)), event);
+        assert!(slot.current.is_none(), "a worker performs one operation at a time");
+        slot.current = Some(invocation.clone());
+        self.enter(i, WorkerState::Busy);
+        Ok(())
+    }
+
+    /// Changes the state of a worker, and keeps `busy` and `free` consistent with it.
+    fn enter(&mut self, i: usize, state: WorkerState) {
+        let before = std::mem::replace(&mut self.slots[i].state, state);
+        self.busy += usize::from(state == WorkerState::Busy);
+        self.busy -= usize::from(before == WorkerState::Busy);
+
+        match state {
+            WorkerState::Free(_) => self.free.insert(i),
+            WorkerState::Busy | WorkerState::Done => self.free.remove(&i),
+        };
+    }
+
+    /// Records the end of an operation, and returns its kind.
+    pub(crate) fn complete(
+        &mut self,
+        completion: Completion,
+        generator: &mut dyn Generator<Invocation>,
+    ) -> Result<Kind> {
+        let Completion { worker, outcome, reached, node, said, .. } = completion;
+        let concurrency = self.slots.len() as u64;
+        self.idle_until = None;
+
+        let slot = &mut self.slots[worker.0];
+        let invocation = slot.current.take().expect("only a call that was made completes");
+
+        // The completion belongs to the process of the invocation, whose number may change below.
+        let process = Process::Client(slot.process);
+        let (kind, value, error, version) = match outcome {
+            Outcome::Ok { value, version } => (Kind::Ok, value, None, version),
+            Outcome::Fail { error } => (Kind::Fail, invocation.value, Some(error), None),
+            Outcome::Info { error } => {
+                // The operation may still take effect, so its process gets no other: the worker continues as a new
+                // process.
+                slot.process += concurrency;
+                (Kind::Info, invocation.value, Some(error), None)
+            }
+        };
+
+        if let Some(error) = &error {
+            if slot.errors.len() == MAX_ERRORS {
+                slot.errors.pop_front();
+            }
+            slot.errors.push_back(format!("{} {error}", invocation.f));
+            slot.said = said;
+        }
+
+        // An unreachable node fails operations at once. Without a pause, those failures would flood the history.
+        let mut free_from = Duration::ZERO;
+        if reached {
+            slot.backoff = MIN_BACKOFF;
+        } else {
+            free_from = self.history.now() + slot.backoff;
+            slot.backoff = (slot.backoff * 2).min(MAX_BACKOFF);
+        }
+
+        let event = self.history.append(NewEvent {
+            process,
+            kind,
+            f: invocation.f.to_owned(),
+            key: invocation.key,
+            value,
+            node: node.or_else(|| Some(slot.node.clone())),
+            error,
+            version,
+        })?;
+
+        self.monitor.check(event);
+        if let Some(clock) = &mut self.recovery {
+            clock.record(worker, event);
+        }
+        if let Some(answers) = &mut self.answers {
+            answers.watch(event);
+        }
+
+        generator.update(Duration::from_nanos(event.time), Some(worker), event);
+        self.enter(worker.0, WorkerState::Free(free_from));
+        Ok(kind)
+    }
+
+    /// Writes an event of the nemesis, and returns its time.
+    pub(crate) fn nemesis(
+        &mut self,
+        row: NemesisEvent,
+        generator: Option<&mut (dyn Generator<Invocation> + '_)>,
+    ) -> Result<Duration> {
+        self.idle_until = None;
+        let event = self.history.append(NewEvent {
+            process: Process::Nemesis,
+            kind: row.kind,
+            f: row.f,
+            key: None,
+            value: row.value,
+            node: None,
+            error: row.error,
+            version: None,
+        })?;
+
+        self.monitor.check(event);
+        if let Some(answers) = &mut self.answers {
+            answers.watch(event);
+        }
+
+        let time = Duration::from_nanos(event.time);
+        if let Some(generator) = generator {
+            generator.update(time, None, event);
+        }
+
+        Ok(time)
+    }
+
+    /// Returns the workers that are not done.
+    fn unrecovered(&self) -> Vec<UnrecoveredWorker> {
+        self.slots
+            .iter()
+            .enumerate()
+            .filter(|(_, slot)| slot.state != WorkerState::Done)
+            .map(|(i, slot)| UnrecoveredWorker {
+                worker: Worker(i),
+                process: slot.process,
+                node: slot.node.clone(),
+                errors: slot.errors.iter().cloned().collect(),
+                said: slot.said.clone(),
+            })
+            .collect()
+    }
+}

@@ -1,0 +1,95 @@
+//! The steps that all commands with a cluster share: entering the sandbox, and starting the cluster there.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::Future;
+use std::time::Duration;
+
+use anyhow::{Context, anyhow};
+use grudge_linux::sandbox::{self, Network};
+use grudge_nodes::replica::bugs::Bug;
+use grudge_testbed::cluster::ClusterSpec;
+use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::status::StatusLine;
+use grudge_testbed::console::stop::{self, Stop};
+use grudge_testbed::fault::Preparation;
+use grudge_testbed::store::RunFolder;
+use grudge_testbed::system::System;
+
+/// Describes a cluster with these optional parts, which keeps its files in a run folder.
+pub(super) fn cluster_spec(
+    system: &System,
+    nodes: usize,
+    bugs: &[Bug],
+    seed: u64,
+    prepare: BTreeSet<Preparation>,
+    folder: &RunFolder,
+) -> ClusterSpec {
+    ClusterSpec {
+        system: system.clone(),
+        nodes,
+        dir: folder.path().to_path_buf(),
+        bugs: bugs.to_vec(),
+        seed,
+        env: BTreeMap::new(),
+        connect: system.asks(),
+        prepare,
+        patience: system.patience,
+    }
+}
+
+/// Enters a sandbox, which must happen before the first thread is started, and runs `work` on a runtime there. Ctrl-C
+/// requests a stop. Commands that use remote hosts need no namespaces here.
+pub(crate) fn in_sandbox<T, F: Future<Output = Result<T, Failure>>>(
+    network: Network,
+    work: impl FnOnce(Stop) -> F,
+) -> Result<T, Failure> {
+    let entered = match network {
+        Network::Own => sandbox::enter(network).map(drop),
+        Network::Callers => sandbox::keep(),
+    };
+    entered.map_err(|error| Failure::Harness(error.into()))?;
+    on_runtime(work)
+}
+
+/// Does the same for a test of this system, which goes without a sandbox if it can and the kernel refuses one.
+pub(crate) fn in_sandbox_for<T, F: Future<Output = Result<T, Failure>>>(
+    system: &System,
+    network: Network,
+    work: impl FnOnce(Stop) -> F,
+) -> Result<T, Failure> {
+    if network != Network::Own || !system.can_run_bare() {
+        return in_sandbox(network, work);
+    }
+
+    sandbox::enter_if_possible().map_err(|error| Failure::Harness(error.into()))?;
+    if sandbox::is_bare() {
+        tracing::warn!("no namespaces can be created here, so the nodes are plain processes that share all files");
+    }
+    on_runtime(work)
+}
+
+fn on_runtime<T, F: Future<Output = Result<T, Failure>>>(work: impl FnOnce(Stop) -> F) -> Result<T, Failure> {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
+        .context("cannot start threads: is there a limit on processes (ulimit -u)?")?;
+
+    let outcome = runtime.block_on(async {
+        let (stopper, stop) = stop::pair();
+        stop::on_signals(stopper).context("cannot install signal handlers")?;
+        work(stop).await
+    });
+
+    // Clients that hang in the kernel must not keep the program from ending.
+    runtime.shutdown_timeout(Duration::from_secs(1));
+    outcome
+}
+
+/// Waits for a cluster to start, or for an interrupt.
+pub(super) async fn up<T>(starting: impl Future<Output = Result<T, Failure>>, stop: &mut Stop) -> Result<T, Failure> {
+    let _status = StatusLine::new("starting");
+    tokio::select! {
+        cluster = starting => cluster,
+        () = stop.wait() => Err(anyhow!("interrupted before the cluster was ready; nothing was tested").into()),
+    }
+}

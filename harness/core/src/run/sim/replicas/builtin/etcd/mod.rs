@@ -1,0 +1,45 @@
+//! The key-value store with etcd's API.
+
+mod api;
+mod members;
+
+use grudge_nodes::replica::replicated_log::ReplicatedLog;
+use grudge_nodes::stores::kv;
+use grudge_testbed::console::exit::Failure;
+use grudge_workloads::client;
+use grudge_workloads::registry::Protocol;
+
+use crate::run::sim::replicas::ReplicaTest;
+use crate::run::sim::replicas::client_io::{ClientIo, Task};
+use crate::run::sim::replicas::clients::{self, TimeLimits};
+use crate::run::sim::replicas::protocol::{Administrator, SUPPORTED, SimReplica, SimWorkload};
+use crate::run::sim::replicas::session::RequestSession;
+use crate::run::sim::run::Setup;
+use members::EtcdAdministrator;
+
+/// Starts the key-value store with the etcd API, on this log.
+pub(in crate::run::sim::replicas) fn start<L: ReplicatedLog>(test: &ReplicaTest<'_>) -> Result<Setup, Failure> {
+    let workload = test.spec.workload_to_run(Protocol::Etcd)?;
+    Ok(test.setup::<kv::KvReplica<L>>(workload, |node, wall| {
+        // Each disk of a node needs a token of its own, and no two starts have the same time.
+        let joining = if node.join { Some(wall.as_nanos() as u64) } else { None };
+
+        // No simulated client lists the members, and entries for them would change the run of every seed.
+        kv::KvConfig { joining, profile: None, ..node.kv_config() }
+    }))
+}
+
+impl<L: ReplicatedLog> SimReplica for kv::KvReplica<L> {
+    fn client(workload: &SimWorkload, io: ClientIo<Self>, limits: TimeLimits) -> Task {
+        clients::run::<_, RequestSession<Self>>(
+            io,
+            limits,
+            workload.options,
+            client::etcd::operations(workload.name, workload.program).expect(SUPPORTED),
+        )
+    }
+
+    fn administrator() -> Option<Box<dyn Administrator<Self>>> {
+        Some(Box::<EtcdAdministrator>::default())
+    }
+}

@@ -1,0 +1,50 @@
+//! The tree of znodes with ZooKeeper's API.
+
+mod api;
+mod members;
+mod roaming;
+
+use grudge_nodes::stores::znode;
+use grudge_testbed::console::exit::Failure;
+use grudge_workloads::client;
+use grudge_workloads::registry::Protocol;
+
+use crate::run::sim::replicas::ReplicaTest;
+use crate::run::sim::replicas::client_io::{ClientIo, Task};
+use crate::run::sim::replicas::clients::{self, TimeLimits};
+use crate::run::sim::replicas::protocol::{Administrator, SUPPORTED, SimReplica, SimWorkload};
+use crate::run::sim::run::Setup;
+use api::ZooKeeperSession;
+use members::ZooKeeperAdministrator;
+use roaming::RoamingSession;
+
+/// Starts the tree of znodes.
+pub(in crate::run::sim::replicas) fn start(test: &ReplicaTest<'_>) -> Result<Setup, Failure> {
+    let workload = test.spec.workload_to_run(Protocol::ZooKeeper)?;
+
+    // A simulated process has its own time, up to an hour, already when it starts. The replica adds that, so that no
+    // two processes start in the same millisecond: real ones do not either, because their start takes longer.
+    Ok(test.setup::<znode::ZkReplica>(workload, |node, wall| {
+        node.znode_config(i64::try_from(wall.as_millis()).expect("a clock can be wrong by a day, not by ages"))
+    }))
+}
+
+impl SimReplica for znode::ZkReplica {
+    fn client(workload: &SimWorkload, io: ClientIo<Self>, limits: TimeLimits) -> Task {
+        match client::zookeeper::operations(workload.name, workload.program) {
+            Some(operations) => clients::run::<_, ZooKeeperSession>(io, limits, workload.options, operations),
+            None => {
+                let operations = client::zookeeper::roaming_operations(workload.name).expect(SUPPORTED);
+                clients::run::<_, RoamingSession>(io, limits, workload.options, operations)
+            }
+        }
+    }
+
+    fn goodbye() -> Option<Self::Request> {
+        Some(znode::ZkRequest::Disconnected)
+    }
+
+    fn administrator() -> Option<Box<dyn Administrator<Self>>> {
+        Some(Box::<ZooKeeperAdministrator>::default())
+    }
+}

@@ -1,0 +1,66 @@
+//! The software and the machine of a run.
+
+use std::sync::LazyLock;
+
+use grudge_testbed::fault::FaultKind;
+use grudge_testbed::system::{ParameterValues, Version};
+use serde::{Deserialize, Serialize};
+
+/// The software and the machine of a run. Runs of older versions have none.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub struct Environment {
+    /// The version of Grudge, with its commit if `make` has built it.
+    pub grudge: Option<String>,
+    /// The release of the kernel below the harness.
+    pub kernel: Option<String>,
+    /// The first line that the `version` of the system's file has printed.
+    pub system: Option<String>,
+    /// The release that was run; absent for the programs of the machine.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release: Option<Version>,
+    /// The answer of the first node to `running-version`, if a release was run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reported: Option<String>,
+    /// The value of each parameter of the system, chosen or not.
+    #[serde(skip_serializing_if = "ParameterValues::is_empty")]
+    pub parameters: ParameterValues,
+    /// Set for a run in simulation.
+    pub simulated: bool,
+    /// The longest time in seconds for which the harness got no processor.
+    pub longest_stall: f64,
+    /// The faults of `all` or `usual` that the machine cannot inject.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<FaultKind>,
+}
+
+/// Returns the version of Grudge, with its commit if `make` has built it.
+pub fn version() -> &'static str {
+    static VERSION: LazyLock<String> = LazyLock::new(|| {
+        let commit = option_env!("GRUDGE_COMMIT").filter(|commit| !commit.is_empty());
+        format!("{}{}", env!("CARGO_PKG_VERSION"), commit.map(|commit| format!(" ({commit})")).unwrap_or_default())
+    });
+    &VERSION
+}
+
+impl Environment {
+    /// Describes this program on this machine.
+    #[must_use]
+    pub fn here() -> Environment {
+        let kernel =
+            std::fs::read_to_string("/proc/sys/kernel/osrelease").map(|release| format!("Linux {}", release.trim()));
+
+        Environment { grudge: Some(version().to_owned()), kernel: kernel.ok(), ..Environment::default() }
+    }
+
+    /// Returns the versions that are known, with their titles.
+    pub fn versions(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let all = [
+            ("system", &self.system),
+            ("first node", &self.reported),
+            ("Grudge", &self.grudge),
+            ("kernel", &self.kernel),
+        ];
+        all.into_iter().filter_map(|(title, version)| Some((title, version.as_deref()?)))
+    }
+}

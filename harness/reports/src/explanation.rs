@@ -1,0 +1,160 @@
+//! `explanation.json`: what had to happen for the violation of a run.
+
+use std::fmt;
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use grudge_testbed::store::json;
+use grudge_testbed::store::{self, RunFolder};
+use serde::{Deserialize, Serialize};
+
+const FILE_NAME: &str = "explanation.json";
+
+/// What had to happen for a violation.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", tag = "method")]
+pub enum Explanation {
+    /// In simulation: its probability over time under each remedy, the more telling curve first.
+    Odds { curves: Vec<Curve> },
+    /// On real processes: how often the whole test fails, and how often without each part.
+    Needs { whole: Tries, parts: Vec<Need> },
+}
+
+/// Runs, and those of them that have shown the violation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tries {
+    pub failed: u32,
+    pub runs: u32,
+}
+
+/// What is done at a moment of a simulated run to avoid its violation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Remedy {
+    /// The faults end.
+    Heal,
+    /// The faults end, and all nodes lose power and start again.
+    Restart,
+}
+
+/// The probability of a violation in spite of a remedy, by the time at which that is applied.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Curve {
+    pub remedy: Remedy,
+    pub points: Vec<Odds>,
+    /// The event at which it rises most, if it rises at all.
+    pub jump: Option<Jump>,
+}
+
+/// The continuations of a run from one moment.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Odds {
+    pub seconds: f64,
+    #[serde(flatten)]
+    pub tries: Tries,
+}
+
+/// An event, with the continuations from just before it and from just after it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Jump {
+    pub seconds: f64,
+    pub event: String,
+    pub before: Tries,
+    pub after: Tries,
+}
+
+/// A fault or a setting of a test, with the runs without it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Need {
+    pub part: String,
+    pub without: Tries,
+}
+
+impl Explanation {
+    /// Reads that of a run. Most have none.
+    pub(super) fn read(folder: &Path) -> Option<Explanation> {
+        serde_json::from_slice(&std::fs::read(folder.join(FILE_NAME)).ok()?).ok()
+    }
+
+    /// Writes it to the folder of a run, and into its report.
+    pub fn attach_to(&self, folder: &RunFolder) -> Result<()> {
+        let json = json::pretty(self).context("cannot write the explanation as JSON")?;
+        store::write(&folder.path().join(FILE_NAME), (json + "\n").as_bytes())?;
+        super::rewrite(folder)?;
+        Ok(())
+    }
+
+    /// Returns it as lines of text.
+    pub fn lines(&self) -> Vec<String> {
+        match self {
+            Explanation::Odds { curves } => curves.iter().flat_map(Curve::lines).collect(),
+            Explanation::Needs { whole, parts } => {
+                let lines = parts.iter().map(|need| {
+                    format!("{}: `{}`; without it {} fail", need.conclusion(*whole), need.part, need.without)
+                });
+                [format!("with all parts, {whole} runs fail")].into_iter().chain(lines).collect()
+            }
+        }
+    }
+}
+
+impl Remedy {
+    /// Returns it as a clause that can follow "if".
+    pub(super) fn clause(self) -> &'static str {
+        match self {
+            Remedy::Heal => "the faults end",
+            Remedy::Restart => "the faults end and all nodes restart",
+        }
+    }
+}
+
+impl Curve {
+    pub(super) fn lines(&self) -> Vec<String> {
+        let remedy = self.remedy.clause();
+        match &self.jump {
+            None => vec![format!("it makes no difference when {remedy}")],
+            Some(Jump { seconds, event, before, after }) => vec![
+                format!("at {seconds:.3} s {event}"),
+                format!("if {remedy} just before that, {before} runs fail; just after it, {after}"),
+            ],
+        }
+    }
+}
+
+impl Need {
+    /// Says what its tries show, beside those of the whole test.
+    pub(super) fn conclusion(&self, whole: Tries) -> &'static str {
+        // The chance that a test that fails as often as the whole one passes all these tries.
+        let by_luck = (1.0 - whole.share().min(0.75)).powi(self.without.runs.cast_signed());
+        match self.without.failed {
+            1.. => "not needed",
+            0 if by_luck <= 0.1 => "needed",
+            0 => "undecided",
+        }
+    }
+}
+
+impl Tries {
+    pub fn add(&mut self, has_failed: bool) {
+        self.runs += 1;
+        self.failed += u32::from(has_failed);
+    }
+
+    pub(super) fn share(self) -> f64 {
+        f64::from(self.failed) / f64::from(self.runs.max(1))
+    }
+}
+
+impl FromIterator<bool> for Tries {
+    fn from_iter<I: IntoIterator<Item = bool>>(failures: I) -> Tries {
+        let mut tries = Tries::default();
+        failures.into_iter().for_each(|has_failed| tries.add(has_failed));
+        tries
+    }
+}
+
+impl fmt::Display for Tries {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {}", self.failed, self.runs)
+    }
+}

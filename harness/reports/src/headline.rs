@@ -1,0 +1,226 @@
+//! The result of a run in one short sentence: the anomaly, the node that showed it, and the faults of that time.
+
+use grudge_checkers::history::{Event, Kind};
+use grudge_checkers::transactions::Class;
+use grudge_checkers::verdict::{Verdict, Witness};
+use grudge_testbed::cluster::last_words::is_date;
+use grudge_testbed::console::names::{capitalized, counted, shortened};
+use grudge_testbed::console::text::plain;
+use grudge_testbed::finding::{CheckId, Finding, is_unnamed};
+
+use super::fault_words::{Tense, describe};
+use super::plot::seconds;
+use super::{CheckRecord, CrashReason, FailureClass, FaultSpan, Results, triage};
+
+/// Operations that only change an object, so that their answer cannot be wrong.
+const UPDATES: [&str; 3] = ["write", "add", "enqueue"];
+/// A longer reason is shortened in the sentence.
+const MAX_REASON_CHARS: usize = 200;
+/// The most faults that the sentence names.
+const MAX_FAULTS: usize = 3;
+
+impl Results {
+    /// Returns the counterexample that decides the verdict.
+    pub(super) fn witness(&self) -> Option<&Witness> {
+        match &triage::decisive(&self.judgements)?.verdict {
+            Verdict::Invalid { witness } => Some(witness),
+            _ => None,
+        }
+    }
+
+    /// Returns the event that shows its violation: the wrong answer, or else the last event of the counterexample.
+    pub(super) fn last_event(&self) -> Option<&Event> {
+        let events = &self.witness()?.events;
+        let is_liveness = self.triage.as_ref().is_some_and(|triage| triage.class == FailureClass::Liveness);
+
+        // What went wrong with a system that does not recover is its first refusal, not its last.
+        match is_liveness {
+            true => events.iter().find(|event| event.error.is_some()),
+            false => wrong_answer(events).or(events.last()),
+        }
+    }
+
+    /// Returns the crash that decides the verdict, if one does.
+    pub(super) fn crash(&self) -> Option<CrashReason<'_>> {
+        triage::decisive(&self.judgements).filter(|record| CheckId::Processes.made(record))?;
+        CrashReason::parse(first_line(&self.witness()?.reason))
+    }
+
+    /// Returns the node that has crashed, or has given the wrong answer.
+    pub(super) fn failing_node(&self) -> Option<&str> {
+        self.crash().map(|crash| crash.node).or_else(|| self.last_event()?.node.as_deref())
+    }
+
+    /// Returns the reason of a crash, whether or not that decides the verdict.
+    pub fn crash_reason(&self) -> Option<&str> {
+        let record =
+            self.judgements.iter().find(|record| CheckId::Processes.made(record) && record.anomaly.is_some())?;
+        record.verdict.reason().map(first_line)
+    }
+
+    /// Returns true if a node has crashed while this fault seemed to keep it down, which means at its restart.
+    pub(super) fn has_crashed_at_restart(&self, span: &FaultSpan) -> bool {
+        span.ends_with_restart() && self.crash().is_some_and(|crash| span.has_hit(crash.node))
+    }
+
+    /// Returns the second of the run at which its violation showed.
+    #[must_use]
+    pub fn moment(&self) -> Option<f64> {
+        self.last_event().map(|event| seconds(event.time)).or_else(|| triage::decisive(&self.judgements)?.moment)
+    }
+
+    /// Returns the reason of the verdict. It says which faults were in force, not that they were the cause.
+    #[must_use]
+    pub fn headline(&self) -> String {
+        let Some(record) = triage::decisive(&self.judgements) else {
+            let faults = counted(self.faults.iter().filter(|span| span.was_in_force()).count(), "fault");
+            return format!(
+                "No check found a violation in {} under {faults}.",
+                counted(self.total().sum(), "operation")
+            );
+        };
+
+        if let Some(CrashReason { node, status, logged }) = self.crash() {
+            let words = logged.map(|line| from_first_word(line).trim_end_matches('.'));
+            let words = words.map(|words| format!(": {}", shortened(words, MAX_REASON_CHARS))).unwrap_or_default();
+            return plain(&format!("Crash of {node} ({status}){}{words}.", self.circumstances()));
+        }
+
+        let line = first_line(record.verdict.reason().unwrap_or_default());
+        let reason = shortened(line.trim_end_matches([':', '.']), MAX_REASON_CHARS);
+        let clause = reason.split("; ").next().unwrap_or_default();
+
+        let sentence = match (&record.verdict, self.last_event()) {
+            (Verdict::Unknown { .. }, _) => format!("The check `{}` has no verdict: {clause}", record.checker),
+            _ if CheckId::Liveness.made(record) => {
+                // A reason that dates the refusal from a restart has named the fault.
+                let faults = if reason.contains("its restart") { String::new() } else { self.circumstances() };
+                format!("No recovery{faults}: {reason}")
+            }
+            (_, Some(event)) => format!("{}{}", anomaly_at(record, event), self.circumstances()),
+            _ if CheckId::Logs.made(record) => format!("Fatal log line: {reason}"),
+            _ => format!("Violation of `{}`{}: {reason}", record.checker, self.circumstances()),
+        };
+        let crashed = self.crash_reason().and_then(CrashReason::parse).map(|crash| crash.node);
+        plain(&sentence) + &crashed.map(|node| format!(". Besides, {node} has crashed")).unwrap_or_default() + "."
+    }
+
+    /// Names the faults in force at the violation, and those that have ended during its counterexample.
+    fn circumstances(&self) -> String {
+        let Some(moment) = self.moment() else { return String::new() };
+
+        // A crash may be the very reason that a fault has no receipt.
+        let is_going_on = |span: &&FaultSpan| span.start <= moment && span.end.is_none_or(|end| end >= moment);
+        let crashed = self.crash().map(|crash| crash.node);
+        if let Some(span) = self.faults.iter().filter(|span| span.unproven && crashed.is_some()).rfind(is_going_on) {
+            return format!(", during `{}`", span.drawn);
+        }
+
+        let begun = self.faults.iter().filter(|span| span.overlaps(0.0, moment));
+        if begun.clone().next().is_none() {
+            return if self.faults.is_empty() { ", without any fault" } else { ", before any fault" }.to_owned();
+        }
+
+        // Without a counterexample, the best guess is the last fault, and that of a node that has crashed.
+        let has_hit = |span: &FaultSpan, node: Option<&str>| node.is_some_and(|node| span.has_hit(node));
+        let last_fault = begun.clone().rfind(|span| has_hit(span, crashed)).or(begun.clone().next_back());
+        let first_event = self.witness().and_then(|witness| witness.events.first());
+        let last_start = last_fault.map_or(0.0, |span| span.start);
+        let since = first_event.map_or(last_start, |event| seconds(event.time));
+
+        // Faults that are in force come first, then those of the node that has answered, then the latest.
+        let node = self.failing_node();
+        let is_in_force = |span: &&FaultSpan| span.overlaps(moment, moment) && !self.has_crashed_at_restart(span);
+        let mut faults: Vec<_> = begun.filter(|span| span.overlaps(since, moment)).rev().collect();
+        faults.sort_by_key(|span| (!is_in_force(span), !has_hit(span, node)));
+        faults.truncate(MAX_FAULTS);
+        faults.sort_by(|one, other| one.start.total_cmp(&other.start));
+
+        let (in_force, ended): (Vec<_>, Vec<_>) = faults.into_iter().partition(is_in_force);
+        let clause = |word: &str, spans: &[&FaultSpan], tense| match spans {
+            [] => String::new(),
+            spans => format!(", {word} {}", describe(spans, tense)),
+        };
+
+        let clauses = clause("after", &ended, Tense::Afterwards) + &clause("while", &in_force, Tense::During);
+        if clauses.is_empty() { ", while no fault was in force".to_owned() } else { clauses }
+    }
+}
+
+/// Returns the answer to the observation that began last. It contradicts what had completed by then, while an
+/// operation that began earlier may well end later.
+fn wrong_answer(events: &[Event]) -> Option<&Event> {
+    let beginning = |at: usize| events[..at].iter().rposition(|earlier| earlier.process == events[at].process);
+    let answers = (0..events.len()).filter(|at| events[*at].kind == Kind::Ok);
+    answers.max_by_key(|at| (!UPDATES.contains(&events[*at].f.as_str()), beginning(*at))).map(|at| &events[at])
+}
+
+/// Names an anomaly, with the key, the node and the time of the event that shows it.
+fn anomaly_at(record: &CheckRecord, event: &Event) -> String {
+    let key = event.key.as_ref().map(|key| format!(" on key {}", shortened(key, 30))).unwrap_or_default();
+    let node = event.node.as_ref().map(|node| format!(" at {node}")).unwrap_or_default();
+    format!("{}{key}{node}, at {:.1} s", capitalized(&anomaly_name(record)), seconds(event.time))
+}
+
+/// Returns the name of an anomaly in the field's terms, or else that of its check.
+fn anomaly_name(record: &CheckRecord) -> String {
+    named_anomaly(record).unwrap_or_else(|| match Finding::of(record).anomaly().filter(|name| !is_unnamed(name)) {
+        Some(anomaly) => format!("violation of `{}` ({anomaly})", record.checker),
+        None => format!("violation of `{}`", record.checker),
+    })
+}
+
+/// Returns the name of an anomaly, if it is understood without that of its check.
+pub(super) fn named_anomaly(record: &CheckRecord) -> Option<String> {
+    let anomaly = record.detail.clone().or_else(|| Finding::of(record).anomaly().map(str::to_owned))?;
+    if let Some(class) = Class::of_anomaly(&anomaly) {
+        return Some(format!("{} ({anomaly})", class.title()));
+    }
+
+    match anomaly.as_str() {
+        "lost" => Some("lost write".to_owned()),
+        "stale" => Some("stale read".to_owned()),
+        "phantom" => Some("phantom value".to_owned()),
+        _ => record.detail.clone(),
+    }
+}
+
+/// Removes the date and the process number with which a log line begins.
+pub(super) fn from_first_word(line: &str) -> &str {
+    let is_prefix = |word: &str| {
+        let word = word.trim_start_matches('[');
+        word.starts_with(|c: char| c.is_ascii_digit()) || is_date(word) || word == "#"
+    };
+
+    match line.split_once(' ') {
+        Some((first, rest)) if is_prefix(first) => from_first_word(rest.trim_start()),
+        _ => line,
+    }
+}
+
+/// Returns the first line of a reason, without a last clause that only announces the next lines.
+pub fn first_line(reason: &str) -> &str {
+    let line = reason.lines().next().unwrap_or_default();
+    line.rsplit_once("; ").filter(|_| line.ends_with(':')).map_or(line, |(rest, _)| rest)
+}
+
+#[cfg(test)]
+mod tests {
+    use grudge_checkers::history::csv;
+
+    use super::*;
+
+    #[test]
+    fn the_wrong_answer_need_not_be_the_last() {
+        let file = "process,type,f,value,node\n1,invoke,cas,\"[1,2]\",n2\n5,invoke,read,,n3\n5,ok,read,2,n3\n\
+                    0,invoke,read,,n1\n0,ok,read,1,n1\n1,ok,cas,\"[1,2]\",n2\n";
+        let events = csv::read(file.as_bytes()).0.events;
+        assert_eq!(wrong_answer(&events).and_then(|event| event.node.as_deref()), Some("n1"));
+    }
+
+    #[test]
+    fn a_quoted_line_begins_after_its_date() {
+        assert_eq!(from_first_word("[7] 2026/12/28 01:02:03.4 [FTL] gap at 17"), "[FTL] gap at 17");
+        assert_eq!(from_first_word("31:M 28 Dec 2026 01:35:27.712 # Bad file"), "Bad file");
+    }
+}

@@ -1,0 +1,28 @@
+//! The section with the versions of a run, and the commands that repeat it.
+
+use grudge_testbed::console::names::{quoted, shortened};
+use grudge_testbed::console::program;
+use grudge_testbed::console::text::plain;
+use grudge_testbed::store;
+use maud::{Markup, html};
+
+use super::view::RunView;
+
+pub(super) fn section(RunView { results, folder, .. }: &RunView<'_>) -> Markup {
+    let run = quoted(&store::relative(folder));
+    let sim = if results.environment.simulated { " --sim" } else { "" };
+    html! {
+        section {
+            h2 { "Run it again" }
+            dl {
+                dt { "the same faults" } dd { code { (program::name()) " replay " (run) (sim) } }
+                @if results.verdict.name() == "invalid" { dt { "a smaller test" } dd { code { (program::name()) " shrink " (run) } } }
+                @for (title, version) in results.environment.versions() { dt { (title) } dd { (plain(version)) } }
+            }
+            details {
+                summary { "The test, as in " code { "test.toml" } }
+                pre { (shortened(&toml::to_string_pretty(&results.spec).unwrap_or_default(), 50_000)) }
+            }
+        }
+    }
+}

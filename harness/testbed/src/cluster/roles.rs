@@ -1,0 +1,30 @@
+//! Requests for the roles of nodes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use grudge_linux::tasks::join_all;
+use grudge_workloads::client::{Connect, Peer, Role, Target};
+
+use super::node::Node;
+
+/// Returns the target for a request to a node.
+pub(crate) fn asked(node: &Node, timeout: Duration) -> Target {
+    Target::new(&node.name, node.client_address, timeout)
+}
+
+/// Asks all these nodes for their roles at once.
+pub(crate) async fn roles(nodes: &[&Node], connect: &dyn Connect) -> Vec<Result<Role, String>> {
+    let limit = connect.patience();
+    let peer = |node: &&Node| Peer { node: node.name.clone(), address: node.client_address };
+    let cluster: &Arc<[Peer]> = &nodes.iter().map(peer).collect();
+
+    join_all(nodes.iter().map(|node| async move {
+        let target = Target { cluster: Arc::clone(cluster), ..asked(node, limit) };
+        match tokio::time::timeout(limit, connect.role(&target)).await {
+            Ok(answer) => answer,
+            Err(_) => Err("timeout".to_owned()),
+        }
+    }))
+    .await
+}

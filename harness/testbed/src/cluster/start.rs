@@ -1,0 +1,204 @@
+//! The commands, files and folders with which nodes are started, on any machine.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+
+use grudge_linux::container::Image;
+use grudge_linux::disk::DATA;
+use grudge_nodes::replica::NodeId;
+use grudge_workloads::client::{Login, Tls};
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use serde::{Deserialize, Serialize};
+
+use super::node::Node;
+use super::spec::ClusterSpec;
+use super::{ClusterError, assertions};
+use crate::system::{NodeCall, NodeContext, SecretMask, System, SystemAction, Version};
+
+/// The files of the harness in a node's folder.
+const LOG: &str = "log";
+const EVENTS: &str = "events";
+pub(super) const DISK_LOG: &str = "disk-log";
+
+/// The file in a node's data folder that arms a failpoint, and its name while it is written.
+pub(crate) const HALT_FILE: &str = "halt";
+pub(crate) const NEW_HALT_FILE: &str = ".halt";
+
+/// The machine and folder of a node.
+pub(crate) struct NodeLocation {
+    /// Its address.
+    pub address: Ipv4Addr,
+    /// The path of this program on that machine.
+    pub grudge: PathBuf,
+    /// The folder for its log and its data.
+    pub folder: PathBuf,
+}
+
+/// A release of a system, relative to that with which its nodes begin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum ReleaseAge {
+    Older,
+    Own,
+    Newer,
+}
+
+/// What a node runs in one release.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Program {
+    /// The program and its arguments.
+    pub line: Vec<String>,
+    /// The command of a second process beside it; empty if there is none.
+    pub beside: Vec<String>,
+    pub env: BTreeMap<String, String>,
+    /// The name of the release, if it is one of the cache.
+    pub version: Option<Version>,
+    /// The image in which it runs, if any.
+    pub image: Option<Image>,
+}
+
+/// The command of a node, with all that it needs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeStart {
+    pub node: Node,
+    /// What it runs: in the system's own release, and in the others that it has.
+    pub programs: BTreeMap<ReleaseAge, Program>,
+    pub actions: BTreeMap<String, SystemAction>,
+    pub running_version: Option<NodeCall>,
+    /// The addresses of the other nodes.
+    pub others: Vec<Ipv4Addr>,
+    /// The account and the certificates for requests to its client port.
+    pub login: Option<Login>,
+    pub tls: Option<Tls>,
+    /// The commands and arguments of its first start, as the system describes them; empty where it has none.
+    pub init: Vec<String>,
+    pub bootstrap: Vec<String>,
+    pub join: Vec<String>,
+    pub setup: Vec<String>,
+    pub user: Option<String>,
+    /// Other files and folders to which it writes logs.
+    pub logs: Vec<PathBuf>,
+    /// The paths of those `files` that contain a secret.
+    pub secret_files: Vec<PathBuf>,
+
+    /// Files that are created before its first start: paths and contents.
+    pub files: Vec<(PathBuf, String)>,
+    pub log: PathBuf,
+    /// The secrets that must not be copied from its log.
+    pub mask: SecretMask,
+    /// The folder of its disk.
+    pub data: PathBuf,
+    /// Its file of events, if it runs a built-in protocol.
+    pub events: PathBuf,
+}
+
+impl NodeStart {
+    /// Returns the node's folder.
+    pub(crate) fn home(&self) -> &Path {
+        self.log.parent().expect("a log lies in its node's folder")
+    }
+
+    /// Returns the files in its folder through which it and the harness talk, and which no fault may touch. The last
+    /// part of a path may be a pattern.
+    pub(super) fn files_of_harness() -> Vec<PathBuf> {
+        let in_data = [HALT_FILE, NEW_HALT_FILE].map(|name| Path::new(DATA).join(name));
+        [LOG, DISK_LOG, EVENTS, assertions::PATTERN].map(PathBuf::from).into_iter().chain(in_data).collect()
+    }
+
+    /// Creates the folders that must exist.
+    pub(crate) fn make_folders(&self) -> Result<(), ClusterError> {
+        folder(&self.data).map(drop)
+    }
+}
+
+/// Returns the starts of the nodes at these locations, in order. Each node's seed is drawn from the cluster's.
+pub(crate) fn starts(spec: &ClusterSpec, locations: &[NodeLocation]) -> Result<Vec<NodeStart>, ClusterError> {
+    let addresses: Vec<Ipv4Addr> = locations.iter().map(|location| location.address).collect();
+    let mut rng = ChaCha8Rng::seed_from_u64(spec.seed);
+    let numbered = locations.iter().zip(1..);
+    numbered.map(|(location, id)| start(spec, location, NodeId(id), &addresses, rng.random())).collect()
+}
+
+fn start(
+    spec: &ClusterSpec,
+    location: &NodeLocation,
+    id: NodeId,
+    addresses: &[Ipv4Addr],
+    seed: u64,
+) -> Result<NodeStart, ClusterError> {
+    let NodeLocation { address, grudge, folder } = location;
+    let data = folder.join(DATA);
+    let events = folder.join(EVENTS);
+    let context =
+        NodeContext { grudge, id: id.0, addresses, home: folder, data: &data, events: &events, seed, bugs: &spec.bugs };
+
+    let system = spec.system.of_node(id.0);
+    let client_address = SocketAddr::from((*address, system.client_port));
+
+    let mut programs = BTreeMap::from([(ReleaseAge::Own, program(&system, spec, &context)?)]);
+    for (age, release) in [(ReleaseAge::Older, &system.downgrade), (ReleaseAge::Newer, &system.upgrade)] {
+        if let Some(release) = release {
+            programs.insert(age, program(&system.of_release(release), spec, &context)?);
+        }
+    }
+    let actions = system.actions.iter().map(|(name, action)| (name.clone(), system.action_of(action, &context)));
+
+    // The first node founds the cluster and sets it up; all others join it.
+    let line_if = |applies: bool, command: &[String]| if applies { system.line(command, &context) } else { Vec::new() };
+    Ok(NodeStart {
+        node: Node { name: id.to_string(), id, address: IpAddr::V4(*address), client_address },
+        programs,
+        actions: actions.collect(),
+        running_version: system.running_version.as_ref().map(|call| system.call_of(call, &context)),
+        others: addresses.iter().copied().filter(|other| other != address).collect(),
+        login: system.access().login.clone(),
+        tls: system.tls.clone(),
+        init: system.line(&system.init, &context),
+        bootstrap: line_if(id.0 == 1, &system.bootstrap),
+        join: line_if(id.0 > 1, &system.join),
+        setup: line_if(id.0 == 1, &system.setup),
+        user: system.node_user(),
+        logs: system.log_files(&context),
+        secret_files: system.secret_files(&context),
+        files: system.files(&context),
+        log: folder.join(LOG),
+        mask: spec.system.log_mask(),
+        data,
+        events,
+    })
+}
+
+fn program(system: &System, spec: &ClusterSpec, context: &NodeContext<'_>) -> Result<Program, ClusterError> {
+    let mut env = system.environment(context);
+    env.extend(spec.env.clone());
+    if let Some(user) = system.node_user().filter(|_| system.image.is_none()) {
+        // The user may have no home folder, or none that it can write to.
+        env.entry("HOME".to_owned()).or_insert_with(|| context.home.display().to_string());
+        env.extend(["USER", "LOGNAME"].map(|name| (name.to_owned(), user.clone())));
+    }
+
+    let beside = system.line(&system.beside, context);
+    let Some(image) = system.unpacked_image()? else {
+        return Ok(Program {
+            line: system.command_line(context),
+            beside,
+            env,
+            version: system.release.clone(),
+            image: None,
+        });
+    };
+
+    // A tag need not be the version that the program in the image reports.
+    let inherited = env.keys().cloned().chain([assertions::VARIABLE.to_owned()]).collect();
+    let line = system.line_in(&image, context)?;
+    Ok(Program { line, beside, env, version: None, image: Some(system.container_of(&image, &spec.system, inherited)) })
+}
+
+/// Creates a folder of the run if it is missing, and returns its canonical path.
+pub(crate) fn folder(path: &Path) -> Result<PathBuf, ClusterError> {
+    let unusable = |cause| ClusterError::Folder { path: path.to_owned(), cause };
+    fs::create_dir_all(path).map_err(unusable)?;
+    fs::canonicalize(path).map_err(unusable)
+}

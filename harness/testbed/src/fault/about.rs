@@ -1,0 +1,92 @@
+//! Facts about a kind of fault, and the backends that can inject it.
+
+use crate::cluster::Preparation;
+
+/// The environment in which the nodes of a cluster run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BackendKind {
+    /// Processes in namespaces of this machine.
+    Processes,
+    /// Processes on other machines, one node on each.
+    Hosts,
+    /// Replicas in simulated time.
+    Simulation,
+}
+
+impl BackendKind {
+    /// Returns what stands before the name of a test in the folders of a store.
+    pub fn folder_prefix(self) -> &'static str {
+        match self {
+            BackendKind::Processes | BackendKind::Hosts => "",
+            BackendKind::Simulation => "sim-",
+        }
+    }
+
+    /// Returns the end of a sentence about something that this backend lacks.
+    pub(crate) fn lacks_it(self) -> &'static str {
+        match self {
+            BackendKind::Processes => "is supported in simulation only",
+            BackendKind::Hosts => "is not supported on remote hosts",
+            BackendKind::Simulation => "is not supported in simulation",
+        }
+    }
+}
+
+/// Facts about a kind of fault, for commands, reports and backends.
+pub struct About {
+    /// Its name in commands, test files and histories.
+    pub name: &'static str,
+    /// One line for `--help`.
+    pub help: &'static str,
+    /// Its colour in plots, as red, green and blue.
+    pub colour: (u8, u8, u8),
+    /// Set if it can be injected on remote hosts.
+    pub on_hosts: bool,
+    /// The verb in the receipt of a simulated fault; none if the simulator cannot inject it.
+    pub simulated: Option<&'static str>,
+    /// Set if tests on real processes inject it unless they name their faults: such a fault works on every machine and
+    /// costs nothing while it is not active.
+    pub by_default: bool,
+    /// Set if `all` leaves it out: it needs a system that supports it, or destroys data that a system may rely on.
+    pub must_be_named: bool,
+    /// Set if nodes that are paused or down can be its targets.
+    pub hits_dead_nodes: bool,
+    /// Set if it can be injected on a node that has just reached a failpoint.
+    pub at_failpoints: bool,
+    /// Set if its nodes have no process while it is active.
+    pub keeps_down: bool,
+    /// The preparation that the cluster needs at its start.
+    pub preparation: Option<Preparation>,
+    /// Tries it on this machine, and returns what is missing. Faults of members and clients are tried when the cluster
+    /// starts.
+    pub missing: fn() -> Option<String>,
+}
+
+impl About {
+    /// Describes a fault that only real processes of this machine can have.
+    pub(crate) const fn new(name: &'static str, help: &'static str, colour: (u8, u8, u8)) -> About {
+        About {
+            name,
+            help,
+            colour,
+            on_hosts: false,
+            simulated: None,
+            by_default: false,
+            must_be_named: false,
+            hits_dead_nodes: false,
+            at_failpoints: false,
+            keeps_down: false,
+            preparation: None,
+            missing: || None,
+        }
+    }
+
+    /// Returns true if a backend can inject it.
+    pub(crate) fn supports(&self, backend: BackendKind) -> bool {
+        match backend {
+            BackendKind::Processes => true,
+            BackendKind::Hosts => self.on_hosts,
+            BackendKind::Simulation => self.simulated.is_some(),
+        }
+    }
+}
