@@ -133,14 +133,14 @@ test test-long: export GRUDGE_SKIPPED := $(CURDIR)/target/skipped-tests
 # Regression tests repeat their cases; the long tests explore new ones.
 test: export PROPTEST_RNG_SEED ?= 1
 test-long: export GRUDGE_LONG := 1
-test-long: export CARGO_PROFILE_TEST_DEBUG_ASSERTIONS := true
+test-long: SETTINGS := --config .config/test-long.toml
 test: RUN := cargo nextest run $(TESTS)
-test-long: RUN := .ci/in-parts target/test-long 16 $(PART) -- $(TESTS) --profile long --run-ignored all
+test-long: RUN := .ci/in-parts target/test-long 16 $(PART) -- $(TESTS) $(SETTINGS) --profile long --run-ignored all
 test-long: $(if $(GRUDGE_REQUIRE),test-long-setup example)
 test test-long: nextest $(if $(GRUDGE_REQUIRE),test-setup)
 	@rm -f "$$GRUDGE_SKIPPED"
 	trap 'sort -u "$$GRUDGE_SKIPPED" 2>/dev/null || true' EXIT; $(RUN)
-	cargo test --workspace --locked --doc
+	cargo test --workspace --locked --doc $(SETTINGS)
 
 # The crates with uncommitted changes, or else all.
 CRATES := checkers nodes workloads harness

@@ -60,10 +60,9 @@ mod tests {
 
     /// Asserts that exactly the levels that a system does not promise are refuted.
     fn assert_agrees_with_theory(system: &System, workload: &str, seeds: u64) {
+        let mut lab = Lab::simulator(None);
         let mut findings = Findings::promised(system, workload);
-        for run in
-            simulate(system, workload, seeds, &mut Lab::simulator(Some(1)), Budget::UNLIMITED).expect("it is built in")
-        {
+        for run in simulate(system, workload, seeds, &mut lab, Budget::UNLIMITED).expect("it is built in") {
             findings.add(run);
         }
 
@@ -85,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "takes minutes"]
+    #[ignore = "runs in `make test-long`"]
     fn every_built_in_protocol_has_the_levels_that_it_promises_and_no_others() {
         for system in System::all().iter().filter(|system| system.replica.is_some() && system.promises.is_some()) {
             assert_agrees_with_theory(system, "register", DEFAULT_SEEDS);
