@@ -14,6 +14,7 @@ use grudge_checkers::history::{History, csv};
 use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::verdict::Verdict;
 use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::program;
 use grudge_testbed::finding::Findings;
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::spec::TestSpec;
@@ -171,7 +172,11 @@ impl Results {
         let kinds: Vec<&str> = self.environment.left_out.iter().map(|kind| kind.name()).collect();
         let mut lines = Vec::from_iter(achieved);
         if !kinds.is_empty() {
-            lines.push(format!("left out: this machine cannot inject {}; `grudge doctor` says why", kinds.join(", ")));
+            let program = program::name();
+            lines.push(format!(
+                "left out: this machine cannot inject {}; `{program} doctor` says why",
+                kinds.join(", ")
+            ));
         }
         lines
     }

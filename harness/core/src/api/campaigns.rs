@@ -17,10 +17,12 @@ use super::embedded::{Call, TestRun};
 pub struct Campaign {
     /// The worst verdict of its failures. A search that could check too little is `Unknown`.
     pub verdict: Verdict,
-    /// The number of its runs.
+    /// The number of its runs, with those in which a search has measured the system.
     pub runs: u64,
     /// One for each way in which runs have failed.
     pub failures: Vec<CampaignFailure>,
+    /// The faults and workloads that a search has not tried, in a sentence for each reason.
+    pub left_out: Vec<String>,
 }
 
 /// The runs of a [`Campaign`] that have failed alike.
@@ -41,10 +43,14 @@ pub struct CampaignFailure {
 /// # Errors
 /// The arguments are invalid, or the harness has failed.
 pub fn sweep<S: AsRef<str>>(seeds: Range<u64>, arguments: impl IntoIterator<Item = S>) -> Result<Campaign, Error> {
+    if seeds.is_empty() {
+        return Err(format!("the range {seeds:?} has no seed").into());
+    }
+
     let mut call = Call::new("sim", arguments);
     call.refuse(&["--seed", "--seeds"], "a sweep, which has its seeds")?;
     call.add(format!("--seeds={}..{}", seeds.start, seeds.end));
-    Sweep::read(&call, seeds.end.saturating_sub(seeds.start))
+    Sweep::read(&call, seeds.end - seeds.start)
 }
 
 /// Searches a system for defects, with the arguments of `grudge explore`. Folders are kept as by
@@ -61,7 +67,7 @@ impl Campaign {
     fn of(runs: u64, failures: Vec<CampaignFailure>, doubt: Option<String>) -> Campaign {
         let unproven = doubt.map_or(Verdict::Valid, |reason| Verdict::Unknown { reason });
         let verdicts = failures.iter().map(|failure| failure.run.verdict.clone());
-        Campaign { verdict: verdicts.fold(unproven, Verdict::worst), runs, failures }
+        Campaign { verdict: verdicts.fold(unproven, Verdict::worst), runs, failures, left_out: Vec::new() }
     }
 }
 
@@ -72,6 +78,10 @@ impl fmt::Display for Campaign {
             if let Some(file) = &failure.small_test {
                 writeln!(f, "small test: {}\n", file.display())?;
             }
+        }
+
+        for sentence in &self.left_out {
+            writeln!(f, "left out: {sentence}")?;
         }
 
         write!(f, "verdict of all runs ({}): {}", self.runs, self.verdict.name())?;
@@ -116,7 +126,20 @@ impl Sweep {
 struct Search {
     coverage: Counted,
     defects: Vec<Defect>,
+    outlook: Outlook,
     doubt: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct Outlook {
+    left_out: Vec<LeftOut>,
+}
+
+#[derive(Deserialize)]
+struct LeftOut {
+    what: Vec<String>,
+    why: String,
 }
 
 #[derive(Deserialize)]
@@ -155,6 +178,7 @@ impl Search {
             });
         }
 
-        Ok(Campaign::of(search.coverage.runs, failures, search.doubt))
+        let left_out = search.outlook.left_out.iter().map(|it| format!("{}: {}", it.what.join(", "), it.why)).collect();
+        Ok(Campaign { left_out, ..Campaign::of(search.coverage.runs, failures, search.doubt) })
     }
 }

@@ -81,7 +81,7 @@ pub fn simulate<S: AsRef<str>>(arguments: impl IntoIterator<Item = S>) -> Result
 }
 
 fn run_once(call: &Call) -> Result<TestRun, Error> {
-    call.refuse(&["--seeds", "--until-failure", "--shrink", "--json"], "a call that returns one run")?;
+    call.refuse(&["--seeds", "--until-failure", "--shrink"], "a call that returns one run")?;
 
     let json = call.run()?;
     let results: Results = serde_json::from_slice(&json)?;
@@ -119,7 +119,7 @@ impl Call {
     /// Runs it in a process of its own, and returns the JSON that it prints.
     pub(super) fn run(&self) -> Result<Vec<u8>, Error> {
         REGISTERED.clone()?;
-        self.refuse(&["--json"], "a call from a test")?;
+        self.refuse(&["--json", "--help", "-h", "--version", "-V"], "a call from a test")?;
 
         let program = env::current_exe()?;
         let mut command = Command::new(&program);

@@ -1,11 +1,11 @@
 //! The faults of a test that this machine cannot inject: they are left out or refused before the run.
 
 use anyhow::{Context, anyhow};
-use grudge_linux::sandbox;
 use grudge_linux::tasks::join_all;
+use grudge_linux::{disk, sandbox};
 use grudge_testbed::cluster::doctor::{self, CapabilityState};
 use grudge_testbed::console::exit::Failure;
-use grudge_testbed::fault::FaultKind;
+use grudge_testbed::fault::{FaultKind, Preparation};
 use grudge_testbed::spec::TestSpec;
 
 /// The treatment of a fault that this machine cannot inject.
@@ -51,6 +51,14 @@ pub(super) async fn fit(mut spec: TestSpec, unsupported: Unsupported) -> Result<
     }
 
     Ok(spec)
+}
+
+/// Refuses a test that records calls on files, or waits for one, if this build cannot see them.
+pub(super) fn check_disk_layer(spec: &TestSpec) -> Result<(), Failure> {
+    if !disk::IS_BUILT && spec.preparations().contains(&Preparation::DiskLayer) {
+        return Err(Failure::left_out("the file system that sees calls on files", "disks"));
+    }
+    Ok(())
 }
 
 /// Returns the kind with its problem and the remedy, if it has one.

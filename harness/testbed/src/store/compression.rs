@@ -3,6 +3,8 @@
 use std::fs::File;
 use std::io::{self, BufReader, Read, Write};
 
+use crate::console::exit::Failure;
+
 /// A way in which a file is compressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compression {
@@ -34,6 +36,15 @@ impl Compression {
             _ => None,
         }
     }
+
+    /// Refuses any compression if this build leaves it out.
+    pub fn check_built() -> Result<(), Failure> {
+        if cfg!(feature = "compression") { Ok(()) } else { Err(left_out()) }
+    }
+}
+
+fn left_out() -> Failure {
+    Failure::left_out("gzip and zstd", "compression")
 }
 
 #[cfg(feature = "compression")]
@@ -69,16 +80,11 @@ impl Compression {
 impl Compression {
     /// Refuses to decompress a file.
     pub fn read(self, _: BufReader<File>) -> io::Result<Box<dyn Read>> {
-        Err(left_out())
+        Err(io::Error::other(left_out()))
     }
 
     /// Refuses to compress a file.
     pub fn write(self, _: File, _: Content<'_>) -> io::Result<()> {
-        Err(left_out())
+        Err(io::Error::other(left_out()))
     }
-}
-
-#[cfg(not(feature = "compression"))]
-fn left_out() -> io::Error {
-    io::Error::other(crate::console::exit::Failure::left_out("gzip and zstd", "compression"))
 }

@@ -74,3 +74,9 @@ fn a_search_of_an_unknown_system_is_an_error() {
     let error = grudge::explore(["no-such-system"]).expect_err("there is no such system");
     assert!(error.to_string().contains("no-such-system"), "{error}");
 }
+
+#[test]
+fn a_call_refuses_options_that_print_no_result() {
+    let error = grudge::explore(["--help"]).expect_err("the help is no search");
+    assert_eq!(error.to_string(), "--help cannot be used in a call from a test");
+}

@@ -21,6 +21,7 @@ pub fn tests() -> Vec<Test> {
         Test::new("without_hardware_matches_iptables_serves_for_partitions_only", without_hardware_matches),
         Test::new("without_a_firewall_partitions_are_left_out_of_the_usual_faults", left_out),
         Test::new("a_named_fault_that_the_machine_lacks_is_refused_before_the_run", refused),
+        Test::new("a_search_that_lacks_a_named_fault_is_unknown", search_without_resets),
         Test::new("the_doctor_reports_that_resets_are_missing", doctor_without_resets),
         Test::new("the_doctor_names_a_missing_capability", doctor_without_capability),
         Test::new("an_unknown_firewall_in_the_environment_is_refused", unknown_firewall),
@@ -94,6 +95,16 @@ fn refused() -> Result<(), Failed> {
     assert_eq!(output.status.code(), Some(255), "{error}");
     assert!(error.contains("fault `reset` cannot be injected") && error.contains("INET_DIAG_DESTROY"), "{error}");
     assert!(!folder.path().join("store").exists(), "no run has begun");
+    Ok(())
+}
+
+fn search_without_resets() -> Result<(), Failed> {
+    let line = "explore raft --real --workload register --nodes 3 --faults pause,reset --time 2s --runs 1 --seed 1";
+    let (output, _) = without(libc::NETLINK_SOCK_DIAG, line)?;
+
+    assert_eq!(output.status.code(), Some(2), "{}", printed(&output));
+    assert_line(&output, "left out: reset: this machine cannot inject them");
+    assert_line(&output, "verdict: unknown: a fault that --faults names cannot be injected here");
     Ok(())
 }
 

@@ -33,7 +33,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use grudge_testbed::console::exit::Failure;
-use grudge_testbed::console::interrupt;
+use grudge_testbed::console::{interrupt, program};
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::store;
 use jiff::Timestamp;
@@ -102,7 +102,11 @@ impl Exploration<'_> {
         let measurements = survey.measurements();
         let missed_election = survey.missed_election();
         let Survey { lacking, runs, announcer, .. } = survey;
-        space.remove_faults(&lacking, "this machine cannot inject them; `grudge doctor` says why");
+        let lacks_named_fault = lacking.iter().any(|kind| space.is_named(*kind));
+        space.remove_faults(
+            &lacking,
+            &format!("this machine cannot inject them; `{} doctor` says why", program::name()),
+        );
         space.require_faults()?;
 
         let scale = measurements.scale(space.base());
@@ -133,6 +137,7 @@ impl Exploration<'_> {
             side_by_side: lab.width(),
             without,
             interrupted: interrupt::requested(),
+            lacks_named_fault,
             measurements,
             missed_election,
             outlook: coverage.outlook(&planner),

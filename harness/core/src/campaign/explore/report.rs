@@ -29,6 +29,9 @@ pub(crate) struct SearchReport {
     pub(super) side_by_side: usize,
     pub(super) without: Vec<Mechanism>,
     pub(super) interrupted: bool,
+    /// Set if a fault that was asked for by name cannot be injected here.
+    #[serde(skip)]
+    pub(super) lacks_named_fault: bool,
     pub(super) measurements: Measurements,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) missed_election: Option<MissedElection>,
@@ -54,6 +57,8 @@ impl SearchReport {
         let drawn = self.coverage.runs - self.coverage.measuring_runs + self.coverage.failed_starts();
         if self.interrupted {
             Some("the search was interrupted")
+        } else if self.lacks_named_fault {
+            Some("a fault that --faults names cannot be injected here, and was left out")
         } else if self.lacks_failover() {
             Some("no node replaced a leader that was cut off, so failover was not tested in all runs")
         } else if drawn == 0 {

@@ -257,6 +257,11 @@ impl SearchSpace {
         FaultKind::ALL.iter().copied().filter(|kind| self.has(*kind)).collect()
     }
 
+    /// Returns true if it has this kind of fault because the request names it.
+    pub(super) fn is_named(&self, kind: FaultKind) -> bool {
+        self.has(kind) && matches!(self.request.faults, Some(FaultSet::These(_)))
+    }
+
     pub(super) fn has(&self, kind: FaultKind) -> bool {
         self.faults.iter().any(|selector| selector.kind() == kind)
     }

@@ -17,6 +17,10 @@ pub(super) fn run(task: &Task<'_>, to: &Path) -> Result<Exit, Failure> {
         return Err(Failure::BadArguments(format!("cannot write {name}: {problem}")));
     };
 
+    if Compression::of_name(&name).is_some() {
+        Compression::check_built()?;
+    }
+
     for option in task.args.options_of_checking() {
         tracing::warn!("{option} is not kept in the converted history; give it again when you check {name}");
     }

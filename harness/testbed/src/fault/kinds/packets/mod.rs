@@ -257,6 +257,9 @@ impl Definition for PacketFault {
 
     fn conflict(&self, hit: &Resolved, active: &OtherFaults<'_>) -> Option<String> {
         let links = self.links(hit.nodes(), active.names);
+        if links.is_empty() {
+            return Some("it has no link to another node".to_owned());
+        }
         links.is_subset(&active.cut_links()).then(|| "all of its links are partitioned at the moment".to_owned())
     }
 
