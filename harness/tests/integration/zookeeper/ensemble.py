@@ -105,7 +105,9 @@ class Ensemble:
         for number in numbers:
             self.configure(number, *members, *lines)
             self.launch(number, properties)
-        until("all have a role", lambda: all(self.mode(number) for number in numbers))
+
+        # A standalone ZooKeeper never closes a connection that it accepts before it has a database, so this asks again.
+        until("all have a role", lambda: all(self.mode(number, patience=5) for number in numbers))
 
     def kill(self, number):
         process = self.processes.pop(number)
@@ -125,16 +127,16 @@ class Ensemble:
     def log(self, number):
         return (self.folder / str(number) / "log").read_text()
 
-    def word(self, number, word):
+    def word(self, number, word, patience=PATIENCE):
         try:
-            with socket.create_connection(self.address(number), PATIENCE) as connection:
+            with socket.create_connection(self.address(number), patience) as connection:
                 connection.sendall(word.encode())
                 return connection.makefile().read()
         except OSError:
             return ""
 
-    def mode(self, number):
-        return self.word(number, "srvr").partition("Mode: ")[2].partition("\n")[0]
+    def mode(self, number, patience=PATIENCE):
+        return self.word(number, "srvr", patience).partition("Mode: ")[2].partition("\n")[0]
 
     def leader(self):
         return until("one leads", lambda: next((it for it in self.processes if self.mode(it) == "leader"), None))
