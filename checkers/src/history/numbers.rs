@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use serde_json::Value;
+use serde_json::{Number, Value};
 
 /// The limit up to which a float represents every whole number.
 const MAX_EXACT: f64 = 9_007_199_254_740_992.0;
@@ -124,9 +124,10 @@ pub(super) fn number(token: &str) -> Option<Value> {
         return Some(integer(&format!("{sign}{}{}", decimal.digits, "0".repeat(decimal.power as usize))));
     }
 
-    // Each float stands for one decimal number: the shortest that is rounded to it.
-    let is_exact = Decimal::of(&format!("{:e}", float.abs())).as_ref() == Some(&decimal);
-    let number = serde_json::Number::from_f64(float).filter(|_| is_exact);
+    // Each float stands for one decimal number: the shortest that is rounded to it. Where two are equally near, it is
+    // the one with which the float is written again. The standard library would choose the other.
+    let is_exact = |number: &Number| Decimal::of(number.to_string().trim_start_matches('-')).as_ref() == Some(&decimal);
+    let number = Number::from_f64(float).filter(is_exact);
     Some(number.map_or_else(|| Value::from(format!("{sign}{decimal}")), Value::Number))
 }
 
@@ -193,7 +194,8 @@ mod tests {
             ("1e20", json!("100000000000000000000")),
             ("1E16", json!(10_000_000_000_000_000_u64)),
             ("9007199254740993.0", json!(9_007_199_254_740_993_u64)),
-            ("[0.10,0.10000000000000001]", json!([0.1, "0.10000000000000001"])),
+            ("[783351227930899.2,783351227930899.3]", json!([783_351_227_930_899.2, "783351227930899.3"])),
+            ("[-2.5e-300,0.10,0.10000000000000001]", json!([-2.5e-300, 0.1, "0.10000000000000001"])),
         ] {
             assert_eq!(json(text).expect("it is JSON"), value, "{text}");
         }
