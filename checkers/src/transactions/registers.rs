@@ -384,23 +384,26 @@ impl VersionOrderReason {
 
 /// Checks that a transaction's reads agree with its own operations and with the writers of their values.
 fn check_transaction(store: &TxnStore, key: Key, micros: &[u32], writes: &WriteIndex, builder: &mut GraphBuilder) {
-    let mut expected: Option<(Option<Code>, &str)> = None;
+    let mut written: Option<Code> = None;
+    let mut last_read: Option<Option<Code>> = None;
+
     for &number in micros {
         let micro = &store.micros[number as usize];
         let txn = micro.txn;
         let at = store.txns[micro.txn as usize].ret;
         let value = match micro.act {
             MicroAction::Write(value) => {
-                expected = Some((Some(value), "wrote"));
+                written = Some(value);
                 continue;
             }
             MicroAction::Value(value) => value,
             MicroAction::List { .. } => continue,
         };
 
-        // Within a transaction, a read returns the value that it last wrote or read.
-        if let Some((before, did)) = expected.filter(|(before, _)| *before != value) {
-            builder.anomalies.record(Anomaly::internal(did == "wrote"), at, || {
+        // Within a transaction, a read returns the value that it last wrote, or else the one that it last read.
+        if let Some(before) = written.map(Some).or(last_read).filter(|before| *before != value) {
+            builder.anomalies.record(Anomaly::internal(written.is_some()), at, || {
+                let did = if written.is_some() { "wrote" } else { "read" };
                 let key = store.show_key(key);
                 let before = value_text(store, before);
                 let value = value_text(store, value);
@@ -417,7 +420,7 @@ fn check_transaction(store: &TxnStore, key: Key, micros: &[u32], writes: &WriteI
             });
         }
 
-        expected = Some((value, "read"));
+        last_read = Some(value);
         if let Some(value) = value {
             check_writer(store, key, txn, value, writes, builder);
         }

@@ -123,6 +123,12 @@ fn a_transaction_reads_its_own_write_from_read_committed_on() {
 }
 
 #[test]
+fn a_transaction_still_reads_its_own_write_after_it_has_read_it_once() {
+    let file = edn(&[(0, "txn", "[[:w 1 4]]", "ok"), (1, "txn", "[]", "ok [[:w 1 2] [:r 1 2] [:r 1 4]]")]);
+    assert_judged(&file, Some("rw-register:read-committed"), "invalid", "wrote 2, and then read 4");
+}
+
+#[test]
 fn a_read_of_knossos_without_a_result_is_left_out() {
     assert_judged(
         &edn(&[(0, "txn", "[[:write :x 1]]", "ok"), (1, "txn", "[[:read :x nil]]", "ok")]),
