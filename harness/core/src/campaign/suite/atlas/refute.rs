@@ -16,10 +16,15 @@ const TIME: SignedDuration = SignedDuration::from_secs(15);
 /// Returns workloads with the same reads as this one. In the first all clients meet at a few keys, which shows wrong
 /// orders. The second leaves keys behind, which shows nodes that never agree.
 fn workloads(system: &System, workload: &str) -> [&'static str; 2] {
-    match (reads_locally(system, workload), reads_locally(system, "register-eventual")) {
-        (true, _) => ["register-local", "register-eventual"],
-        (false, true) => ["register"; 2],
-        (false, false) => ["register", "register-eventual"],
+    if reads_locally(system, workload) {
+        return ["register-local", "register-eventual"];
+    }
+
+    let has_second = system.client_binding().workloads().contains(&"register-eventual");
+    if has_second && !reads_locally(system, "register-eventual") {
+        ["register", "register-eventual"]
+    } else {
+        ["register"; 2]
     }
 }
 
@@ -83,14 +88,62 @@ mod tests {
         assert_agrees_with_theory(&System::named("eureka-like").expect("built in"), "register-eventual", 2);
     }
 
+    fn replicas_with_promises() -> Vec<System> {
+        System::all().into_iter().filter(|system| system.replica.is_some() && system.promises.is_some()).collect()
+    }
+
     #[test]
-    #[ignore = "runs in `make test-long`"]
-    fn every_built_in_protocol_has_the_levels_that_it_promises_and_no_others() {
-        for system in System::all().iter().filter(|system| system.replica.is_some() && system.promises.is_some()) {
-            assert_agrees_with_theory(system, "register", DEFAULT_SEEDS);
-            if reads_locally(system, "register-eventual") {
-                assert_agrees_with_theory(system, "register-eventual", DEFAULT_SEEDS);
+    fn every_replica_supports_the_workloads_of_its_search() {
+        for system in replicas_with_promises() {
+            for workload in workloads(&system, "register") {
+                assert!(system.client_binding().workloads().contains(&workload), "{}: {workload}", system.name);
             }
         }
+    }
+
+    /// Defines a test for each system, since each takes minutes.
+    macro_rules! has_the_levels_that_it_promises_and_no_others {
+        ($($test:ident,)+) => {
+            $(
+                #[test]
+                #[ignore = "runs in `make test-long`"]
+                fn $test() {
+                    let system = System::named(&stringify!($test).replace('_', "-")).expect("it is built in");
+                    assert_agrees_with_theory(&system, "register", DEFAULT_SEEDS);
+                    if reads_locally(&system, "register-eventual") {
+                        assert_agrees_with_theory(&system, "register-eventual", DEFAULT_SEEDS);
+                    }
+                }
+            )+
+
+            #[test]
+            fn every_replica_with_promises_has_a_test() {
+                let names = replicas_with_promises().into_iter().map(|system| system.name.replace('-', "_"));
+                assert_eq!(Vec::from_iter(names), [$(stringify!($test)),+]);
+            }
+        };
+    }
+
+    has_the_levels_that_it_promises_and_no_others! {
+        raft,
+        zab,
+        paxos,
+        paxos_learners,
+        multi_paxos,
+        fast_paxos,
+        primary_backup,
+        waro,
+        quorum,
+        quorum_no_repair,
+        quorum_unversioned,
+        eureka_like,
+        consul_like,
+        consul_like_dns,
+        consul_like_datacenters,
+        consul_like_intentions,
+        nacos_like,
+        nacos_like_config,
+        nacos_like_cluster,
+        nacos_like_dns,
     }
 }
