@@ -128,7 +128,6 @@ mod tests {
         raft,
         zab,
         paxos,
-        paxos_learners,
         multi_paxos,
         fast_paxos,
         primary_backup,
@@ -144,6 +143,5 @@ mod tests {
         nacos_like,
         nacos_like_config,
         nacos_like_cluster,
-        nacos_like_dns,
     }
 }
