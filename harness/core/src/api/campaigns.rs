@@ -10,6 +10,8 @@ use grudge_workloads::client::own::Error;
 use serde::Deserialize;
 
 use super::embedded::{Call, TestRun};
+use crate::campaign::explore::LeftOut;
+use crate::campaign::series::SweepSummary;
 
 /// The result of a sweep or a search. It is displayed with the summary of one run for each failure.
 #[derive(Clone, Debug)]
@@ -50,7 +52,7 @@ pub fn sweep<S: AsRef<str>>(seeds: Range<u64>, arguments: impl IntoIterator<Item
     let mut call = Call::new("sim", arguments);
     call.refuse(&["--seed", "--seeds"], "a sweep, which has its seeds")?;
     call.add(format!("--seeds={}..{}", seeds.start, seeds.end));
-    Sweep::read(&call, seeds.end - seeds.start)
+    read_sweep(&call, seeds.end - seeds.start)
 }
 
 /// Searches a system for defects, with the arguments of `grudge explore`. Folders are kept as by
@@ -92,36 +94,22 @@ impl fmt::Display for Campaign {
     }
 }
 
-/// The part of the output of `grudge sim --seeds --json` that is needed here.
-#[derive(Deserialize)]
-struct Sweep {
-    seeds: u64,
-    failures: Vec<FailedSeeds>,
-}
+fn read_sweep(call: &Call, wanted: u64) -> Result<Campaign, Error> {
+    let sweep: SweepSummary = serde_json::from_slice(&call.run()?)?;
 
-#[derive(Deserialize)]
-struct FailedSeeds {
-    seeds: Vec<u64>,
-    run: PathBuf,
-}
-
-impl Sweep {
-    fn read(call: &Call, wanted: u64) -> Result<Campaign, Error> {
-        let sweep: Sweep = serde_json::from_slice(&call.run()?)?;
-
-        let mut failures = Vec::new();
-        for failed in sweep.failures {
-            let run = TestRun::read(&failed.run)?;
-            let small_test = Some(run.folder.join(small_test::FILE_NAME)).filter(|file| file.exists());
-            failures.push(CampaignFailure { run, runs: failed.seeds.len() as u64, small_test });
-        }
-
-        let doubt = format!("it was interrupted after {} of {wanted} seeds", sweep.seeds);
-        Ok(Campaign::of(sweep.seeds, failures, Some(doubt).filter(|_| sweep.seeds < wanted)))
+    let mut failures = Vec::new();
+    for failed in sweep.failures {
+        let folder = failed.run.ok_or("the sweep has reported a failure without a run")?;
+        let run = TestRun::read(folder.as_ref())?;
+        let small_test = Some(run.folder.join(small_test::FILE_NAME)).filter(|file| file.exists());
+        failures.push(CampaignFailure { run, runs: failed.seeds.len() as u64, small_test });
     }
+
+    let doubt = format!("it was interrupted after {} of {wanted} seeds", sweep.seeds);
+    Ok(Campaign::of(sweep.seeds, failures, Some(doubt).filter(|_| sweep.seeds < wanted)))
 }
 
-/// The same of `explore.json`.
+/// The few keys of `explore.json` that are needed here. Readers for all of its types would slow down the build.
 #[derive(Deserialize)]
 struct Search {
     coverage: Counted,
@@ -134,12 +122,6 @@ struct Search {
 #[serde(rename_all = "kebab-case")]
 struct Outlook {
     left_out: Vec<LeftOut>,
-}
-
-#[derive(Deserialize)]
-struct LeftOut {
-    what: Vec<String>,
-    why: String,
 }
 
 #[derive(Deserialize)]
@@ -178,7 +160,7 @@ impl Search {
             });
         }
 
-        let left_out = search.outlook.left_out.iter().map(|it| format!("{}: {}", it.what.join(", "), it.why)).collect();
+        let left_out = search.outlook.left_out.iter().map(LeftOut::sentence).collect();
         Ok(Campaign { left_out, ..Campaign::of(search.coverage.runs, failures, search.doubt) })
     }
 }

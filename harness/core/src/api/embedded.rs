@@ -4,8 +4,10 @@
 //! starts its own binary with a mark in the environment, at which that becomes the harness.
 
 use std::env;
+use std::ffi::OsStr;
 use std::fmt;
 use std::fs;
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -52,14 +54,11 @@ impl fmt::Display for TestRun {
 }
 
 impl TestRun {
-    fn of(results: Results, folder: PathBuf) -> TestRun {
-        let summary = anstream::adapter::strip_str(&terminal::summary(&results, Some(&folder))).to_string();
-        TestRun { verdict: results.verdict, folder, summary }
-    }
-
     pub(super) fn read(folder: &Path) -> Result<TestRun, Error> {
-        let results = Results::read(&RunFolder::open(folder)?)?;
-        Ok(TestRun::of(results, folder.canonicalize()?))
+        let folder = folder.canonicalize()?;
+        let results = Results::read(&RunFolder::open(&folder)?)?;
+        let summary = anstream::adapter::strip_str(&terminal::summary(&results, Some(&folder))).to_string();
+        Ok(TestRun { verdict: results.verdict, folder, summary })
     }
 }
 
@@ -69,7 +68,7 @@ impl TestRun {
 /// # Errors
 /// The arguments are invalid, or the harness has failed. A violation is no error, but the verdict.
 pub fn test<S: AsRef<str>>(arguments: impl IntoIterator<Item = S>) -> Result<TestRun, Error> {
-    run_once(&Call::new("test", arguments))
+    run_once(Call::new("test", arguments))
 }
 
 /// Runs one test in simulation, with the arguments of `grudge sim`, and otherwise as [`test`](fn@test) does.
@@ -77,16 +76,16 @@ pub fn test<S: AsRef<str>>(arguments: impl IntoIterator<Item = S>) -> Result<Tes
 /// # Errors
 /// The arguments are invalid, or the harness has failed.
 pub fn simulate<S: AsRef<str>>(arguments: impl IntoIterator<Item = S>) -> Result<TestRun, Error> {
-    run_once(&Call::new("sim", arguments))
+    run_once(Call::new("sim", arguments))
 }
 
-fn run_once(call: &Call) -> Result<TestRun, Error> {
+fn run_once(mut call: Call) -> Result<TestRun, Error> {
     call.refuse(&["--seeds", "--until-failure", "--shrink"], "a call that returns one run")?;
 
-    let json = call.run()?;
-    let results: Results = serde_json::from_slice(&json)?;
-    let family = if results.environment.simulated { format!("sim-{}", results.test) } else { results.test.clone() };
-    Ok(TestRun::of(results, folder_with(&json, &call.store.join(family))?))
+    let named = tempfile::NamedTempFile::new()?;
+    call.add(format!("--name-folder-in={}", named.path().display()));
+    call.run()?;
+    TestRun::read(OsStr::from_bytes(&fs::read(named.path())?).as_ref())
 }
 
 /// A command that a test asks for.
@@ -132,17 +131,6 @@ impl Call {
         subprocess::check_exit(self.command, &output).map_err(|failure| failure.to_string())?;
         Ok(output.stdout)
     }
-}
-
-/// Finds the run that has these results. It need not be the latest, since other threads may share the store.
-fn folder_with(results: &[u8], family: &Path) -> Result<PathBuf, Error> {
-    let mut folders: Vec<PathBuf> = fs::read_dir(family)?.flatten().map(|entry| entry.path()).collect();
-    folders.retain(|folder| !folder.is_symlink());
-    folders.sort();
-
-    let has_them = |folder: &&PathBuf| fs::read(folder.join("results.json")).is_ok_and(|file| file == results);
-    let folder = folders.iter().rfind(has_them).ok_or_else(|| format!("the run is not in {}", family.display()))?;
-    Ok(folder.canonicalize()?)
 }
 
 /// Takes `--store` out of the arguments, and returns its folder. By default each test has its own.

@@ -12,7 +12,8 @@ use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::stop::{self, Stopper};
 use grudge_testbed::finding::Findings;
 use grudge_testbed::spec::TestSpec;
-use grudge_testbed::store::RunFolder;
+use grudge_testbed::store::{self, RunFolder};
+use serde::{Deserialize, Serialize};
 
 use crate::lab::{Abilities, Job, Lab, Trial};
 
@@ -44,7 +45,7 @@ pub(crate) struct SeriesResults {
 }
 
 /// A seed that has no verdict, since the harness has failed.
-#[derive(serde::Serialize)]
+#[derive(Serialize)]
 pub(crate) struct SeedError {
     pub(crate) seed: u64,
     pub(crate) error: String,
@@ -69,6 +70,24 @@ pub(crate) struct FailureGroup<'a> {
     pub(crate) triage: &'a Triage,
     /// Never empty.
     pub(crate) seeds: Vec<&'a SeedResult>,
+}
+
+/// The output of `grudge sim --seeds --json`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct SweepSummary {
+    pub(crate) failures: Vec<FailedSeeds>,
+    /// The number of seeds that were run.
+    pub(crate) seeds: u64,
+    pub(crate) test: String,
+}
+
+/// A [`FailureGroup`] in a [`SweepSummary`].
+#[derive(Serialize, Deserialize)]
+pub(crate) struct FailedSeeds {
+    /// The folder of the first that was kept.
+    pub(crate) run: Option<String>,
+    pub(crate) seeds: Vec<u64>,
+    pub(crate) triage: Triage,
 }
 
 /// A series that is under way.
@@ -131,6 +150,20 @@ impl SeriesResults {
             groups.entry((triage.class, &triage.shape)).or_insert(new).seeds.push(result);
         }
         groups.into_values().collect()
+    }
+
+    pub(crate) fn summary(&self, spec: &TestSpec) -> SweepSummary {
+        let mut failures = Vec::new();
+        for FailureGroup { triage, seeds } in self.groups() {
+            let folder = seeds.iter().find_map(|result| result.folder.as_ref());
+            failures.push(FailedSeeds {
+                run: folder.map(|folder| store::relative(folder.path())),
+                seeds: seeds.iter().map(|result| result.seed).collect(),
+                triage: triage.clone(),
+            });
+        }
+
+        SweepSummary { failures, seeds: self.runs.len() as u64, test: spec.name() }
     }
 
     /// Returns a checksum of all histories that can be repeated, by which two series can be compared.

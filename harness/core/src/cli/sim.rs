@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::fmt::Write as _;
 use std::ops::Range;
+use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -21,7 +22,6 @@ use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::spec::{self, TestSpec};
 use grudge_testbed::store::{self, RunFolder};
 use jiff::Timestamp;
-use serde_json::{Value, json};
 
 use super::spec_args::SpecArgs;
 use super::{heading, shrink};
@@ -62,6 +62,9 @@ pub(super) struct SimArgs {
     /// Print results.json instead of the summary; of many seeds, the failing ones by their fingerprints
     #[arg(long, help_heading = heading::OUTPUT)]
     json: bool,
+    /// Write the path of the run's folder to this file, for the command that has started this one
+    #[arg(long, value_name = "FILE", hide = true, conflicts_with = "seeds")]
+    name_folder_in: Option<PathBuf>,
 }
 
 pub(super) fn run(args: &SimArgs) -> Result<Exit, Failure> {
@@ -78,6 +81,9 @@ fn run_single(args: &SimArgs, spec: &TestSpec) -> Result<Exit, Failure> {
     let started = Timestamp::now();
     let simulated = sim::run(spec)?;
     let FinishedRun { results, folder } = simulated.save(spec, started, &args.store)?;
+    if let Some(file) = &args.name_folder_in {
+        store::write(file, folder.path().as_os_str().as_bytes())?;
+    }
 
     if args.json {
         terminal::print(&results.to_json()?);
@@ -147,7 +153,7 @@ fn run_sweep(args: &SimArgs, spec: &TestSpec, seeds: Range<u64>) -> Result<Exit,
     drop(status);
 
     match args.json {
-        true => terminal::print_json(&summary_as_json(spec, &results))?,
+        true => terminal::print_json(&results.summary(spec))?,
         false => terminal::print(&summary(spec, &results, begun.elapsed())),
     }
 
@@ -228,14 +234,6 @@ fn reproduce_command(seed: u64, args: impl IntoIterator<Item = String>) -> Strin
     }
 
     format!("{} --seed {seed}", words.join(" "))
-}
-
-fn summary_as_json(spec: &TestSpec, results: &SeriesResults) -> Value {
-    let failures = results.groups().into_iter().map(|FailureGroup { triage, seeds }| {
-        let run = seeds.iter().find_map(|trial| trial.folder.as_ref()).map(|folder| store::relative(folder.path()));
-        json!({ "triage": triage, "seeds": Value::from_iter(seeds.iter().map(|trial| trial.seed)), "run": run })
-    });
-    json!({ "test": spec.name(), "seeds": results.runs.len(), "failures": Value::from_iter(failures) })
 }
 
 fn summary(spec: &TestSpec, results: &SeriesResults, wall: Duration) -> String {

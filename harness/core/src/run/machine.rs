@@ -5,7 +5,7 @@ use grudge_linux::tasks::join_all;
 use grudge_linux::{disk, sandbox};
 use grudge_testbed::cluster::doctor::{self, CapabilityState};
 use grudge_testbed::console::exit::Failure;
-use grudge_testbed::fault::{FaultKind, Preparation};
+use grudge_testbed::fault::{self, FaultKind, Preparation};
 use grudge_testbed::spec::TestSpec;
 
 /// The treatment of a fault that this machine cannot inject.
@@ -53,10 +53,22 @@ pub(super) async fn fit(mut spec: TestSpec, unsupported: Unsupported) -> Result<
     Ok(spec)
 }
 
-/// Refuses a test that records calls on files, or waits for one, if this build cannot see them.
-pub(super) fn check_disk_layer(spec: &TestSpec) -> Result<(), Failure> {
-    if !disk::IS_BUILT && spec.preparations().contains(&Preparation::DiskLayer) {
+/// Refuses a test that records calls on files, or waits for one, if they cannot be seen here.
+pub(super) async fn check_disk_layer(spec: &TestSpec, is_local: bool) -> Result<(), Failure> {
+    if !spec.preparations().contains(&Preparation::DiskLayer) {
+        return Ok(());
+    }
+    if !disk::IS_BUILT {
         return Err(Failure::left_out("the file system that sees calls on files", "disks"));
+    }
+
+    // The faults that need the layer were tried already, and hosts try it themselves.
+    let was_tried = fault::preparations(spec.kinds()).contains(&Preparation::DiskLayer);
+    if is_local
+        && !was_tried
+        && let Some((_, problem)) = problem_of(FaultKind::Disk, sandbox::is_bare()).await
+    {
+        return Err(anyhow!("calls on files cannot be seen on this machine: {problem}").into());
     }
     Ok(())
 }

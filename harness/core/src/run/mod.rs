@@ -82,7 +82,7 @@ pub(crate) fn test_with(
         // Hosts try their faults themselves.
         let wanted = spec.kinds();
         let spec = if deployment.is_local() { machine::fit(spec, unsupported).await? } else { spec };
-        machine::check_disk_layer(&spec)?;
+        machine::check_disk_layer(&spec, deployment.is_local()).await?;
 
         let left_out = wanted.difference(&spec.kinds()).copied().collect();
         PreparedRun::new(spec, deployment, store)?.without(left_out).of_row(row).run(stop).await

@@ -28,6 +28,7 @@ use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 
+use crate::console::exit;
 use crate::system::{System, SystemError};
 pub use network::{network, packets, partitions, resets};
 
@@ -72,8 +73,7 @@ impl CapabilityState {
     }
 
     fn left_out(what: &str, feature: &str) -> CapabilityState {
-        let remedy = format!("build it with the feature `{feature}` of the crate `grudge`");
-        CapabilityState::degraded(format!("this build lacks {what}"), &remedy)
+        CapabilityState::degraded(format!("this build lacks {what}"), &exit::how_to_build_with(feature))
     }
 
     fn missing(why: impl Into<String>, remedy: &str) -> CapabilityState {

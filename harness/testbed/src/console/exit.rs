@@ -51,9 +51,7 @@ pub enum Failure {
 impl Failure {
     /// Refuses something that needs a feature which this build does not have.
     pub fn left_out(what: &str, feature: &str) -> Failure {
-        Failure::BadArguments(format!(
-            "this build lacks {what}: build it with the feature `{feature}` of the crate `grudge`"
-        ))
+        Failure::BadArguments(format!("this build lacks {what}: {}", how_to_build_with(feature)))
     }
 
     /// Returns the matching exit code.
@@ -64,4 +62,9 @@ impl Failure {
             Failure::Harness(_) => Exit::HarnessFailed,
         }
     }
+}
+
+/// Returns the advice for a build that lacks a feature.
+pub(crate) fn how_to_build_with(feature: &str) -> String {
+    format!("build it with the feature `{feature}` of the crate `grudge`")
 }

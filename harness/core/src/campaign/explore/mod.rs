@@ -46,6 +46,7 @@ pub(crate) use planner::Mechanism;
 use planner::Planner;
 pub(crate) use report::SearchReport;
 use search::Search;
+pub(crate) use space::LeftOut;
 pub(crate) use space::SearchRequest;
 use space::SearchSpace;
 
@@ -128,7 +129,7 @@ impl Exploration<'_> {
         let time = self.shrink.unwrap_or(budget.left().max(self.time_for_shrinking()));
         let defects = defects::of(discoveries, self, &mut lab, &folder, Budget::of(time))?;
 
-        let report = SearchReport {
+        let mut report = SearchReport {
             system: planner.space.base().system.to_string(),
             simulated: !lab.abilities().runs_programs,
             started,
@@ -137,14 +138,15 @@ impl Exploration<'_> {
             side_by_side: lab.width(),
             without,
             interrupted: interrupt::requested(),
-            lacks_named_fault,
             measurements,
             missed_election,
             outlook: coverage.outlook(&planner),
             coverage,
             defects,
             folder: store::relative(&folder),
+            doubt: None,
         };
+        report.doubt = report.find_doubt(lacks_named_fault);
         report.save(&folder)?;
         Ok(report)
     }

@@ -29,9 +29,6 @@ pub(crate) struct SearchReport {
     pub(super) side_by_side: usize,
     pub(super) without: Vec<Mechanism>,
     pub(super) interrupted: bool,
-    /// Set if a fault that was asked for by name cannot be injected here.
-    #[serde(skip)]
-    pub(super) lacks_named_fault: bool,
     pub(super) measurements: Measurements,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) missed_election: Option<MissedElection>,
@@ -39,25 +36,20 @@ pub(crate) struct SearchReport {
     pub(super) coverage: Coverage,
     pub(super) outlook: Outlook,
     pub(super) folder: String,
-}
-
-/// The report as its file has it.
-#[derive(Serialize)]
-struct WithDoubt<'a> {
-    #[serde(flatten)]
-    report: &'a SearchReport,
     /// The reason for the verdict `unknown`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    doubt: Option<&'static str>,
+    pub(super) doubt: Option<&'static str>,
 }
 
 impl SearchReport {
     /// Returns the reason why the search says nothing although it has found no defect, if so.
-    pub(super) fn doubt(&self) -> Option<&'static str> {
+    pub(super) fn find_doubt(&self, lacks_named_fault: bool) -> Option<&'static str> {
         let drawn = self.coverage.runs - self.coverage.measuring_runs + self.coverage.failed_starts();
-        if self.interrupted {
+        if !self.defects.is_empty() {
+            None
+        } else if self.interrupted {
             Some("the search was interrupted")
-        } else if self.lacks_named_fault {
+        } else if lacks_named_fault {
             Some("a fault that --faults names cannot be injected here, and was left out")
         } else if self.lacks_failover() {
             Some("no node replaced a leader that was cut off, so failover was not tested in all runs")
@@ -81,7 +73,7 @@ impl SearchReport {
     }
 
     pub(crate) fn exit(&self) -> Exit {
-        match self.doubt() {
+        match self.doubt {
             _ if !self.defects.is_empty() => Exit::Invalid,
             Some(_) => Exit::Unknown,
             None => Exit::Valid,
@@ -89,8 +81,7 @@ impl SearchReport {
     }
 
     pub(crate) fn to_json(&self) -> Result<String> {
-        let doubted = WithDoubt { report: self, doubt: self.doubt().filter(|_| self.defects.is_empty()) };
-        Ok(json::pretty(&doubted).context("cannot write the search's report as JSON")? + "\n")
+        Ok(json::pretty(self).context("cannot write the search's report as JSON")? + "\n")
     }
 
     /// Writes it to the folder of its search, and points `latest` at that.

@@ -17,7 +17,7 @@ use jiff::SignedDuration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::chance::Chance;
 use crate::lab::Abilities;
@@ -96,7 +96,7 @@ pub(crate) struct SearchRequest {
 }
 
 /// Something that the search does not try.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct LeftOut {
     pub(super) what: Vec<String>,
     pub(super) why: String,

@@ -7,6 +7,7 @@ use grudge_testbed::console::names::{counted, quoted};
 use grudge_testbed::console::program;
 use grudge_testbed::nemesis::{Repeat, Step};
 
+use super::LeftOut;
 use super::SearchReport;
 use super::defects::{Defect, Sign};
 use crate::campaign::shrink::Reliability;
@@ -29,7 +30,7 @@ impl SearchReport {
         }
 
         lines.push(String::new());
-        lines.push(match (self.defects.len(), self.doubt()) {
+        lines.push(match (self.defects.len(), self.doubt) {
             (0, None) => "verdict: no defect found".to_owned(),
             (0, Some(doubt)) => format!("verdict: unknown: {doubt}"),
             (count, _) => format!("verdict: invalid: {}", counted(count, "defect")),
@@ -89,7 +90,7 @@ impl SearchReport {
                 lines.push(format!("{title}: {}", names(all)));
             }
         }
-        lines.extend(outlook.left_out.iter().map(|it| format!("left out: {}: {}", names(&it.what), it.why)));
+        lines.extend(outlook.left_out.iter().map(|it| format!("left out: {}", it.sentence())));
 
         for (title, setbacks) in [
             ("did not recover, which this test does not count", &coverage.not_recovered),
@@ -189,6 +190,12 @@ fn step_line(number: usize, step: &Step) -> String {
 fn counts(counts: &BTreeMap<impl Display, u64>) -> String {
     let all: Vec<String> = counts.iter().map(|(name, count)| format!("{name} ({count})")).collect();
     if all.is_empty() { "none".to_owned() } else { all.join(", ") }
+}
+
+impl LeftOut {
+    pub(crate) fn sentence(&self) -> String {
+        format!("{}: {}", names(&self.what), self.why)
+    }
 }
 
 fn names(all: &[String]) -> String {

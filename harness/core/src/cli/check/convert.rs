@@ -17,7 +17,8 @@ pub(super) fn run(task: &Task<'_>, to: &Path) -> Result<Exit, Failure> {
         return Err(Failure::BadArguments(format!("cannot write {name}: {problem}")));
     };
 
-    if Compression::of_name(&name).is_some() {
+    let compression = Compression::of_name(&name);
+    if compression.is_some() {
         Compression::check_built()?;
     }
 
@@ -35,23 +36,23 @@ pub(super) fn run(task: &Task<'_>, to: &Path) -> Result<Exit, Failure> {
             Some(damage) => {
                 Err(Failure::BadArguments(format!("the history is malformed ({damage}); nothing was written")))
             }
-            None => create(task, to, &|sink| log.convert(sink, format)),
+            None => create(task, to, compression, &|sink| log.convert(sink, format)),
         };
     }
 
     let input = &task.inputs[0];
     let recording = Recording::with(|| input.open(), input.format(), task.readings.of_events.clone())
         .map_err(|error| task.misfit(0, &format!("{}: {error}", input.name())))?;
-    create(task, to, &|sink| recording.convert(sink, format))
+    create(task, to, compression, &|sink| recording.convert(sink, format))
 }
 
-fn create(task: &Task<'_>, to: &Path, history: Content<'_>) -> Result<Exit, Failure> {
+fn create(task: &Task<'_>, to: &Path, compression: Option<Compression>, history: Content<'_>) -> Result<Exit, Failure> {
     let name = to.display().to_string();
 
     // An existing file may be the one that is read.
     let mut sink =
         File::create_new(to).map_err(|error| Failure::BadArguments(format!("cannot write {name}: {error}")))?;
-    let written = match Compression::of_name(&name) {
+    let written = match compression {
         Some(compression) => compression.write(sink, history),
         None => history(&mut sink),
     };
