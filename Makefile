@@ -24,6 +24,7 @@
 # make bench-replicas  the built-in replicas beside ZooKeeper and etcd: most of an hour, as root; ONLY=rates for one scenario,
 #                      and GRUDGE_BEFORE=PATH for another binary beside this one
 # make bench-runner    how many operations a second the runner records, by itself, and that its memory does not grow
+# make bench-programs  the speed of simulated programs; MODE=repeat or museum for whether they repeat and find
 # make bench-shrink    whether small tests fail again, and reports draw their faults; MODE=museum on real processes
 # make bench-triage    whether each planted bug keeps its fingerprint; MODE=museum or MODE=replay on real processes: hours
 
@@ -41,7 +42,7 @@ GRUDGE := target/release/grudge
 DEMO_GRUDGE := target/demo/grudge-core
 DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
 
-.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-build bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-maelstrom bench-network bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
+.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-build bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-maelstrom bench-network bench-programs bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
 	cargo build --profile demo --locked -p grudge-core --features zab
@@ -77,6 +78,9 @@ bench-logs: build
 
 bench-maelstrom: build
 	python3 harness/benches/maelstrom.py $(GRUDGE) $(NODE)
+
+bench-programs: build
+	python3 -B harness/benches/programs.py $(GRUDGE) $(or $(filter-out sim,$(MODE)),speed)
 
 bench-shrink: build
 	python3 -B harness/benches/shrink.py $(GRUDGE) $(or $(filter-out sim,$(MODE)),planted)
@@ -145,7 +149,7 @@ test test-long: nextest $(if $(GRUDGE_REQUIRE),test-setup)
 # The crates with uncommitted changes, or else all.
 CRATES := checkers nodes workloads harness
 CRATE ?= $(or $(shell git status --porcelain -- $(CRATES) 2>/dev/null | cut -c 4- | tr -d '"' | cut -d / -f 1 | sort -u),$(CRATES))
-PACKAGES = $(subst grudge-harness*,grudge grudge-core grudge-linux grudge-reports grudge-testbed,$(patsubst %,grudge-%*,$(CRATE)))
+PACKAGES = $(subst grudge-harness*,grudge grudge-core grudge-linux grudge-reports grudge-testbed grudge-world,$(patsubst %,grudge-%*,$(CRATE)))
 
 quick: nextest fmt
 	cargo nextest run $(TESTS) --profile quick $(foreach package,$(PACKAGES),--filterset 'package($(package))')
@@ -219,6 +223,7 @@ ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/build.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
+	  harness/benches/programs.py harness/world/tests harness/tests/integration/programs \
 	  harness/pins harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 
 # The programs that are part of the binary.

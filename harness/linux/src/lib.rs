@@ -12,6 +12,7 @@ pub mod resting_thread;
 pub mod rooted;
 pub mod sandbox;
 pub mod seccomp;
+pub mod simulation;
 pub mod tasks;
 pub mod thread_stopper;
 pub mod traceless;

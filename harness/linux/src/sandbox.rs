@@ -188,7 +188,7 @@ pub fn enter(network: Network) -> Result<Privilege, SandboxError> {
 
 /// Returns true if this process has entered a sandbox, so that its mounts end with it.
 pub fn is_entered() -> bool {
-    ENTERED.load(Ordering::SeqCst)
+    ENTERED.load(Ordering::SeqCst) || crate::simulation::is_inside()
 }
 
 /// Does what [`enter`] does with a network of its own if the kernel allows that, and what [`keep`] does otherwise.

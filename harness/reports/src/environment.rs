@@ -27,11 +27,51 @@ pub struct Environment {
     pub parameters: ParameterValues,
     /// Set for a run in simulation.
     pub simulated: bool,
+    /// The record of the world, if the run has simulated programs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub world: Option<WorldRecord>,
     /// The longest time in seconds for which the harness got no processor.
     pub longest_stall: f64,
     /// The faults of `all` or `usual` that the machine cannot inject.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<FaultKind>,
+}
+
+/// What a simulation of programs has recorded of itself.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub struct WorldRecord {
+    /// A hash of the thread, the time and the place of each system call of nodes and clients, and of all that they sent.
+    pub digest: String,
+    /// The number of those calls.
+    pub calls: u64,
+    /// The simulated time, with the start of the cluster.
+    pub seconds: f64,
+    /// The model of the real processor.
+    pub processor: String,
+    /// The number of processors that each node has had.
+    pub processors: u32,
+    /// Set if programs could not learn that the processor has instructions for random numbers.
+    pub traps_cpuid: bool,
+    /// Whether another run of the test has had the same digest; absent if there was none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub has_repeated: Option<bool>,
+    /// The first point at which the two differ, and what may be the reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub difference: Option<String>,
+}
+
+impl WorldRecord {
+    /// Describes it in a line.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        let repetition = match self.has_repeated {
+            Some(true) => ", the same in a second run",
+            Some(false) => ", another in a second run",
+            None => "",
+        };
+        format!("digest of {} system calls: {}{repetition}\n", self.calls, self.digest)
+    }
 }
 
 /// Returns the version of Grudge, with its commit if `make` has built it.

@@ -15,6 +15,7 @@ use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::verdict::Verdict;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::program;
+use grudge_testbed::fault::BackendKind;
 use grudge_testbed::finding::Findings;
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::spec::TestSpec;
@@ -50,8 +51,8 @@ mod test_text;
 mod triage;
 
 pub use crash_reason::CrashReason;
-pub use environment::Environment;
 pub use environment::version;
+pub use environment::{Environment, WorldRecord};
 pub use headline::first_line;
 pub use receipt::RecordedReceipt;
 pub use row_result::RowResult;
@@ -254,6 +255,16 @@ impl Results {
         maelstrom::pages::write(self, folder.path())?;
         store::write(&folder.html(), html::page(&run).as_bytes())?;
         store::write(&folder.junit(), junit::render(self)?.as_bytes())
+    }
+
+    /// Returns the kind of world in which its run can be repeated on this machine.
+    #[must_use]
+    pub fn backend(&self) -> BackendKind {
+        match self.environment.world {
+            Some(_) => BackendKind::Programs,
+            None if self.environment.simulated => BackendKind::Simulation,
+            None => BackendKind::Processes,
+        }
     }
 
     /// Returns the results as JSON.

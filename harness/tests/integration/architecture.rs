@@ -41,9 +41,10 @@ fn crates_depend_only_on_permitted_crates() {
         ("nodes", &[CORE, RAFT, PROTOCOLS, "grudge-nodes-zab", "grudge-nodes-etcd", "grudge-nodes-registries"]),
         ("workloads", &[CHECKERS]),
         ("harness/linux", &[]),
+        ("harness/world", &[LINUX]),
         ("harness/testbed", &[CHECKERS, WORKLOADS, "grudge-nodes", LINUX]),
         ("harness/reports", &[CHECKERS, WORKLOADS, LINUX, TESTBED]),
-        ("harness/core", &[CHECKERS, WORKLOADS, "grudge-nodes", LINUX, TESTBED, REPORTS]),
+        ("harness/core", &[CHECKERS, WORKLOADS, "grudge-nodes", LINUX, TESTBED, REPORTS, "grudge-world"]),
         ("harness", &[LINUX, TESTBED, REPORTS, "grudge-core"]),
     ];
 

@@ -21,6 +21,7 @@ mod museum;
 mod nights;
 mod own_code;
 mod own_system;
+mod programs;
 mod protocols;
 mod released_paths;
 mod releases;

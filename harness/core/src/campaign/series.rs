@@ -217,7 +217,7 @@ impl Progress<'_> {
 
     /// Counts a seed that could not be run. That ends the series if the other seeds would fare no better.
     fn count_error(&mut self, seed: u64, failure: Failure) -> Result<(), Failure> {
-        if self.abilities.repeats_exactly || matches!(failure, Failure::BadArguments(_)) {
+        if !self.abilities.runs_programs || matches!(failure, Failure::BadArguments(_)) {
             return Err(failure);
         }
 

@@ -23,8 +23,8 @@ const AFTER_HELP: &str = "\
 Example:
   grudge explain store/sim-raft-register/latest
 
-A simulated run is continued from many of its moments with other random choices, to find the event at which the \
-violation became likely. A run on real processes is repeated without each of its faults; shrink a long one first.
+A run of simulated replicas is continued from many of its moments with other random choices, to find the event at which the \
+violation became likely. Any other run is repeated without each of its faults; shrink a long one first.
 
 Exit codes: 0 the explanation was written, 2 the violation did not come back in time, 254 bad arguments, 255 grudge \
 itself failed.";
@@ -69,7 +69,7 @@ pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
     let status = StatusLine::new(&terminal::escaped(&format!("explaining {symptom}")));
     let budget = Budget::of(args.budget.unsigned_abs());
 
-    let backend = if results.environment.simulated { BackendKind::Simulation } else { BackendKind::Processes };
+    let backend = results.backend();
     let lab = &mut Lab::new(backend, args.jobs.map(usize::from), Folders::Temporary(folder.path().to_owned()));
 
     let store = folder.path().join("tries");
@@ -78,7 +78,7 @@ pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
     drop(status);
 
     let Some(explanation) = explanation else {
-        terminal::print_error(match results.environment.simulated {
+        terminal::print_error(match backend == BackendKind::Simulation {
             true => "the time ended first, or the run was simulated by another release; try a larger --budget",
             false => "the violation did not come back, or the time ended first; try more --tries or --budget",
         });

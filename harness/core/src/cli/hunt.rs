@@ -177,8 +177,8 @@ fn save_reduced_test(
     let findings = Findings::of(trial.judgements());
     let name = value_name(&row.bug);
 
-    match shrink::in_simulation(lab, &spec, &trial.schedule()?, findings, shrink::DEFAULT_SEEDS, budget.unsigned_abs())?
-    {
+    let seeds = shrink::default_seeds(lab.backend());
+    match shrink::in_simulation(lab, &spec, &trial.schedule()?, findings, seeds, budget.unsigned_abs())? {
         Some(small) => store::write(&folder.join(format!("{name}.toml")), small.text()?.as_bytes())?,
         None => terminal::print_error(&format!(
             "{name}: the violation could not be reproduced from its recorded faults, so it was not shrunk"

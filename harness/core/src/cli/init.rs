@@ -25,6 +25,7 @@ use grudge_workloads::operation::is_timeout;
 use jiff::SignedDuration;
 
 use crate::lab::Lab;
+use crate::run::programs;
 
 /// The length of the load of the trial, and the time for which its recovery may make no progress.
 const TRIAL_TIME: SignedDuration = SignedDuration::from_secs(2);
@@ -90,7 +91,12 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
 
     let is_slow = trial.as_ref().is_ok_and(|results| results.spec.timeout == SLOW_TIMEOUT && !has_timeouts(results));
     let (exit, findings) = match trial {
-        Ok(results) => judge(&system, &results, &store.join(results.spec.name()).join("latest")),
+        Ok(results) => match judge(&system, &results, &store.join(results.spec.name()).join("latest")) {
+            (Exit::Valid, findings) => {
+                (Exit::Valid, format!("{findings}\n{}", try_simulation(&results.spec, &store, &name)))
+            }
+            failed => failed,
+        },
         Err(Failure::Harness(error)) => (Exit::Unknown, advice::on_start(&system, &format!("{error:#}"))),
         Err(refusal) => return Err(refusal),
     };
@@ -156,6 +162,27 @@ fn try_out(system: &System, store: &Path) -> Result<Results, Failure> {
         return run(TestSpec { timeout: SLOW_TIMEOUT, ..trial });
     }
     Ok(results)
+}
+
+/// Simulates the trial twice, and says whether the system works there and repeats.
+fn try_simulation(trial: &TestSpec, store: &Path, name: &str) -> String {
+    let _status = StatusLine::new("trying the system in simulation");
+    let usual = TestSpec::usual(trial.system.clone(), None, trial.seed, BackendKind::Programs);
+    let trial = TestSpec { rate: usual.rate, ..trial.clone() };
+
+    let twice = programs::run(&trial, None, store).and_then(|first| match first.results.verdict {
+        Verdict::Valid => programs::repeat(&first.folder, &trial, store),
+        _ => Ok(first),
+    });
+    let obstacle = match twice {
+        Ok(run) if run.results.verdict != Verdict::Valid => run.results.headline(),
+        Ok(run) => match run.results.environment.world.and_then(|world| world.difference) {
+            Some(difference) => return format!("It runs in simulation, but does not repeat there: {difference}."),
+            None => return format!("It also runs in simulation, where a seed repeats a run: grudge sim {name}"),
+        },
+        Err(failure) => failure.to_string(),
+    };
+    format!("It does not run in simulation: {obstacle}")
 }
 
 fn has_timeouts(results: &Results) -> bool {

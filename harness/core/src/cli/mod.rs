@@ -20,6 +20,7 @@ mod client;
 mod clock;
 mod completions;
 mod container;
+mod debug;
 mod disk;
 mod doctor;
 mod explain;
@@ -50,6 +51,7 @@ mod suite;
 mod test;
 mod try_client;
 mod up;
+mod world;
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -117,6 +119,8 @@ enum Command {
     Shrink(shrink::ShrinkArgs),
     /// Find what had to happen for the violation of a run, and add that to its report
     Explain(explain::ExplainArgs),
+    /// Repeat a simulated run up to a moment, and look at a node there
+    Debug(debug::DebugArgs),
     /// Name the release of a system in which the verdict of a test has changed
     Bisect(Box<bisect::BisectArgs>),
     /// Run a suite file: many tests with one time budget, for nightly CI
@@ -164,6 +168,12 @@ enum Command {
     /// Serve the filesystem under a node's data folder that injects disk faults; reads requests from standard input
     #[command(hide = true)]
     Disk(disk::DiskArgs),
+    /// Be the world of a simulated run of programs
+    #[command(hide = true)]
+    World(Box<world::WorldArgs>),
+    /// Be the harness inside such a world
+    #[command(hide = true)]
+    Guest,
 }
 
 /// Returns the definition of the command line, for completions, man pages and tests of the documentation.
@@ -240,6 +250,9 @@ fn dispatch(command: Command) -> Result<Exit, Failure> {
         Command::Hold(args) => hold::run(&args),
         Command::Disk(args) => disk::run(&args),
         Command::Container(args) => container::run(&args),
+        Command::Debug(args) => debug::run(&args),
+        Command::World(args) => world::run(&args),
+        Command::Guest => world::guest(),
         Command::Init(args) => init::run(&args),
     }
 }

@@ -6,16 +6,19 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::Args;
 use grudge_checkers::verdict::Verdict;
+use grudge_reports::Results;
 use grudge_reports::{first_line, terminal};
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::interrupt;
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::store;
+use grudge_testbed::store::RunFolder;
 use grudge_testbed::store::json;
 
 use super::recorded_system::RecordedSystemArgs;
 use crate::campaign::replay::{ReplayMode, ReplaySummary, ReplayTry, StoredRun, open_run};
 use crate::lab::{Folders, Lab};
+use crate::run::{programs, sim};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -37,6 +40,9 @@ pub(super) struct ReplayArgs {
     /// Replay in simulation; the first try uses the run's seed, each further one the next seed
     #[arg(long)]
     sim: bool,
+    /// Replay a simulated run of programs on real processes; by default it is repeated exactly
+    #[arg(long, conflicts_with = "sim")]
+    real: bool,
     /// What triggers each replayed fault [default: time with --sim, else script if the test has one, else landmarks]
     #[arg(long, value_name = "WHAT")]
     by: Option<ReplayMode>,
@@ -63,7 +69,19 @@ pub(super) fn run(args: &ReplayArgs) -> Result<Exit, Failure> {
         return Err(Failure::BadArguments(format!("--bisect needs a run that is invalid, and {run} is {verdict}")));
     }
 
-    let replayed = args.system.apply(&mut recorded.spec, &folder).and_then(|()| replay(args, &recorded));
+    let recorded_in = Results::read(&folder)?.backend();
+    let original = recorded.spec.clone();
+    let replayed = args.system.apply(&mut recorded.spec, &folder).and_then(|()| {
+        let backend = match recorded_in {
+            BackendKind::Programs if !args.real => BackendKind::Programs,
+            _ if args.sim => sim::backend_for(&recorded.spec),
+            _ => BackendKind::Processes,
+        };
+
+        let is_unchanged = args.by.is_none() && recorded.spec == original;
+        let is_exact = (recorded_in, backend) == (BackendKind::Programs, BackendKind::Programs) && is_unchanged;
+        replay(args, &recorded, backend, is_exact.then_some(&folder))
+    });
     let replayed = match replayed {
         // A commit in which the system does not even start cannot be judged.
         Err(failure @ Failure::Harness(_)) if args.bisect => {
@@ -87,8 +105,13 @@ pub(super) fn run(args: &ReplayArgs) -> Result<Exit, Failure> {
 
 /// Runs the tries. After the replay of a violation, `latest` is the last try that has shown it again, or else stays as
 /// it was, so that the next command still finds a failure there. A bisection never moves it.
-fn replay(args: &ReplayArgs, recorded: &StoredRun) -> Result<ReplaySummary, Failure> {
-    let backend = if args.sim { BackendKind::Simulation } else { BackendKind::Processes };
+/// `exactly` is the folder of a run that is to be repeated as it was.
+fn replay(
+    args: &ReplayArgs,
+    recorded: &StoredRun,
+    backend: BackendKind,
+    exactly: Option<&RunFolder>,
+) -> Result<ReplaySummary, Failure> {
     let mut lab = Lab::new(backend, Some(1), Folders::Lasting(args.store.clone())).with_log();
 
     let family = format!("{}{}", lab.abilities().folder_prefix, recorded.spec.name());
@@ -96,7 +119,10 @@ fn replay(args: &ReplayArgs, recorded: &StoredRun) -> Result<ReplaySummary, Fail
 
     interrupt::install_handlers().context("cannot install signal handlers")?;
     let mode = args.by.unwrap_or_else(|| recorded.best_mode(lab.abilities()));
-    let replayed = recorded.replay(mode, &mut lab, args.tries, &args.store);
+    let replayed = match exactly {
+        Some(folder) => recorded.repeat(args.tries, || programs::repeat(folder, &recorded.spec, &args.store)),
+        None => recorded.replay(mode, &mut lab, args.tries, &args.store),
+    };
 
     let before = latest.ok().filter(|run| run.is_dir() && !run.ends_with("latest"));
     let wanted = match &replayed {
@@ -134,6 +160,9 @@ fn summary(replayed: &ReplaySummary) -> String {
         if let Some(line) = one.verdict.reason().map(first_line) {
             let _ = writeln!(text, "  {line}");
         }
+        if let Some(difference) = &one.difference {
+            let _ = writeln!(text, "  {difference}");
+        }
         let _ = writeln!(text, "  run: {}", one.run.display());
     }
 
@@ -153,8 +182,13 @@ mod tests {
     #[test]
     fn a_bisection_skips_a_commit_that_is_neither_good_nor_bad() {
         let exit_after = |verdict: &Verdict, came_back| {
-            let tries =
-                vec![ReplayTry { ended: String::new(), came_back, run: "run".into(), verdict: verdict.clone() }];
+            let tries = vec![ReplayTry {
+                ended: String::new(),
+                came_back,
+                run: "run".into(),
+                difference: None,
+                verdict: verdict.clone(),
+            }];
             exit(&ReplaySummary { recorded: String::new(), came_back: 0, left_out: Vec::new(), tries }, true)
         };
 
@@ -172,6 +206,7 @@ mod tests {
             ended: "valid".to_owned(),
             came_back,
             run: "store/zab-lock/x".into(),
+            difference: None,
             verdict: Verdict::Unknown { reason: "too short\nby far".to_owned() },
         };
 

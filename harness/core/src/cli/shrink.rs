@@ -10,6 +10,7 @@ use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::interrupt;
 use grudge_testbed::console::names::counted;
 use grudge_testbed::console::status::StatusLine;
+use grudge_testbed::fault::BackendKind;
 use grudge_testbed::finding::Findings;
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::spec::{self, TestSpec};
@@ -18,18 +19,25 @@ use jiff::SignedDuration;
 use super::recorded_system::RecordedSystemArgs;
 use crate::campaign::replay::open_run;
 use crate::campaign::shrink::{FailedRun, Goal, Origin, Original, SearchEnd, Shrinker, ShrunkTest};
-use crate::lab::Lab;
+use crate::lab::{Folders, Lab};
 use crate::run::sim;
 
-/// Default number of other seeds per candidate in simulation.
-pub(super) const DEFAULT_SEEDS: u64 = 16;
 /// Default number of runs per candidate on real processes.
 const DEFAULT_TRIES: u64 = 3;
 
-/// Default time limit in simulation.
-pub(super) const DEFAULT_BUDGET: Duration = Duration::from_secs(120);
-/// Default time limit on real processes.
-const DEFAULT_REAL_BUDGET: Duration = Duration::from_secs(1_800);
+/// Returns the default number of other seeds per candidate in a simulation.
+pub(super) fn default_seeds(backend: BackendKind) -> u64 {
+    if backend == BackendKind::Programs { 4 } else { 16 }
+}
+
+/// Returns the default time limit.
+pub(super) fn default_budget(backend: BackendKind) -> Duration {
+    Duration::from_secs(match backend {
+        BackendKind::Simulation => 120,
+        BackendKind::Programs => 600,
+        BackendKind::Processes | BackendKind::Hosts => 1_800,
+    })
+}
 
 const AFTER_HELP: &str = "\
 Example:
@@ -53,10 +61,10 @@ pub(super) struct ShrinkArgs {
     /// Run candidates on real processes, without trying the simulation first
     #[arg(long)]
     real: bool,
-    /// Seeds or runs to try per candidate [default: 16 seeds, on real processes 3 runs]
+    /// Seeds or runs to try per candidate [default: 16 seeds, for simulated programs 4, on real processes 3 runs]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1000))]
     tries: Option<u64>,
-    /// Time limit [default: 2m, on real processes 30m]
+    /// Time limit [default: 2m, for simulated programs 10m, on real processes 30m]
     #[arg(long, value_name = "T", value_parser = spec::parse_duration)]
     budget: Option<SignedDuration>,
     /// Number of runs at a time [default: one simulation per core, or one cluster]
@@ -116,12 +124,14 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
 /// Returns a small test: from the simulation if the failure shows there, and otherwise from real processes.
 fn search(args: &ShrinkArgs, run: &FailedRun, results: &Results) -> Result<Option<ShrunkTest>, Failure> {
     let FailedRun { spec, schedule, kind, simulated } = run;
-    let budget = |default| args.budget.map_or(default, SignedDuration::unsigned_abs);
+    let budget = |backend| args.budget.map_or(default_budget(backend), SignedDuration::unsigned_abs);
     let jobs = args.jobs.map(usize::from);
 
-    if !args.real && sim::can_simulate(spec) {
-        let seeds = args.tries.unwrap_or(DEFAULT_SEEDS);
-        match in_simulation(Lab::simulator(jobs), spec, schedule, kind.clone(), seeds, budget(DEFAULT_BUDGET)) {
+    let backend = if *simulated { results.backend() } else { BackendKind::Simulation };
+    if !args.real && (backend == BackendKind::Programs || sim::can_simulate(spec)) {
+        let seeds = args.tries.unwrap_or(default_seeds(backend));
+        let lab = Lab::new(backend, jobs, Folders::Temporary(args.run.clone()));
+        match in_simulation(lab, spec, schedule, kind.clone(), seeds, budget(backend)) {
             Ok(Some(small)) => return Ok(Some(small)),
             missed if *simulated || interrupt::requested() => return missed,
             _ => terminal::print_status("the simulation does not show this failure, so real processes are used\n"),
@@ -131,7 +141,7 @@ fn search(args: &ShrinkArgs, run: &FailedRun, results: &Results) -> Result<Optio
     let tries = args.tries.unwrap_or(DEFAULT_TRIES);
     let lab = Lab::clusters(jobs.unwrap_or(1), &args.run.join("tries"));
     let goal = Goal::Findings(results.main_findings());
-    let shrinker = Shrinker::new(lab, goal, Origin::Test { tries }, budget(DEFAULT_REAL_BUDGET));
+    let shrinker = Shrinker::new(lab, goal, Origin::Test { tries }, budget(BackendKind::Processes));
     smallest(shrinker, &Original { spec, schedule, moment: results.moment() })
 }
 

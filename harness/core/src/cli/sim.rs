@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use clap::Args;
 use grudge_checkers::verdict::Verdict;
-use grudge_reports::{CheckRecord, small_test, terminal};
+use grudge_reports::{CheckRecord, Results, WorldRecord, small_test, terminal};
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::interrupt;
 use grudge_testbed::console::names::quoted;
@@ -25,27 +25,30 @@ use jiff::Timestamp;
 
 use super::spec_args::SpecArgs;
 use super::{heading, shrink};
-use crate::campaign::series::{FailureGroup, SeedResult, Series, SeriesResults};
-use crate::lab::Lab;
-use crate::run::{FinishedRun, sim};
+use crate::campaign::series::{FailureGroup, SeedError, SeedResult, Series, SeriesResults};
+use crate::lab::{Folders, Lab};
+use crate::run::{FinishedRun, programs, sim};
 
 /// Maximum length of a reason in characters; the run folder has all of it.
 const REASON_WIDTH: usize = 200;
 
 const EXAMPLES: &str = "\
 Examples:
-  grudge sim zab --workload lock --seed 7
-  grudge sim raft --seeds 0..1000 --faults partition,kill
+  grudge sim my-system.toml --seed 7
+  grudge sim etcd@3.5.1 --seeds 0..200 --faults all
   grudge sim raft --bug raft-stale-read --seeds 0..100 --shrink
 
-Simulation exists for the built-in replicas, and for those that you add in Rust. It does not exercise real sockets, \
-files or threads.";
+Any system runs unmodified, one thread at a time, with simulated clocks, network and disks. The built-in replicas, and \
+those that you add in Rust, run as state machines instead, which is much faster and uses no sockets, files or threads.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct SimArgs {
     #[command(flatten)]
     spec: SpecArgs,
+    /// Run the programs of a built-in replica, and not its state machine
+    #[arg(long)]
+    programs: bool,
     /// Run every seed from A to B-1, in parallel
     #[arg(long, value_name = "A..B", value_parser = spec::parse_seeds, conflicts_with = "seed")]
     seeds: Option<Range<u64>>,
@@ -53,7 +56,7 @@ pub(super) struct SimArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
     /// Reduce a failing test to a smaller one, written to small.toml in the run's folder (see `grudge shrink`); of many
-    /// seeds, the first of each that fail alike. Takes up to 2 minutes in all
+    /// seeds, the first of each that fail alike. Takes up to 2 minutes in all, for programs 10
     #[arg(long)]
     shrink: bool,
     /// Write the run's folder below this directory; of many seeds, only the first 20 that fail and one of each kind
@@ -68,19 +71,49 @@ pub(super) struct SimArgs {
 }
 
 pub(super) fn run(args: &SimArgs) -> Result<Exit, Failure> {
-    let spec = args.spec.resolve(BackendKind::Simulation, None)?;
+    let backend = args.spec.simulation(args.programs)?;
+    let spec = args.spec.resolve(backend, None)?;
 
     match &args.seeds {
-        None => run_single(args, &spec),
-        Some(seeds) => run_sweep(args, &spec, seeds.clone()),
+        None => run_single(args, &spec, backend),
+        Some(seeds) => run_sweep(args, &spec, backend, seeds.clone()),
     }
 }
 
+impl SimArgs {
+    fn lab(&self, backend: BackendKind) -> Lab {
+        Lab::new(backend, self.jobs.map(usize::from), Folders::Temporary(self.store.clone()))
+    }
+}
+
+/// A run with its simulated time, and the real time that that took.
+struct TimedRun {
+    run: FinishedRun,
+    simulated: Duration,
+    wall: Duration,
+}
+
+fn simulate(args: &SimArgs, spec: &TestSpec, backend: BackendKind) -> Result<TimedRun, Failure> {
+    if backend == BackendKind::Simulation {
+        let started = Timestamp::now();
+        let run = sim::run(spec)?;
+        return Ok(TimedRun { run: run.save(spec, started, &args.store)?, simulated: run.simulated, wall: run.wall });
+    }
+
+    interrupt::install_handlers().context("cannot install signal handlers")?;
+    let status = StatusLine::new("simulating");
+    let begun = Instant::now();
+    let run = programs::run(spec, args.spec.row_of(spec), &args.store)?;
+    let wall = begun.elapsed();
+
+    status.set_step("writing the report, and repeating a failure".to_owned());
+    let simulated = run.results.environment.world.as_ref().map_or(0.0, |world| world.seconds);
+    Ok(TimedRun { run: programs::conclude(run)?, simulated: Duration::from_secs_f64(simulated), wall })
+}
+
 /// Runs one seed, and prints its summary.
-fn run_single(args: &SimArgs, spec: &TestSpec) -> Result<Exit, Failure> {
-    let started = Timestamp::now();
-    let simulated = sim::run(spec)?;
-    let FinishedRun { results, folder } = simulated.save(spec, started, &args.store)?;
+fn run_single(args: &SimArgs, spec: &TestSpec, backend: BackendKind) -> Result<Exit, Failure> {
+    let TimedRun { run: FinishedRun { results, folder }, simulated, wall } = simulate(args, spec, backend)?;
     if let Some(file) = &args.name_folder_in {
         store::write(file, folder.path().as_os_str().as_bytes())?;
     }
@@ -89,27 +122,26 @@ fn run_single(args: &SimArgs, spec: &TestSpec) -> Result<Exit, Failure> {
         terminal::print(&results.to_json()?);
     } else {
         let text = terminal::summary(&results, Some(folder.path()));
-        terminal::print(&format!("{text}{}\n", speed(simulated.simulated, simulated.wall)));
+        terminal::print(&format!("{text}{}\n", speed(simulated, wall)));
+        terminal::print(&results.environment.world.as_ref().map(WorldRecord::sentence).unwrap_or_default());
     }
 
-    let kind = Findings::of(&results.judgements);
-    if args.shrink && !kind.is_valid() {
+    if args.shrink && !Findings::of(&results.judgements).is_valid() {
         interrupt::install_handlers().context("cannot install signal handlers")?;
-        save_reduced_test(spec, &simulated.schedule, kind, &folder, shrink::DEFAULT_BUDGET)?;
+        save_reduced_test(spec, &results, &folder, shrink::default_budget(backend))?;
     }
 
     Ok(Exit::from(&results.verdict))
 }
 
 /// Writes a smaller test that fails in the same way to the run folder, if one is found in time.
-fn save_reduced_test(
-    spec: &TestSpec,
-    schedule: &Schedule,
-    kind: Findings,
-    folder: &RunFolder,
-    budget: Duration,
-) -> Result<(), Failure> {
-    let small = shrink::in_simulation(Lab::simulator(None), spec, schedule, kind, shrink::DEFAULT_SEEDS, budget)?;
+fn save_reduced_test(spec: &TestSpec, results: &Results, folder: &RunFolder, budget: Duration) -> Result<(), Failure> {
+    let backend = results.backend();
+    let lab = Lab::new(backend, None, Folders::Temporary(folder.path().to_owned()));
+    let schedule = Schedule::read(&folder.schedule())?;
+
+    let kind = Findings::of(&results.judgements);
+    let small = shrink::in_simulation(lab, spec, &schedule, kind, shrink::default_seeds(backend), budget)?;
     let Some(small) = small else { return Ok(()) };
 
     let file = folder.path().join(small_test::FILE_NAME);
@@ -120,7 +152,7 @@ fn save_reduced_test(
 }
 
 /// Runs a range of seeds. Prints each failure at once, and a summary at the end.
-fn run_sweep(args: &SimArgs, spec: &TestSpec, seeds: Range<u64>) -> Result<Exit, Failure> {
+fn run_sweep(args: &SimArgs, spec: &TestSpec, backend: BackendKind, seeds: Range<u64>) -> Result<Exit, Failure> {
     let begun = Instant::now();
     interrupt::install_handlers().context("cannot install signal handlers")?;
 
@@ -145,10 +177,13 @@ fn run_sweep(args: &SimArgs, spec: &TestSpec, seeds: Range<u64>) -> Result<Exit,
             }
             status.set_step(format!("{} of {wanted} seeds, {} not valid", done.get(), not_valid.get()));
         },
-        on_error: &|_| {},
+        on_error: &|SeedError { seed, error }| {
+            done.set(done.get() + 1);
+            status.above(|| terminal::print_error(&format!("seed {seed} could not be run: {error}")));
+        },
     };
 
-    let mut lab = Lab::simulator(args.jobs.map(usize::from)).with_log();
+    let mut lab = args.lab(backend).with_log();
     let results = series.run(&mut lab, seeds)?;
     drop(status);
 
@@ -158,10 +193,13 @@ fn run_sweep(args: &SimArgs, spec: &TestSpec, seeds: Range<u64>) -> Result<Exit,
     }
 
     if args.shrink {
-        shrink_each_kind(args, spec, &results)?;
+        shrink_each_kind(args, spec, backend, &results)?;
     }
 
     let mut worst = results.worst_verdict();
+    if !results.errors.is_empty() && !matches!(worst, Verdict::Invalid { .. }) && !interrupt::requested() {
+        return Ok(Exit::HarnessFailed);
+    }
     if done.get() < wanted {
         let reason = format!("interrupted: {} of {wanted} seeds were run", done.get());
         terminal::print_error(&reason);
@@ -172,10 +210,15 @@ fn run_sweep(args: &SimArgs, spec: &TestSpec, seeds: Range<u64>) -> Result<Exit,
 }
 
 /// Shrinks the first seed of each kind of failure; they share the time limit.
-fn shrink_each_kind(args: &SimArgs, spec: &TestSpec, results: &SeriesResults) -> Result<(), Failure> {
+fn shrink_each_kind(
+    args: &SimArgs,
+    spec: &TestSpec,
+    backend: BackendKind,
+    results: &SeriesResults,
+) -> Result<(), Failure> {
     let groups = results.groups();
     let first: Vec<_> = groups.iter().map(|group| group.seeds[0]).filter(|trial| !trial.findings.is_valid()).collect();
-    let deadline = Instant::now() + shrink::DEFAULT_BUDGET;
+    let deadline = Instant::now() + shrink::default_budget(backend);
 
     for (index, trial) in first.iter().enumerate() {
         if interrupt::requested() {
@@ -187,14 +230,12 @@ fn shrink_each_kind(args: &SimArgs, spec: &TestSpec, results: &SeriesResults) ->
         let budget = deadline.saturating_duration_since(Instant::now()) / remaining;
         terminal::print_status(&format!("seed {}: {}\n", trial.seed, trial.findings));
 
-        // A sweep keeps no schedules, so the seed is simulated again.
         let spec = TestSpec { seed: trial.seed, ..spec.clone() };
-        let simulated = sim::run(&spec)?;
         let folder = match &trial.folder {
             Some(folder) => folder.clone(),
-            None => simulated.save(&spec, Timestamp::now(), &args.store)?.folder,
+            None => simulate(args, &spec, backend)?.run.folder,
         };
-        save_reduced_test(&spec, &simulated.schedule, trial.findings.clone(), &folder, budget)?;
+        save_reduced_test(&spec, &Results::read(&folder)?, &folder, budget)?;
     }
 
     Ok(())

@@ -10,14 +10,18 @@ use clap::builder::TypedValueParser;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::nemesis::FaultSet;
+use grudge_testbed::spec::exhibit::ExhibitFiles;
 use grudge_testbed::spec::{Overrides, TestSpec, fresh_seed, open_system, warn_of_mistakes};
 use grudge_testbed::store::bundled::{self, BundledFile, BundledKind};
 use grudge_testbed::system::{System, SystemRef, Version, is_path};
 use toml::Table;
+use tracing::{Dispatch, dispatcher};
 
 use super::heading;
 use crate::campaign::explore::SearchRequest;
+use crate::campaign::suite::museum::planted;
 use crate::run::Unsupported;
+use crate::run::sim;
 
 #[derive(Debug, Args)]
 pub(super) struct SpecArgs {
@@ -126,6 +130,32 @@ impl SpecArgs {
             faults: self.faults.clone(),
             overrides: self.options.clone(),
         })
+    }
+
+    /// Returns the row that a test comes from, unless another system has replaced that of the row.
+    pub(super) fn row_of(&self, spec: &TestSpec) -> Option<ExhibitFiles> {
+        let word = &self.system;
+        let without_release = if Path::new(word).is_file() { word } else { Version::split_off(word).0 };
+
+        // The test itself can be run without its description.
+        let named = planted::named(Path::new(word)).or_else(|| {
+            ExhibitFiles::named(Path::new(without_release)).unwrap_or_else(|error| {
+                tracing::warn!("the run is not judged as a row of the museum: {error}");
+                None
+            })
+        });
+        named.or_else(|| ExhibitFiles::with_test(spec)).filter(|row| row.exhibit.system == spec.system.name())
+    }
+
+    /// Returns the simulation for the test: that of programs if it is `asked` for, or if the system has no other.
+    pub(super) fn simulation(&self, asks_for_programs: bool) -> Result<BackendKind, Failure> {
+        if asks_for_programs {
+            return Ok(BackendKind::Programs);
+        }
+
+        // The test is read again, so what it has to say about its file is said only then.
+        let spec = dispatcher::with_default(&Dispatch::none(), || self.resolve(BackendKind::Simulation, None))?;
+        Ok(sim::backend_for(&spec))
     }
 
     /// Returns true if the command line chooses a release.

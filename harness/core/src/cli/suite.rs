@@ -16,6 +16,7 @@ use grudge_testbed::console::stop;
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::spec::{self, fresh_seed};
 use jiff::{SignedDuration, Timestamp};
+use tracing::{Dispatch, dispatcher};
 
 use super::merge::{self, MergeArgs, SuiteOutput};
 use crate::campaign::suite::atlas::{self, Atlas, AtlasRun};
@@ -26,6 +27,7 @@ use crate::campaign::suite::run::SuiteRunner;
 use crate::campaign::suite::shard::Shard;
 use crate::campaign::suite::{Suite, SuiteTest, WhenMissing, child, museum, table};
 use crate::lab::{Abilities, Budget, Folders, Lab};
+use crate::run::sim;
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -54,9 +56,12 @@ pub(super) struct SuiteArgs {
     /// Run only share I of N, as in 2/8, with about equal times; give all shares the same --seed
     #[arg(long, value_name = "I/N")]
     shard: Option<Shard>,
-    /// Run the tests in simulation; all systems must be built-in replicas, or protocols of your own
+    /// Run the tests in simulation: as state machines if all systems have one, and otherwise as programs
     #[arg(long)]
     sim: bool,
+    /// With --sim, run the programs of built-in replicas, and not their state machines
+    #[arg(long, requires = "sim")]
+    programs: bool,
     /// Number of tests to run in parallel
     #[arg(long, value_name = "N", default_value = "1")]
     jobs: NonZeroUsize,
@@ -80,8 +85,20 @@ enum SuiteCommand {
 }
 
 impl SuiteArgs {
-    fn backend(&self) -> BackendKind {
-        if self.sim { BackendKind::Simulation } else { BackendKind::Processes }
+    /// Returns the world for all tests of a suite.
+    fn backend(&self, file: &Path) -> BackendKind {
+        if !self.sim {
+            return BackendKind::Processes;
+        }
+
+        // The suite is read again, so what it has to say about its file is said only then.
+        let as_programs =
+            || dispatcher::with_default(&Dispatch::none(), || Suite::read_for(BackendKind::Programs, file, 0));
+        let needs_programs = |test: &SuiteTest| sim::backend_for(&test.spec) == BackendKind::Programs;
+        match self.programs || as_programs().is_ok_and(|suite| suite.tests.iter().any(needs_programs)) {
+            true => BackendKind::Programs,
+            false => BackendKind::Simulation,
+        }
     }
 }
 
@@ -91,7 +108,8 @@ pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
     }
 
     let file = args.file.as_ref().expect("it is required without a subcommand");
-    let suite = Suite::read_for(args.backend(), file, args.seed.unwrap_or_else(fresh_seed))?;
+    let backend = args.backend(file);
+    let suite = Suite::read_for(backend, file, args.seed.unwrap_or_else(fresh_seed))?;
     let tests = selected_tests(args, &suite)?;
     if args.list {
         tests.iter().for_each(|test| terminal::print(&format!("{}: {}\n", test.name, test.again)));
@@ -109,7 +127,7 @@ pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
     let folder = report::folder(&args.output.store, &suite.name, started)?;
     terminal::print_status(&format!("{}: {}, seed {}\n", suite.name, counted(tests.len(), "test"), suite.seed));
 
-    let rows = perform(args, &suite, &tests, &folder)?;
+    let rows = perform(args, backend, &suite, &tests, &folder)?;
     let mut checksums = Checksums::default();
     let rows = rows.into_iter().zip(&tests);
     let rows = rows.map(|(row, test)| row.with_run(&folder, test).with_checksum(test, &mut checksums)).collect();
@@ -173,7 +191,13 @@ struct Progress {
 }
 
 /// Runs the tests. A test process is killed when the thread that started it ends, so that thread waits for it.
-fn perform(args: &SuiteArgs, suite: &Suite, tests: &[SuiteTest], folder: &Path) -> Result<Vec<TestRow>, Failure> {
+fn perform(
+    args: &SuiteArgs,
+    backend: BackendKind,
+    suite: &Suite,
+    tests: &[SuiteTest],
+    folder: &Path,
+) -> Result<Vec<TestRow>, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let runtime = runtime.context("cannot start threads: is there a limit on processes (ulimit -u)?")?;
     let runner = SuiteRunner { jobs: args.jobs.get(), budget: args.budget.map(spec::to_std).or(suite.budget) };
@@ -199,13 +223,13 @@ fn perform(args: &SuiteArgs, suite: &Suite, tests: &[SuiteTest], folder: &Path) 
             show(running);
         }
         let store = folder.join(&test.name);
-        let mut lab = Lab::new(args.backend(), Some(1), Folders::Lasting(store.clone()));
+        let mut lab = Lab::new(backend, Some(1), Folders::Lasting(store.clone()));
         let outcome = child::run_in(&mut lab, test, suite.when_missing, &store, &stop);
         museum::remove_data(test, &outcome, &store);
         outcome
     };
 
-    let is_cheap = Abilities::of(args.backend()).is_cheap;
+    let is_cheap = Abilities::of(backend).is_cheap;
     let length = |test: &SuiteTest| if is_cheap { Duration::ZERO } else { test.length() };
     runner.run_by(tests, length, &stop, run_one, on_end)
 }

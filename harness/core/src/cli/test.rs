@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::Args;
@@ -12,10 +12,8 @@ use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::interrupt;
 use grudge_testbed::console::names::counted;
 use grudge_testbed::console::status::StatusLine;
-use grudge_testbed::spec::exhibit::ExhibitFiles;
 use grudge_testbed::spec::{self, TestSpec};
 use grudge_testbed::store;
-use grudge_testbed::system::Version;
 use ipnet::Ipv4Net;
 use serde::Serialize;
 
@@ -24,7 +22,6 @@ use super::heading;
 use super::hosts_args::HostsArgs;
 use super::spec_args::SpecArgs;
 use crate::campaign::series::{SeedError, SeedResult, Series};
-use crate::campaign::suite::museum::planted;
 use crate::lab::{Folders, Lab};
 use crate::run::{self, Deployment, FinishedRun};
 
@@ -89,21 +86,6 @@ impl TestArgs {
         let spec = self.spec.resolve(deployment.backend(), deployment.hosts())?;
         Ok((spec, deployment))
     }
-
-    /// Returns the row that a test comes from, unless another system has replaced that of the row.
-    fn row_of(&self, spec: &TestSpec) -> Option<ExhibitFiles> {
-        let word = &self.spec.system;
-        let without_release = if Path::new(word).is_file() { word } else { Version::split_off(word).0 };
-
-        // The test itself can be run without its description.
-        let named = planted::named(Path::new(word)).or_else(|| {
-            ExhibitFiles::named(Path::new(without_release)).unwrap_or_else(|error| {
-                tracing::warn!("the run is not judged as a row of the museum: {error}");
-                None
-            })
-        });
-        named.or_else(|| ExhibitFiles::with_test(spec)).filter(|row| row.exhibit.system == spec.system.name())
-    }
 }
 
 pub(super) fn run(args: &TestArgs) -> Result<Exit, Failure> {
@@ -116,7 +98,7 @@ pub(super) fn run(args: &TestArgs) -> Result<Exit, Failure> {
         return Err(Failure::BadArguments("--jobs needs --seeds or --until-failure".to_owned()));
     }
 
-    let row = args.row_of(&spec);
+    let row = args.spec.row_of(&spec);
     let FinishedRun { results, folder } = run::test_with(spec, args.spec.unsupported(), row, deployment, &args.store)?;
     if let Some(file) = &args.name_folder_in {
         store::write(file, folder.path().as_os_str().as_bytes())?;

@@ -30,6 +30,14 @@ impl Abilities {
                 command: "sim",
                 folder_prefix: backend.folder_prefix(),
             },
+            BackendKind::Programs => Abilities {
+                repeats_exactly: true,
+                is_cheap: false,
+                can_branch: false,
+                runs_programs: true,
+                command: "sim --programs",
+                folder_prefix: backend.folder_prefix(),
+            },
             BackendKind::Processes | BackendKind::Hosts => Abilities {
                 repeats_exactly: false,
                 is_cheap: false,

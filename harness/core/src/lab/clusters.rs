@@ -1,20 +1,16 @@
 //! Runs on real processes side by side, as many as are wanted or as the machine carries.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitStatus;
-use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
 use grudge_testbed::spec;
-use grudge_testbed::store;
 
 use super::child::ChildRun;
 use super::load::{self, MachineLoad, Ticks};
-use super::scratch::Scratch;
+use super::stores::{Stores, TemporaryStore};
 use super::{Budget, Campaign, Folders, Installations, Job, Trial};
 
 /// Interval between two looks at the processes.
@@ -23,31 +19,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const TIME_TO_END: Duration = Duration::from_secs(60);
 /// A campaign ends when so many tests in a row are too long for the rest of its budget.
 const MAX_SKIPPED: u32 = 32;
-/// The beginning of the name of the folder for runs that are not kept.
-const SCRATCH_PREFIX: &str = ".running-";
 
 /// The clusters of this machine.
 pub(super) struct Clusters {
-    folders: Folders,
-    /// The folder for runs that are not kept. It is created for the first of them, and removed with the lab and the last.
-    scratch: Option<Arc<Scratch>>,
+    stores: Stores,
     /// The number of runs at a time; as many as the machine carries if absent.
     jobs: Option<usize>,
     load: MachineLoad,
     pub(super) installations: Installations,
-    started: u64,
     /// The time that the last run took beyond its main phase.
     overhead: Duration,
     /// The most runs that were under way at a time.
     pub(super) widest: usize,
     /// Set if the runs write to standard error.
     pub(super) has_log: bool,
-}
-
-/// A store for one run, which is removed when this is dropped.
-pub(super) struct TemporaryStore {
-    path: PathBuf,
-    _scratch: Arc<Scratch>,
 }
 
 /// What a campaign has to be run next.
@@ -72,12 +57,10 @@ struct RunningJob {
 impl Clusters {
     pub(super) fn new(jobs: Option<usize>, folders: Folders) -> Clusters {
         Clusters {
-            folders,
-            scratch: None,
+            stores: Stores::new(folders),
             jobs,
             load: MachineLoad::new(),
             installations: Installations::default(),
-            started: 0,
             overhead: Duration::ZERO,
             widest: 0,
             has_log: false,
@@ -87,7 +70,11 @@ impl Clusters {
     /// Creates clusters with the same folders and the same number of jobs, which know what these have learned of the
     /// machine.
     pub(super) fn another(&self) -> Clusters {
-        Clusters { load: self.load.clone(), overhead: self.overhead, ..Clusters::new(self.jobs, self.folders.clone()) }
+        Clusters {
+            load: self.load.clone(),
+            overhead: self.overhead,
+            ..Clusters::new(self.jobs, self.stores.folders.clone())
+        }
     }
 
     pub(super) fn run(&mut self, campaign: &mut impl Campaign, mut budget: Budget) -> Result<(), Failure> {
@@ -147,14 +134,7 @@ impl Clusters {
 
     /// Starts a test. If it cannot be started, that is its result.
     fn start(&mut self, job: Job, campaign: &mut impl Campaign) -> Result<Option<RunningJob>, Failure> {
-        let (path, store) = match self.folders.clone() {
-            Folders::Lasting(store) => (store, None),
-            Folders::Temporary(parent) => {
-                let store = self.temporary_store(&parent)?;
-                (store.path.clone(), Some(store))
-            }
-        };
-
+        let (path, store) = self.stores.next()?;
         match self.spawn(&job, &path) {
             Ok(child) => Ok(Some(RunningJob { job, child, store, ticks: load::ticks(), had_company: false })),
             Err(failure) => campaign.absorb(job, Err(failure)).map(|()| None),
@@ -167,22 +147,6 @@ impl Clusters {
         self.installations.install(test.system())?;
 
         ChildRun::start(job, test.system().patience, store, self.has_log)
-    }
-
-    fn temporary_store(&mut self, parent: &Path) -> anyhow::Result<TemporaryStore> {
-        let advice = || format!("cannot write in {}: {}", parent.display(), store::ADVICE);
-        let scratch = match &self.scratch {
-            Some(scratch) => Arc::clone(scratch),
-            None => {
-                let scratch = Scratch::create(parent, SCRATCH_PREFIX).with_context(advice)?;
-                Arc::clone(self.scratch.insert(Arc::new(scratch)))
-            }
-        };
-
-        self.started += 1;
-        let path = scratch.path().join(self.started.to_string());
-        fs::create_dir(&path).with_context(advice)?;
-        Ok(TemporaryStore { path, _scratch: scratch })
     }
 
     fn finish(
@@ -222,13 +186,5 @@ impl RunningJob {
     /// Asks it to end early. One whose folder stays may take its time, since its report is wanted.
     fn interrupt(&mut self) {
         self.child.interrupt(if self.store.is_some() { TIME_TO_END } else { Duration::MAX });
-    }
-}
-
-impl Drop for TemporaryStore {
-    fn drop(&mut self) {
-        if let Err(error) = fs::remove_dir_all(&self.path) {
-            tracing::warn!("cannot remove {}: {error}", self.path.display());
-        }
     }
 }

@@ -14,6 +14,7 @@ mod load;
 mod scratch;
 mod sequence;
 mod simulator;
+mod stores;
 #[cfg(test)]
 mod tests;
 mod trial;
@@ -26,8 +27,8 @@ use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::stop::{self, Stop};
 use grudge_testbed::fault::BackendKind;
 
-use crate::run::sim;
 pub(crate) use crate::run::sim::{Branch, Study};
+use crate::run::{programs, sim};
 pub(crate) use abilities::Abilities;
 pub use budget::Budget;
 use clusters::Clusters;
@@ -103,6 +104,7 @@ enum World {
 pub(crate) fn check(backend: BackendKind, spec: &TestSpec) -> Result<(), Failure> {
     match backend {
         BackendKind::Simulation => sim::check(spec),
+        BackendKind::Programs => programs::check_built(),
         BackendKind::Processes | BackendKind::Hosts => Ok(()),
     }
 }
@@ -112,6 +114,7 @@ impl Lab {
     pub(crate) fn new(backend: BackendKind, jobs: Option<usize>, folders: Folders) -> Lab {
         let world = match backend {
             BackendKind::Simulation => World::Simulator(Simulator::new(jobs.unwrap_or_else(all_cores))),
+            BackendKind::Programs => World::Simulator(Simulator::of_programs(jobs.unwrap_or_else(all_cores), folders)),
             BackendKind::Processes => World::Clusters(Box::new(Clusters::new(jobs, folders))),
             BackendKind::Hosts => unreachable!("commands refuse to run many tests on hosts"),
         };
@@ -131,7 +134,7 @@ impl Lab {
     /// Creates another lab with the same settings.
     pub(crate) fn another(&self) -> Lab {
         let world = match &self.world {
-            World::Simulator(simulator) => World::Simulator(Simulator::new(simulator.jobs)),
+            World::Simulator(simulator) => World::Simulator(simulator.another()),
             World::Clusters(clusters) => World::Clusters(Box::new(clusters.another())),
         };
         Lab { world }
@@ -148,8 +151,8 @@ impl Lab {
 
     /// Returns what decides which faults and options a test may have here.
     pub(crate) fn backend(&self) -> BackendKind {
-        match self.world {
-            World::Simulator(_) => BackendKind::Simulation,
+        match &self.world {
+            World::Simulator(simulator) => simulator.backend(),
             World::Clusters(_) => BackendKind::Processes,
         }
     }

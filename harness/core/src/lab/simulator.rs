@@ -7,14 +7,18 @@ use std::collections::BTreeMap;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::{Mutex, mpsc};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use grudge_testbed::console::exit::Failure;
+use grudge_testbed::fault::BackendKind;
+use grudge_testbed::spec::TestSpec;
+use grudge_testbed::spec::exhibit::ExhibitFiles;
 use tracing::{Dispatch, dispatcher};
 
-use super::{Budget, Campaign, Job, Trial};
-use crate::run::sim;
+use super::stores::Stores;
+use super::{Budget, Campaign, Folders, Job, Trial};
+use crate::run::{programs, sim};
 
 /// So many results for each thread may wait for an earlier run to end.
 const MAX_AHEAD: usize = 16;
@@ -24,6 +28,8 @@ pub(super) struct Simulator {
     pub(super) jobs: usize,
     /// Set if the replicas write to the log.
     pub(super) has_log: bool,
+    /// The stores of its runs, if its nodes are programs. State machines need none.
+    stores: Option<Mutex<Stores>>,
 }
 
 /// A test for a thread.
@@ -42,10 +48,30 @@ struct Done<T> {
 
 impl Simulator {
     pub(super) fn new(jobs: usize) -> Simulator {
-        Simulator { jobs, has_log: false }
+        Simulator { jobs, has_log: false, stores: None }
+    }
+
+    pub(super) fn of_programs(jobs: usize, folders: Folders) -> Simulator {
+        Simulator { stores: Some(Mutex::new(Stores::new(folders))), ..Simulator::new(jobs) }
+    }
+
+    /// Creates another with the same settings.
+    pub(super) fn another(&self) -> Simulator {
+        match &self.stores {
+            Some(stores) => Simulator::of_programs(self.jobs, stores.lock().expect("no holder panics").folders.clone()),
+            None => Simulator::new(self.jobs),
+        }
+    }
+
+    pub(super) fn backend(&self) -> BackendKind {
+        if self.stores.is_some() { BackendKind::Programs } else { BackendKind::Simulation }
     }
 
     pub(super) fn run_one(&self, job: &Job) -> Result<Trial, Failure> {
+        if let Some(stores) = &self.stores {
+            return run_programs(&job.spec, stores);
+        }
+
         let simulate = || sim::study(&job.spec, job.study);
         let run = if self.has_log { simulate() } else { dispatcher::with_default(&Dispatch::none(), simulate) };
         Ok(Trial::simulated(job.spec.clone(), run?))
@@ -120,6 +146,17 @@ impl Simulator {
             results.send(Done { number, job, outcome }).expect("the receiver outlives the threads");
         }
     }
+}
+
+fn run_programs(spec: &TestSpec, stores: &Mutex<Stores>) -> Result<Trial, Failure> {
+    let began = Instant::now();
+    let (store, temporary) = stores.lock().expect("no holder panics").next()?;
+    let row = ExhibitFiles::with_test(spec).filter(|row| row.exhibit.system == spec.system.name());
+
+    // A temporary run gets its report if it is kept.
+    let run = programs::run(spec, row, &store)?;
+    let run = if temporary.is_some() { run } else { programs::conclude(run)? };
+    Ok(Trial::stored(spec.clone(), run, began.elapsed(), temporary, false))
 }
 
 /// Draws a test if there is time left. The length of the test does not count, since it is simulated.

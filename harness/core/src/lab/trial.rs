@@ -11,8 +11,8 @@ use grudge_checkers::verdict::Verdict;
 use grudge_nodes::runtime::sim::Activity;
 use jiff::Timestamp;
 
-use super::clusters::TemporaryStore;
 use super::crowding;
+use super::stores::TemporaryStore;
 use grudge_reports::{CheckRecord, FaultSpan, Triage};
 pub(crate) use grudge_testbed::cluster::role_after;
 use grudge_testbed::console::exit::Failure;
@@ -23,9 +23,9 @@ use grudge_testbed::store::file_calls::{self, FileCallRow};
 use grudge_testbed::store::lanes::{self, LaneEvent};
 use grudge_testbed::store::{self, RunFolder};
 
-use crate::run::FinishedRun;
 use crate::run::runner::history_file;
 use crate::run::sim::SimulatedRun;
+use crate::run::{FinishedRun, programs};
 
 /// A finished run of a lab.
 pub(crate) struct Trial {
@@ -135,7 +135,12 @@ impl Trial {
     pub(crate) fn length(&self) -> Duration {
         match &self.record {
             Record::InMemory(run) => run.simulated,
-            Record::InFolder(stored) => Duration::from_secs_f64(stored.run.results.seconds),
+            Record::InFolder(stored) => {
+                let results = &stored.run.results;
+                Duration::from_secs_f64(
+                    results.environment.world.as_ref().map_or(results.seconds, |world| world.seconds),
+                )
+            }
         }
     }
 
@@ -143,7 +148,9 @@ impl Trial {
     pub(crate) fn digest(&self) -> anyhow::Result<Option<u32>> {
         match &self.record {
             Record::InMemory(run) => run.digest().map(Some),
-            Record::InFolder(_) => Ok(None),
+            Record::InFolder(stored) => {
+                Ok(stored.run.results.environment.world.as_ref().map(|world| crc32fast::hash(world.digest.as_bytes())))
+            }
         }
     }
 
@@ -204,11 +211,20 @@ impl Trial {
             _ => return Ok(()),
         };
 
-        let kept = RunFolder::create(store, &stored.run.results.test, stored.run.results.started)?;
+        let results = &stored.run.results;
+        let is_simulated = results.environment.simulated;
+        let kept = RunFolder::create(
+            store,
+            &format!("{}{}", results.backend().folder_prefix(), results.test),
+            results.started,
+        )?;
         let moved = fs::remove_dir(kept.nodes()).and_then(|()| fs::rename(stored.run.folder.path(), kept.path()));
         moved.with_context(|| format!("cannot move a run to {}: {}", kept.path().display(), store::ADVICE))?;
 
-        stored.run = FinishedRun { results: grudge_reports::rewrite(&kept)?, folder: kept };
+        stored.run = match is_simulated {
+            true => programs::conclude(FinishedRun { results: stored.run.results.clone(), folder: kept })?,
+            false => FinishedRun { results: grudge_reports::rewrite(&kept)?, folder: kept },
+        };
         stored.temporary = None;
         Ok(())
     }

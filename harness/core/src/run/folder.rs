@@ -4,6 +4,7 @@ use std::path::Path;
 
 use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::verdict::Verdict;
+use grudge_linux::simulation;
 use grudge_reports::Results;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::fault::BackendKind;
@@ -31,6 +32,10 @@ pub(super) fn finish(folder: RunFolder, results: Results, history: &PairedHistor
         store::exchanges::discard_operations(folder.path());
     }
 
-    results.write_paired(&folder, history)?;
+    // The process that has started a simulated world has more to add, and writes the report.
+    match simulation::is_inside() {
+        true => store::write(&folder.results(), results.to_json()?.as_bytes())?,
+        false => results.write_paired(&folder, history)?,
+    }
     Ok(FinishedRun { results, folder })
 }

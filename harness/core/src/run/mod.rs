@@ -22,6 +22,7 @@ mod folder;
 mod known;
 mod machine;
 pub(crate) mod manual;
+pub(crate) mod programs;
 mod real;
 pub mod runner;
 pub(crate) mod session;
@@ -87,4 +88,11 @@ pub(crate) fn test_with(
         let left_out = wanted.difference(&spec.kinds()).copied().collect();
         PreparedRun::new(spec, deployment, store)?.without(left_out).of_row(row).run(stop).await
     })
+}
+
+/// Runs the test of a folder as the harness of a simulated world, and writes its results there.
+pub(crate) fn test_in_world(folder: RunFolder) -> Result<(), Failure> {
+    grudge_linux::simulation::enter();
+    let run = PreparedRun::of_folder(folder)?;
+    session::on_runtime(|stop| run.run(stop)).map(drop)
 }

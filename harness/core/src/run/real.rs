@@ -13,7 +13,7 @@ use grudge_testbed::cluster::client::{ClientConfig, ClientPool, Clients};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::logging;
 use grudge_testbed::console::stop::Stop;
-use grudge_testbed::fault::FaultKind;
+use grudge_testbed::fault::{BackendKind, FaultKind};
 use grudge_testbed::spec::exhibit::ExhibitFiles;
 use grudge_testbed::spec::{self, TestSpec};
 use grudge_testbed::store::{self, RunFolder};
@@ -68,6 +68,16 @@ impl PreparedRun {
 
         // The programs of a bundled test have been written beside it.
         system.resolve_here(folder.path()).context("cannot find the run's folder")?;
+        Ok(PreparedRun { spec, system, workload, deployment, started, folder, left_out: Vec::new(), row: None })
+    }
+
+    /// Takes a run whose folder another process has made, after it has checked the test and installed the system.
+    pub(crate) fn of_folder(folder: RunFolder) -> Result<PreparedRun, Failure> {
+        let spec = TestSpec::read(&folder.test())?;
+        let (mut system, workload) = spec.resolve(BackendKind::Programs)?;
+        system.resolve_here(folder.path()).context("cannot find the run's folder")?;
+
+        let (deployment, started) = (Deployment::Namespaces, Timestamp::now());
         Ok(PreparedRun { spec, system, workload, deployment, started, folder, left_out: Vec::new(), row: None })
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use grudge_linux::sandbox::{self, Network};
+use grudge_linux::simulation;
 use grudge_nodes::replica::bugs::Bug;
 use grudge_testbed::cluster::ClusterSpec;
 use grudge_testbed::console::exit::Failure;
@@ -14,6 +15,7 @@ use grudge_testbed::console::stop::{self, Stop};
 use grudge_testbed::fault::Preparation;
 use grudge_testbed::store::RunFolder;
 use grudge_testbed::system::System;
+use tokio::runtime::Builder;
 
 /// Describes a cluster with these optional parts, which keeps its files in a run folder.
 pub(super) fn cluster_spec(
@@ -68,11 +70,13 @@ pub(crate) fn in_sandbox_for<T, F: Future<Output = Result<T, Failure>>>(
     on_runtime(work)
 }
 
-fn on_runtime<T, F: Future<Output = Result<T, Failure>>>(work: impl FnOnce(Stop) -> F) -> Result<T, Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .context("cannot start threads: is there a limit on processes (ulimit -u)?")?;
+pub(super) fn on_runtime<T, F: Future<Output = Result<T, Failure>>>(
+    work: impl FnOnce(Stop) -> F,
+) -> Result<T, Failure> {
+    // In a simulated world, only one thread runs at a time anyway.
+    let mut builder = if simulation::is_inside() { Builder::new_current_thread() } else { Builder::new_multi_thread() };
+    let runtime =
+        builder.enable_all().build().context("cannot start threads: is there a limit on processes (ulimit -u)?")?;
 
     let outcome = runtime.block_on(async {
         let (stopper, stop) = stop::pair();

@@ -18,6 +18,7 @@ use super::logs::LogFiles;
 use super::user::User;
 use super::{Container, Ended, GivenFile, InitReport, Launch, files, is_crash_signal};
 use crate::sandbox::{kill_descendants, mount_proc};
+use crate::simulation::{self, Request};
 
 /// The distance between the first process ids of two successive containers of a node.
 const PID_STRIDE: usize = 1_000;
@@ -57,7 +58,7 @@ fn start_all(launch: &Launch) -> io::Result<Result<(Vec<i32>, LogFiles), InitRep
     let folder = std::env::current_dir()?;
     match launch.inside {
         _ if launch.is_bare => prctl::set_child_subreaper(true)?,
-        Some(init) => join(init)?,
+        Some(init) => join(init, launch.simulated_node.is_some())?,
         None => create_container(launch)?,
     }
 
@@ -83,6 +84,11 @@ fn start_all(launch: &Launch) -> io::Result<Result<(Vec<i32>, LogFiles), InitRep
             unsafe { command.pre_exec(move || user.assume()) };
         }
 
+        if let Some(node) = launch.simulated_node {
+            // SAFETY: as above.
+            unsafe { command.pre_exec(move || simulation::tell(&Request::Join(node))) };
+        }
+
         let child = command.args(&line[1..]).process_group(0).spawn();
         child.map(|child| i32::try_from(child.id()).expect("the kernel's numbers fit")).map_err(|error| {
             InitReport::NotStarted { program: PathBuf::from(&line[0]), errno: error.raw_os_error().unwrap_or_default() }
@@ -92,9 +98,10 @@ fn start_all(launch: &Launch) -> io::Result<Result<(Vec<i32>, LogFiles), InitRep
 }
 
 /// Enters the other namespaces of a running container, in whose PID namespace this process was started.
-fn join(init: i32) -> io::Result<()> {
+fn join(init: i32, is_simulated: bool) -> io::Result<()> {
     // The mount namespace comes last, since it has another `/proc`.
-    for namespace in ["ipc", "uts", "mnt"] {
+    let network = is_simulated.then_some("net");
+    for namespace in network.into_iter().chain(["ipc", "uts", "mnt"]) {
         setns(File::open(format!("/proc/{init}/ns/{namespace}"))?, CloneFlags::empty())?;
     }
     Ok(())
@@ -102,6 +109,12 @@ fn join(init: i32) -> io::Result<()> {
 
 fn create_container(launch: &Launch) -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWIPC | CloneFlags::CLONE_NEWUTS)?;
+
+    // A simulated node has no use for interfaces, but abstract Unix sockets must not connect it with others.
+    if launch.simulated_node.is_some() {
+        unshare(CloneFlags::CLONE_NEWNET)?;
+    }
+
     if let Some(machine) = &launch.machine {
         machine.name.iter().try_for_each(sethostname)?;
         match &launch.image {

@@ -84,6 +84,8 @@ pub struct Launch {
     pub predecessors: usize,
     /// Set if it has no namespaces, and so shares everything with the machine.
     pub is_bare: bool,
+    /// The index of the node on whose machine the commands run, in a simulated world.
+    pub simulated_node: Option<usize>,
 }
 
 /// Files and names that make a container look like a separate machine.

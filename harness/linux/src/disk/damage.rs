@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::layers::WHITEOUT;
 use super::state::{DiskState, NodeFile};
-use super::{FilePattern, Flip};
+use super::{DATA, FilePattern, Flip};
 
 /// Number of draws to find a byte that is not zero, since many files consist mostly of zeros.
 const DRAWS: usize = 64;
@@ -206,8 +206,28 @@ fn choose(mut files: Vec<NodeFile>, which: FileChoice, rng: &mut ChaCha8Rng) -> 
     }
 }
 
+/// Flips a bit of a file that is not open, if there is one.
+pub(super) fn flip_any(state: &mut DiskState, seed: u64) -> io::Result<Option<Flip>> {
+    let open = state.open_files();
+    let mut closed = state.files_of_node()?;
+    closed.retain(|file| file.metadata.len() > 0 && !open.contains(&file.metadata.ino()));
+
+    // Outside its data a node mostly has configuration and caches, so those count only if it has no data.
+    if closed.iter().any(|file| file.path.starts_with(DATA)) {
+        closed.retain(|file| file.path.starts_with(DATA));
+    }
+    if closed.is_empty() {
+        return Ok(None);
+    }
+
+    let mut rng = ChaCha8Rng::seed_from_u64(seed);
+    let chosen = &closed[rng.random_range(0..closed.len())];
+    let file = state.open_durable(&chosen.on_disk, chosen.metadata.ino())?;
+    flip_bit(&file, &chosen.on_disk, None, &mut rng).map(Some)
+}
+
 /// Flips a random bit of the byte at that offset, or of a random one. The file must not be empty.
-pub(super) fn flip_bit(file: &File, path: &Path, offset: Option<u64>, rng: &mut ChaCha8Rng) -> io::Result<Flip> {
+fn flip_bit(file: &File, path: &Path, offset: Option<u64>, rng: &mut ChaCha8Rng) -> io::Result<Flip> {
     let offset = offset.map_or_else(|| used_offset(file, rng), Ok)?;
     let before = byte_at(file, offset)?;
     let bit = rng.random_range(0..8);

@@ -55,7 +55,7 @@ pub struct DiskDefects {
     /// Reads fail with EIO.
     pub read_error: bool,
     /// Writes fail with EIO.
-    pub(crate) write_error: bool,
+    pub write_error: bool,
     /// Fsyncs fail with EIO.
     pub fsync_error: bool,
 }

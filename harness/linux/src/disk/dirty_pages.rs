@@ -146,6 +146,13 @@ impl DirtyFile {
         self.length = self.set.take().unwrap_or(self.length);
     }
 
+    /// Does what [`DirtyFile::needs_journal`] does without asking for the file's blocks, which depend on the moment at
+    /// which the kernel has written it. A page of zeros counts as one without a block.
+    pub(super) fn may_need_journal(&self) -> io::Result<bool> {
+        let has_new_length = self.set.is_some() || self.file.metadata()?.len() != self.length;
+        Ok(has_new_length || self.pages.values().any(Option::is_none))
+    }
+
     /// Returns true if the data cannot be found without the journal: the length has changed, or blocks are new.
     pub(super) fn needs_journal(&self) -> io::Result<bool> {
         if self.set.is_some() || self.file.metadata()?.len() != self.length {

@@ -120,15 +120,7 @@ impl SharedDisk {
     /// Makes a file or folder durable, and all names with it, unless only its data was requested and does not need the
     /// journal. After a failure it is not durable, now or later.
     fn sync(&self, open: &OpenFile, only_data: bool) -> Result<(), Errno> {
-        let journal = {
-            let mut state = self.state();
-            if state.defects_of(open.ino).fsync_error {
-                state.sync_failed(open.ino);
-                return Err(Errno::EIO);
-            }
-            !only_data || state.needs_journal(open.ino)?
-        };
-
+        let journal = self.state().begin_sync(open.ino, only_data)?;
         open.file.sync_data().map_err(|error| errno(&error))?;
         self.state().synced(open.ino, journal)
     }

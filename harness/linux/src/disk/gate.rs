@@ -79,6 +79,44 @@ pub struct Watch {
     pub skipped: u64,
 }
 
+impl Watch {
+    /// Counts a moment of a call on these files. Returns the file at which it is to be held, if any.
+    pub(super) fn is_due<'a>(&mut self, moment: Moment, call: FileCall, files: &'a [PathBuf]) -> Option<&'a PathBuf> {
+        if (self.event.moment, self.event.call) != (moment, call) {
+            return None;
+        }
+
+        let file = files.iter().find(|file| self.event.file.matches(file))?;
+        if self.skipped > 0 {
+            self.skipped -= 1;
+            return None;
+        }
+        Some(file)
+    }
+}
+
+/// The calls of a disk since they were last taken. None are counted until they are first asked for.
+#[derive(Debug, Default)]
+pub(super) struct CallCounts(Option<BTreeMap<(FileCall, String), u64>>);
+
+impl CallCounts {
+    pub(super) fn is_counting(&self) -> bool {
+        self.0.is_some()
+    }
+
+    pub(super) fn count(&mut self, call: FileCall, files: &[PathBuf]) {
+        if let (Some(counts), Some(file)) = (&mut self.0, files.first()) {
+            *counts.entry((call, FilePattern::text_for(file))).or_default() += 1;
+        }
+    }
+
+    /// Takes the counts, and counts from now on.
+    pub(super) fn take(&mut self) -> Vec<CallCount> {
+        let counts = self.0.replace(BTreeMap::new()).unwrap_or_default();
+        counts.into_iter().map(|((call, file), count)| CallCount { call, file, count }).collect()
+    }
+}
+
 /// The number of calls of one kind on the files of one pattern.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CallCount {
@@ -98,8 +136,7 @@ pub(super) struct Gate {
 struct GateState {
     watch: Option<Watch>,
     held: Option<HeldCall>,
-    /// The calls since they were last taken; none until they are first asked for.
-    counts: Option<BTreeMap<(FileCall, String), u64>>,
+    counts: CallCounts,
 }
 
 #[derive(Debug)]
@@ -139,8 +176,7 @@ impl Gate {
 
     /// Takes the counts of calls, and counts from now on.
     pub(super) fn take_counts(&self) -> Vec<CallCount> {
-        let counts = self.state().counts.replace(BTreeMap::new()).unwrap_or_default();
-        counts.into_iter().map(|((call, file), count)| CallCount { call, file, count }).collect()
+        self.state().counts.take()
     }
 
     /// Makes a call, and holds it before or after if that is watched for. `files` returns the paths that it concerns.
@@ -151,15 +187,13 @@ impl Gate {
         make: impl FnOnce() -> Result<T, Errno>,
     ) -> Result<T, Errno> {
         let is_watched = self.state().watch.as_ref().is_some_and(|watch| watch.event.call == call);
-        if !is_watched && self.state().counts.is_none() {
+        if !is_watched && !self.state().counts.is_counting() {
             return make();
         }
 
         // The paths are taken first, since the call may change them.
         let files = files();
-        if let (Some(counts), Some(file)) = (&mut self.state().counts, files.first()) {
-            *counts.entry((call, FilePattern::text_for(file))).or_default() += 1;
-        }
+        self.state().counts.count(call, &files);
         if !is_watched {
             return make();
         }
@@ -174,13 +208,9 @@ impl Gate {
         let is_leaving = |state: &mut GateState| state.held.as_ref().is_some_and(|held| held.outcome.is_some());
         let mut state = self.opened.wait_while(self.state(), is_leaving).expect("no holder panics");
 
-        let is_meant = |watch: &&mut Watch| (watch.event.moment, watch.event.call) == (moment, call);
-        let Some(watch) = state.watch.as_mut().filter(is_meant) else { return Ok(()) };
-        let Some(file) = files.iter().find(|file| watch.event.file.matches(file)) else { return Ok(()) };
-        if watch.skipped > 0 {
-            watch.skipped -= 1;
+        let Some(file) = state.watch.as_mut().and_then(|watch| watch.is_due(moment, call, files)) else {
             return Ok(());
-        }
+        };
 
         state.watch = None;
         state.held = Some(HeldCall { file: file.clone(), outcome: None });

@@ -51,6 +51,15 @@ pub(super) fn path_of_node(on_disk: &Path) -> Option<PathBuf> {
     Some(Path::new("/").join(in_layer.strip_prefix(FILES).ok()?))
 }
 
+/// Finds the file that a node has changed at this absolute path, and returns its path on the disk in `folder`.
+pub(super) fn find_changed(folder: &Path, path: &Path) -> Option<PathBuf> {
+    let layers = std::fs::read_dir(folder.join(MACHINE_FOLDER)).ok()?;
+    let path = path.strip_prefix("/").ok()?;
+
+    let in_layer = |layer: std::fs::DirEntry| Path::new(MACHINE_FOLDER).join(layer.file_name()).join(FILES).join(path);
+    layers.flatten().map(in_layer).filter(|on_disk| folder.join(on_disk).exists()).min()
+}
+
 /// Shows a file that stands for a whiteout as one.
 pub(super) fn with_whiteout(mut stat: FileStat) -> FileStat {
     if stat.st_mode == WHITEOUT {

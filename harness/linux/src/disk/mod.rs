@@ -74,6 +74,7 @@ mod pattern;
 mod probe;
 #[cfg(feature = "disks")]
 mod server;
+mod simulated;
 mod state;
 pub mod sync_calls;
 #[cfg(test)]
@@ -96,6 +97,7 @@ pub use pattern::FilePattern;
 pub use probe::{DefectEnd, DiskProbe};
 #[cfg(feature = "disks")]
 pub use server::serve;
+pub use simulated::{DiskFile, DiskPath, SimulatedDisk};
 pub use sync_calls::SyncInterceptor;
 
 /// Whether this build has the file system.
@@ -115,7 +117,7 @@ const WRITE_BACK_AFTER: Duration = Duration::from_secs(35);
 /// A command of the harness for the filesystem: one line of JSON.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum DiskCommand {
+pub enum DiskCommand {
     /// Sets the disk's defects; replaces all earlier ones.
     Troubles(DiskDefects),
     /// Lets waiting calls fail, since their processes are being killed.
@@ -147,13 +149,20 @@ enum DiskCommand {
 /// A response of the filesystem: one line of JSON for each command, and one when it is mounted.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum DiskResponse {
+pub enum DiskResponse {
+    /// The command has no result.
     Done,
+    /// What a loss of power has taken.
     Lost(Loss),
+    /// The bit that was flipped, if there was a file for that.
     Flipped(Option<Flip>),
+    /// The file of the held call.
     Held(Option<PathBuf>),
+    /// The calls since they were last asked for.
     Calls(Vec<gate::CallCount>),
+    /// The files that were damaged or put back.
     Changed(Vec<FileChange>),
+    /// The command has failed.
     Failed(String),
 }
 

@@ -20,6 +20,7 @@ use tokio::time::timeout;
 use super::probe::DiskProbe;
 use super::{DATA, DamageOrder, DiskCommand, DiskDefects, DiskResponse, FileChange, Flip, Loss, Watch};
 use crate::container::{bind, detach};
+use crate::simulation::{self, Request};
 use crate::tasks;
 
 /// Deadline for a response, and for the end of the process.
@@ -61,7 +62,7 @@ pub struct Disk {
     place: PathBuf,
     /// The folder at which users know it: the mount point, or a node's data folder, which is a second one.
     folder: PathBuf,
-    /// None after it was unmounted.
+    /// None after it was unmounted, and in a simulated world, which executes the commands itself.
     line: Option<Arc<Mutex<DiskConnection>>>,
     process: Option<Pid>,
     ended: watch::Receiver<bool>,
@@ -140,6 +141,20 @@ impl Disk {
         disk.order(DiskCommand::Exempt(exempt)).await?;
         bind(&place.join(DATA), &data).map_err(failed)?;
         disk.folder = data;
+        Ok(disk)
+    }
+
+    /// Does the same in a simulated world, which needs no file system for it.
+    pub async fn attach(node: usize, home: &Path, place: &Path, exempt: Vec<PathBuf>) -> Result<Disk, DiskError> {
+        let failed = |error: io::Error| DiskError::Mount { folder: home.join(DATA), said: error.to_string() };
+        std::fs::create_dir_all(place).and_then(|()| bind(home, place)).map_err(failed)?;
+        simulation::tell(&Request::AttachDisk { node, home: home.to_owned(), place: place.to_owned() })
+            .map_err(failed)?;
+
+        // There is no process that could end, or be waited for.
+        let (_, ended) = watch::channel(false);
+        let disk = Disk { place: place.to_owned(), folder: place.to_owned(), line: None, process: None, ended };
+        disk.order(DiskCommand::Exempt(exempt)).await?;
         Ok(disk)
     }
 
@@ -249,6 +264,11 @@ impl Disk {
     }
 
     async fn order(&self, order: DiskCommand) -> Result<DiskResponse, DiskError> {
+        if simulation::is_inside() {
+            let answer = simulation::ask(&Request::Disk(self.place.clone(), order));
+            return answer.map_err(|error| DiskError::Failed { folder: self.folder.clone(), said: error.to_string() });
+        }
+
         let line = Arc::clone(self.line.as_ref().expect("only its end takes it"));
         // In a task of its own: if the caller stops waiting, the response is read nevertheless.
         let execution = tasks::spawn(async move { line.lock().await.execute(&order).await });

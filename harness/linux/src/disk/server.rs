@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::{DirBuilder, File};
 use std::io::{self, BufRead, Write};
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,13 +14,11 @@ use fuser::{Config, MountOption, Session, SessionACL};
 use nix::mount::{MntFlags, umount2};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::stat::{Mode, umask};
-use rand::{RngExt, SeedableRng};
-use rand_chacha::ChaCha8Rng;
 
 use super::damage::{self, FileCopy};
 use super::filesystem::{FaultyFilesystem, SharedDisk};
 use super::state::DiskState;
-use super::{DATA, DiskCommand, DiskResponse, FILE_SYSTEM_NAME, Flip, harness_file, reopened};
+use super::{DiskCommand, DiskResponse, FILE_SYSTEM_NAME, harness_file, reopened};
 
 /// The most requests served at once, besides slow fsyncs.
 const THREADS: usize = 4;
@@ -127,7 +125,7 @@ impl Server {
             DiskCommand::Held => return Ok(DiskResponse::Held(disk.gate.held())),
             DiskCommand::Calls => return Ok(DiskResponse::Calls(disk.gate.take_counts())),
             DiskCommand::Lose { seed } => return Ok(DiskResponse::Lost(disk.state().lose(seed)?)),
-            DiskCommand::Flip { seed } => return flip(&mut disk.state(), seed).map(DiskResponse::Flipped),
+            DiskCommand::Flip { seed } => return damage::flip_any(&mut disk.state(), seed).map(DiskResponse::Flipped),
             DiskCommand::Damage(number, order) => {
                 let damaged = damage::damage(&mut disk.state(), &order, &reopened(&self.trash))?;
                 self.copies.insert(number, damaged.copies);
@@ -142,24 +140,4 @@ impl Server {
         }
         Ok(DiskResponse::Done)
     }
-}
-
-/// Flips a bit of a file that is not open, if there is one.
-fn flip(state: &mut DiskState, seed: u64) -> io::Result<Option<Flip>> {
-    let open = state.open_files();
-    let mut closed = state.files_of_node()?;
-    closed.retain(|file| file.metadata.len() > 0 && !open.contains(&file.metadata.ino()));
-
-    // Outside its data a node mostly has configuration and caches, so those count only if it has no data.
-    if closed.iter().any(|file| file.path.starts_with(DATA)) {
-        closed.retain(|file| file.path.starts_with(DATA));
-    }
-    if closed.is_empty() {
-        return Ok(None);
-    }
-
-    let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    let chosen = &closed[rng.random_range(0..closed.len())];
-    let file = state.open_durable(&chosen.on_disk, chosen.metadata.ino())?;
-    damage::flip_bit(&file, &chosen.on_disk, None, &mut rng).map(Some)
 }

@@ -8,7 +8,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::{DirEntryExt, FileExt, FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, FallocateFlags, OFlag, fallocate, openat};
@@ -89,6 +89,8 @@ pub(super) struct DiskState {
     control: Vec<ControlFiles>,
     own: Owner,
     pub(super) defects: DiskDefects,
+    /// The time of a simulated world. Such a disk depends on nothing that differs between two runs.
+    simulated_time: Option<Instant>,
 }
 
 type SysResult<T> = Result<T, Errno>;
@@ -131,7 +133,20 @@ impl DiskState {
             control: Vec::new(),
             own: Owner::own(),
             defects: DiskDefects::default(),
+            simulated_time: None,
         })
+    }
+
+    /// Makes it a disk of a simulated world, in which this time has come.
+    pub(super) fn simulate(&mut self, now: Instant) {
+        self.simulated_time = self.simulated_time.max(Some(now));
+    }
+
+    /// Returns the time of a change. No two have the same in a simulation, so that their order is known.
+    fn now(&mut self) -> Instant {
+        let Some(time) = &mut self.simulated_time else { return Instant::now() };
+        *time += Duration::from_nanos(1);
+        *time
     }
 
     /// Exempts the files with these paths from defects and losses. The last part of a path may be a pattern.
@@ -271,12 +286,17 @@ impl DiskState {
             if owner == own { Ok(()) } else { set_owner(at, owner).or_else(|error| at.remove().and(Err(error))) }
         })?;
 
-        self.new.insert(stat.st_ino);
+        self.note_new(stat.st_ino);
         Ok(stat)
     }
 
+    /// Records that a file or folder was created.
+    pub(super) fn note_new(&mut self, ino: u64) {
+        self.new.insert(ino);
+    }
+
     /// Creates a new name.
-    fn add(
+    pub(super) fn add(
         &mut self,
         folder: u64,
         name: &OsStr,
@@ -290,7 +310,8 @@ impl DiskState {
         if !control {
             // The inode number may have belonged to a deleted file.
             self.ours.remove(&at.stat()?.st_ino);
-            self.journal.made(at, Instant::now());
+            let now = self.now();
+            self.journal.made(at, now);
         }
 
         self.lookup(folder, name)
@@ -312,12 +333,14 @@ impl DiskState {
         if self.is_control_file(folder, name) {
             return unlinkat(&at.folder, name, UnlinkatFlags::NoRemoveDir);
         }
-        self.journal.remove(at, Instant::now())
+        let now = self.now();
+        self.journal.remove(at, now)
     }
 
     pub(super) fn rmdir(&mut self, folder: u64, name: &OsStr) -> SysResult<()> {
         let at = self.name(folder, name)?;
-        self.journal.remove(at, Instant::now())
+        let now = self.now();
+        self.journal.remove(at, now)
     }
 
     pub(super) fn rename(&mut self, from: (u64, &OsStr), to: (u64, &OsStr), how: u32) -> SysResult<()> {
@@ -334,7 +357,7 @@ impl DiskState {
         let control = self.is_control_file(from_folder, from_name) && self.is_control_file(to_folder, to_name);
         let from = self.name(from_folder, from_name)?;
         let to = self.name(to_folder, to_name)?;
-        let now = Instant::now();
+        let now = self.now();
 
         match how {
             // Control files bypass the journal, so that no loss of power changes them.
@@ -392,23 +415,28 @@ impl DiskState {
 
     pub(super) fn write(&mut self, handle: u64, offset: u64, bytes: &[u8]) -> SysResult<()> {
         let open = self.file(handle)?;
-        self.check_write(&open, offset, bytes.len() as u64)?;
-
-        // The durable content must be saved before the write replaces it.
-        if let Some(dirty) = self.dirty(&open)? {
-            dirty.before_write(offset, bytes.len() as u64).map_err(|error| errno(&error))?;
-        }
+        self.before_write(&open, offset, bytes.len() as u64)?;
         open.file.write_all_at(bytes, offset).map_err(|error| errno(&error))
+    }
+
+    /// Checks that a write can be made, and saves the durable content that it will replace.
+    pub(super) fn before_write(&mut self, open: &OpenFile, offset: u64, length: u64) -> SysResult<()> {
+        self.check_write(open, offset, length)?;
+
+        let Some(dirty) = self.dirty(open)? else { return Ok(()) };
+        dirty.before_write(offset, length).map_err(|error| errno(&error))
+    }
+
+    pub(super) fn before_resize(&mut self, open: &OpenFile, length: u64) -> SysResult<()> {
+        let Some(dirty) = self.dirty(open)? else { return Ok(()) };
+        dirty.before_resize(length).map_err(|error| errno(&error))
     }
 
     pub(super) fn resize(&mut self, ino: u64, length: u64, uid: u32) -> SysResult<()> {
         let path = self.path(ino)?;
         let file = OpenOptions::new().read(true).write(true).open(path).map_err(|error| errno(&error))?;
         let open = OpenFile { file: Arc::new(file), ino, write: true };
-        if let Some(dirty) = self.dirty(&open)? {
-            dirty.before_resize(length).map_err(|error| errno(&error))?;
-        }
-
+        self.before_resize(&open, length)?;
         open.file.set_len(length).map_err(|error| errno(&error))?;
 
         // As on any file system, a truncation by another user than root clears the set-ID bits.
@@ -418,24 +446,34 @@ impl DiskState {
     pub(super) fn allocate(&mut self, handle: u64, mode: i32, offset: u64, length: u64) -> SysResult<()> {
         let open = self.file(handle)?;
         let mode = FallocateFlags::from_bits(mode).ok_or(Errno::EOPNOTSUPP)?;
+        self.before_allocate(&open, mode, offset, length)?;
 
+        let signed = |number: u64| i64::try_from(number).map_err(|_| Errno::EFBIG);
+        fallocate(&open.file, mode, signed(offset)?, signed(length)?)
+    }
+
+    pub(super) fn before_allocate(
+        &mut self,
+        open: &OpenFile,
+        mode: FallocateFlags,
+        offset: u64,
+        length: u64,
+    ) -> SysResult<()> {
         // Punching a hole needs no space, so it works on a full disk.
         let new = if mode.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE) { 0 } else { length };
-        self.check_write(&open, offset, new)?;
+        self.check_write(open, offset, new)?;
 
         // Zeroing a range overwrites durable content, and growing the file sets its length.
         let zeroes = mode.intersects(FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_ZERO_RANGE);
         let end = offset.saturating_add(length);
         let grows = !mode.contains(FallocateFlags::FALLOC_FL_KEEP_SIZE) && end > self.stat(open.ino)?.st_size as u64;
-        if let Some(dirty) = self.dirty(&open)? {
+        if let Some(dirty) = self.dirty(open)? {
             let remembered = if zeroes { dirty.before_write(offset, length) } else { Ok(()) };
             remembered
                 .and_then(|()| if grows { dirty.before_resize(end) } else { Ok(()) })
                 .map_err(|error| errno(&error))?;
         }
-
-        let signed = |number: u64| i64::try_from(number).map_err(|_| Errno::EFBIG);
-        fallocate(&open.file, mode, signed(offset)?, signed(length)?)
+        Ok(())
     }
 
     /// On a full disk a write succeeds where the file already has blocks, as posix_fallocate(3) guarantees.
@@ -448,6 +486,11 @@ impl DiskState {
             return Ok(());
         }
 
+        if self.simulated_time.is_some() {
+            let size = open.file.metadata().map_err(|error| errno(&error))?.len();
+            return if length == 0 || offset.saturating_add(length) <= size { Ok(()) } else { Err(Errno::ENOSPC) };
+        }
+
         let lacking = extents::gaps(&open.file, offset..offset.saturating_add(length), ExtentProperty::Space);
         if lacking.map_err(|error| errno(&error))?.is_empty() { Ok(()) } else { Err(Errno::ENOSPC) }
     }
@@ -458,10 +501,11 @@ impl DiskState {
             return Ok(None);
         }
 
+        let now = self.now();
         match self.dirty.entry(open.ino) {
             MapEntry::Occupied(known) => Ok(Some(known.into_mut())),
             MapEntry::Vacant(new) => {
-                let fresh = DirtyFile::new(Arc::clone(&open.file), Instant::now());
+                let fresh = DirtyFile::new(Arc::clone(&open.file), now);
                 Ok(Some(new.insert(fresh.map_err(|error| errno(&error))?)))
             }
         }
@@ -506,8 +550,20 @@ impl DiskState {
         if self.new.contains(&ino) {
             return Ok(true);
         }
-        let changed = self.dirty.get(&ino).map(DirtyFile::needs_journal).transpose();
-        changed.map(Option::unwrap_or_default).map_err(|error| errno(&error))
+
+        let Some(dirty) = self.dirty.get(&ino) else { return Ok(false) };
+        let changed = if self.simulated_time.is_some() { dirty.may_need_journal() } else { dirty.needs_journal() };
+        changed.map_err(|error| errno(&error))
+    }
+
+    /// Begins an fsync, and returns true if it writes the journal. After a failure the file is not durable, now or
+    /// later.
+    pub(super) fn begin_sync(&mut self, ino: u64, only_data: bool) -> SysResult<bool> {
+        if self.defects_of(ino).fsync_error {
+            self.sync_failed(ino);
+            return Err(Errno::EIO);
+        }
+        Ok(!only_data || self.needs_journal(ino)?)
     }
 
     /// Records that the file was made durable, and with the journal every change of names until now.
@@ -582,7 +638,12 @@ impl DiskState {
         self.new.clear();
 
         let mut loss = Loss { names: (names - kept) as u64, ..Loss::default() };
-        for (ino, dirty) in std::mem::take(&mut self.dirty) {
+
+        // The numbers of inodes differ from run to run, so they must not decide which file gets which draw.
+        let mut files = Vec::from_iter(std::mem::take(&mut self.dirty));
+        files.sort_by_key(|(_, dirty)| dirty.since);
+
+        for (ino, dirty) in files {
             if dirty.is_gone().map_err(|error| errno(&error))? {
                 continue;
             }

@@ -24,7 +24,7 @@ pub(super) const LAST: u8 = 0xf8;
 pub(super) const PROBE_PROTOCOL: u8 = 253;
 
 /// The hub's address.
-pub(crate) const HUB: Ipv4Addr = Ipv4Addr::new(10, 42, 0, 254);
+pub const HUB: Ipv4Addr = Ipv4Addr::new(10, 42, 0, 254);
 
 /// Returns the address of the node with that index.
 pub fn address(index: usize) -> Ipv4Addr {
@@ -40,11 +40,11 @@ pub(super) fn index(address: Ipv4Addr) -> Option<usize> {
 }
 
 /// Returns the address of a party: a node, or the clients, whose index is `nodes`.
-pub(super) fn address_of(party: usize, nodes: usize) -> Ipv4Addr {
+pub fn address_of(party: usize, nodes: usize) -> Ipv4Addr {
     if party == nodes { HUB } else { address(party) }
 }
 
 /// Returns the index of the party with that address: a node, or `nodes` for the clients.
-pub(super) fn party(address: Ipv4Addr, nodes: usize) -> Option<usize> {
+pub fn party(address: Ipv4Addr, nodes: usize) -> Option<usize> {
     if address == HUB { Some(nodes) } else { index(address) }
 }

@@ -35,6 +35,8 @@ pub struct Reproducer {
     /// The run's folder.
     run: PathBuf,
     is_simulated: bool,
+    /// Set if that simulation is the one of programs.
+    has_world: bool,
     /// For a small test, how often it failed when it was made.
     when_shrunk: Option<Tries>,
     /// Set if the small test was chosen by those runs, which then overstate how often it fails.
@@ -87,6 +89,7 @@ impl Reproducer {
             here,
             run: run.to_owned(),
             is_simulated: small.as_ref().map_or(results.environment.simulated, |small| small.evidence.is_simulated),
+            has_world: results.environment.world.is_some(),
             is_overstated: small.as_ref().is_some_and(|small| small.evidence.is_overstated),
             when_shrunk: small.map(|small| small.evidence.tries),
         })
@@ -162,7 +165,11 @@ impl Reproducer {
         }
 
         let file = quoted(&self.file_name());
-        let verb = if self.is_simulated { "sim" } else { "test" };
+        let verb = match (self.is_simulated, self.has_world) {
+            (true, true) => "sim --programs",
+            (true, false) => "sim",
+            (false, _) => "test",
+        };
         format!("cat > {file} <<'{end}' && {} {verb} {file}\n{}{end}", program::name(), self.text)
     }
 
@@ -171,7 +178,7 @@ impl Reproducer {
             results.environment.grudge.as_ref().map(|version| format!(" {}", code(version))).unwrap_or_default();
         let system = self.spec.system.known();
         let mut text = match &system {
-            _ if self.is_simulated => format!("This needs only Grudge{version}, on Linux."),
+            _ if self.is_simulated && !self.has_world => format!("This needs only Grudge{version}, on Linux."),
             Some(system) if system.release.is_some() => format!(
                 "This needs Grudge{version} on Linux, as root or with user namespaces. It installs that release into a \
                  cache, and starts the nodes itself."
@@ -203,6 +210,11 @@ impl Reproducer {
         };
 
         let frequency = match self.tries().or(self.when_shrunk) {
+            _ if self.is_simulated && self.has_world => {
+                "The simulation is deterministic on one machine. With other programs, libraries or paths it may take \
+                 another seed: `--seeds 0..100` tries more."
+                    .to_owned()
+            }
             _ if self.is_simulated => {
                 "The simulation is deterministic: with that version it fails every time.".to_owned()
             }

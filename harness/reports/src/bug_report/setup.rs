@@ -3,6 +3,7 @@
 use grudge_linux::net::{self, MAX_NODES};
 use grudge_testbed::console::names::{counted, quoted, shortened, value_name};
 use grudge_testbed::console::text::plain;
+use grudge_testbed::fault::BackendKind;
 use grudge_testbed::system::ClientKind;
 use grudge_testbed::system::{NodeStart, System};
 use grudge_workloads::registry::Protocol;
@@ -21,7 +22,7 @@ const MAX_SHOWN_NODES: usize = 3;
 
 pub(super) fn blocks(run: &FailedRun<'_>) -> Vec<String> {
     let facts = facts(run).iter().map(|fact| format!("- {fact}")).collect::<Vec<_>>().join("\n");
-    let is_started = !run.results.environment.simulated;
+    let is_started = run.results.backend() != BackendKind::Simulation;
     let start = run.system.as_ref().filter(|_| is_started).and_then(|system| start(run, system));
     [facts].into_iter().chain(start).collect()
 }

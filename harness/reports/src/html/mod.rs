@@ -14,6 +14,7 @@ mod plots;
 mod prelude;
 mod repeat;
 mod requests;
+mod system_calls;
 pub mod text;
 mod view;
 
@@ -28,6 +29,7 @@ const SECTIONS: &[fn(&RunView<'_>) -> Markup] = &[
     checks::decisive,
     messages::section,
     prelude::section,
+    system_calls::section,
     explanation::section,
     checks::failed,
     bug_report::section,

@@ -13,7 +13,8 @@ use grudge_linux::container::{
 };
 use grudge_linux::disk::sync_calls;
 use grudge_linux::net::enter_namespace;
-use grudge_linux::seccomp::Interceptor;
+use grudge_linux::seccomp::{Interceptor, Rule};
+use grudge_linux::simulation;
 use nix::unistd::Pid;
 use tokio::time::{Instant, timeout_at};
 
@@ -186,7 +187,9 @@ impl Launcher {
         }
 
         let program = &self.start.programs[&release];
-        let mut command = container::command(&Launch { predecessors, image: program.image.clone(), ..launch.clone() })?;
+        let simulated_node = simulation::is_inside().then(|| self.start.node.index());
+        let image = program.image.clone();
+        let mut command = container::command(&Launch { predecessors, image, simulated_node, ..launch.clone() })?;
 
         // Files that a program writes to its working folder, like the report of a JVM that has crashed, belong to the
         // run.
@@ -212,16 +215,14 @@ impl Launcher {
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
         let pipes = router.map(|_| NodePipes::connect(&mut command, network)).transpose()?;
 
-        let mut rules = OwnKills::RULES.to_vec();
-        if self.machine.has_disk_layer {
-            rules.extend(sync_calls::RULES);
-        }
-        if matches!(streams, Streams::OfNode) {
-            rules.extend(NodeClock::rule());
-        }
-        let interceptor = Interceptor::install(&mut command, &rules)?;
+        // A simulated world sees every call itself.
+        let mut started = if simulation::is_inside() {
+            container::start(command, launch.inside)?
+        } else {
+            let interceptor = Interceptor::install(&mut command, &self.rules(streams))?;
+            container::start_with(command, launch.inside, |init| self.handle_calls(interceptor, init))?
+        };
 
-        let mut started = container::start_with(command, launch.inside, |init| self.handle_calls(interceptor, init))?;
         started.output = copy;
         if let Some((router, pipes)) = router.zip(pipes) {
             pipes.serve(router, &self.start.node, self.log.try_clone()?)?;
@@ -229,7 +230,19 @@ impl Launcher {
         Ok(started)
     }
 
-    /// Handles the system calls of a container that the harness must know of.
+    /// Returns the system calls of a container that the harness must know of.
+    fn rules(&self, streams: Streams<'_>) -> Vec<Rule> {
+        let mut rules = OwnKills::RULES.to_vec();
+        if self.machine.has_disk_layer {
+            rules.extend(sync_calls::RULES);
+        }
+        if matches!(streams, Streams::OfNode) {
+            rules.extend(NodeClock::rule());
+        }
+        rules
+    }
+
+    /// Handles those calls.
     fn handle_calls(&self, interceptor: Interceptor, init: Pid) {
         let clock = self.clock.clone();
         let own_kills = self.own_kills.clone();

@@ -45,6 +45,7 @@ use grudge_linux::container::{Machine, Scratch};
 use grudge_linux::disk::Disk;
 use grudge_linux::net::{MAX_NODES, Net, address};
 use grudge_linux::sandbox;
+use grudge_linux::simulation;
 use grudge_linux::tasks::join_all;
 use grudge_nodes::replica::NodeId;
 use grudge_workloads::client::{Access, Connect, Membership};
@@ -146,7 +147,10 @@ impl Cluster {
             NodeObserver { system, roles: spec.system.named_roles(spec.nodes), router: Router::of(&spec), ..observer };
 
         let switch_seed = spec.prepare.contains(&Preparation::PacketSwitch).then_some(spec.seed);
-        let net = if has_network { Some(Net::up(spec.nodes, switch_seed).await?) } else { None };
+
+        // A simulated world is a network itself.
+        let net =
+            if has_network && !simulation::is_inside() { Some(Net::up(spec.nodes, switch_seed).await?) } else { None };
         if let Some(net) = &net {
             tracing::info!("firewall: {}", net.firewall_name().unwrap_or_else(|why| why));
         }
@@ -374,7 +378,10 @@ async fn plan(
     }
 
     let exempt = NodeStart::files_of_harness();
-    let disk = Disk::mount_for_node(&this_binary()?, home, &machine.disk(), home.join(DISK_LOG), exempt).await?;
+    let disk = match simulation::is_inside() {
+        true => Disk::attach(start.node.index(), home, &machine.disk(), exempt).await?,
+        false => Disk::mount_for_node(&this_binary()?, home, &machine.disk(), home.join(DISK_LOG), exempt).await?,
+    };
     Ok(PlannedNode { start, disk: Some(disk), machine: Machine { has_disk_layer: true, ..machine } })
 }
 

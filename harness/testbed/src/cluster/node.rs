@@ -18,6 +18,13 @@ pub struct Node {
     pub client_address: SocketAddr,
 }
 
+impl Node {
+    /// Returns its place among the nodes, from 0.
+    pub(crate) fn index(&self) -> usize {
+        usize::try_from(self.id.0 - 1).expect("a cluster has few nodes")
+    }
+}
+
 /// A node that died without having been killed by the harness.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Crash {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use grudge_linux::simulation::{self, Subscription, Topic};
 use grudge_workloads::client::{Connect, Role};
 use tokio::time::sleep;
 
@@ -29,8 +30,12 @@ pub(crate) fn wait_for_condition(
 
     match countdown.observation() {
         Observation::Log(_) => {
-            let logs = nodes.map(|(node, path)| (node.name, Tail::at_its_end(path))).collect();
-            Box::pin(wait_for_log_line(countdown, logs))
+            let (names, paths): (Vec<String>, Vec<PathBuf>) = nodes.map(|(node, path)| (node.name, path)).unzip();
+            let writes =
+                simulation::is_inside().then(|| Subscription::new(Topic::Writes(paths.clone()))).and_then(Result::ok);
+
+            let logs = names.into_iter().zip(paths.into_iter().map(Tail::at_its_end)).collect();
+            Box::pin(wait_for_log_line(countdown, logs, writes))
         }
         Observation::Role(_) => {
             let nodes = nodes.map(|(node, _)| node).collect();
@@ -41,7 +46,12 @@ pub(crate) fn wait_for_condition(
     }
 }
 
-async fn wait_for_log_line(mut countdown: Countdown, mut logs: Vec<(String, Tail)>) -> String {
+/// Reads the logs again after each of the `writes` of a simulated world, and otherwise at intervals.
+async fn wait_for_log_line(
+    mut countdown: Countdown,
+    mut logs: Vec<(String, Tail)>,
+    writes: Option<Subscription>,
+) -> String {
     loop {
         for (name, log) in &mut logs {
             for line in log.new_lines().lines() {
@@ -51,7 +61,10 @@ async fn wait_for_log_line(mut countdown: Countdown, mut logs: Vec<(String, Tail
             }
         }
 
-        sleep(READ_INTERVAL).await;
+        match &writes {
+            Some(writes) if writes.next().await.is_ok() => {}
+            _ => sleep(READ_INTERVAL).await,
+        }
     }
 }
 

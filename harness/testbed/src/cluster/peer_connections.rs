@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
+use futures::FutureExt;
+use futures::future::select_all;
+use grudge_linux::simulation::{self, Subscription, Topic};
 use tokio::time::sleep;
 
 use super::{Countdown, NodeCondition, NodeEventKind, SharedState};
@@ -17,6 +20,9 @@ const ESTABLISHED: &str = "01";
 pub(crate) async fn wait(cluster: SharedState, condition: NodeCondition) -> String {
     let mut known: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let mut countdown = Countdown::new(condition);
+    if simulation::is_inside() {
+        return wait_in_world(cluster, countdown).await;
+    }
 
     loop {
         let Ok(state) = cluster.lock().await else { return std::future::pending().await };
@@ -46,6 +52,25 @@ pub(crate) async fn wait(cluster: SharedState, condition: NodeCondition) -> Stri
 
         sleep(READ_INTERVAL).await;
     }
+}
+
+/// Does the same in a simulated world, which reports each connection at once.
+async fn wait_in_world(cluster: SharedState, mut countdown: Countdown) -> String {
+    let names = cluster.lock().await.map(|state| state.names()).unwrap_or_default();
+    let concerned = names.into_iter().enumerate().filter(|(_, name)| countdown.concerns(name));
+    let subscribe = |(node, name)| Some((name, Subscription::new(Topic::Connections(node)).ok()?));
+    let subscriptions: Vec<(String, Subscription)> = concerned.filter_map(subscribe).collect();
+
+    while !subscriptions.is_empty() {
+        let waits = subscriptions.iter().map(|(_, subscription)| subscription.next().boxed());
+        let (Ok(new), index, _) = select_all(waits).await else { break };
+
+        let name = &subscriptions[index].0;
+        if (0..new).any(|_| countdown.count(name, &NodeEventKind::Connected)) {
+            return name.clone();
+        }
+    }
+    std::future::pending().await
 }
 
 /// Returns both ends of a row of `/proc/net/tcp` or `tcp6`, if it is an established connection with a peer.

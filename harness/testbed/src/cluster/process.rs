@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use grudge_linux::container::{self, Container, Ended, Machine, OwnKills, Started, describe_exit};
 use grudge_linux::disk::Disk;
+use grudge_linux::simulation;
 use grudge_linux::tasks;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
@@ -426,7 +427,9 @@ impl Supervisor {
             }
         };
 
-        let killers = Killers { harness: self.killed.load(Ordering::SeqCst), node: self.own_kills.explains(status) };
+        // In a simulated world there is nobody else who could kill it.
+        let by_node = simulation::is_inside() || self.own_kills.explains(status);
+        let killers = Killers { harness: self.killed.load(Ordering::SeqCst), node: by_node };
         let cause = lock(&self.excuses).cause(status, killers, Instant::now().into_std());
         match cause {
             ExitCause::Harness => {}

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use grudge_linux::container::Image;
 use grudge_linux::disk::DATA;
+use grudge_linux::simulation;
 use grudge_nodes::replica::NodeId;
 use grudge_workloads::client::{Login, Tls};
 use rand::{RngExt, SeedableRng};
@@ -173,6 +174,11 @@ fn start(
 fn program(system: &System, spec: &ClusterSpec, context: &NodeContext<'_>) -> Result<Program, ClusterError> {
     let mut env = system.environment(context);
     env.extend(spec.env.clone());
+    if simulation::is_inside() {
+        let (name, value) = simulation::WITHOUT_RDRAND;
+        env.insert(name.to_owned(), value.to_owned());
+    }
+
     if let Some(user) = system.node_user().filter(|_| system.image.is_none()) {
         // The user may have no home folder, or none that it can write to.
         env.entry("HOME".to_owned()).or_insert_with(|| context.home.display().to_string());

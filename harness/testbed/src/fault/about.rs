@@ -11,6 +11,8 @@ pub enum BackendKind {
     Hosts,
     /// Replicas in simulated time.
     Simulation,
+    /// Unmodified programs in simulated time.
+    Programs,
 }
 
 impl BackendKind {
@@ -18,8 +20,13 @@ impl BackendKind {
     pub fn folder_prefix(self) -> &'static str {
         match self {
             BackendKind::Processes | BackendKind::Hosts => "",
-            BackendKind::Simulation => "sim-",
+            BackendKind::Simulation | BackendKind::Programs => "sim-",
         }
+    }
+
+    /// Returns true if its nodes are processes of this machine, in real or in simulated time.
+    pub fn has_local_processes(self) -> bool {
+        matches!(self, BackendKind::Processes | BackendKind::Programs)
     }
 
     /// Returns the end of a sentence about something that this backend lacks.
@@ -28,6 +35,7 @@ impl BackendKind {
             BackendKind::Processes => "is supported in simulation only",
             BackendKind::Hosts => "is not supported on remote hosts",
             BackendKind::Simulation => "is not supported in simulation",
+            BackendKind::Programs => "is not supported in the simulation of programs",
         }
     }
 }
@@ -42,6 +50,8 @@ pub struct About {
     pub colour: (u8, u8, u8),
     /// Set if it can be injected on remote hosts.
     pub on_hosts: bool,
+    /// Set if it can be injected into programs in simulated time.
+    pub on_simulated_programs: bool,
     /// The verb in the receipt of a simulated fault; none if the simulator cannot inject it.
     pub simulated: Option<&'static str>,
     /// Set if tests on real processes inject it unless they name their faults: such a fault works on every machine and
@@ -70,6 +80,7 @@ impl About {
             help,
             colour,
             on_hosts: false,
+            on_simulated_programs: true,
             simulated: None,
             by_default: false,
             must_be_named: false,
@@ -87,6 +98,7 @@ impl About {
             BackendKind::Processes => true,
             BackendKind::Hosts => self.on_hosts,
             BackendKind::Simulation => self.simulated.is_some(),
+            BackendKind::Programs => self.on_simulated_programs,
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use grudge_linux::net::Net;
+use grudge_linux::simulation;
 use grudge_linux::tasks::join_all;
 use rand_chacha::ChaCha8Rng;
 
@@ -10,7 +11,7 @@ use super::active::ActiveEntry;
 use super::definition::{Injection, Site};
 use super::recovery::Recovery;
 use super::targets::{ClientCandidates, ClientTargets, ClusterView, one_of, without_other_leaders};
-use super::{BackendKind, Fault, FaultError, Proof, Receipt};
+use super::{BackendKind, Fault, FaultError, Proof, Receipt, in_world};
 use crate::cluster::{Cluster, ClusterState};
 use crate::fault::kinds::client::until_held;
 use crate::fault::kinds::kill::start_again;
@@ -109,8 +110,12 @@ impl Cluster {
         }
 
         let id = state.faults_mut().next_id();
-        let Injection { fault: active, proof } =
-            fault.inject(&hit, &mut Site { cluster: self, state: &mut state, rng, id }).await;
+        let site = &mut Site { cluster: self, state: &mut state, rng, id };
+        let simulated = if simulation::is_inside() { in_world::inject(&fault, &hit, site) } else { None };
+        let Injection { fault: active, proof } = match simulated {
+            Some(injection) => injection,
+            None => fault.inject(&hit, site).await,
+        };
         let proof = proof.map(|proof| proof.timed_from(decided));
 
         let is_active = active.is_some();

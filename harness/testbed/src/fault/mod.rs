@@ -18,6 +18,7 @@ mod dispatch;
 pub(crate) mod evidence;
 mod failpoints;
 mod file_watch;
+mod in_world;
 mod inject;
 mod late_exits;
 mod processes;
@@ -163,7 +164,7 @@ impl FaultKind {
     #[must_use]
     pub fn is_default(self, backend: BackendKind) -> bool {
         match backend {
-            BackendKind::Processes | BackendKind::Hosts => self.about().by_default,
+            BackendKind::Processes | BackendKind::Hosts | BackendKind::Programs => self.about().by_default,
             BackendKind::Simulation => self.supports(backend),
         }
     }

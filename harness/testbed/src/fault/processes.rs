@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use grudge_linux::container::{describe_exit, threads};
 use grudge_linux::net::inside;
 use grudge_linux::sandbox;
+use grudge_linux::simulation::{self, Request};
 use grudge_linux::tasks::join_all;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
@@ -264,6 +265,13 @@ pub(super) async fn accepting(process: &IncarnationHandle, fault: &str) -> Resul
 async fn connectable(process: &IncarnationHandle) {
     let pid = process.pid();
     let address = process.client_address;
+    if simulation::is_inside() {
+        while !matches!(simulation::ask(&Request::Listens(address)), Ok(true)) {
+            sleep(CONNECT_INTERVAL).await;
+        }
+        return;
+    }
+
     let connect = move || {
         if sandbox::is_bare() {
             return TcpStream::connect(address);

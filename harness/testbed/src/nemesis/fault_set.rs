@@ -167,7 +167,7 @@ pub(super) fn check_failpoint(
 /// Checks that a backend can hold nodes at calls on their files.
 pub(super) fn check_file_trigger(entry: &str, backend: BackendKind) -> Result<(), String> {
     match backend {
-        BackendKind::Processes => Ok(()),
+        BackendKind::Processes | BackendKind::Programs => Ok(()),
         BackendKind::Hosts | BackendKind::Simulation => {
             Err(format!("`{entry}`: a trigger on a file {}", backend.lacks_it()))
         }

@@ -373,7 +373,10 @@ impl Step {
 fn check_observation(what: &Observation, backend: BackendKind) -> Result<(), String> {
     let (key, lacking) = match what {
         Observation::Log(_) if backend == BackendKind::Simulation => ("log", backend),
-        Observation::Connection if backend != BackendKind::Processes => ("connection", backend),
+        Observation::Connection if !backend.has_local_processes() => ("connection", backend),
+        Observation::Sent(_) | Observation::Received(_) if backend == BackendKind::Programs => {
+            ("sent or received", backend)
+        }
         Observation::Sent(_) if backend != BackendKind::Simulation => ("sent", BackendKind::Processes),
         Observation::Received(_) if backend != BackendKind::Simulation => ("received", BackendKind::Processes),
         _ => return Ok(()),

@@ -206,7 +206,7 @@ pub struct Overrides {
     /// After the last fault, the time without progress after which the system has not recovered [default: 30s]
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::FAULTS)]
     pub recovery: Option<SignedDuration>,
-    /// How long a script may go on after --time to finish its steps (not in simulation) [default: 1m]
+    /// How long a script may go on after --time to finish its steps (not for state machines) [default: 1m]
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::FAULTS)]
     pub overtime: Option<SignedDuration>,
     /// How long a random fault lasts, as in 10s or 10s..20s; make it longer than the system's election timeout
@@ -216,7 +216,7 @@ pub struct Overrides {
     /// The pause between two random faults, as in 5s or 0s..500ms [default: 1s..3s]
     #[arg(long, value_name = "T", help_heading = heading::FAULTS)]
     pub fault_gap: Option<TimeRange>,
-    /// Make this node the leader before the run begins, as in n5 (not in simulation)
+    /// Make this node the leader before the run begins, as in n5 (not for state machines)
     #[arg(long, value_name = "NODE", help_heading = heading::FAULTS)]
     pub first_leader: Option<String>,
     /// The isolation level that transactions ask for: read-uncommitted, read-committed, repeatable-read, snapshot or
@@ -453,6 +453,8 @@ impl TestSpec {
         let rate = match backend {
             BackendKind::Processes | BackendKind::Hosts => 200.0,
             BackendKind::Simulation => 100.0,
+            // Waiting is free there, and computing is not.
+            BackendKind::Programs => 20.0,
         };
 
         TestSpec { faults, rate: Some(rate), ..TestSpec::new(system, workload, nodes, seed) }

@@ -54,16 +54,16 @@ impl ResolvedTest<'_> {
     /// Builds its workload, if the backend supports the test. Does not check what is installed.
     pub fn workload_for(&self, backend: BackendKind) -> Result<Workload, Failure> {
         let ResolvedTest { spec, system } = self;
-        if backend != BackendKind::Processes && system.used_releases().next().is_some() {
+        if !backend.has_local_processes() && system.used_releases().next().is_some() {
             let cause = format!("a release {}: name the system without one", backend.lacks_it());
             return Err(system.unusable(cause).into());
         }
 
-        if backend != BackendKind::Processes && system.image.is_some() {
+        if !backend.has_local_processes() && system.image.is_some() {
             return Err(system.unusable(format!("an `image` {}", backend.lacks_it())).into());
         }
 
-        if backend != BackendKind::Processes && system.is_maelstrom() {
+        if !backend.has_local_processes() && system.is_maelstrom() {
             return Err(system.unusable(format!("Maelstrom's protocol {}", backend.lacks_it())).into());
         }
         if let Some(own) = system.workload.as_ref().filter(|own| system.is_maelstrom() && **own != spec.workload) {
@@ -103,7 +103,7 @@ impl ResolvedTest<'_> {
             step.check(backend, protocol, &nodes).map_err(Failure::BadArguments)?;
         }
 
-        if spec.record_files && backend != BackendKind::Processes {
+        if spec.record_files && !backend.has_local_processes() {
             return Err(Failure::BadArguments(format!("`record-files` {}", backend.lacks_it())));
         }
 

@@ -131,7 +131,7 @@ impl Exploration<'_> {
 
         let mut report = SearchReport {
             system: planner.space.base().system.to_string(),
-            simulated: !lab.abilities().runs_programs,
+            simulated: lab.abilities().repeats_exactly,
             started,
             seed,
             seconds: searched.as_secs_f64(),

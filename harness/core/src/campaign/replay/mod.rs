@@ -12,6 +12,7 @@ use clap::ValueEnum;
 use grudge_checkers::verdict::Verdict;
 use grudge_reports::{CheckRecord, Results, overall};
 use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::interrupt;
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::finding::Findings;
 use grudge_testbed::nemesis::schedule::{ReplayTrigger, TargetMode};
@@ -87,6 +88,9 @@ pub(crate) struct ReplayTry {
     pub(crate) came_back: bool,
     /// Its run folder.
     pub(crate) run: PathBuf,
+    /// The first point at which it differs from the recorded run, if it should have been the same.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) difference: Option<String>,
     #[serde(flatten)]
     pub(crate) verdict: Verdict,
 }
@@ -187,8 +191,27 @@ impl StoredRun {
             return Err(anyhow!("the replay was interrupted before its first try had a verdict").into());
         }
 
+        Ok(self.summary(tries, left_out))
+    }
+
+    /// Lets `again` repeat this run as it was, so many times or until Ctrl-C.
+    pub(crate) fn repeat(
+        &self,
+        count: u32,
+        again: impl Fn() -> Result<FinishedRun, Failure>,
+    ) -> Result<ReplaySummary, Failure> {
+        let mut tries = Vec::new();
+        while tries.len() < count as usize && (tries.is_empty() || !interrupt::requested()) {
+            let FinishedRun { results, folder } = again()?;
+            let difference = results.environment.world.as_ref().and_then(|world| world.difference.clone());
+            tries.push(ReplayTry { difference, ..ReplayTry::of(&results, folder.path(), &self.signature, None) });
+        }
+        Ok(self.summary(tries, Vec::new()))
+    }
+
+    fn summary(&self, tries: Vec<ReplayTry>, left_out: Vec<String>) -> ReplaySummary {
         let came_back = tries.iter().filter(|one| one.came_back).count();
-        Ok(ReplaySummary { recorded: self.signature.to_string(), came_back, left_out, tries })
+        ReplaySummary { recorded: self.signature.to_string(), came_back, left_out, tries }
     }
 }
 
@@ -199,13 +222,20 @@ impl ReplayTry {
         match deviation.filter(|_| results.verdict == Verdict::Valid) {
             Some(deviation) => {
                 let reason = format!("no violation, but the faults were not the recorded ones: {deviation}");
-                ReplayTry { ended: "unknown".to_owned(), came_back: false, run, verdict: Verdict::Unknown { reason } }
+                ReplayTry {
+                    ended: "unknown".to_owned(),
+                    came_back: false,
+                    run,
+                    verdict: Verdict::Unknown { reason },
+                    difference: None,
+                }
             }
             None => ReplayTry {
                 ended: VerdictSignature::of(&results.judgements).to_string(),
                 came_back: signature.reproduced_by(&results.judgements),
                 run,
                 verdict: results.verdict.clone(),
+                difference: None,
             },
         }
     }

@@ -185,7 +185,7 @@ impl Suite {
             return Err(invalid(&"`budget` must be more than 0"));
         }
 
-        if !Abilities::of(backend).runs_programs && file.atlas.is_some() {
+        if Abilities::of(backend).repeats_exactly && file.atlas.is_some() {
             return Err(invalid(&"an [atlas] is measured on real processes: leave out --sim"));
         }
 

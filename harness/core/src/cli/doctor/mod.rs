@@ -15,6 +15,7 @@ use owo_colors::OwoColorize;
 
 use super::firewall_args::FirewallArgs;
 use super::hosts_args::HostsArgs;
+use crate::run::programs;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -45,10 +46,22 @@ pub(super) fn run(args: &DoctorArgs) -> Result<Exit, Failure> {
         #[cfg(not(feature = "hosts"))]
         Some(_) => Err(Failure::left_out("SSH", "hosts")),
         None => {
-            let checks = examine();
+            let mut checks = examine();
+            checks.insert(checks.len() - 1, CapabilityCheck { capability: "simulation".into(), state: simulation() });
             show(args.json, &checks, &checks, || render(&checks))
         }
     }
+}
+
+/// Tries whether programs can be simulated.
+fn simulation() -> CapabilityState {
+    #[cfg(all(feature = "programs", target_arch = "x86_64"))]
+    if let Ok(state) = std::thread::spawn(programs::supervisor::examine).join() {
+        return state;
+    }
+
+    let why = programs::check_built().err().map(|failure| failure.to_string()).unwrap_or_default();
+    CapabilityState::Degraded { why, remedy: "`grudge test` runs them on real processes".to_owned() }
 }
 
 /// Prints `value` as JSON, or else the text. The exit code says whether any of the checks found something missing.

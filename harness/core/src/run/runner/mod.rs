@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use grudge_checkers::history::History;
 use grudge_checkers::paired::OperationPositions;
+use grudge_linux::simulation::{self, Request};
 use grudge_nodes::replica::NodeId;
 use grudge_testbed::cluster::client::Clients;
 use grudge_testbed::cluster::recorder::{self, LiveState};
@@ -161,7 +162,11 @@ impl Run {
     /// # Errors
     /// The harness failed; this says nothing about the system.
     pub async fn execute(self, cluster: Arc<dyn Backend>, stop: Stop) -> Result<RunResult> {
-        self.record(&cluster, stop).await?.judge().await
+        let recorded = self.record(&cluster, stop).await?;
+        if simulation::is_inside() {
+            simulation::tell(&Request::Finish)?;
+        }
+        recorded.judge().await
     }
 
     /// Runs like [`Run::execute`], but without the checks. The history is left in its file.
@@ -200,6 +205,9 @@ impl Run {
         let (rows, inbox) = mpsc::unbounded_channel();
         let mask = cluster.nodes_observer().map(|observer| observer.mask.clone()).unwrap_or_default();
         let history_file = HistoryFile::create(&self.history, mask)?;
+        if simulation::is_inside() {
+            simulation::tell(&Request::Begin)?;
+        }
 
         // The run is cut short by a request from outside, or by the first violation.
         let (cutter, mut cut) = stop::pair();

@@ -38,6 +38,7 @@ use grudge_checkers::verdict::Verdict;
 use grudge_nodes::runtime::sim::{Activity, Violation};
 use grudge_reports::{CheckRecord, overall};
 use grudge_testbed::console::exit::Failure;
+use grudge_testbed::fault::BackendKind;
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store::lanes::LaneEvent;
@@ -130,8 +131,20 @@ impl SimulatedRun {
 
 /// Returns true if the system of a test and its clients exist in simulation.
 pub(crate) fn can_simulate(spec: &TestSpec) -> bool {
+    has_state_machines(spec) == Some(true)
+}
+
+/// Returns whether the clients of a test are built in, if its nodes exist as state machines.
+fn has_state_machines(spec: &TestSpec) -> Option<bool> {
     let calm = TestSpec { faults: Vec::new(), script: Vec::new(), first_leader: None, ..spec.clone() };
-    ReplicaTest::new(&calm).is_ok_and(|test| test.has_builtin_clients())
+    ReplicaTest::new(&calm).ok().map(|test| test.has_builtin_clients())
+}
+
+/// Returns the simulation that a test gets unless its user chooses: that of state machines if its system is written for
+/// it, and otherwise that of programs.
+pub(crate) fn backend_for(spec: &TestSpec) -> BackendKind {
+    let is_replica = spec.system.known().is_some_and(|system| system.replica.is_some() && !system.has_client_program());
+    if is_replica || has_state_machines(spec).is_some() { BackendKind::Simulation } else { BackendKind::Programs }
 }
 
 /// Checks that the nodes of a test exist in simulation, and its faults.

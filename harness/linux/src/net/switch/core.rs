@@ -24,7 +24,7 @@ use crate::net::address::Link;
 /// The most packets that a queue holds, those waiting for a rate and those delayed together.
 const MAX_HELD: usize = 4096;
 /// Additional delay of a packet that is held back, in nanoseconds: 5 to 50 ms.
-pub(super) const HELD_BACK: Range<u64> = 5_000_000..50_000_000;
+pub const HELD_BACK: Range<u64> = 5_000_000..50_000_000;
 /// Bytes that may pass a rate-limited link at once after it was idle: two full packets.
 pub const BUCKET: u64 = 3_000;
 /// The longest that a packet waits for its link's rate, or the time that four buckets take if that is longer.

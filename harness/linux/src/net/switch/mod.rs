@@ -23,14 +23,13 @@ mod socket;
 
 use std::time::Duration;
 
-use core::HELD_BACK;
-pub use core::{BUCKET, PacketCounters, QUEUE};
+pub use core::{BUCKET, HELD_BACK, PacketCounters, QUEUE};
 pub(super) use driver::{RunningSwitch, Switch};
 pub(super) use ports::Ports;
 pub(super) use socket::enlarge_buffer;
 
 /// Packet faults of one directed link; none by default.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct LinkConditions {
     /// Percentage of packets that are lost.
     pub loss: u8,

@@ -61,7 +61,7 @@ impl NodePipes {
     pub(in crate::cluster) fn serve(self, router: &Router, node: &Node, log: File) -> io::Result<()> {
         let input = pipe::Sender::from_owned_fd(self.input.into())?;
         let output = pipe::Receiver::from_owned_fd(self.output.into())?;
-        let index = usize::try_from(node.id.0 - 1).expect("a cluster has few nodes");
+        let index = node.index();
         let hold = if router.has_started(index) { Duration::MAX } else { FIRST_HOLD };
         let parcels = router.open_node(index);
         let port = Port { router: router.clone(), index, name: node.name.clone(), address: node.client_address, log };

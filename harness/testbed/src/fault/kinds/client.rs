@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use grudge_linux::container::describe_exit;
+use grudge_linux::simulation::{self, Request};
 use nix::sys::signal::Signal;
 use procfs::process::{FDInfo, FDTarget};
 use rand_chacha::ChaCha8Rng;
@@ -21,6 +22,7 @@ use crate::cluster::{Cluster, ClusterState};
 use crate::fault::about::About;
 use crate::fault::active::ActiveFault;
 use crate::fault::definition::{Definition, Injection, Site, weighted};
+use crate::fault::in_world;
 use crate::fault::processes::{SIGNAL_TIMEOUT, Wanted, look_at, until_obeyed};
 use crate::fault::recovery::Recovery;
 use crate::fault::targets::Resolved;
@@ -66,7 +68,7 @@ impl Definition for ClientFault {
         preparation: Some(Preparation::ClientProcesses),
         ..About::new(
             "client",
-            "Disconnect, stop or kill clients (not in simulation or on remote hosts)",
+            "Disconnect, stop or kill clients (not for state machines or on remote hosts)",
             (200, 90, 160),
         )
     };
@@ -166,9 +168,14 @@ impl HitClients {
         let mut destroyed = Vec::new();
 
         for client in &self.clients {
-            let sockets = client.sockets(&self.fault)?;
-            let resets = state.net()?.reset_connections(client.name.clone(), sockets).await;
-            let resets = resets.map_err(|cause| FaultError::failed(&self.fault, cause))?;
+            let resets = if simulation::is_inside() {
+                let pids = client.slot.process().and_then(|process| process.pids().ok()).unwrap_or_default();
+                in_world::reset(&Request::ResetProcesses(pids), &self.fault)?
+            } else {
+                let resets = state.net()?.reset_connections(client.name.clone(), client.sockets(&self.fault)?).await;
+                resets.map_err(|cause| FaultError::failed(&self.fault, cause))?
+            };
+
             if !resets.left.is_empty() {
                 let seen = format!("connections still open: {}", resets.left.join(", "));
                 return Err(FaultError::no_receipt(&self.fault, seen));

@@ -48,7 +48,7 @@ impl Definition for DiskFault {
         missing: || doctor::missing(doctor::fuse),
         ..About::new(
             "disk",
-            "Make disks slow or full, fail reads, fsyncs or writes, or flip bits (the last two not in simulation)",
+            "Make disks slow or full, fail reads, fsyncs or writes, or flip bits (the last two not for state machines)",
             (205, 133, 63),
         )
     };
@@ -85,7 +85,7 @@ impl Definition for DiskFault {
 
         match backend {
             BackendKind::Simulation => Err(format!("{real_only} {}", backend.lacks_it())),
-            BackendKind::Processes | BackendKind::Hosts => Ok(()),
+            BackendKind::Processes | BackendKind::Hosts | BackendKind::Programs => Ok(()),
         }
     }
 

@@ -60,7 +60,7 @@ impl Definition for FileFault {
         missing: || doctor::missing(doctor::fuse),
         ..About::new(
             FAULT,
-            "Flip a bit of a file, truncate or remove it, or put an older copy back (not in simulation)",
+            "Flip a bit of a file, truncate or remove it, or put an older copy back (not for state machines)",
             (170, 110, 20),
         )
     };

@@ -44,6 +44,7 @@ pub struct MemoryFault {
 
 impl Definition for MemoryFault {
     const ABOUT: &'static About = &About {
+        on_simulated_programs: false,
         on_hosts: true,
         missing: || doctor::missing(doctor::memory),
         ..About::new("memory", "Limit the memory of processes, which may crash them (not in simulation)", (60, 150, 90))

@@ -4,6 +4,7 @@
 
 use async_trait::async_trait;
 use grudge_linux::net::{Links, Net};
+use grudge_linux::simulation;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +14,7 @@ use crate::fault::about::{About, BackendKind};
 use crate::fault::active::ActiveFault;
 use crate::fault::definition::{Definition, Injection, Site};
 use crate::fault::evidence::NamedLink;
+use crate::fault::in_world::WorldLinks;
 use crate::fault::recovery::Recovery;
 use crate::fault::simulation::LinkFaults;
 use crate::fault::targets::{Resolved, arrow, ends};
@@ -35,7 +37,7 @@ impl Definition for PartitionFault {
         missing: || doctor::missing(doctor::partitions),
         ..About::new(
             "partition",
-            "Drop all packets between some nodes, or between nodes and clients (the latter not in simulation)",
+            "Drop all packets between some nodes, or between nodes and clients (the latter not for state machines)",
             (148, 103, 205),
         )
     };
@@ -158,6 +160,7 @@ pub(crate) struct Partitions<'a> {
 impl Partitions<'_> {
     fn of<'a>(cluster: &'a Cluster, state: &'a ClusterState) -> Result<Partitions<'a>, FaultError> {
         let links: &dyn LinkControl = match &cluster.observer.router {
+            _ if simulation::is_inside() => &WorldLinks,
             Some(router) if state.net.is_none() => router,
             _ => state.net()?,
         };

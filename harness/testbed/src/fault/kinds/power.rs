@@ -1,5 +1,6 @@
 //! Power failures: processes die, and their disks lose all writes that were not fsynced.
 
+use grudge_linux::simulation::{self, Request};
 use grudge_linux::tasks::try_join_all;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -72,6 +73,11 @@ impl Definition for PowerFault {
 async fn cut_power(state: &ClusterState, nodes: &[usize], rng: &mut ChaCha8Rng) -> Result<Receipt, FaultError> {
     let fault = format!("power {}", state.joined_names(nodes));
     let seeds: Vec<u64> = nodes.iter().map(|_| rng.next_u64()).collect();
+
+    // The real kernel closes the connections of a node that is killed. A machine without power says nothing.
+    for node in nodes.iter().filter(|_| simulation::is_inside()) {
+        simulation::tell(&Request::Unplug(*node)).map_err(|error| FaultError::failed(&fault, error))?;
+    }
 
     let killed = kill(state, nodes).await?;
     let losing = nodes

@@ -37,7 +37,7 @@ impl Definition for UpgradeFault {
         must_be_named: true,
         ..About::new(
             "upgrade",
-            "Restart nodes one by one in a newer release (not in simulation or on remote hosts)",
+            "Restart nodes one by one in a newer release (not for state machines or on remote hosts)",
             (40, 160, 60),
         )
     };
@@ -70,7 +70,7 @@ impl Definition for DowngradeFault {
         must_be_named: true,
         ..About::new(
             "downgrade",
-            "Restart nodes one by one in an older release (not in simulation or on remote hosts)",
+            "Restart nodes one by one in an older release (not for state machines or on remote hosts)",
             (130, 160, 40),
         )
     };

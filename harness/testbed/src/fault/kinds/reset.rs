@@ -1,6 +1,7 @@
 //! Resets: the connections between nodes are destroyed at one moment; new ones can be made.
 
 use async_trait::async_trait;
+use grudge_linux::simulation::{self, Request};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
@@ -8,6 +9,7 @@ use crate::cluster::{Cluster, ClusterState, doctor};
 use crate::fault::about::About;
 use crate::fault::active::ActiveFault;
 use crate::fault::definition::{Definition, Injection, Site};
+use crate::fault::in_world;
 use crate::fault::recovery::Recovery;
 use crate::fault::targets::Resolved;
 use crate::fault::{Evidence, FaultError, Receipt, Targets};
@@ -23,7 +25,7 @@ impl Definition for ResetFault {
         missing: || doctor::missing(doctor::resets),
         ..About::new(
             "reset",
-            "Reset TCP connections between nodes (not in simulation or on remote hosts)",
+            "Reset TCP connections between nodes (not for state machines or on remote hosts)",
             (0, 160, 160),
         )
     };
@@ -56,7 +58,10 @@ impl Definition for ResetFault {
 async fn reset(state: &ClusterState, nodes: &[usize]) -> Result<Receipt, FaultError> {
     let names = state.joined_names(nodes);
     let fault = format!("reset of {names}");
-    let resets = state.net()?.reset(nodes).await.map_err(|error| FaultError::failed(&fault, error))?;
+    let resets = match simulation::is_inside() {
+        true => in_world::reset(&Request::ResetNodes(nodes.to_vec()), &fault)?,
+        false => state.net()?.reset(nodes).await.map_err(|error| FaultError::failed(&fault, error))?,
+    };
 
     if resets.destroyed.is_empty() {
         return Err(FaultError::Inapplicable(format!("{names} has no connection to another node")));

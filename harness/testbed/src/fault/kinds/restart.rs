@@ -64,7 +64,7 @@ impl Definition for RestartFault {
         missing: || doctor::missing(doctor::stops),
         ..About::new(
             "restart",
-            "Kill and restart processes at once, one by one or repeatedly (not in simulation or on remote hosts)",
+            "Kill and restart processes at once, one by one or repeatedly (not for state machines or on remote hosts)",
             (235, 110, 60),
         )
     };

@@ -97,7 +97,7 @@ impl Definition for StopFault {
         missing: || doctor::missing(doctor::stops),
         ..About::new(
             "stop",
-            "Shut processes down (SIGTERM), and restart them later (not in simulation)",
+            "Shut processes down (SIGTERM), and restart them later (not for state machines)",
             (230, 130, 140),
         )
     };

@@ -38,7 +38,7 @@ impl Definition for ThreadFault {
     const ABOUT: &'static About = &About {
         on_hosts: true,
         missing: || doctor::missing(doctor::threads),
-        ..About::new("thread", "Stop one thread of a process (not in simulation)", (110, 160, 235))
+        ..About::new("thread", "Stop one thread of a process (not for state machines)", (110, 160, 235))
     };
 
     type Target = Targets;

@@ -115,7 +115,7 @@ impl Definition for ClockFault {
         on_hosts: true,
         simulated: Some("clock changed on"),
         missing: || doctor::missing(doctor::clocks),
-        ..About::new("clock", "Make clocks jump, drift or strobe (strobing not in simulation)", (70, 170, 120))
+        ..About::new("clock", "Make clocks jump, drift or strobe (strobing not for state machines)", (70, 170, 120))
     };
 
     type Target = Targets;
@@ -195,7 +195,7 @@ impl Definition for ClockFault {
     }
 
     async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {
-        change_clocks(hit.nodes(), clock_settings(self.change, self.of), site).await
+        change_clocks(hit.nodes(), self.settings(), site).await
     }
 
     fn affect_node(&self, node: &mut NodeFaults) {
@@ -204,6 +204,11 @@ impl Definition for ClockFault {
 }
 
 impl ClockFault {
+    /// Returns the offsets that it gives to both clocks.
+    pub(in crate::fault) fn settings(&self) -> ClockSettings {
+        clock_settings(self.change, self.of)
+    }
+
     /// Checks that a monotonic clock can change like this: no process may see it go backwards, or wait long for its
     /// correction.
     fn check_monotonic(&self) -> Result<(), String> {

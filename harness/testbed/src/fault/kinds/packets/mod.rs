@@ -219,7 +219,7 @@ impl Definition for PacketFault {
 
         match backend {
             BackendKind::Simulation => Err(format!("{real_only} {}", backend.lacks_it())),
-            BackendKind::Processes | BackendKind::Hosts => Ok(()),
+            BackendKind::Processes | BackendKind::Hosts | BackendKind::Programs => Ok(()),
         }
     }
 

@@ -1,0 +1,31 @@
+//! `grudge world` and `grudge guest`: the two processes of a [simulated run of programs](crate::run::programs).
+
+use std::path::Path;
+
+use grudge_testbed::console::exit::{Exit, Failure};
+use grudge_testbed::store::RunFolder;
+
+use crate::run;
+use crate::run::programs::order::Order;
+use crate::run::programs::{self, FOLDER_INSIDE};
+
+#[derive(Debug, clap::Args)]
+pub(super) struct WorldArgs {
+    /// What to run, as JSON
+    #[arg(value_parser = |text: &str| serde_json::from_slice::<Order>(text.as_bytes()))]
+    order: Order,
+}
+
+#[cfg_attr(not(all(feature = "programs", target_arch = "x86_64")), expect(unused_variables))]
+pub(super) fn run(args: &WorldArgs) -> Result<Exit, Failure> {
+    programs::check_built()?;
+
+    #[cfg(all(feature = "programs", target_arch = "x86_64"))]
+    programs::supervisor::run(&args.order)?;
+    Ok(Exit::Valid)
+}
+
+pub(super) fn guest() -> Result<Exit, Failure> {
+    run::test_in_world(RunFolder::open(Path::new(FOLDER_INSIDE))?)?;
+    Ok(Exit::Valid)
+}

@@ -1,0 +1,54 @@
+//! The environment variables of a world.
+//!
+//! The environment lies on the stack of every program, so one more variable moves its memory. Those of a terminal or a
+//! CI job differ each time, and a run must not. So only the variables are kept by which programs are found.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+
+use grudge_testbed::system::System;
+
+/// The variables that are kept, beside Grudge's own and those that the system's file names.
+const KEPT: [&str; 15] = [
+    "PATH",
+    "HOME",
+    "XDG_CACHE_HOME",
+    "LD_LIBRARY_PATH",
+    "JAVA_HOME",
+    "CLASSPATH",
+    "NODE_PATH",
+    "PYTHONPATH",
+    "PYTHONHOME",
+    "VIRTUAL_ENV",
+    "PYENV_ROOT",
+    "PYENV_VERSION",
+    "GEM_HOME",
+    "GEM_PATH",
+    "DOTNET_ROOT",
+];
+
+const FIXED: [(&str, &str); 2] = [
+    ("LANG", "C.UTF-8"),
+    // A client that wrote its cache would read it in the next run.
+    ("PYTHONDONTWRITEBYTECODE", "1"),
+];
+
+/// Returns all variables of the world of a system.
+pub(super) fn of(system: &System) -> BTreeMap<OsString, OsString> {
+    let description = toml::to_string(system).unwrap_or_default();
+    let is_kept = |name: &str| {
+        let is_own = name.starts_with("GRUDGE_") && name != "GRUDGE_LOG";
+        is_own || KEPT.contains(&name) || description.contains(&format!("{{env:{name}}}"))
+    };
+
+    let mut variables: BTreeMap<_, _> =
+        std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_kept)).collect();
+    variables.extend(
+        FIXED
+            .into_iter()
+            .chain([grudge_linux::simulation::WITHOUT_RDRAND])
+            .map(|(name, value)| (name.into(), value.into())),
+    );
+    variables.extend(system.secrets.variables().iter().map(|(name, value)| (name.into(), value.into())));
+    variables
+}

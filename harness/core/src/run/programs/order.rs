@@ -1,0 +1,85 @@
+//! What a supervisor is asked to do, and what it reports.
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
+
+use grudge_reports::WorldRecord;
+use grudge_testbed::spec::TestSpec;
+use grudge_testbed::store::RunFolder;
+use grudge_testbed::system::System;
+use serde::{Deserialize, Serialize};
+
+/// The argument of `grudge world`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Order {
+    /// The run's folder, with its test.
+    pub folder: PathBuf,
+    pub seed: u64,
+    pub nodes: usize,
+    /// The earliest time of day at which the world may begin, since 1970.
+    pub not_before: Duration,
+    /// The digests of an earlier run, with which this one is compared.
+    pub expected: Option<PathBuf>,
+    /// The times of the history whose calls are listed.
+    pub traced: Option<Range<Duration>>,
+    pub inspection: Option<Inspection>,
+}
+
+/// A look at a node in the middle of a run, which ends there.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Inspection {
+    /// The time of the history.
+    pub at: Duration,
+    /// The index of the node.
+    pub node: usize,
+    /// The name of the process that the debugger gets; the one with the most threads if absent.
+    pub process: Option<String>,
+    pub tool: Tool,
+    /// The variables that the tool gets beside those of the world.
+    pub environment: Vec<(String, String)>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Tool {
+    /// gdb, with these further arguments.
+    Debugger(Vec<String>),
+    /// A shell in the node's folder, or this command there.
+    Shell(Vec<String>),
+}
+
+/// The result of `grudge world`, beside the files of its guest.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Report {
+    pub record: WorldRecord,
+    /// The reason why the world could not go on.
+    pub halt: Option<String>,
+    /// The first point at which the run has left the expected one.
+    pub divergence: Option<String>,
+    /// Set if it has come to the time of its inspection.
+    pub has_stopped: bool,
+}
+
+impl Order {
+    /// Returns the order for a plain run.
+    pub(super) fn of(folder: &RunFolder, spec: &TestSpec, system: &System) -> Order {
+        Order {
+            folder: std::path::absolute(folder.path()).unwrap_or_else(|_| folder.path().to_owned()),
+            seed: spec.seed,
+            nodes: spec.nodes,
+            not_before: newest_certificate(system).unwrap_or_default(),
+            expected: None,
+            traced: None,
+            inspection: None,
+        }
+    }
+}
+
+/// Returns a time at which the certificates of a system's clients are valid: an hour after the last was written.
+fn newest_certificate(system: &System) -> Option<Duration> {
+    let tls = serde_json::to_value(system.tls.as_ref()?).ok()?;
+    let files = tls.as_object()?.values().filter_map(|value| std::fs::metadata(value.as_str()?).ok());
+
+    let newest = files.filter_map(|file| file.modified().ok()).max()?;
+    Some(Duration::from_secs(newest.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs() + 3_600))
+}

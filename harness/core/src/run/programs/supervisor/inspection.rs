@@ -1,0 +1,106 @@
+//! A look at a node while its world stands still.
+
+use std::fs::File;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::Context;
+use grudge_reports::terminal;
+use grudge_testbed::console::exit::Failure;
+use grudge_world::{NodeProcess, World};
+use nix::sched::{CloneFlags, setns};
+use nix::sys::signal::{SigHandler, Signal, signal};
+use nix::unistd::{Pid, getpgrp, tcgetpgrp, tcsetpgrp};
+
+use crate::run::programs::FOLDER_INSIDE;
+use crate::run::programs::order::{Inspection, Tool};
+
+/// Runs the tool of an inspection. `divergence` is the point at which the run has left the recorded one, if it has.
+pub(super) fn run(world: &mut World, inspection: &Inspection, divergence: Option<String>) -> Result<(), Failure> {
+    let name = format!("n{}", inspection.node + 1);
+    let processes = world.processes_of(inspection.node);
+    let folder = Path::new(FOLDER_INSIDE).join("nodes").join(&name);
+
+    if let Some(point) = divergence {
+        terminal::print_error(&format!("warning: this is not the recorded run: they first differ at {point}"));
+    }
+
+    let mut command = match &inspection.tool {
+        Tool::Debugger(arguments) => {
+            let NodeProcess { pid, .. } = *choose(&processes, inspection.process.as_deref(), &name)?;
+            world.hand_over(pid).map_err(anyhow::Error::from)?;
+
+            let mut gdb = Command::new("gdb");
+            gdb.args([
+                "-q",
+                "-iex",
+                &format!("set sysroot /proc/{pid}/root"),
+                &format!("/proc/{pid}/exe"),
+                "-p",
+                &pid.to_string(),
+            ]);
+            gdb.args(arguments);
+            gdb
+        }
+        Tool::Shell(words) => {
+            let mut shell = Command::new(words.first().map_or("sh", String::as_str));
+            shell.args(words.iter().skip(1));
+
+            // A node that is down has only its folder.
+            match processes.first() {
+                Some(process) => {
+                    enter_files_of(&mut shell, process.pid, &folder).context("cannot open the node's files")?
+                }
+                None => drop(shell.current_dir(&folder)),
+            }
+            shell
+        }
+    };
+
+    command.envs(inspection.environment.iter().cloned());
+    let program = command.get_program().to_owned();
+    in_foreground(|| command.status())
+        .with_context(|| format!("cannot start `{}`; is it installed?", program.display()))?;
+    Ok(())
+}
+
+/// Returns the process with this name, or else the one with the most threads.
+fn choose<'a>(processes: &'a [NodeProcess], wanted: Option<&str>, node: &str) -> Result<&'a NodeProcess, Failure> {
+    let named = processes.iter().filter(|process| wanted.is_none_or(|name| process.name == name));
+    let names: Vec<&str> = processes.iter().map(|process| process.name.as_str()).collect();
+
+    // Of a script and its server, the server is the younger one.
+    named.max_by_key(|process| process.threads).ok_or_else(|| {
+        Failure::BadArguments(match wanted {
+            Some(name) if !names.is_empty() => format!("{node} has no process `{name}` then, but {}", names.join(", ")),
+            _ => format!("{node} is down then; --shell shows its files"),
+        })
+    })
+}
+
+/// Lets a command see the files that a process does, and begin in this folder.
+fn enter_files_of(command: &mut Command, pid: Pid, folder: &Path) -> std::io::Result<()> {
+    let mounts = File::open(format!("/proc/{pid}/ns/mnt"))?;
+    let folder = folder.to_owned();
+
+    // SAFETY: this process has one thread, so its child may allocate.
+    unsafe {
+        command.pre_exec(move || {
+            setns(&mounts, CloneFlags::CLONE_NEWNS)?;
+            std::env::set_current_dir(&folder)
+        })
+    };
+    Ok(())
+}
+
+/// Does something with the terminal, if there is one. The sandbox has left its foreground.
+fn in_foreground<T>(work: impl FnOnce() -> T) -> T {
+    let terminal = std::io::stdin();
+    if tcgetpgrp(&terminal).is_ok() {
+        // SAFETY: no handler is installed.
+        let _ = unsafe { signal(Signal::SIGTTOU, SigHandler::SigIgn) };
+        let _ = tcsetpgrp(&terminal, getpgrp());
+    }
+    work()
+}

@@ -1,0 +1,191 @@
+//! `grudge world`: the process that is the world of one run.
+//!
+//! It starts no thread and no other process, since each would take a process id that the programs should get.
+
+mod inspection;
+
+use std::fmt::Write as _;
+use std::fs::{self, File};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, anyhow};
+use grudge_linux::sandbox::{self, Network};
+use grudge_reports::{Environment, WorldRecord};
+use grudge_testbed::cluster::doctor::CapabilityState;
+use grudge_testbed::console::exit::{Exit, Failure};
+use grudge_testbed::console::interrupt;
+use grudge_testbed::store;
+use grudge_world::{End, Halt, Record, Settings, Trace, World};
+use nix::mount::{MsFlags, mount};
+use nix::sys::stat::{Mode, umask};
+
+use super::order::{Order, Report};
+use super::{CALLS, DIGESTS, FOLDER_INSIDE, INPUTS, REPORT, WORLD_FOLDER};
+
+/// The file that gets what the guest writes to standard error.
+const GUEST_ERRORS: &str = "errors";
+
+/// Runs the world of an order, and writes its report.
+///
+/// # Errors
+/// The world cannot be made here, or the guest has ended without results. The message is then that of the guest.
+pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
+    sandbox::enter(Network::Own).map_err(anyhow::Error::from)?;
+    interrupt::install_handlers().context("cannot install signal handlers")?;
+    umask(Mode::from_bits_truncate(0o022));
+    show_folder(&order.folder).with_context(|| format!("cannot mount the run's folder at {FOLDER_INSIDE}"))?;
+
+    let files = Path::new(FOLDER_INSIDE).join(WORLD_FOLDER);
+    let create =
+        |name: &str| File::create(files.join(name)).with_context(|| format!("cannot write {name}: {}", store::ADVICE));
+    let settings = Settings {
+        epoch: Settings::USUAL_EPOCH.max(order.not_before),
+        digests: Some(create(DIGESTS)?),
+        expected: order.expected.as_ref().and_then(|path| File::open(path).ok()),
+        trace: order.traced.clone().map(|times| create(CALLS).map(|file| Trace { times, file })).transpose()?,
+        stop_at: order.inspection.as_ref().map(|inspection| inspection.at),
+        ..Settings::new(order.seed, order.nodes, FOLDER_INSIDE.into())
+    };
+
+    let program = std::env::current_exe().context("cannot find grudge's own program file")?;
+    let mut guest = Command::new(&program);
+    guest.args(["guest", "--quiet"]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(create(GUEST_ERRORS)?);
+
+    let mut world = World::start(settings, &mut guest).map_err(anyhow::Error::from)?;
+    let end = run_to_end(&mut world);
+    let divergence_so_far = world.divergence().map(ToString::to_string);
+    let record = world.record().map_err(anyhow::Error::from)?;
+
+    if let (Ok(End::Stopped), Some(inspection)) = (&end, &order.inspection) {
+        inspection::run(&mut world, inspection, divergence_so_far)?;
+    }
+    drop(world);
+
+    let errors = fs::read_to_string(files.join(GUEST_ERRORS)).unwrap_or_default();
+    fs::remove_file(files.join(GUEST_ERRORS)).context("cannot remove a file of the run")?;
+    let halt = match &end {
+        Ok(End::Exited(status)) if !status.success() => return Err(failure_of_guest(status.code(), &errors)),
+        Ok(_) => None,
+        Err(halt @ Halt::Failed { .. }) => return Err(anyhow!("{halt}").into()),
+        Err(halt) => Some(halt.to_string()),
+    };
+
+    store::write(&files.join(INPUTS), inputs(&record, &program).as_bytes())?;
+    let divergence = record.divergence.as_ref().map(ToString::to_string);
+    let report = Report { record: summary(&record), halt, divergence, has_stopped: matches!(end, Ok(End::Stopped)) };
+    store::write(&files.join(REPORT), &serde_json::to_vec(&report).context("cannot write the report")?)?;
+    Ok(Exit::Valid)
+}
+
+/// Mounts the run's folder at its fixed path. The machine's `/run`, whose sockets lead out of the world, is hidden.
+fn show_folder(folder: &Path) -> anyhow::Result<()> {
+    use std::os::fd::AsRawFd;
+
+    // The folder itself may lie there.
+    let folder = File::open(folder)?;
+    let nothing = None::<&str>;
+    mount(Some("tmpfs"), "/run", Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, Some("mode=755"))?;
+
+    fs::create_dir(FOLDER_INSIDE)?;
+    fs::create_dir("/run/lock")?;
+    fs::set_permissions("/run/lock", fs::Permissions::from_mode(0o1777))?;
+
+    let source = format!("/proc/self/fd/{}", folder.as_raw_fd());
+    Ok(mount(Some(source.as_str()), FOLDER_INSIDE, nothing, MsFlags::MS_BIND, nothing)?)
+}
+
+fn run_to_end(world: &mut World) -> Result<End, Halt> {
+    let mut is_interrupted = false;
+    loop {
+        match world.run()? {
+            End::Tick if interrupt::requested() && !is_interrupted => {
+                is_interrupted = true;
+                world.interrupt_harness()?;
+            }
+            End::Tick => {}
+            end => return Ok(end),
+        }
+    }
+}
+
+fn failure_of_guest(code: Option<i32>, errors: &str) -> Failure {
+    let message = errors.trim().trim_start_matches("grudge: ").to_owned();
+    match code {
+        Some(code) if code == Exit::BadArguments as i32 => Failure::BadArguments(message),
+        _ if message.is_empty() => {
+            anyhow!("the harness has died inside the simulation; this is a bug in grudge").into()
+        }
+        _ => anyhow!(message).into(),
+    }
+}
+
+fn summary(record: &Record) -> WorldRecord {
+    WorldRecord {
+        digest: format!("{:016x}", record.digest),
+        calls: record.calls,
+        seconds: record.simulated.as_secs_f64(),
+        processor: processor(),
+        processors: record.processors,
+        traps_cpuid: record.traps_cpuid,
+        ..WorldRecord::default()
+    }
+}
+
+/// Returns the model of the real processor.
+fn processor() -> String {
+    let info = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let field = |name: &str| {
+        let mut fields = info.lines().filter_map(|line| line.split_once(':'));
+        fields.find(|(key, _)| key.trim() == name).map_or("?", |(_, value)| value.trim())
+    };
+    format!("{} (family {}, model {})", field("model name"), field("cpu family"), field("model"))
+}
+
+/// Lists all that a run depends on.
+fn inputs(record: &Record, program: &Path) -> String {
+    let mut text =
+        format!("the kernel\t{}\nthe processor\t{}\n", Environment::here().kernel.unwrap_or_default(), processor());
+    let _ = writeln!(text, "the user\t{}", if sandbox::has_all_users() { "root" } else { "not root" });
+
+    // The value of a variable may be a secret, so only its length is kept. That is what moves the stack.
+    for (name, value) in std::env::vars_os() {
+        let _ = writeln!(text, "${}\t{} bytes", name.display(), value.len());
+    }
+
+    let own = fs::metadata(program).map_or(0, |file| file.len());
+    let _ = writeln!(text, "grudge\t{own} bytes");
+    for (path, input) in &record.inputs {
+        let _ = writeln!(
+            text,
+            "{}\t{} bytes, changed at {}",
+            path.display().to_string().escape_debug(),
+            input.length,
+            input.modified
+        );
+    }
+    text
+}
+
+/// Tries a small world, for `grudge doctor`. The calling thread must have no children.
+pub(crate) fn examine() -> CapabilityState {
+    let tried = || {
+        let mut program = Command::new(std::env::current_exe().unwrap_or_default());
+        program.arg("--version").stdout(Stdio::null());
+        run_to_end(&mut World::start(Settings::new(0, 0, "/proc/self/fdinfo".into()), &mut program)?)
+    };
+
+    let degraded = |why: String, remedy: &str| CapabilityState::Degraded { why, remedy: remedy.to_owned() };
+    match tried() {
+        Ok(End::Exited(status)) if status.success() => CapabilityState::Ok(match grudge_world::can_trap_cpuid() {
+            true => "programs run in deterministic time".to_owned(),
+            false => "programs run in deterministic time, unless they use `rdrand`: `cpuid` cannot be trapped here"
+                .to_owned(),
+        }),
+        Ok(end) => degraded(format!("a simulated program has failed: {end:?}"), "use `grudge test`, and report this"),
+        Err(halt) => {
+            degraded(halt.to_string(), "allow ptrace and seccomp (`docker run --privileged`), on Linux 5.6 or newer")
+        }
+    }
+}

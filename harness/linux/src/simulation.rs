@@ -1,0 +1,172 @@
+//! The requests of a harness that runs inside a simulated world, as one of its programs.
+//!
+//! Processes, signals and containers work there as anywhere. But the network, the clocks and the disks belong to the
+//! world (the crate `grudge-world`), so the harness asks it for their faults. A request is a `prctl` with an option
+//! that Linux does not have, and takes no time.
+
+use std::io;
+use std::net::SocketAddr;
+use std::os::fd::{AsRawFd, RawFd};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use nix::libc;
+use nix::sys::eventfd::{EfdFlags, EventFd};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+use crate::clock::ClockSettings;
+use crate::disk::DiskCommand;
+use crate::net::{Link, LinkConditions, Links};
+
+/// The option of prctl(2) that carries a request: "GRDG". Its arguments are the address and the length of the request,
+/// and those of a buffer for the answer. Both are JSON, and the answer is a `Result` with a sentence as its error.
+pub const PRCTL_OPTION: i32 = 0x4752_4447;
+
+/// The environment variable that keeps OpenSSL and its forks from the processor's own random numbers (OPENSSL_ia32cap(3)).
+pub const WITHOUT_RDRAND: (&str, &str) = ("OPENSSL_ia32cap", "~0x4000000000000000:~0x40000");
+
+/// The longest answer in bytes.
+const MAX_ANSWER_BYTES: usize = 1 << 20;
+
+static IS_INSIDE: AtomicBool = AtomicBool::new(false);
+
+/// A request to the world. Nodes are given by their indices.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Request {
+    /// Moves the calling process, and all that it starts, to the machine of a node.
+    Join(usize),
+    /// Marks the beginning of the history, from which the world counts the times that it reports.
+    Begin,
+    /// Ends the part of the run that repeats. From now on, time passes as it does on the real machine.
+    Finish,
+
+    /// Cuts exactly these links.
+    Cut(Links),
+    /// Asks for the [`Links`] that are cut.
+    CutLinks,
+    /// Gives exactly these links packet faults.
+    Treat(Vec<(Link, LinkConditions)>),
+    /// Resets the connections of these nodes with other nodes. The answer describes each in a `String`.
+    ResetNodes(Vec<usize>),
+    /// Does the same for the connections of the processes with these ids.
+    ResetProcesses(Vec<i32>),
+    /// Ends all connections of a node without a word to its peers, as a loss of power does.
+    Unplug(usize),
+    /// Asks whether a connection to this address would be accepted.
+    Listens(SocketAddr),
+
+    /// Makes the clocks of a node wrong, or right again.
+    SetClocks(usize, ClockSettings),
+
+    /// Holds the next thread of a node that gets to this point, until [`Request::Release`].
+    Stall(usize, StallPoint),
+    /// Asks for the [`StalledThread`] of a node, if it has one.
+    Stalled(usize),
+    /// Lets the stalled thread of a node go on.
+    Release(usize),
+
+    /// Puts the model of a disk under a node's folder.
+    AttachDisk {
+        /// The node.
+        node: usize,
+        /// Its folder.
+        home: PathBuf,
+        /// A second mount of that.
+        place: PathBuf,
+    },
+    /// Passes a command to the disk at this place.
+    Disk(PathBuf, DiskCommand),
+
+    /// Counts events in an eventfd of the caller, for as long as that is open.
+    Subscribe(Topic, RawFd),
+}
+
+/// A call before which a thread can be stalled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StallPoint {
+    /// It waits for a lock or a condition, or wakes another thread that does.
+    Lock,
+    /// It makes a file durable.
+    Fsync,
+    /// It sends to the network.
+    Send,
+    /// It makes any call.
+    Any,
+}
+
+/// A thread that the world holds.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct StalledThread {
+    /// Its id, as the harness sees it.
+    pub id: i32,
+    /// The name that its program has given it.
+    pub name: String,
+    /// The system call that it was about to make.
+    pub call: String,
+}
+
+/// A kind of event that the world can report at once.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Topic {
+    /// A write to one of these files.
+    Writes(Vec<PathBuf>),
+    /// A new TCP connection between this node and another.
+    Connections(usize),
+}
+
+/// Notes that this process was started by a world.
+pub fn enter() {
+    IS_INSIDE.store(true, Ordering::SeqCst);
+}
+
+/// Returns true if this process runs in a world.
+pub fn is_inside() -> bool {
+    IS_INSIDE.load(Ordering::SeqCst)
+}
+
+/// Makes a request that has no answer.
+pub fn tell(request: &Request) -> io::Result<()> {
+    ask(request)
+}
+
+/// Makes a request, and returns its answer.
+pub fn ask<T: DeserializeOwned>(request: &Request) -> io::Result<T> {
+    let answer: Result<T, String> = serde_json::from_slice(&exchange(request)?)?;
+    answer.map_err(io::Error::other)
+}
+
+fn exchange(request: &Request) -> io::Result<Vec<u8>> {
+    let request = serde_json::to_vec(request)?;
+    let mut answer = Vec::<u8>::with_capacity(MAX_ANSWER_BYTES);
+
+    // SAFETY: the world reads the request and writes within the buffer. Linux itself refuses the option.
+    let length =
+        unsafe { libc::prctl(PRCTL_OPTION, request.as_ptr(), request.len(), answer.as_mut_ptr(), MAX_ANSWER_BYTES) };
+    let length = usize::try_from(length).map_err(|_| io::Error::last_os_error())?;
+
+    // SAFETY: the world has written so many bytes.
+    unsafe { answer.set_len(length) };
+    Ok(answer)
+}
+
+/// The events of a topic, from the moment of its creation. The harness handles each before any node makes another call.
+pub struct Subscription(AsyncFd<EventFd>);
+
+impl Subscription {
+    /// Subscribes to a topic.
+    pub fn new(topic: Topic) -> io::Result<Subscription> {
+        let counter = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK)?;
+        tell(&Request::Subscribe(topic, counter.as_raw_fd()))?;
+
+        // SAFETY: the eventfd owns its descriptor, and never changes it.
+        Ok(Subscription(unsafe { AsyncFd::register_with_interest(counter, Interest::READABLE) }?))
+    }
+
+    /// Waits for events, and returns their number since the last call.
+    pub async fn next(&self) -> io::Result<u64> {
+        self.0.async_io(Interest::READABLE, |counter| Ok(counter.read()?)).await
+    }
+}

@@ -1,0 +1,176 @@
+//! Unmodified programs in simulation, most of them the server in `server.py`.
+#![cfg(target_arch = "x86_64")]
+
+use std::fs;
+use std::path::PathBuf;
+
+use serde_json::Value;
+
+use crate::binary::{command, is_installed, printed, turn};
+
+const SYSTEM: &str = r#"
+name = "mine"
+command = ["python3", "{here}/server.py", "{ip}", "{data}"]
+client-port = 8000
+nodes = { usual = 1 }
+http.read = { request = "GET /{key}", absent = [{ status = 404 }] }
+http.write = { request = "PUT /{key}", body = "{value}" }
+"#;
+
+const RUN: &str = "store/sim-mine-register/latest";
+
+/// A test that the server fails if it keeps writes in its buffer.
+const KILLS: &str = "sim mine.toml --faults kill --time 10s --concurrency 2 --seed 1";
+
+/// A folder with the server and its file.
+struct Checkout {
+    folder: tempfile::TempDir,
+    _turn: std::sync::MutexGuard<'static, ()>,
+}
+
+impl Checkout {
+    /// Returns none if no cluster runs here.
+    fn new(mode: &str) -> Option<Checkout> {
+        let checkout = Checkout { _turn: turn("simulated programs")?, folder: tempfile::tempdir().expect("a folder") };
+        for (file, text) in [("server.py", include_str!("server.py")), ("mine.toml", SYSTEM), ("mode", mode)] {
+            checkout.write(file, text);
+        }
+        Some(checkout)
+    }
+
+    fn path(&self, file: &str) -> PathBuf {
+        self.folder.path().join(file)
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        fs::write(self.path(file), text).expect("a temporary file");
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.path(file)).expect(file)
+    }
+
+    /// Runs a command, expects its exit code, and returns what it has printed.
+    fn run(&self, line: &str, code: i32) -> String {
+        let output = command(self.folder.path(), line).output().expect("the binary was built");
+        assert_eq!(output.status.code(), Some(code), "grudge {line}\n{}", printed(&output));
+        printed(&output)
+    }
+
+    /// Runs a valid test twice, and checks that both runs are the same. Returns their history.
+    fn run_twice(&self, name: &str, line: &str) -> String {
+        let [first, second] = ["one", "a-longer-name"].map(|store| {
+            self.run(&format!("{line} --store {store}"), 0);
+            let file = |file| self.read(&format!("{store}/sim-{name}/latest/{file}"));
+            let results: Value = serde_json::from_str(&file("results.json")).expect("it is JSON");
+            (results["environment"]["world"]["digest"].as_str().expect("a digest").to_owned(), file("history.csv"))
+        });
+
+        assert!(first == second, "two runs of `{line}` differ");
+        first.1
+    }
+}
+
+fn assert_has(text: &str, part: &str) {
+    assert!(text.contains(part), "`{part}` is not in:\n{text}");
+}
+
+#[test]
+fn a_correct_server_survives_each_fault_and_repeats() {
+    let Some(checkout) = Checkout::new("synced") else { return };
+    let faults = [
+        ("kill", "'all'"),
+        ("power", "'all'"),
+        ("pause", "'all'"),
+        ("stop", "'all'"),
+        ("thread", "'all'"),
+        ("cpu", "{ targets = 'all', percent = 30 }"),
+        ("clock", "{ targets = 'all', change = { jump = '-1h' } }"),
+        ("disk", "{ targets = 'all', trouble = { slow = '100ms' } }"),
+    ];
+    let step =
+        |(kind, fault)| format!("[[script]]\nwhen = {{ previous = '3s' }}\nfault.{kind} = {fault}\nhold = '1s'\n");
+    let script = faults.map(step).concat();
+    checkout.write("test.toml", &format!("system = 'mine.toml'\ntime = '30s'\nrate = 10.0\nconcurrency = 2\n{script}"));
+
+    let history = checkout.run_twice("mine-register", "sim test.toml --seed 1");
+    for (kind, _) in faults {
+        assert_has(&history, &format!("nemesis,ok,start-{kind}"));
+    }
+}
+
+#[test]
+fn writes_without_an_fsync_are_lost_with_the_power_and_not_by_a_kill() {
+    let Some(checkout) = Checkout::new("cached") else { return };
+    checkout.run(KILLS, 0);
+    assert_has(&checkout.run(&KILLS.replace("kill", "power"), 1), "the same in a second run");
+}
+
+#[test]
+fn a_failure_is_replayed_exactly_and_its_report_has_the_last_calls() {
+    let Some(checkout) = Checkout::new("buffered") else { return };
+    checkout.run(KILLS, 1);
+    let history = checkout.read(&format!("{RUN}/history.csv"));
+    assert_has(&checkout.read(&format!("{RUN}/report.html")), "sendto(");
+
+    checkout.run(&format!("replay {RUN} --store again"), 1);
+    assert_eq!(checkout.read("again/sim-mine-register/latest/history.csv"), history);
+}
+
+#[test]
+fn a_replay_that_differs_names_the_first_call_and_the_file_that_has_changed() {
+    let Some(checkout) = Checkout::new("buffered") else { return };
+    checkout.run(KILLS, 1);
+    checkout.write("mode", "synced");
+
+    let text = checkout.run(&format!("replay {RUN}"), 0);
+    assert_has(&text, "first differ at system call");
+    assert_has(&text, &format!("changed since the first: {}", checkout.path("mode").display()));
+}
+
+#[test]
+fn a_shell_sees_the_files_of_a_node_at_a_moment() {
+    let Some(checkout) = Checkout::new("synced") else { return };
+    checkout.run("sim mine.toml --faults none --time 4s --seed 1", 0);
+
+    let length_at = |time| checkout.run(&format!("debug {RUN} --at {time} --shell -- cat data/log"), 0).lines().count();
+    let (early, late) = (length_at("1s"), length_at("3s"));
+    assert!(5 < early && early < late, "{early} and {late} lines");
+}
+
+#[test]
+fn an_unknown_call_gives_no_verdict_and_is_named() {
+    let Some(checkout) = Checkout::new("queued") else { return };
+    assert_has(&checkout.run(KILLS, 2), "uses the system call `msgget`");
+}
+
+#[test]
+fn a_suite_with_a_program_is_simulated() {
+    let Some(checkout) = Checkout::new("buffered") else { return };
+    let test =
+        "[[test]]\nsystem = 'mine.toml'\nfaults = 'kill'\nseeds = [1]\nexpect = 'invalid'\nset = { time = '10s' }";
+    checkout.write("night.toml", test);
+    checkout.run("suite night.toml --sim", 0);
+}
+
+#[test]
+fn etcd_repeats_under_partitions_and_kills() {
+    let Some(checkout) = Checkout::new("").filter(|_| is_installed("etcd")) else { return };
+    checkout.run_twice("etcd-register", "sim etcd --nodes 3 --faults partition,kill --time 10s --seed 1");
+}
+
+#[test]
+fn a_node_of_maelstrom_repeats() {
+    let Some(checkout) = Checkout::new("") else { return };
+    checkout.write("node.py", include_str!("../maelstrom/node.py"));
+    checkout.write("node.toml", MAELSTROM);
+    checkout.run_twice("node-lin-kv", "sim node.toml --nodes 2 --faults partition --time 8s --seed 1");
+}
+
+const MAELSTROM: &str = r#"
+name = "node"
+command = ["python3", "{here}/node.py", "shared", "lin-kv"]
+protocol = "maelstrom"
+workload = "lin-kv"
+client-port = 7000
+"#;

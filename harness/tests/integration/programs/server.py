@@ -1,0 +1,56 @@
+"""A key-value server with a log: server.py ADDRESS FOLDER. The file `mode` beside it says how it keeps its writes:
+
+synced    each is fsynced before it is answered
+cached    each is written, and never fsynced
+buffered  they wait in the process until its buffer is full
+queued    it uses a message queue of System V, which the simulation does not have
+"""
+
+import ctypes
+import os
+import sys
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+mode = Path(__file__).with_name("mode").read_text().split()[0]
+path = Path(sys.argv[2], "log")
+log = path.open("a")
+os.fsync(os.open(sys.argv[2], os.O_RDONLY))
+
+# A loss of power may have torn the last line.
+values = {line.split()[0]: line.split()[1] for line in path.read_text().splitlines() if line.endswith(" .")}
+log.write("\n")
+lock = threading.Lock()
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        with lock:
+            value = values.get(self.path)
+        self.answer(404) if value is None else self.answer(200, value.encode())
+
+    def do_PUT(self):
+        value = self.rfile.read(int(self.headers["Content-Length"])).decode()
+        with lock:
+            values[self.path] = value
+            log.write(f"{self.path} {value} .\n")
+            if mode != "buffered":
+                log.flush()
+            if mode == "synced":
+                os.fsync(log)
+            if mode == "queued":
+                ctypes.CDLL(None).msgget(0, 0)
+        self.answer(200)
+
+    def answer(self, status, body=b""):
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass
+
+
+ThreadingHTTPServer((sys.argv[1], 8000), Handler).serve_forever()

@@ -1,0 +1,180 @@
+//! Reading.
+
+use std::cell::RefCell;
+
+use nix::errno::Errno;
+use nix::libc;
+
+use super::{CONTROL_LENGTH_OFFSET, Transfer, passed_descriptors};
+use crate::calls::sockets::netlink_address;
+use crate::calls::{Call, CallResult, Outcome};
+use crate::descriptor::{Description, Kind, Stream, Text, events, path_of};
+use crate::net::{Datagram, Protocol, SocketId};
+use crate::tracee::Buffer;
+use crate::world::World;
+
+impl World {
+    pub(in crate::calls) fn receive(&mut self, call: &Call) -> CallResult {
+        let description = self.description(call, call.int(0))?;
+        let transfer = Transfer::of(call)?;
+        let wait = |world: &mut World| world.await_ready(call, &description, transfer.flags, events::READABLE);
+
+        match &description.kind {
+            Kind::File(file) => self.read_file(file),
+            Kind::Device | Kind::Epoll(_) => Ok(Outcome::Pass),
+            Kind::Random => self.fill_randomly(call, &transfer.buffers),
+            Kind::Text(text) => self.read_text(call, &transfer, text),
+            Kind::Stream(stream) => self.read_stream(call, &transfer, &description, stream),
+            _ if transfer.offset.is_some() => Err(Errno::ESPIPE.into()),
+
+            // Nothing is ever urgent, and errors are not queued.
+            Kind::Socket(_) if transfer.has(libc::MSG_OOB) => Err(Errno::EINVAL.into()),
+            Kind::Socket(_) if transfer.has(libc::MSG_ERRQUEUE) => Err(Errno::EAGAIN.into()),
+            Kind::Socket(socket) if self.network.protocol(*socket) == Protocol::Tcp => {
+                self.read_connection(call, &transfer, &description, *socket)
+            }
+            Kind::Socket(socket) => match self.network.take_datagram(*socket, transfer.has(libc::MSG_PEEK)) {
+                Ok(Datagram { from, bytes }) => {
+                    let from = from.map(|from| self.network.family(*socket).encode(from)).unwrap_or_default();
+                    transfer.deliver(call, &bytes, &from)
+                }
+                Err(Errno::EAGAIN) => wait(self),
+                Err(error) => Err(error.into()),
+            },
+            Kind::Netlink(answers) => {
+                let next = if transfer.has(libc::MSG_PEEK) {
+                    answers.borrow().front().cloned()
+                } else {
+                    answers.borrow_mut().pop_front()
+                };
+                next.map_or_else(|| wait(self), |answer| transfer.deliver(call, &answer, &netlink_address(0)))
+            }
+
+            Kind::Signals(_) if self.readiness(call, &description) == 0 => wait(self),
+            Kind::Signals(_) => Ok(Outcome::Pass),
+
+            Kind::Counter { .. } | Kind::Timer(_) if transfer.length() < size_of::<u64>() => Err(Errno::EINVAL.into()),
+            Kind::Counter { value, .. } if value.get() == 0 => wait(self),
+            Kind::Counter { value, is_semaphore } => {
+                let taken = if *is_semaphore { 1 } else { value.get() };
+                value.set(value.get() - taken);
+                transfer.deliver(call, &taken.to_le_bytes(), &[])
+            }
+            Kind::Timer(timer) => match std::mem::take(&mut self.timer_mut(*timer).expirations) {
+                0 => wait(self),
+                expirations => transfer.deliver(call, &expirations.to_le_bytes(), &[]),
+            },
+        }
+    }
+
+    fn read_text(&mut self, call: &Call, transfer: &Transfer, text: &RefCell<Text>) -> CallResult {
+        let Text { copy, bytes, position, was_read } = &mut *text.borrow_mut();
+        let start = transfer.offset.map_or(*position, |offset| offset as usize);
+
+        // Programs keep such files open, and read them again from the beginning.
+        if std::mem::replace(was_read, true) && start == 0 {
+            *bytes = self.proc_file(call, &path_of(&*copy), copy).unwrap_or_default();
+        }
+
+        let rest = bytes.get(start..).unwrap_or_default();
+        let piece = &rest[..rest.len().min(transfer.length())];
+        call.tracee.scatter(&transfer.buffers, piece)?;
+
+        if transfer.offset.is_none() {
+            *position += piece.len();
+        }
+        Ok(Outcome::count(piece.len()))
+    }
+
+    fn read_stream(
+        &mut self,
+        call: &Call,
+        transfer: &Transfer,
+        description: &Description,
+        stream: &Stream,
+    ) -> CallResult {
+        let readiness = stream.readiness();
+        let has_ended = readiness & (events::ALWAYS | events::READ_HANG_UP) != 0;
+        let is_short = || {
+            let waiting = rustix::io::ioctl_fionread(&stream.copy).unwrap_or(u64::MAX);
+            transfer.has(libc::MSG_WAITALL)
+                && World::blocks(description, transfer.flags)
+                && waiting < transfer.length() as u64
+        };
+
+        if !has_ended && transfer.length() > 0 && (readiness & events::READABLE == 0 || is_short()) {
+            return self.await_ready(call, description, transfer.flags, events::READABLE);
+        }
+
+        self.streams.is_touched = true;
+        if transfer.control.length == 0 || self.streams.in_flight.is_empty() {
+            return Ok(Outcome::Pass);
+        }
+
+        // A socket of the world must be in the table before anything else happens to its descriptor.
+        let result = self.execute_call(call)?;
+        let length = call.tracee.read::<u64>(transfer.header + CONTROL_LENGTH_OFFSET)? as usize;
+        for descriptor in passed_descriptors(call, Buffer { length, ..transfer.control })? {
+            self.description(call, descriptor)?;
+        }
+        Ok(Outcome::Return(result))
+    }
+
+    fn read_connection(
+        &mut self,
+        call: &Call,
+        transfer: &Transfer,
+        description: &Description,
+        socket: SocketId,
+    ) -> CallResult {
+        let peeks = transfer.has(libc::MSG_PEEK);
+        let wants_all = transfer.has(libc::MSG_WAITALL) && !peeks;
+
+        loop {
+            let progress = self.state(call).progress;
+            let wanted = transfer.length() - progress;
+
+            let bytes = match self.network.peek(socket, wanted) {
+                Ok(bytes) => bytes,
+                Err(Errno::EAGAIN) if wanted > 0 => {
+                    return self.await_ready(call, description, transfer.flags, events::READABLE);
+                }
+                Err(Errno::EAGAIN) => Vec::new(),
+                Err(_) if progress > 0 => Vec::new(),
+                Err(error) => return Err(error.into()),
+            };
+
+            if !transfer.has(libc::MSG_TRUNC) {
+                call.tracee.scatter(&Buffer::after(&transfer.buffers, progress), &bytes)?;
+            }
+            if !peeks {
+                self.network.consume(socket, bytes.len());
+            }
+
+            if !wants_all || bytes.is_empty() || bytes.len() == wanted {
+                return transfer.complete(call, progress + bytes.len(), &[], 0);
+            }
+            self.state(call).progress += bytes.len();
+        }
+    }
+}
+
+impl Transfer {
+    /// Gives the caller as much of a message as it has room for.
+    fn deliver(&self, call: &Call, message: &[u8], sender: &[u8]) -> CallResult {
+        let kept = message.len().min(self.length());
+        call.tracee.scatter(&self.buffers, &message[..kept])?;
+
+        let reported = if self.has(libc::MSG_TRUNC) { message.len() } else { kept };
+        self.complete(call, reported, sender, if kept < message.len() { libc::MSG_TRUNC } else { 0 })
+    }
+
+    /// Writes all that a call returns beside the bytes.
+    fn complete(&self, call: &Call, bytes: usize, sender: &[u8], flags: i32) -> CallResult {
+        call.tracee.write_with_length(self.peer, self.peer_length, sender)?;
+        if self.header != 0 {
+            call.tracee.write(self.header + CONTROL_LENGTH_OFFSET, &[0, 0, flags])?;
+        }
+        self.moved(call, bytes)
+    }
+}

@@ -1,0 +1,265 @@
+//! Writing.
+
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::FileExt;
+
+use nix::errno::Errno;
+use nix::fcntl::{FcntlArg, OFlag, fcntl};
+use nix::libc;
+use nix::sys::stat::fstat;
+use nix::unistd::{Whence, lseek};
+
+use super::{Transfer, passed_descriptors};
+use crate::calls::sockets::read_address;
+use crate::calls::{Call, CallError, CallResult, Outcome};
+use crate::descriptor::{Description, Kind, Stream, events};
+use crate::net::{Network, Protocol, SocketId, interfaces};
+use crate::tracee::Buffer;
+use crate::world::World;
+
+/// The bytes that a pipe or Unix socket takes at once if it is ready (`PIPE_BUF`).
+const ATOMIC_BYTES: usize = 4_096;
+
+/// The most bytes that are copied to a stream at a time.
+const PIECE_BYTES: usize = 256 << 10;
+
+impl World {
+    pub(in crate::calls) fn send(&mut self, call: &Call) -> CallResult {
+        let description = self.description(call, call.int(0))?;
+        let transfer = Transfer::of(call)?;
+
+        match &description.kind {
+            Kind::File(file) => self.write_file(call, file, transfer.offset, transfer.length() as u64),
+            Kind::Text(_) | Kind::Random | Kind::Device | Kind::Epoll(_) | Kind::Timer(_) | Kind::Signals(_) => {
+                Ok(Outcome::Pass)
+            }
+            Kind::Stream(stream) => self.write_stream(call, &transfer, &description, stream),
+            _ if transfer.offset.is_some() => Err(Errno::ESPIPE.into()),
+
+            Kind::Socket(_) if transfer.has(libc::MSG_OOB) => {
+                Err(self.unsupported(call, "urgent data of TCP (`MSG_OOB`)"))
+            }
+            Kind::Socket(_) if transfer.has(libc::MSG_FASTOPEN) => Err(Errno::EOPNOTSUPP.into()),
+            Kind::Socket(socket) if self.network.protocol(*socket) == Protocol::Tcp => {
+                self.write_connection(call, &transfer, &description, *socket)
+            }
+            Kind::Socket(socket) => self.write_datagram(call, &transfer, *socket),
+
+            Kind::Netlink(answers) => {
+                let request: Vec<u8> = call.tracee.gather(&transfer.buffers, transfer.length().min(ATOMIC_BYTES))?;
+                answers.borrow_mut().extend(interfaces::answer(&self.interfaces(call), &request));
+                self.notify(description.source());
+                transfer.moved(call, transfer.length())
+            }
+
+            Kind::Counter { .. } if transfer.length() < size_of::<u64>() => Err(Errno::EINVAL.into()),
+            Kind::Counter { value, .. } => {
+                let added: Vec<u64> = call.tracee.gather(&transfer.buffers, 1)?;
+                value.set(value.get().checked_add(added[0]).filter(|sum| *sum < u64::MAX).ok_or(Errno::EAGAIN)?);
+                self.notify(description.source());
+                Ok(Outcome::count(size_of::<u64>()))
+            }
+        }
+    }
+
+    /// Lets a write fail, with SIGPIPE if nobody reads. Bytes that it has written before count instead.
+    fn fail_write(&mut self, call: &Call, flags: i32, error: Errno) -> CallResult {
+        match self.state(call).progress {
+            0 if error == Errno::EPIPE && flags & libc::MSG_NOSIGNAL == 0 => {
+                self.send_to_thread(call.thread, libc::SIGPIPE)
+            }
+            0 => {}
+            written => return Ok(Outcome::count(written)),
+        }
+        Err(error.into())
+    }
+
+    fn note_sent(&mut self, call: &Call, bytes: &[u8]) {
+        if !self.is_harness(call.machine) {
+            self.recorder.note_bytes(bytes);
+        }
+    }
+
+    fn write_connection(
+        &mut self,
+        call: &Call,
+        transfer: &Transfer,
+        description: &Description,
+        socket: SocketId,
+    ) -> CallResult {
+        loop {
+            let room = match self.network.room_to_write(socket) {
+                Ok(room) => room,
+                Err(Errno::EAGAIN) => return self.await_ready(call, description, transfer.flags, events::WRITABLE),
+                Err(error) => return self.fail_write(call, transfer.flags, error),
+            };
+
+            let progress = self.state(call).progress;
+            let count = room.min(transfer.length() - progress);
+            let bytes: Vec<u8> = call.tracee.gather(&Buffer::after(&transfer.buffers, progress), count)?;
+            self.note_sent(call, &bytes);
+            self.network.write(socket, &bytes);
+
+            if progress + count == transfer.length() {
+                return transfer.moved(call, transfer.length());
+            }
+            self.state(call).progress += count;
+        }
+    }
+
+    fn write_datagram(&mut self, call: &Call, transfer: &Transfer, socket: SocketId) -> CallResult {
+        Network::check_datagram(transfer.length())?;
+        let to = match transfer.peer {
+            0 => None,
+            _ if transfer.peer_length as u32 == 0 => None,
+            peer => self.network.family(socket).decode(&read_address(call, peer, transfer.peer_length)?)?,
+        };
+
+        let bytes: Vec<u8> = call.tracee.gather(&transfer.buffers, transfer.length())?;
+        self.note_sent(call, &bytes);
+        self.network.send_datagram(socket, to, bytes)?;
+        transfer.moved(call, transfer.length())
+    }
+
+    fn write_stream(
+        &mut self,
+        call: &Call,
+        transfer: &Transfer,
+        description: &Description,
+        stream: &Stream,
+    ) -> CallResult {
+        self.streams.is_touched = true;
+        let blocks = World::blocks(description, transfer.flags);
+        let is_plain = transfer.control.length == 0 && transfer.peer == 0;
+        if blocks && is_plain && transfer.length() > ATOMIC_BYTES {
+            return self.write_in_pieces(call, transfer, description, stream);
+        }
+
+        // The end of a pipe for reading is never ready for this, and the kernel refuses the call at once.
+        let is_wrong_end =
+            || fcntl(&stream.copy, FcntlArg::F_GETFL).is_ok_and(|flags| flags & libc::O_ACCMODE == libc::O_RDONLY);
+        if blocks && stream.readiness() & (events::WRITABLE | events::ALWAYS) == 0 && !is_wrong_end() {
+            return self.await_ready(call, description, transfer.flags, events::WRITABLE);
+        }
+        if transfer.control.length == 0 {
+            return Ok(Outcome::Pass);
+        }
+
+        let passed = self.sockets_to_pass(call, transfer)?;
+        let result = self.execute_call(call)?;
+        self.streams.in_flight.extend(passed);
+        Ok(Outcome::Return(result))
+    }
+
+    /// Returns the sockets of the world that a message passes, with the inodes of their stand-ins.
+    fn sockets_to_pass(
+        &mut self,
+        call: &Call,
+        transfer: &Transfer,
+    ) -> Result<Vec<(u64, std::rc::Rc<Description>)>, CallError> {
+        let mut sockets = Vec::new();
+        for descriptor in passed_descriptors(call, transfer.control)? {
+            let description = self.description(call, descriptor)?;
+            match description.kind {
+                Kind::Socket(_) | Kind::Netlink(_) => {
+                    sockets.push((fstat(self.copy_descriptor(call, descriptor)?)?.st_ino, description))
+                }
+                Kind::Epoll(_) | Kind::Counter { .. } | Kind::Timer(_) | Kind::Signals(_) => {
+                    return Err(self.unsupported(call, "a Unix socket to pass an epoll, eventfd, timerfd or signalfd"));
+                }
+                _ => {}
+            }
+        }
+        Ok(sockets)
+    }
+
+    /// Writes in the place of a caller that would wait in the kernel until all its bytes are taken.
+    fn write_in_pieces(
+        &mut self,
+        call: &Call,
+        transfer: &Transfer,
+        description: &Description,
+        stream: &Stream,
+    ) -> CallResult {
+        loop {
+            let progress = self.state(call).progress;
+            if progress == transfer.length() {
+                return transfer.moved(call, progress);
+            }
+
+            let count = PIECE_BYTES.min(transfer.length() - progress);
+            let bytes: Vec<u8> = call.tracee.gather(&Buffer::after(&transfer.buffers, progress), count)?;
+            match stream.write_without_waiting(&bytes) {
+                Ok(written) => self.state(call).progress += written,
+                Err(Errno::EAGAIN) => return self.await_ready(call, description, transfer.flags, events::WRITABLE),
+                Err(error) => return self.fail_write(call, transfer.flags, error),
+            }
+        }
+    }
+
+    /// Handles sendfile(2) to a socket or a stream. It moves one piece, which is all that the call promises.
+    pub(in crate::calls) fn sendfile(&mut self, call: &Call) -> CallResult {
+        let [_, _, offset_address, count, ..] = call.arguments;
+        let target = self.description(call, call.int(0))?;
+        let origin = self.description(call, call.int(1))?;
+        let file = origin.file().ok_or(Errno::EINVAL)?;
+        self.read_file(file)?;
+
+        let room = match &target.kind {
+            Kind::Socket(socket) if self.network.protocol(*socket) == Protocol::Tcp => {
+                self.network.room_to_write(*socket)
+            }
+            Kind::Stream(_) => Ok(PIECE_BYTES),
+            // Programs copy between files in other ways then, which the disk sees.
+            _ => return Err(Errno::EINVAL.into()),
+        };
+
+        let given: Option<i64> = call.tracee.read_optional(offset_address)?;
+        let offset = given.map_or_else(|| lseek(&file.copy, 0, Whence::SeekCur), Ok)?;
+        let written = room.and_then(|room| {
+            let mut bytes = vec![0; room.min(count as usize)];
+            let read = file.copy.read_at(&mut bytes, offset.cast_unsigned()).map_err(|_| Errno::EIO)?;
+            self.write_piece(call, &target, &bytes[..read])
+        });
+
+        let written = match written {
+            Ok(written) => written,
+            Err(Errno::EAGAIN) => return self.await_ready(call, &target, 0, events::WRITABLE),
+            Err(error) => return self.fail_write(call, 0, error),
+        };
+
+        match given {
+            Some(_) => call.tracee.write(offset_address, &(offset + written as i64))?,
+            None => drop(lseek(&file.copy, written as i64, Whence::SeekCur)?),
+        }
+        Ok(Outcome::count(written))
+    }
+
+    fn write_piece(&mut self, call: &Call, target: &Description, bytes: &[u8]) -> Result<usize, Errno> {
+        match &target.kind {
+            Kind::Socket(socket) => {
+                self.note_sent(call, bytes);
+                self.network.write(*socket, bytes);
+                Ok(bytes.len())
+            }
+            Kind::Stream(stream) => {
+                self.streams.is_touched = true;
+                stream.write_without_waiting(bytes)
+            }
+            _ => Err(Errno::EINVAL),
+        }
+    }
+}
+
+impl Stream {
+    /// Writes what the stream takes now. No program runs meanwhile, so none sees the flag that this needs.
+    fn write_without_waiting(&self, bytes: &[u8]) -> Result<usize, Errno> {
+        let flags = OFlag::from_bits_retain(fcntl(&self.copy, FcntlArg::F_GETFL)?);
+        fcntl(&self.copy, FcntlArg::F_SETFL(flags | OFlag::O_NONBLOCK))?;
+
+        // SAFETY: the bytes are only read. Rust's runtime ignores the SIGPIPE.
+        let written = Errno::result(unsafe { libc::write(self.copy.as_raw_fd(), bytes.as_ptr().cast(), bytes.len()) });
+        fcntl(&self.copy, FcntlArg::F_SETFL(flags))?;
+        written.map(isize::unsigned_abs)
+    }
+}

@@ -1,0 +1,116 @@
+//! The lists of an instance of epoll(7).
+
+use std::collections::VecDeque;
+use std::rc::{Rc, Weak};
+
+use nix::errno::Errno;
+use nix::libc;
+use rustc_hash::FxHashMap;
+
+use super::{Description, events};
+use crate::wait::Source;
+
+/// A descriptor with the description that it had when it was added.
+type Key = (i32, Source);
+
+#[derive(Default)]
+pub(crate) struct Epoll {
+    items: FxHashMap<Key, Item>,
+    /// The items that have changed since they were last seen without an event, oldest first.
+    marked: VecDeque<Key>,
+}
+
+/// What a program wants to know of a description.
+#[derive(Clone, Copy)]
+pub(crate) struct Interest {
+    /// Events and flags.
+    pub events: u32,
+    pub data: u64,
+}
+
+struct Item {
+    target: Weak<Description>,
+    /// None after the event of `EPOLLONESHOT`.
+    interest: Option<Interest>,
+    is_marked: bool,
+}
+
+impl Item {
+    fn events(&self, readiness: &impl Fn(&Description) -> u32) -> u32 {
+        let Some((target, interest)) = self.target.upgrade().zip(self.interest) else { return 0 };
+        readiness(&target) & (interest.events | events::ALWAYS)
+    }
+}
+
+impl Epoll {
+    pub(crate) fn add(&mut self, descriptor: i32, target: &Rc<Description>, interest: Interest) -> Result<(), Errno> {
+        let key = (descriptor, target.source());
+        if self.items.contains_key(&key) {
+            return Err(Errno::EEXIST);
+        }
+
+        self.items.insert(key, Item { target: Rc::downgrade(target), interest: Some(interest), is_marked: false });
+        Ok(())
+    }
+
+    pub(crate) fn change(&mut self, descriptor: i32, source: Source, interest: Interest) -> Result<(), Errno> {
+        self.items.get_mut(&(descriptor, source)).ok_or(Errno::ENOENT)?.interest = Some(interest);
+        Ok(())
+    }
+
+    pub(crate) fn remove(&mut self, descriptor: i32, source: Source) -> Result<(), Errno> {
+        if self.items.remove(&(descriptor, source)).ok_or(Errno::ENOENT)?.is_marked {
+            self.marked.retain(|key| *key != (descriptor, source));
+        }
+        Ok(())
+    }
+
+    /// Returns true if it contains another instance, directly or not.
+    pub(crate) fn contains(&self, other: Source) -> bool {
+        let leads_there = |item: &Item| {
+            let Some(target) = item.target.upgrade() else { return false };
+            target.source() == other || target.epoll().is_some_and(|inner| inner.borrow().contains(other))
+        };
+        self.items.values().any(leads_there)
+    }
+
+    /// Notes that an item may have an event. Returns false if there is no such item.
+    pub(crate) fn mark(&mut self, descriptor: i32, source: Source) -> bool {
+        let Some(item) = self.items.get_mut(&(descriptor, source)) else { return false };
+        if !std::mem::replace(&mut item.is_marked, true) {
+            self.marked.push_back((descriptor, source));
+        }
+        true
+    }
+
+    pub(super) fn has_event(&mut self, readiness: impl Fn(&Description) -> u32) -> bool {
+        self.marked.iter().any(|key| self.items[key].events(&readiness) != 0)
+    }
+
+    /// Takes at most so many events.
+    pub(crate) fn take(&mut self, most: usize, readiness: impl Fn(&Description) -> u32) -> Vec<libc::epoll_event> {
+        let mut taken = Vec::new();
+        for _ in 0..self.marked.len() {
+            if taken.len() == most {
+                break;
+            }
+
+            let key = self.marked.pop_front().expect("so many were marked");
+            let item = self.items.get_mut(&key).expect("an item that is removed loses its mark");
+            item.is_marked = false;
+
+            let events = item.events(&readiness);
+            let Some(interest) = item.interest.filter(|_| events != 0) else { continue };
+            taken.push(libc::epoll_event { events, u64: interest.data });
+
+            if interest.events & libc::EPOLLONESHOT as u32 != 0 {
+                item.interest = None;
+            } else if interest.events & libc::EPOLLET as u32 == 0 {
+                // A level is reported for as long as it lasts, after the others.
+                item.is_marked = true;
+                self.marked.push_back(key);
+            }
+        }
+        taken
+    }
+}

@@ -1,0 +1,105 @@
+//! The numbers and times of files, as programs see them. The kernel's own differ from run to run.
+
+use std::cell::Cell;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::rc::Rc;
+use std::time::{Duration, SystemTime};
+
+use nix::libc;
+use rustc_hash::FxHashMap;
+
+use crate::halt::Halt;
+use crate::process::NamespaceId;
+
+/// What the world knows of a file.
+#[derive(Default)]
+pub(crate) struct Inode {
+    /// The number that it has got when a program first asked for it.
+    pub number: Cell<Option<u64>>,
+    /// The time of its last change by the clock of the machine that made it; none if it was not changed in this run.
+    pub modified: Cell<Option<Duration>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Key {
+    /// The container whose mount has it. The kernel gives the number of a device to another when a container has ended.
+    container: Option<NamespaceId>,
+    device: u64,
+    inode: u64,
+}
+
+/// All files that programs have looked at.
+pub(crate) struct Inodes {
+    known: FxHashMap<Key, Rc<Inode>>,
+    /// The device of the run's folder, which outlasts all containers.
+    lasting_device: u64,
+    /// The real time at which the world began.
+    started: Duration,
+    epoch: Duration,
+}
+
+impl Inodes {
+    /// Counts all files in the run's folder as written at the beginning of the world.
+    pub(crate) fn new(folder: &Path, epoch: Duration) -> Result<Inodes, Halt> {
+        let lasting_device = folder.metadata().map_err(Halt::at("read the run's folder"))?.dev();
+        let started = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+
+        let mut inodes = Inodes { known: FxHashMap::default(), lasting_device, started, epoch };
+        inodes.add_folder(folder);
+        Ok(inodes)
+    }
+
+    fn add_folder(&mut self, folder: &Path) {
+        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+            let Ok(metadata) = entry.metadata() else { continue };
+            let key = Key { container: None, device: metadata.dev(), inode: metadata.ino() };
+            self.known.entry(key).or_default().modified.set(Some(self.epoch));
+
+            if metadata.is_dir() {
+                self.add_folder(&entry.path());
+            }
+        }
+    }
+
+    fn key(&self, container: NamespaceId, device: u64, inode: u64) -> Key {
+        Key { container: Some(container).filter(|_| device != self.lasting_device), device, inode }
+    }
+
+    /// Returns the record of a file that a process of this container has.
+    pub(crate) fn of(&mut self, container: NamespaceId, stat: &libc::stat) -> Rc<Inode> {
+        // The kernel may give the number of a file without a name to the next one at any moment.
+        if stat.st_nlink == 0 { Rc::default() } else { self.of_number(container, stat.st_dev, stat.st_ino) }
+    }
+
+    pub(crate) fn of_number(&mut self, container: NamespaceId, device: u64, inode: u64) -> Rc<Inode> {
+        Rc::clone(self.known.entry(self.key(container, device, inode)).or_default())
+    }
+
+    /// Forgets a file that has lost its last name, or the one whose number a new file has got.
+    pub(crate) fn forget(&mut self, container: NamespaceId, stat: &libc::stat) {
+        self.known.remove(&self.key(container, stat.st_dev, stat.st_ino));
+    }
+
+    pub(crate) fn forget_container(&mut self, container: NamespaceId) {
+        self.known.retain(|key, _| key.container != Some(container));
+    }
+
+    /// Returns true for a file that the real machine has had before the run.
+    pub(crate) fn is_input(&self, inode: &Inode, stat: &libc::stat) -> bool {
+        let changed = crate::time::of_timespec([stat.st_ctime, stat.st_ctime_nsec]).unwrap_or_default();
+        let is_regular = stat.st_mode & libc::S_IFMT == libc::S_IFREG;
+
+        // The files of the kernel have no blocks, and the time at which they were first looked at.
+        is_regular && stat.st_blocks > 0 && inode.modified.get().is_none() && changed < self.started
+    }
+
+    /// Returns the time at which a file was last changed. An input keeps its own, by which Python checks its caches.
+    pub(crate) fn modified(&self, inode: &Inode, stat: &libc::stat) -> [i64; 2] {
+        match self.is_input(inode, stat) {
+            true => [stat.st_mtime, stat.st_mtime_nsec],
+            false => crate::time::timespec(inode.modified.get().unwrap_or(self.epoch)),
+        }
+    }
+}

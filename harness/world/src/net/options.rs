@@ -1,0 +1,179 @@
+//! The options of sockets (socket(7), tcp(7)). Those that change nothing in this network are only remembered.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use nix::errno::Errno;
+use nix::libc::{self, IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET};
+
+use super::{Network, Protocol, Role, SocketId};
+use crate::time;
+
+/// The buffers of a socket that sets none, in bytes. Linux lets the first grow to this size on a fast link.
+const SEND_BUFFER: i32 = 2_626_560;
+const RECEIVE_BUFFER: i32 = 131_072;
+/// The limits of a buffer that is set (`SOCK_MIN_SNDBUF`, `wmem_max`).
+const MIN_BUFFER: i32 = 4_608;
+const MAX_BUFFER: i32 = 212_992;
+
+/// The length of a `struct tcp_info`.
+const TCP_INFO_LENGTH: usize = 232;
+
+/// The values that were set, by their level and name.
+#[derive(Clone, Default)]
+pub(super) struct Options(BTreeMap<(i32, i32), Vec<u8>>);
+
+/// The settings of keep-alive.
+pub(super) struct KeepAlive {
+    pub idle: Duration,
+    pub interval: Duration,
+    pub probes: u32,
+}
+
+impl Options {
+    fn number(&self, level: i32, name: i32) -> i32 {
+        if let Some(bytes) = self.0.get(&(level, name)).and_then(|value| value.first_chunk()) {
+            return i32::from_le_bytes(*bytes);
+        }
+
+        match (level, name) {
+            (SOL_SOCKET, libc::SO_SNDBUF) => SEND_BUFFER,
+            (SOL_SOCKET, libc::SO_RCVBUF) => RECEIVE_BUFFER,
+            (SOL_SOCKET, libc::SO_RCVLOWAT | libc::SO_SNDLOWAT) => 1,
+            (IPPROTO_TCP, libc::TCP_KEEPIDLE) => 7_200,
+            (IPPROTO_TCP, libc::TCP_KEEPINTVL) => 75,
+            (IPPROTO_TCP, libc::TCP_KEEPCNT) => 9,
+            (IPPROTO_TCP, libc::TCP_SYNCNT) => 6,
+            (IPPROTO_TCP, libc::TCP_MAXSEG) => 1_448,
+            (IPPROTO_IP, libc::IP_TTL) => 64,
+            _ => 0,
+        }
+    }
+
+    fn count(&self, level: i32, name: i32) -> u32 {
+        self.number(level, name).max(0).unsigned_abs()
+    }
+
+    pub(super) fn reuses_address(&self) -> bool {
+        self.number(SOL_SOCKET, libc::SO_REUSEADDR) != 0
+    }
+
+    pub(super) fn reuses_port(&self) -> bool {
+        self.number(SOL_SOCKET, libc::SO_REUSEPORT) != 0
+    }
+
+    pub(super) fn is_ipv6_only(&self) -> bool {
+        self.number(IPPROTO_IPV6, libc::IPV6_V6ONLY) != 0
+    }
+
+    pub(super) fn send_buffer(&self) -> usize {
+        self.count(SOL_SOCKET, libc::SO_SNDBUF) as usize
+    }
+
+    pub(super) fn receive_buffer(&self) -> usize {
+        self.count(SOL_SOCKET, libc::SO_RCVBUF) as usize
+    }
+
+    /// Returns true if closing the socket resets its connection: it lingers for no time.
+    pub(super) fn aborts_on_close(&self) -> bool {
+        self.0.get(&(SOL_SOCKET, libc::SO_LINGER)).is_some_and(|linger| linger[..4] != [0; 4] && linger[4..] == [0; 4])
+    }
+
+    pub(super) fn syn_retries(&self) -> u32 {
+        self.count(IPPROTO_TCP, libc::TCP_SYNCNT)
+    }
+
+    pub(super) fn user_timeout(&self) -> Option<Duration> {
+        let milliseconds = self.count(IPPROTO_TCP, libc::TCP_USER_TIMEOUT);
+        if milliseconds == 0 { None } else { Some(Duration::from_millis(milliseconds.into())) }
+    }
+
+    pub(super) fn keep_alive(&self) -> Option<KeepAlive> {
+        if self.number(SOL_SOCKET, libc::SO_KEEPALIVE) == 0 {
+            return None;
+        }
+
+        let seconds = |name| Duration::from_secs(self.count(IPPROTO_TCP, name).into());
+        let probes = self.count(IPPROTO_TCP, libc::TCP_KEEPCNT);
+        Some(KeepAlive { idle: seconds(libc::TCP_KEEPIDLE), interval: seconds(libc::TCP_KEEPINTVL), probes })
+    }
+}
+
+/// Returns the length of the value of an option, if it is not that of an `int`.
+fn unusual_length(level: i32, name: i32) -> Option<usize> {
+    match (level, name) {
+        (SOL_SOCKET, libc::SO_LINGER) => Some(8),
+        (SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => Some(16),
+        (SOL_SOCKET, libc::SO_BINDTODEVICE) | (IPPROTO_IP, libc::IP_OPTIONS) | (IPPROTO_TCP, libc::TCP_CONGESTION) => {
+            Some(0)
+        }
+        _ => None,
+    }
+}
+
+impl Network {
+    pub(crate) fn set_option(&mut self, id: SocketId, level: i32, name: i32, mut value: Vec<u8>) -> Result<(), Errno> {
+        if level == IPPROTO_TCP && self.protocol(id) == Protocol::Udp {
+            return Err(Errno::ENOPROTOOPT);
+        }
+
+        // The options of IP may be single bytes.
+        let least = unusual_length(level, name).unwrap_or(if level == IPPROTO_IP { 0 } else { 4 });
+        if value.len() < least {
+            return Err(Errno::EINVAL);
+        }
+
+        let number = value.first_chunk().map_or(0, |bytes| i32::from_le_bytes(*bytes));
+        match (level, name) {
+            // Linux doubles a size, for its own records.
+            (SOL_SOCKET, libc::SO_SNDBUF | libc::SO_RCVBUF) => {
+                value = (2 * number.clamp(MIN_BUFFER / 2, MAX_BUFFER)).to_le_bytes().to_vec();
+            }
+            (SOL_SOCKET, libc::SO_LINGER | libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => value.truncate(least),
+            (IPPROTO_TCP, libc::TCP_KEEPIDLE | libc::TCP_KEEPINTVL | libc::TCP_KEEPCNT) if number < 1 => {
+                return Err(Errno::EINVAL);
+            }
+            // These would promise what this network does not do.
+            (SOL_SOCKET, libc::SO_ZEROCOPY)
+            | (IPPROTO_TCP, libc::TCP_ULP | libc::TCP_FASTOPEN_CONNECT | libc::TCP_INQ)
+            | (libc::IPPROTO_UDP, _) => return Err(Errno::ENOPROTOOPT),
+            _ => {}
+        }
+
+        self.socket_mut(id).options.0.insert((level, name), value);
+        self.watch_idle_connection(id);
+        Ok(())
+    }
+
+    pub(crate) fn option(&mut self, id: SocketId, level: i32, name: i32) -> Vec<u8> {
+        let socket = self.socket_mut(id);
+        let is_tcp = socket.protocol() == Protocol::Tcp;
+
+        let number = match (level, name) {
+            (SOL_SOCKET, libc::SO_ERROR) => socket.error.take().map_or(0, |error| error as i32),
+            (SOL_SOCKET, libc::SO_TYPE) if is_tcp => libc::SOCK_STREAM,
+            (SOL_SOCKET, libc::SO_TYPE) => libc::SOCK_DGRAM,
+            (SOL_SOCKET, libc::SO_PROTOCOL) if is_tcp => IPPROTO_TCP,
+            (SOL_SOCKET, libc::SO_PROTOCOL) => libc::IPPROTO_UDP,
+            (SOL_SOCKET, libc::SO_DOMAIN) => socket.family.number(),
+            (SOL_SOCKET, libc::SO_ACCEPTCONN) => matches!(socket.role, Role::Listener(_)).into(),
+            (IPPROTO_TCP, libc::TCP_INFO) => {
+                let mut info = vec![0; TCP_INFO_LENGTH];
+                info[0] = socket.role.tcp_state();
+                return info;
+            }
+            _ => match unusual_length(level, name) {
+                Some(length) => return socket.options.0.get(&(level, name)).cloned().unwrap_or(vec![0; length]),
+                None => socket.options.number(level, name),
+            },
+        };
+        number.to_le_bytes().to_vec()
+    }
+
+    /// Returns the time limit of a socket that is named `SO_RCVTIMEO` or `SO_SNDTIMEO`.
+    pub(crate) fn timeout(&self, id: SocketId, name: i32) -> Option<Duration> {
+        let (seconds, rest) = self.socket(id).options.0.get(&(SOL_SOCKET, name))?.split_first_chunk()?;
+        let limit = time::of_timeval([i64::from_le_bytes(*seconds), i64::from_le_bytes(*rest.first_chunk()?)]);
+        limit.ok().filter(|limit| !limit.is_zero())
+    }
+}

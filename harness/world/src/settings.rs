@@ -1,0 +1,58 @@
+//! All that a run depends on beside its programs, and what is to be recorded of it.
+
+use std::fs::File;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The settings of a world.
+#[derive(Debug)]
+pub struct Settings {
+    /// The seed of all random choices.
+    pub seed: u64,
+    /// The number of nodes.
+    pub nodes: usize,
+    /// The time of day at the beginning, since 1970.
+    pub epoch: Duration,
+    /// The folder with the files of this run. They count as written at the beginning, and are no inputs.
+    pub folder: PathBuf,
+    /// The CPU time after which a thread that makes no call halts the world.
+    pub spin_limit: Duration,
+    /// A file that gets two bytes of the digest after each call.
+    pub digests: Option<File>,
+    /// That file of an earlier run, with which this one is compared.
+    pub expected: Option<File>,
+    /// The calls that are to be listed.
+    pub trace: Option<Trace>,
+    /// The time of the history at which the world stands still, so that it can be looked into.
+    pub stop_at: Option<Duration>,
+}
+
+/// A list of the calls that nodes and clients make.
+#[derive(Debug)]
+pub struct Trace {
+    /// The times of the history at which they are listed.
+    pub times: Range<Duration>,
+    /// The file that gets a line for each.
+    pub file: File,
+}
+
+impl Settings {
+    /// The usual [`Settings::epoch`]: the beginning of 2026.
+    pub const USUAL_EPOCH: Duration = Duration::from_secs(1_767_225_600);
+
+    /// Returns the settings of a world that records nothing.
+    pub fn new(seed: u64, nodes: usize, folder: PathBuf) -> Settings {
+        Settings {
+            seed,
+            nodes,
+            epoch: Settings::USUAL_EPOCH,
+            folder,
+            spin_limit: Duration::from_secs(20),
+            digests: None,
+            expected: None,
+            trace: None,
+            stop_at: None,
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! The instructions that tell a program of the real machine without a system call. They are made to fault.
+
+use std::arch::x86_64::__cpuid_count;
+use std::time::Duration;
+
+use nix::libc;
+
+use super::{Registers, Tracee};
+
+/// The options of arch_prctl(2) that allow or forbid `cpuid`.
+pub(super) const ARCH_SET_CPUID: u64 = 0x1012;
+
+/// The cycles of the simulated processor in a nanosecond.
+const CYCLES: u128 = 2;
+
+/// Returns true if this processor and kernel can make `cpuid` fault. Without that, programs learn that there are
+/// instructions for random numbers, whose results no seed fixes.
+pub fn can_trap_cpuid() -> bool {
+    // SAFETY: allowing the instruction changes nothing. The kernel refuses even that if it cannot forbid it.
+    unsafe { libc::syscall(libc::SYS_arch_prctl, ARCH_SET_CPUID, 1) == 0 }
+}
+
+/// Executes the instruction at which a thread has faulted, if it is one of these. Returns its new registers.
+pub(crate) fn emulate(tracee: Tracee, mut registers: Registers, now: Duration) -> Option<Registers> {
+    let cycles = (now.as_nanos() * CYCLES) as u64;
+    let read_counter = |registers: &mut Registers| {
+        registers.rax = cycles & 0xffff_ffff;
+        registers.rdx = cycles >> 32;
+    };
+
+    match tracee.read::<[u8; 2]>(registers.rip).ok()? {
+        [0x0f, 0xa2] => {
+            let answer = identify(registers.rax as u32, registers.rcx as u32);
+            [registers.rax, registers.rbx, registers.rcx, registers.rdx] = answer.map(u64::from);
+            registers.rip += 2;
+        }
+        // rdtsc
+        [0x0f, 0x31] => {
+            read_counter(&mut registers);
+            registers.rip += 2;
+        }
+        // rdtscp, which also names the core
+        [0x0f, 0x01] if tracee.read::<u8>(registers.rip + 2) == Ok(0xf9) => {
+            read_counter(&mut registers);
+            registers.rcx = 0;
+            registers.rip += 3;
+        }
+        _ => return None,
+    }
+    Some(registers)
+}
+
+/// Answers `cpuid` as the processor does, but without the number of its core and without what would not repeat
+/// (Intel's manual, volume 2A, table 3-8).
+fn identify(leaf: u32, subleaf: u32) -> [u32; 4] {
+    const RDRAND: u32 = 1 << 30;
+    const RDSEED: u32 = 1 << 18;
+    const TRANSACTIONS: u32 = 1 << 4 | 1 << 11;
+    const RDPID: u32 = 1 << 22;
+    const WAITPKG: u32 = 1 << 5;
+
+    // SAFETY: every x86-64 processor has the instruction.
+    #[allow(unused_unsafe, reason = "older compilers need it")]
+    let real = unsafe { __cpuid_count(leaf, subleaf) };
+    let [eax, ebx, ecx, edx] = [real.eax, real.ebx, real.ecx, real.edx];
+
+    match (leaf, subleaf) {
+        (1, _) => [eax, ebx & 0x00ff_ffff, ecx & !RDRAND, edx],
+        (7, 0) => [eax, ebx & !(RDSEED | TRANSACTIONS), ecx & !(RDPID | WAITPKG), edx],
+        (0xb | 0x1f | 0x8000_0026, _) => [eax, ebx, ecx, 0],
+        (0x8000_001e, _) => [0, ebx & !0xff, ecx & !0xff, edx],
+        _ => [eax, ebx, ecx, edx],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_simulated_processor_has_no_instruction_for_random_numbers() {
+        assert_eq!(identify(1, 0)[2] >> 30 & 1, 0, "rdrand");
+        assert_eq!(identify(7, 0)[1] >> 18 & 1, 0, "rdseed");
+    }
+}

@@ -1,0 +1,309 @@
+//! The mechanisms by which a thread is stopped, looked at and changed (ptrace(2)). They know nothing of the world.
+
+mod filter;
+mod instructions;
+mod memory;
+mod program;
+mod vdso;
+mod watchdog;
+
+use std::fs;
+use std::io;
+use std::mem::MaybeUninit;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
+
+use nix::errno::Errno;
+use nix::libc;
+use nix::unistd::Pid;
+
+use crate::halt::Halt;
+pub use instructions::can_trap_cpuid;
+pub(crate) use instructions::emulate;
+pub(crate) use memory::{Buffer, bytes_of};
+pub(crate) use program::{Image, spawn};
+pub(crate) use watchdog::{Stuck, Ticker, Watchdog};
+
+/// The general registers of a thread.
+pub(crate) type Registers = libc::user_regs_struct;
+
+/// The length of the instruction `syscall`.
+pub(crate) const SYSCALL_LENGTH: u64 = 2;
+
+/// The options of all tracees. With the last, the kernel kills them when the world ends in whichever way.
+const OPTIONS: i32 = libc::PTRACE_O_TRACESECCOMP
+    | libc::PTRACE_O_TRACECLONE
+    | libc::PTRACE_O_TRACEFORK
+    | libc::PTRACE_O_TRACEVFORK
+    | libc::PTRACE_O_TRACEEXEC
+    | libc::PTRACE_O_TRACESYSGOOD
+    | libc::PTRACE_O_EXITKILL;
+
+/// A traced thread, by its id for the world's own process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Tracee(pub Pid);
+
+/// The reason why a thread has stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stop {
+    /// It is about to make a system call.
+    Call,
+    /// It has made the call that [`Tracee::finish_call`] has let through.
+    CallEnd,
+    /// It has made a thread or process. After a vfork it must not go on before that has executed a program or ended.
+    Spawned { is_vfork: bool },
+    /// It has replaced its program.
+    Executed,
+    /// It is about to get this signal.
+    Signal(i32),
+    /// It is gone.
+    Ended(ExitStatus),
+}
+
+impl Stop {
+    fn of(status: i32) -> Stop {
+        if !libc::WIFSTOPPED(status) {
+            return Stop::Ended(ExitStatus::from_raw(status));
+        }
+
+        match (status >> 16, libc::WSTOPSIG(status)) {
+            (libc::PTRACE_EVENT_SECCOMP, _) => Stop::Call,
+            (libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK, _) => Stop::Spawned { is_vfork: false },
+            (libc::PTRACE_EVENT_VFORK, _) => Stop::Spawned { is_vfork: true },
+            (libc::PTRACE_EVENT_EXEC, _) => Stop::Executed,
+            (_, signal) if signal == libc::SIGTRAP | 0x80 => Stop::CallEnd,
+            (_, signal) => Stop::Signal(signal),
+        }
+    }
+}
+
+/// Waits for the next stop of one tracee, or of any. Returns none if a tick of the [`Ticker`] has come first.
+pub(crate) fn next_stop(of: Option<Tracee>) -> Result<Option<(Tracee, Stop)>, Halt> {
+    let mut status = 0;
+    let wanted = of.map_or(-1, |tracee| tracee.0.as_raw());
+
+    // SAFETY: the status is written to a local variable.
+    match Errno::result(unsafe { libc::waitpid(wanted, &raw mut status, libc::__WALL | libc::__WNOTHREAD) }) {
+        Ok(id) => Ok(Some((Tracee(Pid::from_raw(id)), Stop::of(status)))),
+        Err(Errno::EINTR) => Ok(None),
+        Err(error) => Err(Halt::at("wait for a thread")(error)),
+    }
+}
+
+impl Tracee {
+    /// Makes a request of ptrace(2).
+    ///
+    /// # Safety
+    /// `address` and `data` must be what the request expects.
+    unsafe fn request(self, request: u32, address: usize, data: usize) -> Result<i64, Halt> {
+        // SAFETY: the caller vouches for the arguments. The C library's wrapper treats some requests differently.
+        let result = unsafe { libc::syscall(libc::SYS_ptrace, request, self.0.as_raw(), address, data) };
+        Errno::result(result).map_err(Halt::at("control a thread (ptrace)"))
+    }
+
+    /// Makes a request that fills a value.
+    ///
+    /// # Safety
+    /// The request must write a whole `T` to its data.
+    unsafe fn fetch<T>(self, request: u32, address: usize) -> Result<T, Halt> {
+        let mut value = MaybeUninit::<T>::uninit();
+
+        // SAFETY: the caller vouches that the value is written.
+        unsafe {
+            self.request(request, address, value.as_mut_ptr() as usize)?;
+            Ok(value.assume_init())
+        }
+    }
+
+    /// Lets it run until its next stop, with a signal unless that is 0.
+    pub(crate) fn resume(self, signal: i32) -> Result<(), Halt> {
+        // SAFETY: the data is a number.
+        unsafe { self.request(libc::PTRACE_CONT as _, 0, signal as usize) }.map(drop)
+    }
+
+    /// Lets it make the call at which it stands, and stop behind it.
+    pub(crate) fn finish_call(self) -> Result<(), Halt> {
+        // SAFETY: there is no data.
+        unsafe { self.request(libc::PTRACE_SYSCALL as _, 0, 0) }.map(drop)
+    }
+
+    /// Stops tracing it. It gets a signal unless that is 0.
+    pub(crate) fn detach(self, signal: i32) -> Result<(), Halt> {
+        // SAFETY: the data is a number.
+        unsafe { self.request(libc::PTRACE_DETACH as _, 0, signal as usize) }.map(drop)
+    }
+
+    /// Waits for a stop that needs no other thread to come.
+    pub(crate) fn wait(self) -> Result<Stop, Halt> {
+        loop {
+            if let Some((_, stop)) = next_stop(Some(self))? {
+                return Ok(stop);
+            }
+        }
+    }
+
+    /// Waits until a thread that is dying is gone.
+    pub(crate) fn reap(self) -> Result<ExitStatus, Halt> {
+        loop {
+            if let Stop::Ended(status) = self.wait()? {
+                return Ok(status);
+            }
+        }
+    }
+
+    pub(crate) fn registers(self) -> Result<Registers, Halt> {
+        // SAFETY: this request writes that structure.
+        unsafe { self.fetch(libc::PTRACE_GETREGS as _, 0) }
+    }
+
+    pub(crate) fn set_registers(self, registers: &Registers) -> Result<(), Halt> {
+        // SAFETY: this request reads that structure.
+        unsafe { self.request(libc::PTRACE_SETREGS as _, 0, std::ptr::from_ref(registers) as usize) }.map(drop)
+    }
+
+    /// Returns the result of the call that it has just made.
+    pub(crate) fn result(self) -> Result<i64, Halt> {
+        // SAFETY: this request writes one word.
+        unsafe { self.fetch(libc::PTRACE_PEEKUSER as _, std::mem::offset_of!(Registers, rax)) }
+    }
+
+    /// Returns the thread that it has just made, or the one that it was before it executed a program.
+    pub(crate) fn other_thread(self) -> Result<Tracee, Halt> {
+        // SAFETY: this request writes one word.
+        let id: u64 = unsafe { self.fetch(libc::PTRACE_GETEVENTMSG as _, 0) }?;
+        Ok(Tracee(Pid::from_raw(id as i32)))
+    }
+
+    fn set_options(self) -> Result<(), Halt> {
+        // SAFETY: the data is a number.
+        unsafe { self.request(libc::PTRACE_SETOPTIONS as _, 0, OPTIONS as usize) }.map(drop)
+    }
+
+    /// Returns the signals that it blocks. Signal n is bit n - 1, here and below.
+    pub(crate) fn signal_mask(self) -> Result<u64, Halt> {
+        // SAFETY: this request writes as many bytes as its address says.
+        unsafe { self.fetch(PTRACE_GETSIGMASK, size_of::<u64>()) }
+    }
+
+    fn set_signal_mask(self, mask: u64) -> Result<(), Halt> {
+        // SAFETY: this request reads as many bytes as its address says.
+        unsafe { self.request(PTRACE_SETSIGMASK, size_of::<u64>(), &raw const mask as usize) }.map(drop)
+    }
+
+    /// Returns the signals that wait for it or its process.
+    pub(crate) fn pending_signals(self) -> Result<u64, Halt> {
+        const SHARED_QUEUE: u64 = 1;
+        const BATCH: usize = 8;
+
+        let mut pending = 0;
+        for queue in [0, SHARED_QUEUE] {
+            for first in (0..).step_by(BATCH) {
+                let wanted: [u64; 2] = [first, queue | (BATCH as u64) << 32];
+                let mut infos = [SignalInfo::default(); BATCH];
+
+                // SAFETY: the request is a `struct ptrace_peeksiginfo_args`, and there is room for all that it asks for.
+                let count =
+                    unsafe { self.request(PTRACE_PEEKSIGINFO, &raw const wanted as usize, &raw mut infos as usize) }?;
+
+                for info in &infos[..count as usize] {
+                    pending |= signal_bit(info[0]);
+                }
+                if (count as usize) < BATCH {
+                    break;
+                }
+            }
+        }
+        Ok(pending)
+    }
+
+    /// Changes the description of the signal that it is about to get.
+    pub(crate) fn edit_signal(self, edit: impl FnOnce(&mut SignalInfo)) -> Result<(), Halt> {
+        // SAFETY: these requests write and read a `siginfo_t`.
+        unsafe {
+            let mut info: SignalInfo = self.fetch(libc::PTRACE_GETSIGINFO as _, 0)?;
+            edit(&mut info);
+            self.request(libc::PTRACE_SETSIGINFO as _, 0, &raw const info as usize).map(drop)
+        }
+    }
+
+    /// Reads one of its files of proc(5).
+    pub(crate) fn proc_file(self, name: &str) -> io::Result<String> {
+        fs::read(format!("/proc/{}/{name}", self.0)).map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    pub(crate) fn name(self) -> String {
+        self.proc_file("comm").unwrap_or_default().trim_end().to_owned()
+    }
+
+    pub(crate) fn status(self) -> Result<Status, Halt> {
+        self.proc_file("status").map(Status).map_err(Halt::at("read the status of a thread"))
+    }
+
+    /// Returns the mapping in which an address lies.
+    pub(crate) fn mapping_at(self, address: u64) -> Option<Mapping> {
+        let maps = self.proc_file("maps").ok()?;
+        let hexadecimal = |text| u64::from_str_radix(text, 16).ok();
+
+        maps.lines().find_map(|line| {
+            let (range, rest) = line.split_once(' ')?;
+            let (start, end) = range.split_once('-')?;
+            let start = hexadecimal(start).filter(|start| *start <= address)?;
+            hexadecimal(end).filter(|end| address < *end)?;
+
+            let [rights, offset, device, inode, path] = rest.splitn(5, ' ').collect::<Vec<_>>()[..] else {
+                return None;
+            };
+            Some(Mapping {
+                is_shared: rights.ends_with('s'),
+                device: device.to_owned(),
+                inode: inode.parse().ok()?,
+                offset: hexadecimal(offset)? + address - start,
+                path: path.trim_start().to_owned(),
+            })
+        })
+    }
+}
+
+// linux/ptrace.h; not every C library has them.
+const PTRACE_PEEKSIGINFO: u32 = 0x4209;
+const PTRACE_GETSIGMASK: u32 = 0x420a;
+const PTRACE_SETSIGMASK: u32 = 0x420b;
+
+/// A `siginfo_t` as words: the signal, an error, a code, padding, and what belongs to that code.
+pub(crate) type SignalInfo = [i32; 32];
+
+/// Returns the set that has only this signal.
+pub(crate) const fn signal_bit(signal: i32) -> u64 {
+    1 << ((signal - 1) & 63)
+}
+
+/// One address in the memory of a process.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Mapping {
+    pub is_shared: bool,
+    pub device: String,
+    pub inode: u64,
+    /// Its offset in that file.
+    pub offset: u64,
+    pub path: String,
+}
+
+/// The text of proc_pid_status(5).
+pub(crate) struct Status(String);
+
+impl Status {
+    fn field(&self, name: &str) -> &str {
+        let value = self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+        value.unwrap_or_default().trim()
+    }
+
+    /// Returns a list of ids, such as `NSpid`.
+    pub(crate) fn ids(&self, name: &str) -> Vec<i32> {
+        self.field(name).split_whitespace().flat_map(str::parse).collect()
+    }
+
+    /// Returns a set of signals, such as `SigCgt`.
+    pub(crate) fn signals(&self, name: &str) -> u64 {
+        u64::from_str_radix(self.field(name), 16).unwrap_or_default()
+    }
+}

@@ -1,0 +1,218 @@
+//! The start of a program: before its first instruction, it gets the world's clocks and random bytes.
+
+use std::io;
+use std::os::fd::AsFd;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use nix::errno::Errno;
+use nix::libc;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use nix::unistd::{Pid, setsid};
+use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
+use syscalls::Sysno;
+
+use super::instructions::ARCH_SET_CPUID;
+use super::vdso::{self, Vdso};
+use super::{Registers, Stop, Tracee, filter, signal_bit};
+use crate::halt::Halt;
+
+/// The limit of open files. A higher one would cost a stop for each number in programs that close them all.
+const MAX_OPEN_FILES: u64 = 16_384;
+
+/// The size of the stack, which decides where the kernel puts all other memory.
+const STACK_BYTES: u64 = 8 << 20;
+
+/// The instructions `syscall` and `int3`.
+const CALL_AND_TRAP: usize = 0xcc_05_0f;
+
+/// Starts the first program of a world. It stops before its first instruction.
+pub(crate) fn spawn(command: &mut Command) -> Result<Tracee, Halt> {
+    // SAFETY: only plain system calls are made between fork and exec.
+    unsafe { command.pre_exec(prepare) };
+
+    let child = command.spawn().map_err(Halt::at("start a traced process"))?;
+    let tracee = Tracee(Pid::from_raw(child.id().cast_signed()));
+    tracee.wait()?;
+    tracee.set_options()?;
+    Ok(tracee)
+}
+
+/// Gives the calling process the settings that all programs of the world inherit.
+fn prepare() -> io::Result<()> {
+    // The signals of a terminal would arrive at any moment.
+    setsid()?;
+
+    for (resource, wanted) in [(Resource::RLIMIT_NOFILE, MAX_OPEN_FILES), (Resource::RLIMIT_CORE, 0)] {
+        let limit = wanted.min(getrlimit(resource)?.1);
+        setrlimit(resource, limit, limit)?;
+    }
+    let (_, most) = getrlimit(Resource::RLIMIT_STACK)?;
+    setrlimit(Resource::RLIMIT_STACK, STACK_BYTES.min(most), most)?;
+
+    // SAFETY: none of these calls takes a pointer, and no handler is installed.
+    unsafe {
+        // Whoever has started the world may have ignored some signals.
+        for signal in 1..libc::SIGSYS {
+            libc::signal(signal, libc::SIG_DFL);
+        }
+
+        Errno::result(libc::personality(libc::ADDR_NO_RANDOMIZE as _))?;
+        Errno::result(libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV))?;
+        Errno::result(libc::syscall(libc::SYS_ptrace, libc::PTRACE_TRACEME, 0, 0, 0))?;
+    }
+    Ok(())
+}
+
+/// What the world has added to the memory of a program.
+pub(crate) struct Image {
+    pub vdso: Vdso,
+    /// Its auxiliary vector as it was changed (getauxval(3)).
+    pub auxiliary: Vec<[u64; 2]>,
+}
+
+impl Image {
+    /// Prepares a thread that stands before the first instruction of its program. `is_first` is set for the first
+    /// program of a world, from which all others inherit the filter.
+    pub(crate) fn install(
+        tracee: Tracee,
+        pidfd: impl AsFd,
+        random: [u8; 16],
+        is_first: bool,
+        traps_cpuid: bool,
+    ) -> Result<Image, Halt> {
+        let injector = Injector::begin(tracee)?;
+        let stack = injector.registers.rsp;
+        let (start, mut auxiliary) = auxiliary_vector(tracee, stack).map_err(Halt::at("read a program's stack"))?;
+
+        // The word before the vector is zero, and so an empty name.
+        let file = injector.call(Sysno::memfd_create, [start - 8, 0, 0, 0, 0, 0])?;
+        let copy = pidfd_getfd(pidfd, file as i32, PidfdGetfdFlags::empty()).map_err(Halt::at("copy a descriptor"))?;
+        let vdso = Vdso::create(&copy).map_err(Halt::at("share memory with a program"))?;
+
+        let rights = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
+        let pages = injector.call(Sysno::mmap, [0, vdso::LENGTH as u64, rights, libc::MAP_SHARED as u64, file, 0])?;
+        injector.call(Sysno::close, [file, 0, 0, 0, 0, 0])?;
+
+        if traps_cpuid {
+            injector.call(Sysno::arch_prctl, [ARCH_SET_CPUID, 0, 0, 0, 0, 0])?;
+        }
+        if is_first {
+            injector.install_filter(pages + vdso::SPARE as u64)?;
+        }
+        injector.end()?;
+
+        let mut write = || {
+            for [key, value] in &mut auxiliary {
+                match *key {
+                    libc::AT_SYSINFO_EHDR => *value = pages + vdso::OBJECT as u64,
+                    libc::AT_RANDOM => tracee.write(*value, &random)?,
+                    _ => {}
+                }
+            }
+            tracee.write_array(start, &auxiliary)
+        };
+        write().map_err(Halt::at("write a program's stack"))?;
+        Ok(Image { vdso, auxiliary })
+    }
+}
+
+/// Finds the auxiliary vector behind the arguments and the environment. Returns its address and its entries.
+fn auxiliary_vector(tracee: Tracee, stack: u64) -> Result<(u64, Vec<[u64; 2]>), Errno> {
+    let arguments: u64 = tracee.read(stack)?;
+    let mut start = stack + 8 * (arguments + 2);
+
+    // The vector and its texts follow, so so many words can always be read.
+    const BATCH: usize = 16;
+    loop {
+        let variables: [u64; BATCH] = tracee.read(start)?;
+        let end = variables.iter().position(|variable| *variable == 0);
+        start += 8 * end.map_or(BATCH, |end| end + 1) as u64;
+        if end.is_some() {
+            break;
+        }
+    }
+
+    let mut entries: Vec<[u64; 2]> = Vec::new();
+    while entries.last().is_none_or(|[key, _]| *key != libc::AT_NULL) {
+        entries.push(tracee.read(start + 16 * entries.len() as u64)?);
+    }
+    Ok((start, entries))
+}
+
+/// Lets a thread make calls of the world's choice, in the place of its next instruction.
+struct Injector {
+    tracee: Tracee,
+    registers: Registers,
+    instruction: usize,
+    signal_mask: u64,
+}
+
+impl Injector {
+    fn begin(tracee: Tracee) -> Result<Injector, Halt> {
+        let registers = tracee.registers()?;
+        let signal_mask = tracee.signal_mask()?;
+        tracee.set_signal_mask(!signal_bit(libc::SIGTRAP))?;
+
+        // SAFETY: these requests read and write one word of the tracee, also where it may not write itself.
+        let instruction = unsafe {
+            let instruction = tracee.fetch(libc::PTRACE_PEEKTEXT as _, registers.rip as usize)?;
+            tracee.request(libc::PTRACE_POKETEXT as _, registers.rip as usize, CALL_AND_TRAP)?;
+            instruction
+        };
+        Ok(Injector { tracee, registers, instruction, signal_mask })
+    }
+
+    fn call(&self, call: Sysno, [rdi, rsi, rdx, r10, r8, r9]: [u64; 6]) -> Result<u64, Halt> {
+        let rax = call.id() as u64;
+        self.tracee.set_registers(&Registers {
+            rax,
+            orig_rax: u64::MAX,
+            rdi,
+            rsi,
+            rdx,
+            r10,
+            r8,
+            r9,
+            ..self.registers
+        })?;
+
+        loop {
+            self.tracee.resume(0)?;
+            match self.tracee.wait()? {
+                Stop::Signal(libc::SIGTRAP) => break,
+                Stop::Call => {}
+                _ => return Err(Halt::at("prepare a program")(Errno::ESRCH)),
+            }
+        }
+
+        match self.tracee.result()? {
+            error @ -4095..0 => Err(Halt::at("prepare a program")(Errno::from_raw(-error as i32))),
+            result => Ok(result.cast_unsigned()),
+        }
+    }
+
+    /// Installs the filter, which is first written to that address.
+    fn install_filter(&self, room: u64) -> Result<(), Halt> {
+        let program = filter::program();
+        let header = [program.len() as u64, room + 16];
+        self.tracee.write_array(room, &[&header[..], &program].concat()).map_err(Halt::at("write a filter"))?;
+
+        // Without the flag, the kernel may slow down all programs against speculative attacks.
+        let arguments = [libc::SECCOMP_SET_MODE_FILTER.into(), libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW, room, 0, 0, 0];
+        if self.call(Sysno::seccomp, arguments).is_ok() {
+            return Ok(());
+        }
+
+        // Only the administrator of a namespace may filter programs that can gain rights.
+        self.call(Sysno::prctl, [libc::PR_SET_NO_NEW_PRIVS as u64, 1, 0, 0, 0, 0])?;
+        self.call(Sysno::seccomp, arguments).map(drop)
+    }
+
+    fn end(self) -> Result<(), Halt> {
+        // SAFETY: as in `begin`.
+        unsafe { self.tracee.request(libc::PTRACE_POKETEXT as _, self.registers.rip as usize, self.instruction) }?;
+        self.tracee.set_signal_mask(self.signal_mask)?;
+        self.tracee.set_registers(&Registers { orig_rax: u64::MAX, ..self.registers })
+    }
+}

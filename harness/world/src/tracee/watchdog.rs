@@ -1,0 +1,96 @@
+//! Notices a thread that does not come to its next stop. Real time only ever ends a run; it never changes one.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use nix::errno::Errno;
+use nix::libc;
+use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
+use nix::unistd::gettid;
+
+use super::Tracee;
+
+/// The interval between two ticks.
+const TICK: Duration = Duration::from_millis(100);
+
+/// The ticks after which a thread that sleeps in the kernel is given up. A disk wakes no thread from such a sleep, so a
+/// slow machine does not count towards them.
+const MAX_SLEEPING_TICKS: u32 = 30;
+
+static TICKS: AtomicU64 = AtomicU64::new(0);
+
+/// Interrupts the waits of the calling thread at regular intervals, until it is dropped.
+pub(crate) struct Ticker {
+    timer: i32,
+    seen: u64,
+}
+
+impl Ticker {
+    pub(crate) fn start() -> Result<Ticker, Errno> {
+        extern "C" fn count(_: i32) {
+            TICKS.fetch_add(1, Ordering::Relaxed);
+        }
+
+        // A `struct sigevent`: a value of two words, the signal, the way of its delivery, and the thread.
+        let mut event = [0_i32; 16];
+        event[2..5].copy_from_slice(&[libc::SIGALRM, libc::SIGEV_THREAD_ID, gettid().as_raw()]);
+        let times = [crate::time::timespec(TICK); 2];
+        let mut timer = 0_i32;
+
+        // SAFETY: the handler only changes an atomic, and the pointers lead to the structures that the calls expect.
+        unsafe {
+            sigaction(Signal::SIGALRM, &SigAction::new(SigHandler::Handler(count), SaFlags::empty(), SigSet::empty()))?;
+            Errno::result(libc::syscall(libc::SYS_timer_create, libc::CLOCK_MONOTONIC, &event, &raw mut timer))?;
+            Errno::result(libc::syscall(libc::SYS_timer_settime, timer, 0, &times, 0_usize))?;
+        }
+        Ok(Ticker { timer, seen: 0 })
+    }
+
+    /// Returns true if there was a tick since the last call.
+    pub(crate) fn has_ticked(&mut self) -> bool {
+        let ticks = TICKS.load(Ordering::Relaxed);
+        std::mem::replace(&mut self.seen, ticks) != ticks
+    }
+}
+
+impl Drop for Ticker {
+    fn drop(&mut self) {
+        // SAFETY: the timer is this one's own.
+        unsafe { libc::syscall(libc::SYS_timer_delete, self.timer) };
+    }
+}
+
+/// A way in which a thread fails to stop.
+pub(crate) enum Stuck {
+    Spinning,
+    Sleeping,
+}
+
+/// Watches one wait for one thread.
+#[derive(Default)]
+pub(crate) struct Watchdog {
+    /// Its CPU time at the first look.
+    first: Option<Duration>,
+    last: Option<Duration>,
+    sleeping_ticks: u32,
+}
+
+impl Watchdog {
+    /// Looks at the thread at a tick. It may use so much CPU time.
+    pub(crate) fn look(&mut self, tracee: Tracee, limit: Duration) -> Option<Stuck> {
+        let stat = tracee.proc_file(&format!("task/{}/stat", tracee.0)).ok()?;
+        let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
+
+        // proc_pid_stat(5) counts in hundredths of a second.
+        let used: u64 = fields.get(11..13)?.iter().flat_map(|field| field.parse::<u64>()).sum();
+        let used = Duration::from_millis(10 * used);
+
+        let is_asleep = fields[0] == "S" && self.last.replace(used) == Some(used);
+        self.sleeping_ticks = if is_asleep { self.sleeping_ticks + 1 } else { 0 };
+        if self.sleeping_ticks > MAX_SLEEPING_TICKS {
+            return Some(Stuck::Sleeping);
+        }
+
+        if used - *self.first.get_or_insert(used) > limit { Some(Stuck::Spinning) } else { None }
+    }
+}

@@ -1,0 +1,119 @@
+//! Runs small programs in a world: those of `probes.py` must see what they see on Linux itself, and others must end it.
+#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+
+use std::fs::{self, File};
+use std::process::Command;
+use std::time::Duration;
+
+use grudge_world::{End, Halt, Settings, World};
+
+const PROBES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/linux/probes.py");
+
+/// What a program has printed in a world, and the time that it has taken there.
+#[derive(Debug, PartialEq)]
+struct Output {
+    text: String,
+    simulated: Duration,
+}
+
+/// Returns the path of Python itself, since `python3` may be a slow script that finds it.
+fn python() -> String {
+    let output = Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output();
+    String::from_utf8_lossy(&output.expect("python3 is installed").stdout).trim().to_owned()
+}
+
+/// Runs Python with these arguments in a world.
+fn simulate(seed: u64, arguments: &[&str]) -> Result<Output, Halt> {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let output = tempfile::NamedTempFile::new().expect("a temporary file");
+
+    // The first program counts as the harness, and any other as a client.
+    let mut command = Command::new("env");
+    command.arg(python()).arg("-B").args(arguments).current_dir(&folder);
+    command.stdout(File::create(&output).expect("it exists"));
+
+    let settings = Settings { spin_limit: Duration::from_secs(2), ..Settings::new(seed, 1, folder.path().to_owned()) };
+    let mut world = World::start(settings, &mut command)?;
+    let status = loop {
+        if let End::Exited(status) = world.run()? {
+            break status;
+        }
+    };
+
+    let text = fs::read_to_string(output).expect("it is text");
+    assert!(status.success(), "seed {seed}: {status} after:\n{text}");
+    Ok(Output { text, simulated: world.record()?.simulated })
+}
+
+fn compare_with_linux(probe: &str) {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let real = Command::new(python()).args(["-B", PROBES, probe]).current_dir(&folder).output().expect("Python runs");
+    assert!(real.status.success() && !real.stdout.is_empty(), "{real:?}");
+
+    for seed in 0..3 {
+        let simulated = simulate(seed, &[PROBES, probe]).expect("the world has all that the probe uses");
+        assert_eq!(simulated.text, String::from_utf8_lossy(&real.stdout), "seed {seed}");
+    }
+}
+
+macro_rules! probes {
+    ($($name:ident),*) => {
+        mod same_as_on_linux {
+            $(#[test]
+            fn $name() {
+                super::compare_with_linux(stringify!($name));
+            })*
+        }
+    };
+}
+
+probes! {
+    tcp_orderly_end, tcp_reset, tcp_connect, tcp_bind, tcp_back_pressure, udp, epoll, pipes, passed_socket, signals,
+    children, timers, threads, files
+}
+
+#[test]
+fn a_seed_fixes_times_random_bytes_addresses_and_the_order_of_threads() {
+    let program = "
+import os, threading, time
+def work(name):
+    for _ in range(50):
+        os.write(1, name)
+threads = [threading.Thread(target=work, args=[name]) for name in (b'a', b'b', b'c')]
+[thread.start() for thread in threads], [thread.join() for thread in threads]
+print(time.time_ns(), os.urandom(8), hash('text'), id(object()), open('/dev/urandom', 'rb').read(8))";
+    let run = |seed| simulate(seed, &["-c", program]).expect("it runs");
+
+    assert_eq!(run(1), run(1));
+    assert_ne!(run(1).text, run(2).text);
+}
+
+#[test]
+fn a_day_of_sleep_passes_at_once() {
+    let output = simulate(0, &["-c", "import time; time.sleep(86400)"]).expect("it runs");
+    assert_eq!(output.simulated.as_secs(), 86_400);
+}
+
+#[test]
+fn a_loop_on_the_clock_ends() {
+    let program = "import time\nend = time.monotonic() + 0.5\nwhile time.monotonic() < end: pass";
+    assert!(simulate(0, &["-c", program]).expect("it runs").simulated > Duration::from_millis(500));
+}
+
+#[test]
+fn a_loop_without_a_call_halts_the_world_and_is_named() {
+    let halt = simulate(0, &["-c", "while True: pass"]).expect_err("it never ends");
+    assert!(matches!(&halt, Halt::Spinning { address, .. } if address.contains("python")), "{halt}");
+}
+
+#[test]
+fn an_unknown_call_halts_the_world_and_is_named() {
+    let halt = simulate(0, &["-c", "import ctypes; ctypes.CDLL(None).msgget(0, 0)"]).expect_err("it is not simulated");
+    assert!(matches!(&halt, Halt::Unsupported { what, .. } if what.contains("`msgget`")), "{halt}");
+}
+
+#[test]
+fn a_wait_in_the_kernel_halts_the_world_and_is_named() {
+    let halt = simulate(0, &["-c", "import os; os.mkfifo('f'); open('f')"]).expect_err("nobody writes");
+    assert!(matches!(&halt, Halt::Sleeping { call, .. } if call == "openat"), "{halt}");
+}

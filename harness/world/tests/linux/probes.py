@@ -1,0 +1,290 @@
+"""Small programs that print what they see of the kernel. Usage: probes.py NAME, in an empty folder."""
+
+import errno
+import fcntl
+import mmap
+import os
+import select
+import signal
+import socket
+import struct
+import subprocess
+import sys
+import threading
+import time
+
+ALL_EVENTS = select.POLLIN | select.POLLOUT | select.POLLRDHUP
+
+
+def show(label, action):
+    try:
+        print(label, action())
+    except OSError as error:
+        print(label, errno.errorcode.get(error.errno, type(error).__name__))
+
+
+def events(descriptor, awaited=0):
+    """Returns the events of a descriptor, once it has one of the awaited ones."""
+    poll = select.poll()
+    if awaited:
+        poll.register(descriptor, awaited)
+        poll.poll()
+    poll.register(descriptor, ALL_EVENTS)
+    return [found for _, found in poll.poll(0)]
+
+
+def pair():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        client = socket.create_connection(listener.getsockname())
+        return client, listener.accept()[0]
+
+
+def closed_port(kind):
+    """Returns an address that refuses, and the socket that keeps others from taking it."""
+    holder = socket.socket(socket.AF_INET, kind)
+    holder.bind(("127.0.0.1", 0))
+    if kind == socket.SOCK_DGRAM:
+        holder.connect(holder.getsockname())
+    return holder.getsockname(), holder
+
+
+def tcp_orderly_end():
+    client, server = pair()
+    client.sendall(b"hello")
+    client.shutdown(socket.SHUT_WR)
+    print(events(server, select.POLLRDHUP), events(client))
+    print(server.recv(2, socket.MSG_PEEK), server.recv(9), server.recv(9))
+    show("write after shutdown", lambda: client.send(b"x"))
+    server.sendall(b"bye")
+    server.close()
+    print(events(client, select.POLLRDHUP), client.recv(9), client.recv(9))
+
+
+def tcp_reset():
+    client, server = pair()
+    client.sendall(b"unread")
+    events(server, select.POLLIN)
+    server.close()
+    print(events(client, select.POLLERR))
+    for _ in range(2):
+        show("read", lambda: client.recv(9))
+    show("write", lambda: client.send(b"x"))
+    show("peer", client.getpeername)
+
+    client, server = pair()
+    server.close()
+    events(client, select.POLLIN)
+    show("first write", lambda: client.send(b"x"))
+    print(events(client, select.POLLERR))
+    show("second write", lambda: client.send(b"x"))
+
+    client, server = pair()
+    server.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    server.close()
+    show("after linger", lambda: client.recv(9))
+
+
+def tcp_connect():
+    address, _holder = closed_port(socket.SOCK_STREAM)
+    show("blocking", lambda: socket.socket().connect(address))
+
+    client = socket.socket()
+    print(events(client))
+    show("read", lambda: client.recv(1))
+    client.setblocking(False)
+    show("nonblocking", lambda: client.connect(address))
+    print(events(client, select.POLLOUT), [client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) for _ in range(2)])
+
+    client, _server = pair()
+    show("again", lambda: client.connect(address))
+    show("listen", client.listen)
+
+
+def tcp_bind():
+    first = socket.create_server(("127.0.0.1", 0))
+    show("same", lambda: socket.create_server(first.getsockname()))
+    show("foreign", lambda: socket.socket().bind(("192.0.2.1", 0)))
+    show("twice", lambda: first.bind(("127.0.0.1", 0)))
+    first.setblocking(False)
+    show("accept", first.accept)
+
+    shared = socket.create_server(("127.0.0.1", 0), reuse_port=True)
+    show("shared", lambda: socket.create_server(shared.getsockname(), reuse_port=True).close())
+    print([first.getsockopt(socket.SOL_SOCKET, name) for name in (socket.SO_TYPE, socket.SO_ACCEPTCONN)])
+
+
+def tcp_back_pressure():
+    client, server = pair()
+    client.setblocking(False)
+    sent = 0
+    try:
+        while sent < 1 << 30:
+            sent += client.send(bytes(1 << 16))
+    except BlockingIOError:
+        print("full")
+
+    received = 0
+    while received < sent:
+        received += len(server.recv(1 << 20))
+    print(received == sent, events(client, select.POLLOUT))
+
+    client.setblocking(True)
+    threading.Thread(target=client.sendall, args=[bytes(8 << 20)]).start()
+    print(len(server.recv(8 << 20, socket.MSG_WAITALL)))
+    server.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, struct.pack("qq", 0, 20_000))
+    show("timeout", lambda: server.recv(1))
+
+
+def udp():
+    address, _holder = closed_port(socket.SOCK_DGRAM)
+    one, other = (socket.socket(socket.AF_INET, socket.SOCK_DGRAM) for _ in range(2))
+    one.bind(("127.0.0.1", 0))
+    show("no peer", lambda: other.send(b"x"))
+    show("too long", lambda: other.sendto(bytes(70_000), one.getsockname()))
+    for message in (b"truncated", b"", b"whole"):
+        other.sendto(message, one.getsockname())
+    data, _, flags, sender = one.recvmsg(4)
+    print(data, flags, sender[1] == other.getsockname()[1], one.recv(9), one.recv(9))
+
+    other.connect(address)
+    other.send(b"x")
+    show("refused", lambda: other.recv(1))
+
+
+def epoll():
+    for mode in (0, select.EPOLLET, select.EPOLLONESHOT):
+        client, server = pair()
+        instance = select.epoll()
+        instance.register(server, select.EPOLLIN | mode)
+        seen = []
+        for _ in range(2):
+            client.send(b"xy")
+            events(server, select.POLLIN)
+            seen += [len(instance.poll(0)), len(instance.poll(0))]
+            server.recv(9)
+        print(mode, seen)
+
+    show("twice", lambda: instance.register(server))
+    show("unknown", lambda: instance.modify(client, select.EPOLLIN))
+    show("file", lambda: instance.register(os.open(__file__, os.O_RDONLY)))
+
+    # An entry lasts for as long as any descriptor of its file.
+    instance.modify(server, select.EPOLLOUT)
+    copy = server.dup()
+    server.close()
+    outer = select.epoll()
+    outer.register(instance, select.EPOLLIN)
+    print(len(instance.poll(0)), len(outer.poll(0)))
+    copy.close()
+    print(len(instance.poll(0)), len(outer.poll(0)))
+
+
+def pipes():
+    reading, writing = os.pipe()
+    threading.Thread(target=lambda: (os.write(writing, bytes(1 << 20)), os.close(writing))).start()
+    with open(reading, "rb") as stream:
+        print(len(stream.read()), events(stream))
+
+    reading, writing = os.pipe()
+    os.close(reading)
+    show("no reader", lambda: os.write(writing, b"x"))
+
+    counter = os.eventfd(2, os.EFD_SEMAPHORE | os.EFD_NONBLOCK)
+    for _ in range(3):
+        show("eventfd", lambda: os.eventfd_read(counter))
+
+
+def passed_socket():
+    client, server = pair()
+    parent, child = socket.socketpair()
+    socket.send_fds(parent, [b"x"], [server.fileno()])
+    server.close()
+    if os.fork() == 0:
+        os.write(socket.recv_fds(child, 1, 1)[1][0], b"from the child")
+        os._exit(0)
+    print(client.recv(99), client.recv(99))
+
+
+def signals():
+    def interrupt(*_):
+        raise InterruptedError(errno.EINTR, "")
+
+    signal.signal(signal.SIGALRM, interrupt)
+    client, _server = pair()
+    waits = (lambda: time.sleep(60), lambda: client.recv(1), lambda: select.select([client], [], []), signal.pause)
+    for wait in waits:
+        show("interrupted", lambda wait=wait: (signal.setitimer(signal.ITIMER_REAL, 0.05), wait()))
+
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+    print(signal.sigtimedwait([signal.SIGUSR1], 0.01))
+    threading.Timer(0.01, os.kill, [os.getpid(), signal.SIGUSR1]).start()
+    print(signal.sigwaitinfo([signal.SIGUSR1]).si_pid == os.getpid(), signal.sigpending())
+
+
+def children():
+    print(subprocess.run(["sh", "-c", "echo a | tr a b; exit 3"], capture_output=True, check=False))
+    for number in (signal.SIGTERM, signal.SIGKILL):
+        child = subprocess.Popen(["sleep", "60"])
+        print(child.poll())
+        child.send_signal(number)
+        print(child.wait())
+    show("none left", os.wait)
+    show("no program", lambda: subprocess.run(["./missing"], check=False))
+
+
+def timers():
+    start = time.monotonic()
+    time.sleep(0.02)
+    print(select.select([], [], [], 0.02), threading.Event().wait(0.02), time.monotonic() - start >= 0.06)
+
+    print(signal.alarm(100), signal.alarm(0), signal.getitimer(signal.ITIMER_REAL))
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGALRM])
+    signal.setitimer(signal.ITIMER_REAL, 0.01, 0.01)
+    print([signal.sigwait([signal.SIGALRM]) for _ in range(3)])
+
+
+def threads():
+    lock, counts = threading.Lock(), [0]
+
+    def count():
+        for _ in range(200):
+            with lock:
+                before = counts[0]
+                os.sched_yield()
+                counts[0] = before + 1
+
+    workers = [threading.Thread(target=count) for _ in range(4)]
+    for worker in workers:
+        worker.start()
+    for worker in workers:
+        worker.join()
+    print(counts)
+
+
+def files():
+    file = os.open("a", os.O_CREAT | os.O_RDWR | os.O_DSYNC)
+    print(os.pwrite(file, b"late", 4), os.write(file, b"ab"), os.fsync(file), os.pread(file, 99, 0))
+    with mmap.mmap(file, 8) as mapping:
+        mapping[0] = ord("z")
+        mapping.flush()
+    os.link("a", "b")
+    os.rename("a", "c")
+    os.utime("b", (1, 2))
+    print(sorted(os.listdir()), os.path.samefile("b", "c"), os.stat("c").st_mtime, os.fstat(file).st_nlink)
+    os.truncate("c", 1)
+    print(os.pread(file, 99, 0), os.stat("b").st_mtime > 2)
+
+    os.makedirs("d/e")
+    show("exists", lambda: os.open("b", os.O_CREAT | os.O_EXCL))
+    show("not empty", lambda: os.rmdir("d"))
+    show("over a folder", lambda: os.rename("b", "d"))
+    show("fsync of a pipe", lambda: os.fsync(os.pipe()[1]))
+
+    fcntl.flock(file, fcntl.LOCK_EX)
+    other = os.open("c", os.O_RDWR)
+    show("locked", lambda: fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB))
+    threading.Timer(0.01, os.close, [file]).start()
+    show("released", lambda: fcntl.flock(other, fcntl.LOCK_EX))
+
+
+globals()[sys.argv[1]]()
