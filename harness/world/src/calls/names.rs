@@ -209,8 +209,11 @@ impl World {
     }
 
     pub(super) fn make_name(&mut self, call: &Call, at: At) -> CallResult {
-        let name = self.name_at(call, at)?;
-        self.make_at(call, name)
+        let path = call.tracee.read_path(at.path)?;
+        if !self.is_harness(call.machine) && proc_files::is_hidden(&path) {
+            return Err(Errno::EACCES.into());
+        }
+        self.make_at(call, self.resolve(call, at.folder, &path))
     }
 
     /// Lets the kernel make a call that gives something this name.

@@ -39,10 +39,11 @@ const PROCESSOR_LISTS: [&str; 3] =
     ["/sys/devices/system/cpu/online", "/sys/devices/system/cpu/possible", "/sys/devices/system/cpu/present"];
 const HUGE_PAGES: &str = "/sys/kernel/mm/transparent_hugepage";
 
-/// Returns true for a path of the real machine that nodes do not have: its devices and its control groups.
+/// Returns true for a path of the real machine that nodes do not have: its devices, its control groups, and the
+/// folder in which each JVM looks at all others.
 pub(crate) fn is_hidden(path: &Path) -> bool {
     let is_shown = path.starts_with(HUGE_PAGES) || PROCESSOR_LISTS.iter().any(|list| Path::new(list).starts_with(path));
-    path.starts_with("/sys") && !is_shown
+    (path.starts_with("/sys") && !is_shown) || path.as_os_str().as_encoded_bytes().starts_with(b"/tmp/hsperfdata_")
 }
 
 impl World {

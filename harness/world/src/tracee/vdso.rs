@@ -143,13 +143,14 @@ fn code() -> (&'static [u8], [u16; 4]) {
     }
 }
 
-/// Builds the smallest shared object in which the C libraries, Go and rustix find functions (elf(5)). All of them accept
-/// symbols without versions.
+/// Builds the smallest shared object in which the C libraries, Go and rustix find functions (elf(5)).
 fn shared_object() -> Vec<u8> {
     const DYNAMIC: u64 = 0x100;
     const HASH: u64 = 0x200;
     const SYMBOLS: u64 = 0x300;
     const NAMES: u64 = 0x400;
+    const VERSIONS: u64 = 0x500;
+    const DEFINITIONS: u64 = 0x600;
     const SIZE: u64 = (LENGTH - OBJECT) as u64;
 
     let mut object = vec![0; LENGTH - OBJECT];
@@ -163,13 +164,13 @@ fn shared_object() -> Vec<u8> {
 
     // PT_LOAD, readable and executable; PT_DYNAMIC, readable.
     put(64, bytes_of::<u64>(&[1 | 5 << 32, 0, 0, 0, SIZE, SIZE, 0x1000]));
-    put(120, bytes_of::<u64>(&[2 | 4 << 32, DYNAMIC, DYNAMIC, DYNAMIC, 7 * 16, 7 * 16, 8]));
+    put(120, bytes_of::<u64>(&[2 | 4 << 32, DYNAMIC, DYNAMIC, DYNAMIC, 10 * 16, 10 * 16, 8]));
 
     let (code, offsets) = code();
     put(CODE as u64, code);
 
     // Each symbol is a global function in some section. The first one is empty.
-    let mut names = b"\0linux-vdso.so.1\0".to_vec();
+    let mut names = b"\0linux-vdso.so.1\0LINUX_2.6\0".to_vec();
     for ((name, offset), number) in FUNCTIONS.iter().zip(offsets).zip(1..) {
         let symbol = [names.len() as u64 | 0x12 << 32 | 1 << 48, CODE as u64 + u64::from(offset), 1];
         put(SYMBOLS + 24 * number, bytes_of(&symbol));
@@ -180,8 +181,15 @@ fn shared_object() -> Vec<u8> {
     // One bucket, whose chain leads through all symbols.
     put(HASH, bytes_of::<u32>(&[1, 5, 1, 0, 2, 3, 4, 0]));
 
+    // The versions: that of the object itself, and the one of all symbols, each with the hash and the place of its name.
+    put(DEFINITIONS, bytes_of::<u32>(&[1 | 1 << 16, 1 | 1 << 16, 0x0dee_bfa1, 20, 28, 1, 0]));
+    put(DEFINITIONS + 28, bytes_of::<u32>(&[1, 2 | 1 << 16, 0x03ae_75f6, 20, 0, 17, 0]));
+    put(VERSIONS, bytes_of::<u16>(&[0, 2, 2, 2, 2]));
+
     // DT_HASH, DT_STRTAB, DT_SYMTAB, DT_STRSZ, DT_SYMENT, DT_SONAME.
     put(DYNAMIC, bytes_of::<u64>(&[4, HASH, 5, NAMES, 6, SYMBOLS, 10, names.len() as u64, 11, 24, 14, 1]));
+    // DT_VERSYM, DT_VERDEF, DT_VERDEFNUM.
+    put(DYNAMIC + 6 * 16, bytes_of::<u64>(&[0x6fff_fff0, VERSIONS, 0x6fff_fffc, DEFINITIONS, 0x6fff_fffd, 2]));
     object
 }
 

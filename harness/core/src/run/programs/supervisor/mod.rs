@@ -149,6 +149,8 @@ fn inputs(record: &Record, program: &Path) -> String {
         format!("the kernel\t{}\nthe processor\t{}\n", Environment::here().kernel.unwrap_or_default(), processor());
     let _ = writeln!(text, "the user\t{}", if sandbox::has_all_users() { "root" } else { "not root" });
 
+    let _ = writeln!(text, "the working folder\t{}", std::env::current_dir().unwrap_or_default().display());
+
     // The value of a variable may be a secret, so only its length is kept. That is what moves the stack.
     for (name, value) in std::env::vars_os() {
         let _ = writeln!(text, "${}\t{} bytes", name.display(), value.len());
