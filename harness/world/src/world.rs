@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use grudge_linux::disk::{DiskPath, SimulatedDisk};
 use nix::libc;
-use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::unistd::Pid;
 use rustc_hash::FxHashMap;
@@ -28,7 +27,7 @@ use crate::requests::Subscriptions;
 use crate::schedule::Scheduler;
 use crate::settings::Settings;
 use crate::time::{Agenda, ClockKind, Deadline};
-use crate::tracee::{Ticker, can_trap_cpuid};
+use crate::tracee::{Processor, Ticker, can_trap_cpuid};
 use crate::wait::{Source, Watchers};
 
 /// Programs in deterministic time. It belongs to the thread that has started it, which must have no other children, and
@@ -70,8 +69,7 @@ pub struct World {
     pub(crate) spin_limit: Duration,
     stop_at: Option<Duration>,
     ticker: Ticker,
-    /// The processors that the calling thread had before.
-    affinity: Option<CpuSet>,
+    processor: Option<Processor>,
     last_number: u64,
 }
 
@@ -136,7 +134,7 @@ impl World {
             spin_limit: settings.spin_limit,
             stop_at: settings.stop_at,
             ticker: Ticker::start().map_err(Halt::at("start a timer"))?,
-            affinity: stay_on_this_processor(),
+            processor: Processor::bind(),
             last_number: 0,
         };
 
@@ -163,6 +161,9 @@ impl World {
                 return Ok(End::Stopped);
             }
             if self.ticker.has_ticked() {
+                if let Some(processor) = &mut self.processor {
+                    processor.balance(self.threads.values().map(|thread| thread.tracee));
+                }
                 return Ok(End::Tick);
             }
 
@@ -347,19 +348,5 @@ impl World {
 impl Drop for World {
     fn drop(&mut self) {
         self.kill_all();
-        if let Some(affinity) = &self.affinity {
-            let _ = sched_setaffinity(Pid::from_raw(0), affinity);
-        }
     }
-}
-
-/// Keeps the calling thread and its future children on one processor, and returns those that it had. Only one of them
-/// runs at a time, and waking another processor for each call would take longer than the call.
-fn stay_on_this_processor() -> Option<CpuSet> {
-    let before = sched_getaffinity(Pid::from_raw(0)).ok()?;
-
-    let mut one = CpuSet::new();
-    one.set(sched_getcpu().ok()?).ok()?;
-    sched_setaffinity(Pid::from_raw(0), &one).ok()?;
-    Some(before)
 }

@@ -3,6 +3,7 @@
 mod filter;
 mod instructions;
 mod memory;
+mod processor;
 mod program;
 mod vdso;
 mod watchdog;
@@ -21,6 +22,7 @@ use crate::halt::Halt;
 pub use instructions::can_trap_cpuid;
 pub(crate) use instructions::emulate;
 pub(crate) use memory::{Buffer, bytes_of};
+pub(crate) use processor::Processor;
 pub(crate) use program::{Image, spawn};
 pub(crate) use watchdog::{Stuck, Ticker, Watchdog};
 
