@@ -120,7 +120,11 @@ fn replay(
     interrupt::install_handlers().context("cannot install signal handlers")?;
     let mode = args.by.unwrap_or_else(|| recorded.best_mode(lab.abilities()));
     let replayed = match exactly {
-        Some(folder) => recorded.repeat(args.tries, || programs::repeat(folder, &recorded.spec, &args.store)),
+        Some(folder) => {
+            // Each try moves the link `latest`, by which the run may be named.
+            let folder = RunFolder::open(&folder.path().canonicalize().context("cannot find the run's folder")?)?;
+            recorded.repeat(args.tries, || programs::repeat(&folder, &recorded.spec, &args.store))
+        }
         None => recorded.replay(mode, &mut lab, args.tries, &args.store),
     };
 
