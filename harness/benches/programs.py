@@ -137,7 +137,7 @@ def main() -> None:
     parser.add_argument("--repeats", type=int, default=10, help="the repetitions of a row that was found")
     parser.add_argument("--controls", type=int, default=20, help="the seeds of its control")
     parser.add_argument("--jobs", type=int, default=1, help="the systems or rows at a time; not for `speed`")
-    options = parser.parse_args()
+    options = parser.parse_intermixed_args()
 
     measure, usual_subjects, usual_seeds = modes[options.mode]
     options.seeds = options.seeds or usual_seeds

@@ -188,7 +188,7 @@ pub fn enter(network: Network) -> Result<Privilege, SandboxError> {
 
 /// Returns true if this process has entered a sandbox, so that its mounts end with it.
 pub fn is_entered() -> bool {
-    ENTERED.load(Ordering::SeqCst) || crate::simulation::is_inside()
+    ENTERED.load(Ordering::SeqCst) || (crate::simulation::is_inside() && !is_bare())
 }
 
 /// Does what [`enter`] does with a network of its own if the kernel allows that, and what [`keep`] does otherwise.
@@ -218,6 +218,11 @@ fn is_possible() -> Result<bool, SandboxError> {
     let status = waitpid(child, None).map_err(SandboxError::at("wait for a process"))?;
     restore_signals(&before)?;
     Ok(status == WaitStatus::Exited(child, 0))
+}
+
+/// Notes that the process which has started this one is [bare](is_bare), and keeps it.
+pub fn inherit_bare() {
+    BARE.store(true, Ordering::SeqCst);
 }
 
 /// Returns true if the nodes of this process are plain processes of the machine, without any namespace.

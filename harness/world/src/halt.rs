@@ -45,7 +45,7 @@ pub enum Halt {
     #[error("{0} was killed from outside the simulation; the machine may have run out of memory (`dmesg` tells)")]
     Killed(Place),
     /// Nothing can ever happen again.
-    #[error("all threads wait for ever")]
+    #[error("all threads wait for ever, those of the harness too; this is a bug in grudge")]
     Deadlock,
     /// The kernel has refused something that the world needs.
     #[error("the simulation cannot {step}: {cause}")]

@@ -77,7 +77,10 @@ impl World {
 
     fn execute(&mut self, call: &Call, request: Request) -> Answer {
         match request {
-            Request::Join(node) => self.move_to(call.thread, self.node(node)?),
+            Request::Join(node) => {
+                self.move_to(call.thread, self.node(node)?);
+                self.process_mut(call.process).is_starting = true;
+            }
             Request::Begin => self.origin = Some(self.now),
             Request::Finish => self.finish(),
 
@@ -163,6 +166,7 @@ impl World {
         let descriptor = self.process(call.process).descriptors.get(&call.int(0));
 
         let is_there = match (point, call.number) {
+            _ if self.process(call.process).is_starting => false,
             (StallPoint::Any, _) | (StallPoint::Lock, Sysno::futex) => true,
             (StallPoint::Fsync, Sysno::fsync | Sysno::fdatasync | Sysno::msync) => true,
             (StallPoint::Send, Sysno::write | Sysno::writev | Sysno::sendto | Sysno::sendmsg) => {

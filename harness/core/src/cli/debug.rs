@@ -26,7 +26,8 @@ Examples:
   grudge debug store/sim-kv-register/latest --at 12.5s --shell -- ls -l data
   grudge debug store/sim-kv-register/latest --at 214 --calls 50ms
 
-The world stands still meanwhile, so the process can be looked at, but not be run on.";
+The world stands still meanwhile, so the process can be looked at, but not be run on. The exit code is 1 if gdb \
+or the shell has failed.";
 
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
@@ -67,7 +68,7 @@ pub(super) fn run(args: &DebugArgs) -> Result<Exit, Failure> {
         Some((_, Ok(index))) => moment_of(index, &history_file::read(&folder.history())?.events)?,
         Some((time, Err(_))) => {
             let time = spec::parse_duration(time).map_err(|why| Failure::BadArguments(format!("--at: {why}")))?;
-            (time.unsigned_abs(), None)
+            (Duration::try_from(time).map_err(|_| Failure::BadArguments("--at cannot be negative".to_owned()))?, None)
         }
         None => {
             let moment = results.moment().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
@@ -103,7 +104,7 @@ pub(super) fn run(args: &DebugArgs) -> Result<Exit, Failure> {
         programs::inspect(&folder, &spec, Inspection { at, node, process: args.process.clone(), tool, environment });
 
     take_terminal_back();
-    inspected.map(|()| Exit::Valid)
+    inspected.map(|has_succeeded| if has_succeeded { Exit::Valid } else { Exit::Invalid })
 }
 
 /// Returns the time of the event with this index, and its node.

@@ -173,7 +173,7 @@ enum Command {
     World(Box<world::WorldArgs>),
     /// Be the harness inside such a world
     #[command(hide = true)]
-    Guest,
+    Guest(world::GuestArgs),
 }
 
 /// Returns the definition of the command line, for completions, man pages and tests of the documentation.
@@ -252,7 +252,7 @@ fn dispatch(command: Command) -> Result<Exit, Failure> {
         Command::Container(args) => container::run(&args),
         Command::Debug(args) => debug::run(&args),
         Command::World(args) => world::run(&args),
-        Command::Guest => world::guest(),
+        Command::Guest(args) => world::guest(&args),
         Command::Init(args) => init::run(&args),
     }
 }

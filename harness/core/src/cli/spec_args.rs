@@ -38,7 +38,7 @@ pub(super) struct SpecArgs {
     #[arg(long, value_name = "W", help_heading = heading::LOAD)]
     workload: Option<String>,
     /// The faults to draw from, separated by commas: a kind (`kill`), one form of it (`kill:leader`), one injected at a
-    /// failpoint (`kill@zab-established`), or `usual` (partition, pause and kill; in simulation all), `all` or `none`;
+    /// failpoint (`kill@zab-established`), or `usual` (partition, pause and kill; state machines: all), `all` or `none`;
     /// see `grudge list faults` [default: usual]
     #[arg(long, value_name = "F,…", help_heading = heading::FAULTS)]
     faults: Option<FaultSet>,

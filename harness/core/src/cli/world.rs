@@ -1,19 +1,29 @@
 //! `grudge world` and `grudge guest`: the two processes of a [simulated run of programs](crate::run::programs).
 
-use std::path::Path;
+use std::path::PathBuf;
 
+use grudge_linux::sandbox;
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::store::RunFolder;
 
 use crate::run;
+use crate::run::programs;
 use crate::run::programs::order::Order;
-use crate::run::programs::{self, FOLDER_INSIDE};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct WorldArgs {
     /// What to run, as JSON
     #[arg(value_parser = |text: &str| serde_json::from_slice::<Order>(text.as_bytes()))]
     order: Order,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct GuestArgs {
+    /// The run's folder
+    run: PathBuf,
+    /// Start the nodes without namespaces
+    #[arg(long)]
+    bare: bool,
 }
 
 #[cfg_attr(not(all(feature = "programs", target_arch = "x86_64")), expect(unused_variables))]
@@ -25,7 +35,11 @@ pub(super) fn run(args: &WorldArgs) -> Result<Exit, Failure> {
     Ok(Exit::Valid)
 }
 
-pub(super) fn guest() -> Result<Exit, Failure> {
-    run::test_in_world(RunFolder::open(Path::new(FOLDER_INSIDE))?)?;
+pub(super) fn guest(args: &GuestArgs) -> Result<Exit, Failure> {
+    if args.bare {
+        sandbox::inherit_bare();
+    }
+
+    run::test_in_world(RunFolder::open(&args.run)?)?;
     Ok(Exit::Valid)
 }

@@ -1,5 +1,6 @@
 //! Triggers on files: the disk layer holds a call of a node until a fault has hit it.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -32,14 +33,21 @@ pub struct HeldCall {
     pub file: PathBuf,
 }
 
-/// The task that looks for a held call, while disks watch for one.
+/// The use of the one place at which each disk can hold a call.
 #[derive(Default)]
-struct FileWatch(Option<AbortHandle>);
+struct FileWatch {
+    /// The task that looks for a held call, while disks watch for one.
+    task: Option<AbortHandle>,
+    /// What the trigger wants of each node.
+    wanted: BTreeMap<usize, Watch>,
+    /// The nodes whose place a fault `stall` has. The trigger gets it back afterwards.
+    stalled: BTreeSet<usize>,
+}
 
 #[async_trait]
 impl Attachment for FileWatch {
     async fn shut_down(&mut self) {
-        self.0.iter().for_each(AbortHandle::abort);
+        self.task.iter().for_each(AbortHandle::abort);
     }
 }
 
@@ -57,7 +65,7 @@ impl Cluster {
         let watch = Watch { event: stop.event.clone(), skipped: stop.nth - 1 - counted_here };
 
         let task = tasks::spawn(first_held(self.shared(), nodes.clone(), watch.clone(), counted_here));
-        state.attachments.get_or_default::<FileWatch>().0 = Some(task.abort_handle());
+        state.attachments.get_or_default::<FileWatch>().task = Some(task.abort_handle());
         for node in nodes {
             state.watch(node, Some(watch.clone())).await?;
         }
@@ -92,20 +100,60 @@ impl Cluster {
 impl ClusterState {
     /// Lets a held call go on, and watches for no other.
     pub(super) async fn stop_watching_files(&mut self) -> Result<(), FaultError> {
-        let Some(task) = self.attachments.get_or_default::<FileWatch>().0.take() else { return Ok(()) };
+        let Some(task) = self.attachments.get_or_default::<FileWatch>().task.take() else { return Ok(()) };
         task.abort();
         self.watch_on_none_but(None).await
     }
 
-    async fn watch_on_none_but(&self, kept: Option<usize>) -> Result<(), FaultError> {
+    async fn watch_on_none_but(&mut self, kept: Option<usize>) -> Result<(), FaultError> {
         for node in (0..self.processes.len()).filter(|node| Some(*node) != kept) {
             self.watch(node, None).await?;
         }
         Ok(())
     }
 
-    async fn watch(&self, node: usize, watch: Option<Watch>) -> Result<(), FaultError> {
+    async fn watch(&mut self, node: usize, watch: Option<Watch>) -> Result<(), FaultError> {
+        let wanted = &mut self.attachments.get_or_default::<FileWatch>().wanted;
+        wanted.remove(&node);
+        wanted.extend(watch.clone().map(|watch| (node, watch)));
+
+        if self.is_disk_stalled(node) {
+            return Ok(());
+        }
         disk_of(&self.processes[node], TRIGGER)?.watch(watch).await.map_err(failed)
+    }
+
+    pub(super) fn is_disk_stalled(&mut self, node: usize) -> bool {
+        self.attachments.get_or_default::<FileWatch>().stalled.contains(&node)
+    }
+
+    /// Keeps triggers away from the disks of these nodes. A call that is held there stays so.
+    ///
+    /// # Errors
+    /// A trigger still waits for one of them, and would lose its count.
+    pub(super) async fn take_disks_from_triggers(&mut self, nodes: &[usize]) -> Result<(), FaultError> {
+        for node in nodes {
+            let is_watched = self.attachments.get_or_default::<FileWatch>().wanted.contains_key(node);
+            let process = &self.processes[*node];
+            if is_watched && disk_of(process, TRIGGER)?.held().await.map_err(failed)?.is_none() {
+                return Err(FaultError::Inapplicable(format!("{TRIGGER} waits for {}", process.node.name)));
+            }
+        }
+
+        self.attachments.get_or_default::<FileWatch>().stalled.extend(nodes);
+        Ok(())
+    }
+
+    /// Lets the held calls of these nodes go on, and has their disks watch for what a trigger wants by now.
+    pub(super) async fn return_disks_to_triggers(&mut self, nodes: &[usize]) -> Result<(), FaultError> {
+        for node in nodes {
+            let FileWatch { wanted, stalled, .. } = self.attachments.get_or_default::<FileWatch>();
+            stalled.remove(node);
+
+            let watch = wanted.get(node).cloned();
+            self.watch(*node, watch).await?;
+        }
+        Ok(())
     }
 }
 
@@ -117,14 +165,18 @@ async fn first_held(
     mut skipped: u64,
 ) -> Result<HeldCall, FaultError> {
     loop {
-        let state = cluster.lock().await?;
+        let mut state = cluster.lock().await?;
         for node in nodes.iter().copied() {
+            if state.is_disk_stalled(node) {
+                continue;
+            }
+
             let process = &state.processes[node];
             let Some(file) = disk_of(process, TRIGGER)?.held().await.map_err(failed)? else { continue };
 
             if skipped == 0 {
-                state.watch_on_none_but(Some(node)).await?;
                 let process = ProcessState { node: process.node.name.clone(), pid: process.pid().as_raw(), threads: 1 };
+                state.watch_on_none_but(Some(node)).await?;
                 return Ok(HeldCall { process, file });
             }
 

@@ -69,6 +69,7 @@ pub use kinds::power::PowerFault;
 pub use kinds::release::{DowngradeFault, UpgradeFault};
 pub use kinds::reset::ResetFault;
 pub use kinds::restart::{RestartFault, RestartPattern};
+pub use kinds::stall::StallFault;
 pub use kinds::stop::{StopFault, StopSignal};
 pub use kinds::thread::ThreadFault;
 pub use kinds::wipe::WipeFault;
@@ -106,6 +107,7 @@ faults! {
     Upgrade(UpgradeFault),
     Downgrade(DowngradeFault),
     Messages(MessageFault),
+    Stall(StallFault),
 }
 
 impl Fault {

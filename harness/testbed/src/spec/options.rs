@@ -191,7 +191,8 @@ pub struct Overrides {
     /// Number of keys (registers, locks, …) in use at a time, at most 100000 [default: depends on the workload]
     #[arg(long, value_name = "K", help_heading = heading::LOAD, display_order = 8)]
     pub keys: Option<usize>,
-    /// Operations per second over all workers, at most 1000000, or `max` for no limit [default: 200, in simulation 100]
+    /// Operations per second over all workers, at most 1000000, or `max` for no limit [default: 200; in simulation 20,
+    /// for state machines 100]
     #[arg(long, value_name = "R", allow_negative_numbers = true, help_heading = heading::LOAD, display_order = 6)]
     pub rate: Option<Rate>,
     /// How long to run operations and inject faults, as in 30s or 5m30s [default: 30s]

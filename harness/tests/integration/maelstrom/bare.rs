@@ -9,7 +9,7 @@ use nix::libc::{self, sock_filter};
 use super::MaelstromRun;
 
 /// Makes `unshare` and `setns` fail for a command and all its descendants, by a filter of seccomp(2).
-fn refuse_namespaces(command: &mut Command) {
+pub(crate) fn refuse_namespaces(command: &mut Command) {
     let instruction = |code: u32, jt, k| sock_filter { code: code as u16, jt, jf: 0, k };
     let skip_if = |call: libc::c_long, count| instruction(libc::BPF_JMP | libc::BPF_JEQ, count, call as u32);
     let mut filter = [

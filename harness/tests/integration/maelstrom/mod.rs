@@ -1,6 +1,6 @@
 //! Programs for Maelstrom, here the one in `node.py`.
 
-mod bare;
+pub(crate) mod bare;
 
 use std::fs;
 use std::path::PathBuf;

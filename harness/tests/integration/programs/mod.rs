@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use crate::binary::{command, is_installed, printed, turn};
+use crate::maelstrom::bare::refuse_namespaces;
 
 const SYSTEM: &str = r#"
 name = "mine"
@@ -84,6 +85,7 @@ fn a_correct_server_survives_each_fault_and_repeats() {
         ("pause", "'all'"),
         ("stop", "'all'"),
         ("thread", "'all'"),
+        ("stall", "'all'"),
         ("cpu", "{ targets = 'all', percent = 30 }"),
         ("clock", "{ targets = 'all', change = { jump = '-1h' } }"),
         ("disk", "{ targets = 'all', trouble = { slow = '100ms' } }"),
@@ -91,7 +93,7 @@ fn a_correct_server_survives_each_fault_and_repeats() {
     let step =
         |(kind, fault)| format!("[[script]]\nwhen = {{ previous = '3s' }}\nfault.{kind} = {fault}\nhold = '1s'\n");
     let script = faults.map(step).concat();
-    checkout.write("test.toml", &format!("system = 'mine.toml'\ntime = '30s'\nrate = 10.0\nconcurrency = 2\n{script}"));
+    checkout.write("test.toml", &format!("system = 'mine.toml'\ntime = '34s'\nrate = 10.0\nconcurrency = 2\n{script}"));
 
     let history = checkout.run_twice("mine-register", "sim test.toml --seed 1");
     for (kind, _) in faults {
@@ -100,10 +102,38 @@ fn a_correct_server_survives_each_fault_and_repeats() {
 }
 
 #[test]
+fn a_node_can_be_started_while_a_thread_of_it_is_to_be_stalled() {
+    let Some(checkout) = Checkout::new("synced") else { return };
+    let script = "[[script]]\nwhen = { at = '1s' }\nfault.thread = 'all'\nhold = '2s'\n\
+                  [[script]]\nwhen = { at = '1s' }\nfault.kill = 'all'\nhold = '700ms'\n";
+    checkout.write("test.toml", &format!("system = 'mine.toml'\ntime = '5s'\nrate = 1.0\nconcurrency = 1\n{script}"));
+
+    let output = command(checkout.folder.path(), "sim test.toml --seed 1").output().expect("the binary was built");
+    assert_has(&printed(&output), "processes: valid");
+}
+
+#[test]
 fn writes_without_an_fsync_are_lost_with_the_power_and_not_by_a_kill() {
     let Some(checkout) = Checkout::new("cached") else { return };
     checkout.run(KILLS, 0);
     assert_has(&checkout.run(&KILLS.replace("kill", "power"), 1), "the same in a second run");
+}
+
+#[test]
+fn a_stall_holds_the_call_of_its_trigger_in_both_worlds() {
+    let Some(checkout) = Checkout::new("synced") else { return };
+    let step = "[[script]]\nwhen = { before = 'fsync', file = 'log', nth = 3 }\nfault.stall = 'here'\nhold = '700ms'\n";
+    checkout
+        .write("test.toml", &format!("system = 'mine.toml'\ntime = '3s'\nrate = 30.0\nconcurrency = 2\n{step}{step}"));
+
+    for command in ["sim", "test"] {
+        let printed = checkout.run(&format!("{command} test.toml --seed 1 --store {command} --json"), 0);
+        assert_eq!(printed.matches("a call on data/log is held").count(), 2, "{printed}");
+
+        let results: Value = serde_json::Deserializer::from_str(&printed).into_iter().flatten().next().expect("JSON");
+        let longest = &results["operations"]["write"]["latency"]["max"];
+        assert!(longest.as_f64() >= Some(600.0), "{}", results["operations"]);
+    }
 }
 
 #[test]
@@ -165,6 +195,23 @@ fn a_node_of_maelstrom_repeats() {
     checkout.write("node.py", include_str!("../maelstrom/node.py"));
     checkout.write("node.toml", MAELSTROM);
     checkout.run_twice("node-lin-kv", "sim node.toml --nodes 2 --faults partition --time 8s --seed 1");
+}
+
+#[test]
+fn a_node_of_maelstrom_is_partitioned_and_repeats_without_namespaces() {
+    let Some(checkout) = Checkout::new("") else { return };
+    checkout.write("node.py", include_str!("../maelstrom/node.py"));
+    checkout.write("node.toml", &MAELSTROM.replace("shared", "gossip").replace("lin-kv", "broadcast"));
+
+    let line = "sim node.toml --nodes 3 --faults partition:halves --time 8s --recovery 3s --seed 1";
+    for prepare in [refuse_namespaces, |_: &mut _| {}] {
+        let mut sim = command(checkout.folder.path(), line);
+        prepare(&mut sim);
+
+        let text = printed(&sim.output().expect("the binary was built"));
+        assert_has(&text, "verdict: invalid");
+        assert_has(&text, "the same in a second run");
+    }
 }
 
 const MAELSTROM: &str = r#"

@@ -27,6 +27,7 @@ pub fn tests() -> Vec<Test> {
         Test::new("nothing_is_left_after_a_kill_at_any_time", killed_at_random),
         Test::new("nothing_is_left_of_a_test_that_is_killed_under_faults", killed_under_faults),
         Test::new("nothing_is_left_of_a_test_that_is_killed_under_disk_faults", killed_under_disk_faults),
+        Test::new("nothing_is_left_of_a_simulation_of_programs_that_is_killed", killed_while_simulating),
     ]
 }
 
@@ -49,6 +50,23 @@ fn killed_at_random() -> Result<(), Failed> {
     for victim in VICTIMS.into_iter().cycle().take(scaled(6, 12)) {
         let delay = Duration::from_millis(rng.random_range(0..500));
         kill_after(victim, delay, test_binary(), &["hold", "serve", "{dir}"])
+            .map_err(|error| format!("{victim:?} killed after {delay:?}: {error}; {}", rerun_hint(seed)))?;
+    }
+
+    Ok(())
+}
+
+fn killed_while_simulating() -> Result<(), Failed> {
+    if refused_here() || !cfg!(target_arch = "x86_64") {
+        return Ok(());
+    }
+
+    let seed = seed()?;
+    let mut rng = ChaCha8Rng::seed_from_u64(seed);
+    let arguments = ["sim", "raft", "--programs", "--faults", "all", "--time", "10m", "--store", "{dir}"];
+    for victim in VICTIMS.into_iter().cycle().take(scaled(3, 12)) {
+        let delay = Duration::from_millis(rng.random_range(0..3000));
+        kill_after(victim, delay, grudge(), &arguments)
             .map_err(|error| format!("{victim:?} killed after {delay:?}: {error}; {}", rerun_hint(seed)))?;
     }
 

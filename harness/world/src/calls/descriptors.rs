@@ -82,10 +82,23 @@ impl World {
 
         match call.int(1) {
             libc::F_DUPFD | libc::F_DUPFD_CLOEXEC => self.duplicate(call),
+            libc::F_GETFL => self.tell_flags(call),
+            libc::F_SETFL if call.int(2) & libc::O_ASYNC != 0 && self.socket_of(call).is_some() => {
+                Err(self.unsupported(call, "signals for the events of a socket (`O_ASYNC`)"))
+            }
             libc::F_SETFL => self.set_nonblocking(call, call.int(2) & libc::O_NONBLOCK != 0),
             libc::F_SETLKW => self.await_lock(call, instead(libc::F_SETLK)),
             libc::F_OFD_SETLKW => self.await_lock(call, instead(libc::F_OFD_SETLK)),
             _ => Ok(Outcome::Pass),
+        }
+    }
+
+    /// Adds the flag that the kernel was not told of.
+    fn tell_flags(&mut self, call: &Call) -> CallResult {
+        let known = self.process(call.process).descriptors.get(&call.int(0));
+        match known.and_then(|description| description.file()).is_some_and(|file| file.syncs_writes.get()) {
+            true => Ok(Outcome::Return(self.execute_call(call)? | i64::from(libc::O_DSYNC))),
+            false => Ok(Outcome::Pass),
         }
     }
 

@@ -18,6 +18,14 @@ use crate::machine::inodes::Inode;
 use crate::time::ClockKind;
 use crate::world::World;
 
+/// The flags with which one write is durable.
+pub(super) const SYNC_FLAGS: i32 = libc::RWF_DSYNC | libc::RWF_SYNC;
+
+/// Returns the flags of preadv2(2) or pwritev2(2); none for any other call.
+pub(super) fn file_flags(call: &Call) -> i32 {
+    if matches!(call.number, Sysno::preadv2 | Sysno::pwritev2) { call.int(5) } else { 0 }
+}
+
 /// Returns the function that names an open file for triggers.
 fn paths_of(file: DiskFile) -> impl FnOnce(&SimulatedDisk) -> Vec<std::path::PathBuf> {
     move |disk| Vec::from_iter(disk.path_of(file))
@@ -48,7 +56,7 @@ impl World {
     }
 
     pub(super) fn write_file(&mut self, call: &Call, open: &OpenFile, offset: Option<u64>, length: u64) -> CallResult {
-        let syncs = open.syncs_writes.get();
+        let syncs = open.syncs_writes.get() || file_flags(call) & SYNC_FLAGS != 0;
         let Some((OnDisk { machine, file, .. }, flags)) =
             open.on_disk.as_ref().and_then(|it| Some((it, open.flags_for_writing()?)))
         else {
@@ -69,7 +77,9 @@ impl World {
             }
 
             let offset = match offset {
-                _ if flags & libc::O_APPEND != 0 => fstat(&open.copy)?.st_size.cast_unsigned(),
+                _ if flags & libc::O_APPEND != 0 || file_flags(call) & libc::RWF_APPEND != 0 => {
+                    fstat(&open.copy)?.st_size.cast_unsigned()
+                }
                 Some(offset) => offset,
                 None => lseek(&open.copy, 0, Whence::SeekCur)?.cast_unsigned(),
             };

@@ -143,6 +143,14 @@ impl World {
 
         // A disk has to know all open files, since it flips no bit of those.
         let may_be_on_disk = self.may_use_disk(call) && !path.starts_with("/proc");
+        if may_be_on_disk && flags & libc::O_TMPFILE == libc::O_TMPFILE {
+            // As on the disk layer of real runs, whose model knows files by their names.
+            let inside = self.resolve(call, at.folder, &path.join("file"));
+            if inside.is_some_and(|name| name.on_disk.is_some()) {
+                return Err(Errno::EOPNOTSUPP.into());
+            }
+        }
+
         let writes_to_disk = may_be_on_disk && flags & libc::O_ACCMODE != libc::O_RDONLY;
         if !changes && !writes_to_disk {
             return Ok(Outcome::Pass);

@@ -3,10 +3,13 @@
 use std::cell::RefCell;
 use std::ffi::OsStr;
 use std::net::SocketAddr;
+use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 
 use nix::errno::Errno;
 use nix::libc;
+use nix::sys::socket::{UnixAddr, bind};
+use rand::RngExt;
 use syscalls::Sysno;
 
 use super::{Call, CallError, CallResult, Outcome};
@@ -71,7 +74,7 @@ impl World {
     }
 
     /// Returns the socket of the call's first argument, if it is one of the network.
-    fn socket_of(&self, call: &Call) -> Option<SocketId> {
+    pub(super) fn socket_of(&self, call: &Call) -> Option<SocketId> {
         match self.process(call.process).descriptors.get(&call.int(0))?.kind {
             Kind::Socket(socket) => Some(socket),
             _ => None,
@@ -100,9 +103,25 @@ impl World {
 
         // A Unix socket gets a name in a folder, unless its path begins with a zero.
         let address = read_address(call, call.arguments[1], call.arguments[2])?;
+        if address.len() == size_of::<libc::sa_family_t>() {
+            return self.bind_to_any_name(call);
+        }
+
         let path = address.get(2..).and_then(|path| path.split(|byte| *byte == 0).next()).unwrap_or_default();
         let name = self.resolve(call, libc::AT_FDCWD, OsStr::from_bytes(path).as_ref());
         self.make_at(call, name)
+    }
+
+    /// Gives a Unix socket a free name of five digits (unix(7), "Autobind feature"). The kernel would draw one.
+    fn bind_to_any_name(&mut self, call: &Call) -> CallResult {
+        let socket = self.copy_descriptor(call, call.int(0))?;
+        loop {
+            let name = format!("{:05x}", self.machines[call.machine.0].random.random_range(0..1 << 20));
+            match bind(socket.as_raw_fd(), &UnixAddr::new_abstract(name.as_bytes())?) {
+                Err(Errno::EADDRINUSE) => {}
+                bound => return Ok(bound.map(|()| Outcome::DONE)?),
+            }
+        }
     }
 
     pub(super) fn listen(&mut self, call: &Call) -> CallResult {

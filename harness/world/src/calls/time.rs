@@ -36,7 +36,13 @@ impl World {
                 call.tracee.write_optional(first, &time::timeval(wall))?;
                 call.tracee.write_optional(second, &0_u64)?;
             }
-            _ => call.tracee.write(second, &time::timespec(self.reading_of(call, call.int(0))?))?,
+            _ => {
+                call.tracee.write(second, &time::timespec(self.reading_of(call, call.int(0))?))?;
+                // A thread that waits for its CPU time must not be put to sleep.
+                if ClockKind::of(call.int(0)).is_none() {
+                    return Ok(Outcome::DONE);
+                }
+            }
         }
         Ok(Outcome::Idle(0))
     }

@@ -324,7 +324,7 @@ impl Network {
         }
 
         let host = match self.route(socket.host, address.ip()) {
-            _ if address.ip().is_unspecified() => socket.host,
+            _ if address.ip().is_unspecified() || udp::is_for_many(address.ip()) => socket.host,
             Ok(host) if host == socket.host || may_move => host,
             _ => return Err(Errno::EADDRNOTAVAIL),
         };

@@ -62,6 +62,18 @@ impl Options {
         self.number(SOL_SOCKET, libc::SO_REUSEPORT) != 0
     }
 
+    pub(super) fn may_broadcast(&self) -> bool {
+        self.number(SOL_SOCKET, libc::SO_BROADCAST) != 0
+    }
+
+    pub(super) fn loops_multicast(&self) -> bool {
+        self.0.get(&(IPPROTO_IP, libc::IP_MULTICAST_LOOP)).is_none_or(|value| value.iter().any(|byte| *byte != 0))
+    }
+
+    pub(super) fn has_group(&self) -> bool {
+        [libc::IP_ADD_MEMBERSHIP, libc::MCAST_JOIN_GROUP].iter().any(|name| self.0.contains_key(&(IPPROTO_IP, *name)))
+    }
+
     pub(super) fn is_ipv6_only(&self) -> bool {
         self.number(IPPROTO_IPV6, libc::IPV6_V6ONLY) != 0
     }

@@ -154,3 +154,21 @@ fn nothing_is_left_of_a_connection_that_one_side_has_closed_behind_a_partition()
     assert!(!net.sockets.contains_key(&client));
     assert_eq!(net.next_time(), None);
 }
+
+#[test]
+fn a_multicast_reaches_the_members_that_are_not_cut_off() {
+    let mut net = Network::new(4, 1);
+    let group = SocketAddr::from(([239, 1, 2, 3], 9));
+    let sockets = [0, 1, 2, 3].map(|host| net.open(host, Family::Ipv4, Protocol::Udp));
+    for socket in sockets {
+        net.bind(socket, group, false).expect("the port is free");
+    }
+    for member in &sockets[..3] {
+        net.set_option(*member, libc::IPPROTO_IP, libc::IP_ADD_MEMBERSHIP, vec![0; 8]).expect("it is an option");
+    }
+
+    net.wires.cut = [(0, 2)].into();
+    net.send_datagram(sockets[0], Some(group), b"hello".to_vec()).expect("it is sent");
+    run(&mut net, SECOND);
+    assert_eq!(sockets.map(|socket| net.unread_bytes(socket)), [5, 5, 0, 0]);
+}

@@ -1,11 +1,12 @@
-//! UDP (udp(7)), without broadcast and multicast.
+//! UDP (udp(7)). A multicast reaches all sockets of its port that have joined any group.
 
 use std::collections::VecDeque;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
+use grudge_linux::net::address::address_of;
 use nix::errno::Errno;
 
-use super::{Ends, Host, Network, Payload, Protocol, Role, Socket, SocketId};
+use super::{Ends, Host, Network, Payload, Port, Protocol, Role, Socket, SocketId};
 use crate::descriptor::events::{READ_HANG_UP, READABLE, WRITABLE};
 
 /// The longest datagram of IPv4.
@@ -28,6 +29,13 @@ pub(crate) struct Datagram {
     /// Its sender; none for the empty one that ends the input.
     pub from: Option<SocketAddr>,
     pub bytes: Vec<u8>,
+}
+
+/// Returns true for an address of IPv4 that is a group, or that of all hosts.
+pub(super) fn is_for_many(address: IpAddr) -> bool {
+    let IpAddr::V4(address) = address else { return false };
+    let [a, b, c, _] = address_of(0, 1).octets();
+    address.is_multicast() || address.is_broadcast() || address.octets() == [a, b, c, u8::MAX]
 }
 
 impl Mailbox {
@@ -74,8 +82,26 @@ impl Network {
             return Err(error);
         }
 
+        if is_for_many(peer.ip()) {
+            return self.send_to_all(id, peer, &bytes);
+        }
+
         let (ends, receiver) = self.path_to(id, peer)?;
         self.transmit(ends, receiver, Payload::Datagram(bytes));
+        Ok(())
+    }
+
+    fn send_to_all(&mut self, id: SocketId, peer: SocketAddr, bytes: &[u8]) -> Result<(), Errno> {
+        let Socket { host, ref options, .. } = *self.socket(id);
+        if !peer.ip().is_multicast() && !options.may_broadcast() {
+            return Err(Errno::EACCES);
+        }
+
+        let loops_back = !peer.ip().is_multicast() || options.loops_multicast();
+        let local = SocketAddr::from((address_of(host, self.nodes), self.ensure_bound(id)?.port()));
+        for receiver in (0..=self.nodes).filter(|receiver| *receiver != host || loops_back) {
+            self.transmit(Ends { host, local, peer }, receiver, Payload::Datagram(bytes.to_vec()));
+        }
         Ok(())
     }
 
@@ -108,15 +134,32 @@ impl Network {
 
     pub(super) fn receive_datagram(&mut self, ends: Ends, sender: Host, bytes: Vec<u8>) {
         let is_open_to_peer = |socket: &Socket| matches!(&socket.role, Role::Mailbox(mailbox) if mailbox.peer.is_none_or(|peer| peer == ends.peer));
-        let Some(id) = self.receiver_of(ends, Protocol::Udp, is_open_to_peer) else {
-            return self.transmit(ends, sender, Payload::Unreachable);
-        };
+        let address = ends.local.ip();
+        if !is_for_many(address) {
+            return match self.receiver_of(ends, Protocol::Udp, is_open_to_peer) {
+                Some(id) => self.put_in_mailbox(id, ends.peer, bytes),
+                None => self.transmit(ends, sender, Payload::Unreachable),
+            };
+        }
 
+        let port = Port { host: ends.host, protocol: Protocol::Udp, number: ends.local.port() };
+        for id in self.ports.get(&port).cloned().unwrap_or_default() {
+            let socket = self.socket(id);
+            if socket.accepts(address)
+                && is_open_to_peer(socket)
+                && (!address.is_multicast() || socket.options.has_group())
+            {
+                self.put_in_mailbox(id, ends.peer, bytes.clone());
+            }
+        }
+    }
+
+    fn put_in_mailbox(&mut self, id: SocketId, from: SocketAddr, bytes: Vec<u8>) {
         let room = self.socket(id).options.receive_buffer();
         let mailbox = self.mailbox(id);
         if mailbox.queued_bytes < room {
             mailbox.queued_bytes += bytes.len() + OVERHEAD_BYTES;
-            mailbox.queue.push_back(Datagram { from: Some(ends.peer), bytes });
+            mailbox.queue.push_back(Datagram { from: Some(from), bytes });
             self.changed.push(id);
         }
     }

@@ -203,6 +203,7 @@ impl World {
         let random = self.machines[machine.0].random.random();
         let image = Image::install(tracee, &self.process(process).pidfd, random, false, self.traps_cpuid)?;
         self.process_mut(process).image = Rc::new(image);
+        self.process_mut(process).is_starting = false;
 
         self.streams.is_touched = true;
         self.release_vfork_parent(process);
@@ -382,6 +383,7 @@ impl Process {
             descriptors: Table::new(),
             image,
             is_stopped: false,
+            is_starting: false,
             is_init: false,
             has_forked: false,
             postponed: None,

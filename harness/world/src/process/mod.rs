@@ -44,6 +44,8 @@ pub(crate) struct Process {
     pub image: Rc<Image>,
     /// Set from a SIGSTOP to a SIGCONT.
     pub is_stopped: bool,
+    /// Set from its move to a node until it has executed its program. The harness waits for that.
+    pub is_starting: bool,
     /// Set for the first process of a container that it has created.
     is_init: bool,
     /// Set if it has made another process, which may outlive it.

@@ -75,7 +75,10 @@ probes! {
 #[test]
 fn a_seed_fixes_times_random_bytes_addresses_and_the_order_of_threads() {
     let program = "
-import os, threading, time
+import os, socket, threading, time
+nameless = socket.socket(socket.AF_UNIX)
+nameless.bind('')
+print(nameless.getsockname())
 def work(name):
     for _ in range(50):
         os.write(1, name)

@@ -237,6 +237,10 @@ def timers():
     time.sleep(0.02)
     print(select.select([], [], [], 0.02), threading.Event().wait(0.02), time.monotonic() - start >= 0.06)
 
+    end = time.process_time() + 0.002
+    while time.process_time() < end:
+        pass
+
     print(signal.alarm(100), signal.alarm(0), signal.getitimer(signal.ITIMER_REAL))
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGALRM])
     signal.setitimer(signal.ITIMER_REAL, 0.01, 0.01)
@@ -264,6 +268,7 @@ def threads():
 def files():
     file = os.open("a", os.O_CREAT | os.O_RDWR | os.O_DSYNC)
     print(os.pwrite(file, b"late", 4), os.write(file, b"ab"), os.fsync(file), os.pread(file, 99, 0))
+    print(os.pwritev(file, [b"cd"], 2, os.RWF_DSYNC), fcntl.fcntl(file, fcntl.F_GETFL) & os.O_DSYNC)
     with mmap.mmap(file, 8) as mapping:
         mapping[0] = ord("z")
         mapping.flush()

@@ -141,14 +141,15 @@ pub(crate) fn repeat(recorded: &RunFolder, spec: &TestSpec, store: &Path) -> Res
     Ok(FinishedRun { results: grudge_reports::rewrite(&again.folder)?, folder: again.folder })
 }
 
-/// Runs a simulated run again up to a moment, and lets the user look at a node there.
-pub(crate) fn inspect(recorded: &RunFolder, spec: &TestSpec, inspection: Inspection) -> Result<(), Failure> {
+/// Runs a simulated run again up to a moment, and lets the user look at a node there. Returns true if the tool has
+/// succeeded.
+pub(crate) fn inspect(recorded: &RunFolder, spec: &TestSpec, inspection: Inspection) -> Result<bool, Failure> {
     let again = Repetition::in_temporary_folder(recorded, spec)?;
     let at = inspection.at;
 
     match again.run(|order| Order { inspection: Some(inspection), ..order })? {
         Report { halt: Some(halt), .. } => Err(anyhow!(halt).into()),
-        Report { has_stopped: true, .. } => Ok(()),
+        Report { tool_has_succeeded: Some(has_succeeded), .. } => Ok(has_succeeded),
         _ => Err(Failure::BadArguments(format!("the run has ended before {:.3} s", at.as_secs_f64()))),
     }
 }

@@ -17,6 +17,8 @@ pub(crate) struct Order {
     pub folder: PathBuf,
     pub seed: u64,
     pub nodes: usize,
+    /// Set if its system does without namespaces where the kernel refuses them.
+    pub can_run_bare: bool,
     /// The earliest time of day at which the world may begin, since 1970.
     pub not_before: Duration,
     /// The digests of an earlier run, with which this one is compared.
@@ -56,8 +58,8 @@ pub(crate) struct Report {
     pub halt: Option<String>,
     /// The first point at which the run has left the expected one.
     pub divergence: Option<String>,
-    /// Set if it has come to the time of its inspection.
-    pub has_stopped: bool,
+    /// The result of the tool of its inspection; absent unless it has come to that time.
+    pub tool_has_succeeded: Option<bool>,
 }
 
 impl Order {
@@ -67,6 +69,7 @@ impl Order {
             folder: std::path::absolute(folder.path()).unwrap_or_else(|_| folder.path().to_owned()),
             seed: spec.seed,
             nodes: spec.nodes,
+            can_run_bare: system.can_run_bare(),
             not_before: newest_certificate(system).unwrap_or_default(),
             expected: None,
             traced: None,

@@ -17,6 +17,7 @@ pub(super) mod power;
 pub(super) mod release;
 pub(super) mod reset;
 pub(super) mod restart;
+pub(super) mod stall;
 pub(super) mod stop;
 pub(super) mod thread;
 pub(super) mod wipe;

@@ -4,7 +4,7 @@
 
 use async_trait::async_trait;
 use grudge_linux::net::{Links, Net};
-use grudge_linux::simulation;
+use grudge_linux::{sandbox, simulation};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
@@ -160,7 +160,7 @@ pub(crate) struct Partitions<'a> {
 impl Partitions<'_> {
     fn of<'a>(cluster: &'a Cluster, state: &'a ClusterState) -> Result<Partitions<'a>, FaultError> {
         let links: &dyn LinkControl = match &cluster.observer.router {
-            _ if simulation::is_inside() => &WorldLinks,
+            _ if simulation::is_inside() && !sandbox::is_bare() => &WorldLinks,
             Some(router) if state.net.is_none() => router,
             _ => state.net()?,
         };

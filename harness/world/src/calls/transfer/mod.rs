@@ -8,6 +8,7 @@ use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
 use syscalls::Sysno;
 
+use super::files::{SYNC_FLAGS, file_flags};
 use super::{Call, CallResult, Outcome};
 use crate::descriptor::{Description, Kind, events};
 use crate::time;
@@ -51,11 +52,10 @@ impl Transfer {
             pread64 | pwrite64 => Transfer { buffers: one(), offset: Some(fourth), ..plain },
             readv | writev => Transfer { buffers: call.tracee.read_buffers(address, count)?, ..plain },
             preadv | pwritev | preadv2 | pwritev2 => {
-                // The flags of the last two would let the page cache decide, or sync unseen.
-                if matches!(call.number, preadv2 | pwritev2) && call.int(5) != 0 {
+                // Programs know that `RWF_NOWAIT` may be refused. It would let the page cache decide.
+                if file_flags(call) & !(libc::RWF_HIPRI | libc::RWF_APPEND | SYNC_FLAGS) != 0 {
                     return Err(Errno::EOPNOTSUPP);
                 }
-
                 let offset = Some(fourth).filter(|offset| *offset != u64::MAX);
                 Transfer { buffers: call.tracee.read_buffers(address, count)?, offset, ..plain }
             }

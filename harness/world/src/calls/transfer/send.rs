@@ -23,10 +23,19 @@ const ATOMIC_BYTES: usize = 4_096;
 /// The most bytes that are copied to a stream at a time.
 const PIECE_BYTES: usize = 256 << 10;
 
+/// The bytes of a write to a file, pipe or Unix socket that are added to the digest.
+const HASHED_BYTES: usize = 4_096;
+
 impl World {
     pub(in crate::calls) fn send(&mut self, call: &Call) -> CallResult {
         let description = self.description(call, call.int(0))?;
         let transfer = Transfer::of(call)?;
+
+        let is_kernels = matches!(description.kind, Kind::File(_) | Kind::Stream(_));
+        if is_kernels && !self.is_harness(call.machine) && !self.state(call).has_waited {
+            let beginning = call.tracee.gather(&transfer.buffers, transfer.length().min(HASHED_BYTES));
+            self.recorder.note_bytes(&beginning.unwrap_or_default());
+        }
 
         match &description.kind {
             Kind::File(file) => self.write_file(call, file, transfer.offset, transfer.length() as u64),

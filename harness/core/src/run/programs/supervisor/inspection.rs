@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::Context;
+use grudge_linux::sandbox;
 use grudge_reports::terminal;
 use grudge_testbed::console::exit::Failure;
 use grudge_world::{NodeProcess, World};
@@ -13,17 +14,24 @@ use nix::sched::{CloneFlags, setns};
 use nix::sys::signal::{SigHandler, Signal, signal};
 use nix::unistd::{Pid, getpgrp, tcgetpgrp, tcsetpgrp};
 
-use crate::run::programs::FOLDER_INSIDE;
 use crate::run::programs::order::{Inspection, Tool};
 
-/// Runs the tool of an inspection. `divergence` is the point at which the run has left the recorded one, if it has.
-pub(super) fn run(world: &mut World, inspection: &Inspection, divergence: Option<String>) -> Result<(), Failure> {
+/// Runs the tool of an inspection, and returns true if it has succeeded. `divergence` is the point at which the run has
+/// left the recorded one, if it has.
+pub(super) fn run(
+    world: &mut World,
+    run: &Path,
+    inspection: &Inspection,
+    divergence: Option<String>,
+) -> Result<bool, Failure> {
     let name = format!("n{}", inspection.node + 1);
     let processes = world.processes_of(inspection.node);
-    let folder = Path::new(FOLDER_INSIDE).join("nodes").join(&name);
+    let folder = run.join("nodes").join(&name);
 
     if let Some(point) = divergence {
-        terminal::print_error(&format!("warning: this is not the recorded run: they first differ at {point}"));
+        terminal::print_error(&format!(
+            "warning: this is not the recorded run: they first differ at {point}; `grudge replay` names the inputs that have changed"
+        ));
     }
 
     let mut command = match &inspection.tool {
@@ -47,8 +55,8 @@ pub(super) fn run(world: &mut World, inspection: &Inspection, divergence: Option
             let mut shell = Command::new(words.first().map_or("sh", String::as_str));
             shell.args(words.iter().skip(1));
 
-            // A node that is down has only its folder.
-            match processes.first() {
+            // A node that is down or bare has only its folder.
+            match processes.first().filter(|_| !sandbox::is_bare()) {
                 Some(process) => {
                     enter_files_of(&mut shell, process.pid, &folder).context("cannot open the node's files")?
                 }
@@ -60,9 +68,9 @@ pub(super) fn run(world: &mut World, inspection: &Inspection, divergence: Option
 
     command.envs(inspection.environment.iter().cloned());
     let program = command.get_program().to_owned();
-    in_foreground(|| command.status())
+    let status = in_foreground(|| command.status())
         .with_context(|| format!("cannot start `{}`; is it installed?", program.display()))?;
-    Ok(())
+    Ok(status.success())
 }
 
 /// Returns the process with this name, or else the one with the most threads.

@@ -27,17 +27,27 @@ use super::{CALLS, DIGESTS, FOLDER_INSIDE, INPUTS, REPORT, WORLD_FOLDER};
 /// The file that gets what the guest writes to standard error.
 const GUEST_ERRORS: &str = "errors";
 
+/// The usual reasons why a system starts only on real processes.
+const DIFFERENCES: &str = "If `grudge test` runs it: a simulated program reaches nothing outside its cluster, and gets few \
+                           environment variables beside those that its file names as `{env:NAME}`.";
+
 /// Runs the world of an order, and writes its report.
 ///
 /// # Errors
 /// The world cannot be made here, or the guest has ended without results. The message is then that of the guest.
 pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
-    sandbox::enter(Network::Own).map_err(anyhow::Error::from)?;
+    let entered =
+        if order.can_run_bare { sandbox::enter_if_possible() } else { sandbox::enter(Network::Own).map(drop) };
+    entered.map_err(anyhow::Error::from)?;
     interrupt::install_handlers().context("cannot install signal handlers")?;
     umask(Mode::from_bits_truncate(0o022));
-    show_folder(&order.folder).with_context(|| format!("cannot mount the run's folder at {FOLDER_INSIDE}"))?;
 
-    let files = Path::new(FOLDER_INSIDE).join(WORLD_FOLDER);
+    let folder = if sandbox::is_bare() { order.folder.as_path() } else { Path::new(FOLDER_INSIDE) };
+    if !sandbox::is_bare() {
+        show_folder(&order.folder).with_context(|| format!("cannot mount the run's folder at {FOLDER_INSIDE}"))?;
+    }
+
+    let files = folder.join(WORLD_FOLDER);
     let create =
         |name: &str| File::create(files.join(name)).with_context(|| format!("cannot write {name}: {}", store::ADVICE));
     let settings = Settings {
@@ -46,21 +56,25 @@ pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
         expected: order.expected.as_ref().and_then(|path| File::open(path).ok()),
         trace: order.traced.clone().map(|times| create(CALLS).map(|file| Trace { times, file })).transpose()?,
         stop_at: order.inspection.as_ref().map(|inspection| inspection.at),
-        ..Settings::new(order.seed, order.nodes, FOLDER_INSIDE.into())
+        ..Settings::new(order.seed, order.nodes, folder.into())
     };
 
     let program = std::env::current_exe().context("cannot find grudge's own program file")?;
     let mut guest = Command::new(&program);
-    guest.args(["guest", "--quiet"]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(create(GUEST_ERRORS)?);
+    guest.args(["guest", "--quiet"]).arg(folder).args(sandbox::is_bare().then_some("--bare"));
+    guest.stdin(Stdio::null()).stdout(Stdio::null()).stderr(create(GUEST_ERRORS)?);
 
     let mut world = World::start(settings, &mut guest).map_err(anyhow::Error::from)?;
     let end = run_to_end(&mut world);
     let divergence_so_far = world.divergence().map(ToString::to_string);
     let record = world.record().map_err(anyhow::Error::from)?;
 
-    if let (Ok(End::Stopped), Some(inspection)) = (&end, &order.inspection) {
-        inspection::run(&mut world, inspection, divergence_so_far)?;
-    }
+    let tool_has_succeeded = match (&end, &order.inspection) {
+        (Ok(End::Stopped), Some(inspection)) => {
+            Some(inspection::run(&mut world, folder, inspection, divergence_so_far)?)
+        }
+        _ => None,
+    };
     drop(world);
 
     let errors = fs::read_to_string(files.join(GUEST_ERRORS)).unwrap_or_default();
@@ -74,7 +88,7 @@ pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
 
     store::write(&files.join(INPUTS), inputs(&record, &program).as_bytes())?;
     let divergence = record.divergence.as_ref().map(ToString::to_string);
-    let report = Report { record: summary(&record), halt, divergence, has_stopped: matches!(end, Ok(End::Stopped)) };
+    let report = Report { record: summary(&record), halt, divergence, tool_has_succeeded };
     store::write(&files.join(REPORT), &serde_json::to_vec(&report).context("cannot write the report")?)?;
     Ok(Exit::Valid)
 }
@@ -111,13 +125,16 @@ fn run_to_end(world: &mut World) -> Result<End, Halt> {
 }
 
 fn failure_of_guest(code: Option<i32>, errors: &str) -> Failure {
+    // The process that has passed Ctrl-C on has said so already.
+    let errors = errors.lines().filter(|line| !line.starts_with("grudge: stopping")).collect::<Vec<_>>().join("\n");
     let message = errors.trim().trim_start_matches("grudge: ").to_owned();
     match code {
         Some(code) if code == Exit::BadArguments as i32 => Failure::BadArguments(message),
         _ if message.is_empty() => {
             anyhow!("the harness has died inside the simulation; this is a bug in grudge").into()
         }
-        _ => anyhow!(message).into(),
+        _ if interrupt::requested() => anyhow!(message).into(),
+        _ => anyhow!("{message}\n{DIFFERENCES}").into(),
     }
 }
 
