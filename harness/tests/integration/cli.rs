@@ -68,7 +68,7 @@ fn an_interrupted_sweep_reports_the_finished_seeds() {
 #[test]
 fn bad_arguments_are_refused_with_one_sentence() {
     let table: [(&[&str], &str); 23] = [
-        (&["sim", "raft", "--client", "./client.py"], "--client"),
+        (&["sim", "raft", "--programs", "--faults", "memory"], "simulation of programs"),
         (&["sim", "raft", "--nodes", "1", "--faults", "partition"], "one node cannot be partitioned"),
         (&["quake"], "unrecognized subcommand"),
         (&["test"], "SYSTEM|SCRIPT|FILE.toml"),

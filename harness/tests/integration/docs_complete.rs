@@ -189,7 +189,8 @@ fn the_table_of_faults_says_where_each_exists() {
     let table = text.split("\n\n").find(|part| part.contains("all nodes on this machine |")).expect("there is a table");
     let rows: Vec<Vec<&str>> = table.lines().skip(2).map(|row| row.split('|').map(str::trim).collect()).collect();
 
-    for (column, backend) in (2..).zip([BackendKind::Processes, BackendKind::Hosts, BackendKind::Simulation]) {
+    let backends = [BackendKind::Processes, BackendKind::Hosts, BackendKind::Programs, BackendKind::Simulation];
+    for (column, backend) in (2..).zip(backends) {
         let shown: BTreeSet<String> =
             rows.iter().filter(|row| row[column] != "no").flat_map(|row| spans(row[1])).collect();
         assert_eq!(shown, faults(|kind| kind.supports(backend)), "{backend:?}");

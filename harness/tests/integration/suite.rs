@@ -190,7 +190,8 @@ fn a_suite_runs_in_simulation() {
 #[test]
 fn a_test_that_cannot_be_simulated_is_refused_with_its_line() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let output = simulated(folder.path(), "[[test]]\nsystem = 'raft'\n\n[[test]]\nsystem = 'redis'\n");
+    let output =
+        simulated(folder.path(), "[[test]]\nsystem = 'raft'\n\n[[test]]\nsystem = 'raft'\nfaults = 'memory'\n");
     assert_eq!(output.status.code(), Some(254), "{}", printed(&output));
     assert!(text(&output.stderr).contains("line 4"), "{}", printed(&output));
 }

@@ -8,6 +8,7 @@ use std::path::Path;
 use clap::Args;
 use clap::builder::TypedValueParser;
 use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::logging;
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::nemesis::FaultSet;
 use grudge_testbed::spec::exhibit::ExhibitFiles;
@@ -15,7 +16,6 @@ use grudge_testbed::spec::{Overrides, TestSpec, fresh_seed, open_system, warn_of
 use grudge_testbed::store::bundled::{self, BundledFile, BundledKind};
 use grudge_testbed::system::{System, SystemRef, Version, is_path};
 use toml::Table;
-use tracing::{Dispatch, dispatcher};
 
 use super::heading;
 use crate::campaign::explore::SearchRequest;
@@ -154,7 +154,7 @@ impl SpecArgs {
         }
 
         // The test is read again, so what it has to say about its file is said only then.
-        let spec = dispatcher::with_default(&Dispatch::none(), || self.resolve(BackendKind::Simulation, None))?;
+        let spec = logging::silently(|| self.resolve(BackendKind::Simulation, None))?;
         Ok(sim::backend_for(&spec))
     }
 

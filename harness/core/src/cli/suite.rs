@@ -10,13 +10,13 @@ use anyhow::Context;
 use clap::Args;
 use grudge_reports::terminal;
 use grudge_testbed::console::exit::{Exit, Failure};
+use grudge_testbed::console::logging;
 use grudge_testbed::console::names::counted;
 use grudge_testbed::console::status::StatusLine;
 use grudge_testbed::console::stop;
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::spec::{self, fresh_seed};
 use jiff::{SignedDuration, Timestamp};
-use tracing::{Dispatch, dispatcher};
 
 use super::merge::{self, MergeArgs, SuiteOutput};
 use crate::campaign::suite::atlas::{self, Atlas, AtlasRun};
@@ -92,8 +92,7 @@ impl SuiteArgs {
         }
 
         // The suite is read again, so what it has to say about its file is said only then.
-        let as_programs =
-            || dispatcher::with_default(&Dispatch::none(), || Suite::read_for(BackendKind::Programs, file, 0));
+        let as_programs = || logging::silently(|| Suite::read_for(BackendKind::Programs, file, 0));
         let needs_programs = |test: &SuiteTest| sim::backend_for(&test.spec) == BackendKind::Programs;
         match self.programs || as_programs().is_ok_and(|suite| suite.tests.iter().any(needs_programs)) {
             true => BackendKind::Programs,

@@ -115,3 +115,9 @@ impl Write for RunLog {
         Ok(())
     }
 }
+
+/// Does something without logging.
+pub fn silently<T>(work: impl FnOnce() -> T) -> T {
+    // Under `Dispatch::none`, a place that logs for the first time would stay disabled for good.
+    tracing::subscriber::with_default(tracing::subscriber::NoSubscriber::new(), work)
+}

@@ -34,6 +34,10 @@ pub fn warn_of_mistakes(system: &System, test: Option<&Path>) {
     // A suite names a system for each of its tests, and a command may resolve its test several times.
     static WARNED: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
+    if !tracing::enabled!(tracing::Level::WARN) {
+        return;
+    }
+
     for mistake in system.passed_mistakes() {
         let warning = system.describe(&mistake, test);
 

@@ -20,7 +20,7 @@ const LOSS: &str = "packets = { targets = 'all', loss = 100 }";
 const UPGRADE: &str = "upgrade = 'all'";
 
 /// The faults that destroy data hit the second node, or a file that nothing reads.
-const FAULTS: [&str; 24] = [
+const FAULTS: [&str; 25] = [
     KILL,
     POWER,
     STOP,
@@ -39,6 +39,7 @@ const FAULTS: [&str; 24] = [
     "cpu = { targets = 'all', percent = 20 }",
     "memory = { targets = 'all', headroom = 8 }",
     "thread = 'all'",
+    "stall = 'all'",
     "reset = 'all'",
     "client = { targets = 'all', trouble = 'die' }",
     "wipe = { nodes = ['n2'] }",
