@@ -316,9 +316,10 @@ impl FaultExecutor {
             (Ok(_), Phase::Start) => self.report.in_force += 1,
             (Ok(_), Phase::Stop) => {}
             (Err(FaultError::Inapplicable(_)), Phase::Start) if measured.acted.is_none() => {}
-            // A random rule that no message has met has done nothing, like a fault without a target.
+            // A random fault that has waited in vain for a message or a call has done nothing, like a fault without a target.
             (Err(FaultError::Inapplicable(_)), Phase::Start)
-                if measured.kind == FaultKind::Messages && !self.scheduler.is_scripted() => {}
+                if matches!(measured.kind, FaultKind::Messages | FaultKind::Stall | FaultKind::Thread)
+                    && !self.scheduler.is_scripted() => {}
             (Err(error), phase) => {
                 tracing::warn!("{phase}-{}: {error}", measured.kind);
                 self.report.add_unproven(error);

@@ -137,6 +137,16 @@ fn a_stall_holds_the_call_of_its_trigger_in_both_worlds() {
 }
 
 #[test]
+fn a_random_stall_that_meets_no_call_is_passed_over() {
+    let Some(checkout) = Checkout::new("buffered") else { return };
+    let output = command(checkout.folder.path(), "sim mine.toml --faults stall --time 8s --rate 2 --seed 1").output();
+
+    let text = printed(&output.expect("the binary was built"));
+    assert_has(&text, "has made no fsync or write");
+    assert!(!text.contains("a fault was not injected"), "{text}");
+}
+
+#[test]
 fn a_failure_is_replayed_exactly_and_its_report_has_the_last_calls() {
     let Some(checkout) = Checkout::new("buffered") else { return };
     checkout.run(KILLS, 1);

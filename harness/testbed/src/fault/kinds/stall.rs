@@ -1,4 +1,4 @@
-//! Stalls: one call of a node on one of its files is held, while its other threads and files go on.
+//! Stalls: one call of a node on one of its files is held, while its other threads go on.
 //!
 //! It is the call at which a trigger has just fired, or else the node's next fsync or write.
 
@@ -72,7 +72,7 @@ impl Definition for StallFault {
             let held = try_join_all(nodes.into_iter().map(|node| hold_one(cluster.clone(), node))).await?;
             let held: Vec<DiskCheck> = held.into_iter().flatten().collect();
             if held.is_empty() {
-                return Err(FaultError::Inapplicable(format!("{names} has written no file")));
+                return Err(FaultError::Inapplicable(format!("{names} has made no fsync or write meanwhile")));
             }
             Ok(Receipt::new(held.iter().map(|check| check.node.clone()).collect(), Evidence::Disks(held)))
         })
