@@ -70,6 +70,11 @@ fn write_images(archive: &Path) {
 
 /// Tests the image under a fault, expects an exit code, and returns the run's store.
 fn run(lines: &str, options: &str, code: i32) -> Option<tempfile::TempDir> {
+    run_by("test", lines, options, code)
+}
+
+/// Does the same with `test` or `sim`.
+fn run_by(verb: &str, lines: &str, options: &str, code: i32) -> Option<tempfile::TempDir> {
     let _turn = turn("an image").filter(|_| is_installed("redis"))?;
     let folder = tempfile::tempdir().expect("a temporary folder");
     write_images(&folder.path().join("db.tar"));
@@ -80,7 +85,7 @@ fn run(lines: &str, options: &str, code: i32) -> Option<tempfile::TempDir> {
     );
     fs::write(folder.path().join("db.toml"), system).expect("a temporary file");
 
-    let line = format!("test db.toml --time 2s --fault-gap 700ms --fault-hold 200ms --seed 1 {options}");
+    let line = format!("{verb} db.toml --time 2s --fault-gap 700ms --fault-hold 200ms --seed 1 {options}");
     let output =
         command(folder.path(), &line).env("GRUDGE_CACHE", folder.path().join("cache")).output().expect("it runs");
     assert_eq!(output.status.code(), Some(code), "{line}\n{}", printed(&output));
@@ -96,6 +101,13 @@ fn an_image_runs_as_it_says_and_keeps_its_volume() {
 #[test]
 fn a_volume_loses_what_was_not_synced() {
     run("args = ['--appendfsync', 'no']", "--faults power", 1);
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn a_simulated_volume_loses_only_what_was_not_synced() {
+    run_by("sim", "", "--faults power --rate 200", 0);
+    run_by("sim", "args = ['--appendfsync', 'no']", "--faults power --rate 200", 1);
 }
 
 #[test]
