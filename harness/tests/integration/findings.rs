@@ -64,3 +64,23 @@ fn a_small_test_fails_with_the_finding_in_its_header() {
     let name = again["triage"]["shape"].as_str().unwrap_or_else(|| panic!("it is valid:\n{small}"));
     assert!(small.contains(&format!("# finding: {name}\n# failed in 1 of 1 runs")), "{small}");
 }
+
+#[test]
+fn a_real_run_is_shrunk_in_simulation_if_that_shows_its_main_finding() {
+    let (_, folder) = run(STALE_READ, "sim test.toml", 1);
+    let file = folder.path().join("store/sim-raft-register/latest/results.json");
+
+    // The run becomes a real one, in which a further check has failed by chance.
+    let mut results = json(&std::fs::read(&file).expect("the run has results"));
+    let judgements = results["judgements"].as_array_mut().expect("a list");
+    let mut further = judgements.iter().find(|record| record["verdict"] == "invalid").expect("a violation").clone();
+    further["checker"] = "durability".into();
+    further["anomaly"] = "diverged".into();
+    judgements.push(further);
+    results["environment"]["simulated"] = false.into();
+    std::fs::write(&file, results.to_string()).expect("a temporary file");
+
+    let line = "shrink store/sim-raft-register/latest --tries 1 --output small.toml";
+    let shrunk = command(folder.path(), line).output().expect("the binary was built");
+    assert!(text(&shrunk.stdout).contains("# run it: grudge sim FILE"), "{}", printed(&shrunk));
+}

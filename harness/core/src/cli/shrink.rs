@@ -130,12 +130,27 @@ fn search(args: &ShrinkArgs, run: &FailedRun, results: &Results) -> Result<Optio
     let backend = if *simulated { results.backend() } else { BackendKind::Simulation };
     if !args.real && (backend == BackendKind::Programs || sim::can_simulate(spec)) {
         let seeds = args.tries.unwrap_or(default_seeds(backend));
-        let lab = Lab::new(backend, jobs, Folders::Temporary(args.run.clone()));
-        match in_simulation(lab, spec, schedule, kind.clone(), seeds, budget(backend)) {
-            Ok(Some(small)) => return Ok(Some(small)),
-            missed if *simulated || interrupt::requested() => return missed,
-            _ => terminal::print_status("the simulation does not show this failure, so real processes are used\n"),
+        let lab = || Lab::new(backend, jobs, Folders::Temporary(args.run.clone()));
+        let shrink = |findings| in_simulation(lab(), spec, schedule, findings, seeds, budget(backend));
+
+        let mut outcome = shrink(kind.clone());
+        if *simulated || interrupt::requested() {
+            return outcome;
         }
+
+        // Which other checks fail beside the main ones depends on the timing of a real run.
+        let main = results.main_findings();
+        if matches!(outcome, Ok(None)) && main != *kind {
+            terminal::print_status(&format!(
+                "the simulation does not show all findings, so only `{main}` has to show\n"
+            ));
+            outcome = shrink(main);
+        }
+
+        if matches!(outcome, Ok(Some(_))) || interrupt::requested() {
+            return outcome;
+        }
+        terminal::print_status("the simulation does not show this failure, so real processes are used\n");
     }
 
     let tries = args.tries.unwrap_or(DEFAULT_TRIES);
