@@ -7,9 +7,8 @@ use clap::Args;
 use grudge_checkers::history::Event;
 use grudge_reports::{Results, terminal};
 use grudge_testbed::console::exit::{Exit, Failure};
+use grudge_testbed::console::foreground;
 use grudge_testbed::spec::{self, TestSpec};
-use nix::sys::signal::{SigHandler, Signal, signal};
-use nix::unistd::{getpgrp, tcsetpgrp};
 
 use crate::campaign::replay::open_run;
 use crate::run::programs;
@@ -103,7 +102,7 @@ pub(super) fn run(args: &DebugArgs) -> Result<Exit, Failure> {
     let inspected =
         programs::inspect(&folder, &spec, Inspection { at, node, process: args.process.clone(), tool, environment });
 
-    take_terminal_back();
+    foreground::take_if_abandoned();
     inspected.map(|has_succeeded| if has_succeeded { Exit::Valid } else { Exit::Invalid })
 }
 
@@ -115,17 +114,5 @@ fn moment_of(index: u64, events: &[Event]) -> Result<(Duration, Option<String>),
             "the history has no event {index}, but {} events; a time needs its unit, as in {index}s",
             events.len()
         ))),
-    }
-}
-
-/// Returns to the foreground of the terminal, if a tool has had that.
-fn take_terminal_back() {
-    let terminal = std::io::stdin();
-    let has_no_owner =
-        nix::unistd::tcgetpgrp(&terminal).is_ok_and(|group| nix::sys::signal::killpg(group, None).is_err());
-    if has_no_owner {
-        // SAFETY: no handler is installed.
-        let _ = unsafe { signal(Signal::SIGTTOU, SigHandler::SigIgn) };
-        let _ = tcsetpgrp(&terminal, getpgrp());
     }
 }

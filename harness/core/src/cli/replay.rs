@@ -61,7 +61,8 @@ pub(super) struct ReplayArgs {
 
 pub(super) fn run(args: &ReplayArgs) -> Result<Exit, Failure> {
     let folder = open_run(&args.run)?;
-    let mut recorded = StoredRun::read(&folder)?;
+    let results = Results::read(&folder)?;
+    let mut recorded = StoredRun::of(&folder, &results)?;
 
     if args.bisect && !recorded.signature.is_invalid() {
         let run = folder.path().display();
@@ -69,7 +70,7 @@ pub(super) fn run(args: &ReplayArgs) -> Result<Exit, Failure> {
         return Err(Failure::BadArguments(format!("--bisect needs a run that is invalid, and {run} is {verdict}")));
     }
 
-    let recorded_in = Results::read(&folder)?.backend();
+    let recorded_in = results.backend();
     let original = recorded.spec.clone();
     let replayed = args.system.apply(&mut recorded.spec, &folder).and_then(|()| {
         let backend = match recorded_in {

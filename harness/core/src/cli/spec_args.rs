@@ -144,7 +144,10 @@ impl SpecArgs {
                 None
             })
         });
-        named.or_else(|| ExhibitFiles::with_test(spec)).filter(|row| row.exhibit.system == spec.system.name())
+        match named {
+            Some(row) => Some(row).filter(|row| row.is_about(spec)),
+            None => ExhibitFiles::with_test(spec),
+        }
     }
 
     /// Returns the simulation for the test: that of programs if it is `asked` for, or if the system has no other.

@@ -21,8 +21,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use super::Job;
-use super::scratch::Scratch;
 use crate::run::runner::recovery;
+use crate::run::scratch::Scratch;
 use crate::run::{FinishedRun, subprocess};
 
 /// A run may take so many times the length of its test, since its history has to be checked, too.

@@ -11,7 +11,6 @@ mod clusters;
 mod crowding;
 mod installations;
 mod load;
-mod scratch;
 mod sequence;
 mod simulator;
 mod stores;

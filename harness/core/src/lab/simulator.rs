@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::logging;
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::spec::exhibit::ExhibitFiles;
-use tracing::{Dispatch, dispatcher};
 
 use super::stores::Stores;
 use super::{Budget, Campaign, Folders, Job, Trial};
@@ -73,7 +73,7 @@ impl Simulator {
         }
 
         let simulate = || sim::study(&job.spec, job.study);
-        let run = if self.has_log { simulate() } else { dispatcher::with_default(&Dispatch::none(), simulate) };
+        let run = if self.has_log { simulate() } else { logging::silently(simulate) };
         Ok(Trial::simulated(job.spec.clone(), run?))
     }
 
@@ -151,7 +151,7 @@ impl Simulator {
 fn run_programs(spec: &TestSpec, stores: &Mutex<Stores>) -> Result<Trial, Failure> {
     let began = Instant::now();
     let (store, temporary) = stores.lock().expect("no holder panics").next()?;
-    let row = ExhibitFiles::with_test(spec).filter(|row| row.exhibit.system == spec.system.name());
+    let row = ExhibitFiles::with_test(spec);
 
     // A temporary run gets its report if it is kept.
     let run = programs::run(spec, row, &store)?;

@@ -8,7 +8,7 @@ use anyhow::Context;
 use grudge_testbed::store;
 
 use super::Folders;
-use super::scratch::Scratch;
+use crate::run::scratch::Scratch;
 
 /// The beginning of the name of the folder for runs that are not kept.
 const SCRATCH_PREFIX: &str = ".running-";

@@ -25,6 +25,7 @@ pub(crate) mod manual;
 pub(crate) mod programs;
 mod real;
 pub mod runner;
+pub(crate) mod scratch;
 pub(crate) mod session;
 pub mod sim;
 mod simulated;

@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::names::{counted, listed, quoted};
 use grudge_testbed::console::program;
+use grudge_testbed::fault::BackendKind;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store;
 use grudge_testbed::store::json;
@@ -34,9 +35,8 @@ pub struct Reproducer {
     here: PathBuf,
     /// The run's folder.
     run: PathBuf,
-    is_simulated: bool,
-    /// Set if that simulation is the one of programs.
-    has_world: bool,
+    /// The world in which it has failed.
+    backend: BackendKind,
     /// For a small test, how often it failed when it was made.
     when_shrunk: Option<Tries>,
     /// Set if the small test was chosen by those runs, which then overstate how often it fails.
@@ -82,14 +82,20 @@ impl Reproducer {
             **system = system.portable();
         }
 
+        // The small test of a real run may be a simulated one, and the reverse.
+        let backend = match (results.backend(), small.as_ref().map(|small| small.evidence.is_simulated)) {
+            (_, Some(false)) => BackendKind::Processes,
+            (BackendKind::Processes, Some(true)) => BackendKind::Simulation,
+            (of_run, _) => of_run,
+        };
+
         Ok(Reproducer {
             text: test_text(&spec)?,
             unmasked: test_text(&unmasked)?,
             spec,
             here,
             run: run.to_owned(),
-            is_simulated: small.as_ref().map_or(results.environment.simulated, |small| small.evidence.is_simulated),
-            has_world: results.environment.world.is_some(),
+            backend,
             is_overstated: small.as_ref().is_some_and(|small| small.evidence.is_overstated),
             when_shrunk: small.map(|small| small.evidence.tries),
         })
@@ -97,7 +103,7 @@ impl Reproducer {
 
     /// Returns true if it runs in simulation, and so ends the same way every time.
     pub fn is_simulated(&self) -> bool {
-        self.is_simulated
+        matches!(self.backend, BackendKind::Simulation | BackendKind::Programs)
     }
 
     /// Reads the test from its text, as the reader of the report will.
@@ -125,7 +131,7 @@ impl Reproducer {
 
     /// Returns true if somebody has measured how often it fails, or need not.
     pub fn is_measured(&self) -> bool {
-        self.is_simulated || self.tries().or(self.when_shrunk).is_some()
+        self.is_simulated() || self.tries().or(self.when_shrunk).is_some()
     }
 
     fn hash(&self) -> u32 {
@@ -165,10 +171,10 @@ impl Reproducer {
         }
 
         let file = quoted(&self.file_name());
-        let verb = match (self.is_simulated, self.has_world) {
-            (true, true) => "sim --programs",
-            (true, false) => "sim",
-            (false, _) => "test",
+        let verb = match self.backend {
+            BackendKind::Programs => "sim --programs",
+            BackendKind::Simulation => "sim",
+            BackendKind::Processes | BackendKind::Hosts => "test",
         };
         format!("cat > {file} <<'{end}' && {} {verb} {file}\n{}{end}", program::name(), self.text)
     }
@@ -178,7 +184,7 @@ impl Reproducer {
             results.environment.grudge.as_ref().map(|version| format!(" {}", code(version))).unwrap_or_default();
         let system = self.spec.system.known();
         let mut text = match &system {
-            _ if self.is_simulated && !self.has_world => format!("This needs only Grudge{version}, on Linux."),
+            _ if self.backend == BackendKind::Simulation => format!("This needs only Grudge{version}, on Linux."),
             Some(system) if system.release.is_some() => format!(
                 "This needs Grudge{version} on Linux, as root or with user namespaces. It installs that release into a \
                  cache, and starts the nodes itself."
@@ -210,12 +216,12 @@ impl Reproducer {
         };
 
         let frequency = match self.tries().or(self.when_shrunk) {
-            _ if self.is_simulated && self.has_world => {
+            _ if self.backend == BackendKind::Programs => {
                 "The simulation is deterministic on one machine. With other programs, libraries or paths it may take \
                  another seed: `--seeds 0..100` tries more."
                     .to_owned()
             }
-            _ if self.is_simulated => {
+            _ if self.is_simulated() => {
                 "The simulation is deterministic: with that version it fails every time.".to_owned()
             }
             Some(Tries { failed, runs }) if self.is_overstated && self.tries().is_none() => {
@@ -231,7 +237,7 @@ impl Reproducer {
                 .to_owned(),
         };
 
-        let is_certain = self.is_simulated
+        let is_certain = self.is_simulated()
             || self.tries().or(self.when_shrunk.filter(|_| !self.is_overstated)).is_some_and(|it| it.failed == it.runs);
         let advice = match is_certain {
             true => "",

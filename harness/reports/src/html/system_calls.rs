@@ -6,19 +6,17 @@ use std::io::{BufRead, BufReader};
 
 use grudge_testbed::console::names::shortened;
 use grudge_testbed::console::text::plain;
+use grudge_testbed::store::{SYSTEM_CALLS, WORLD};
 use maud::{Markup, html};
 
 use super::view::RunView;
-
-/// The list in a run's folder. The second word of each line is its node.
-const LIST: &str = "world/calls.txt";
 
 /// The most calls of each node, and the most characters of each.
 const MAX_CALLS: usize = 100;
 const MAX_WIDTH: usize = 200;
 
 pub(super) fn section(run: &RunView<'_>) -> Markup {
-    let Ok(file) = File::open(run.folder.join(LIST)) else { return Markup::default() };
+    let Ok(file) = File::open(run.folder.join(WORLD).join(SYSTEM_CALLS)) else { return Markup::default() };
 
     let mut by_node: BTreeMap<String, VecDeque<String>> = BTreeMap::new();
     for line in BufReader::new(file).lines().map_while(Result::ok) {
@@ -38,7 +36,7 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
                     pre { @for call in calls { (plain(&shortened(call, MAX_WIDTH))) "\n" } }
                 }
             }
-            p.quiet { a href=(LIST) { "All of the second before the violation" } ", with the time, node and thread of each." }
+            p.quiet { a href={ (WORLD) "/" (SYSTEM_CALLS) } { "All of the second before the violation" } ", with the time, node and thread of each." }
         }
     }
 }

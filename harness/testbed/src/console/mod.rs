@@ -1,6 +1,7 @@
 //! The program as its caller sees it: exit codes, log lines, the status line, and the answer to Ctrl-C.
 
 pub mod exit;
+pub mod foreground;
 pub mod heading;
 pub mod interrupt;
 pub mod logging;

@@ -65,6 +65,8 @@ pub struct About {
     pub at_failpoints: bool,
     /// Set if its nodes have no process while it is active.
     pub keeps_down: bool,
+    /// Set if it waits for a message or a call of its node, which may never come.
+    pub may_wait_in_vain: bool,
     /// The preparation that the cluster needs at its start.
     pub preparation: Option<Preparation>,
     /// Tries it on this machine, and returns what is missing. Faults of members and clients are tried when the cluster
@@ -87,6 +89,7 @@ impl About {
             hits_dead_nodes: false,
             at_failpoints: false,
             keeps_down: false,
+            may_wait_in_vain: false,
             preparation: None,
             missing: || None,
         }

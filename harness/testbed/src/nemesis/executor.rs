@@ -318,8 +318,7 @@ impl FaultExecutor {
             (Err(FaultError::Inapplicable(_)), Phase::Start) if measured.acted.is_none() => {}
             // A random fault that has waited in vain for a message or a call has done nothing, like a fault without a target.
             (Err(FaultError::Inapplicable(_)), Phase::Start)
-                if matches!(measured.kind, FaultKind::Messages | FaultKind::Stall | FaultKind::Thread)
-                    && !self.scheduler.is_scripted() => {}
+                if measured.kind.about().may_wait_in_vain && !self.scheduler.is_scripted() => {}
             (Err(error), phase) => {
                 tracing::warn!("{phase}-{}: {error}", measured.kind);
                 self.report.add_unproven(error);

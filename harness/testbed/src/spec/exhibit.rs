@@ -183,6 +183,12 @@ impl ExhibitFiles {
         spec.system.release()?;
         let mut rows = BundledFile::of(BundledKind::Row).filter(|file| file.text.contains(spec.system.name()));
         rows.find_map(|file| ExhibitFiles::bundled(file).ok().filter(|row| row.role_of(spec).is_some()))
+            .filter(|row| row.is_about(spec))
+    }
+
+    /// Returns true if a test has the system of this row.
+    pub fn is_about(&self, spec: &TestSpec) -> bool {
+        self.exhibit.system == spec.system.name()
     }
 
     /// Returns which of its two tests this one is, if any. Its seed and its limits of time may differ, and what it

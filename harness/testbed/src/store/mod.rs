@@ -22,6 +22,11 @@ use jiff::Timestamp;
 /// The name of [`RunFolder::lanes`].
 pub const LANES: &str = "nodes.csv";
 
+/// The folder of a run with the files of its simulated world.
+pub const WORLD: &str = "world";
+/// The list of the last system calls there. The second word of each line is its node.
+pub const SYSTEM_CALLS: &str = "calls.txt";
+
 /// The folder with all files of one run.
 #[derive(Clone, Debug)]
 pub struct RunFolder {

@@ -185,6 +185,15 @@ fn an_unknown_call_gives_no_verdict_and_is_named() {
 }
 
 #[test]
+fn a_run_that_has_halted_keeps_its_operations() {
+    let Some(checkout) = Checkout::new("queued") else { return };
+    checkout.run(KILLS, 2);
+
+    let results: Value = serde_json::from_str(&checkout.read(&format!("{RUN}/results.json"))).expect("it is JSON");
+    assert!(results["operations"].to_string().contains("write"), "{}", results["operations"]);
+}
+
+#[test]
 fn a_suite_with_a_program_is_simulated() {
     let Some(checkout) = Checkout::new("buffered") else { return };
     let test =

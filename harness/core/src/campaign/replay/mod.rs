@@ -106,8 +106,12 @@ impl StoredRun {
     /// # Errors
     /// The folder holds no run, or the run did not finish.
     pub fn read(folder: &RunFolder) -> Result<StoredRun, Failure> {
+        StoredRun::of(folder, &Results::read(folder)?)
+    }
+
+    /// Reads the rest of a run with these results.
+    pub(crate) fn of(folder: &RunFolder, results: &Results) -> Result<StoredRun, Failure> {
         let spec = TestSpec::read(&folder.test())?;
-        let results = Results::read(folder)?;
         let schedule = results.faults_to_repeat(folder)?;
         let signature = VerdictSignature::of(&results.judgements);
         Ok(StoredRun { spec, schedule, signature })

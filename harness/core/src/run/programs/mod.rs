@@ -27,7 +27,7 @@ use std::process::{Command, ExitStatus, Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use grudge_checkers::history::History;
+use grudge_checkers::history::csv;
 use grudge_checkers::verdict::Verdict;
 use grudge_reports::{Environment, Results, RowResult, WorldRecord};
 use grudge_testbed::console::exit::Failure;
@@ -35,7 +35,7 @@ use grudge_testbed::console::interrupt;
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::spec::exhibit::ExhibitFiles;
-use grudge_testbed::store::{self, RunFolder};
+use grudge_testbed::store::{self, RunFolder, SYSTEM_CALLS, WORLD};
 use grudge_testbed::system::System;
 use jiff::Timestamp;
 use nix::sys::prctl;
@@ -44,17 +44,19 @@ use nix::unistd::Pid;
 
 use super::runner::caveats::Caveat;
 use super::runner::check_outcome::CheckOutcome;
+use super::scratch::Scratch;
 use super::{FinishedRun, folder, subprocess};
 use order::{Inspection, Order, Report};
 
 /// The path at which the programs of a world see the run's folder.
 pub(crate) const FOLDER_INSIDE: &str = "/run/grudge";
 
-/// The folder of a run with the world's own files, and those files.
-const WORLD_FOLDER: &str = "world";
+/// The beginning of the name of the folder for a second run, in that of the first.
+const SCRATCH_PREFIX: &str = ".again-";
+
+/// The files of the world in its folder.
 const DIGESTS: &str = "digests";
 const INPUTS: &str = "inputs.txt";
-const CALLS: &str = "calls.txt";
 const REPORT: &str = "report.json";
 
 /// The name of the check that fails if the world has.
@@ -112,7 +114,7 @@ pub(crate) fn conclude(FinishedRun { mut results, folder }: FinishedRun) -> Resu
 
         let again = Repetition::in_temporary_folder(&folder, &results.spec)?;
         let report = again.run(|order| Order { traced: Some(traced), ..order });
-        drop(fs::rename(world_file(&again.folder, CALLS), world_file(&folder, CALLS)));
+        drop(fs::rename(world_file(&again.folder, SYSTEM_CALLS), world_file(&folder, SYSTEM_CALLS)));
 
         // Ctrl-C has cut the second run short, which says nothing about the first.
         if !interrupt::requested() {
@@ -166,22 +168,25 @@ pub(crate) fn trace(
     if let Some(difference) = again.difference(&report) {
         tracing::warn!("this is not the recorded run: {difference}");
     }
-    Ok(fs::read_to_string(world_file(&again.folder, CALLS)).context("cannot read the list of calls")?)
+    Ok(fs::read_to_string(world_file(&again.folder, SYSTEM_CALLS)).context("cannot read the list of calls")?)
 }
 
 fn world_file(folder: &RunFolder, name: &str) -> PathBuf {
-    folder.path().join(WORLD_FOLDER).join(name)
+    folder.path().join(WORLD).join(name)
 }
 
-/// Completes the results that the guest has written. A world that has halted has none, whatever it had recorded.
+/// Completes the results that the guest has written. A world that has halted gets a summary of its operations
+/// so far, and no verdict.
 fn results_of(spec: &TestSpec, folder: &RunFolder, started: Timestamp, report: Report) -> Result<Results, Failure> {
     let mut results = match report.halt {
         None => Results::read(folder)?,
         Some(halt) => {
-            File::options().create(true).append(true).open(folder.history()).context("cannot write the history")?;
+            let file = File::options().create(true).append(true).read(true).open(folder.history());
+            let (history, _cut_off) = csv::read(file.context("cannot open the history")?);
+
             let unknown =
                 CheckOutcome::Inconclusive(format!("{halt}; `grudge test` runs it on real processes")).record(CHECK);
-            Results::new(spec.clone(), started, &History::default(), vec![unknown])?.in_environment(Environment::here())
+            Results::new(spec.clone(), started, &history, vec![unknown])?.in_environment(Environment::here())
         }
     };
 
@@ -210,12 +215,12 @@ struct Repetition<'a> {
     spec: &'a TestSpec,
     system: System,
     folder: RunFolder,
-    _temporary: Option<tempfile::TempDir>,
+    _temporary: Option<Scratch>,
 }
 
 impl<'a> Repetition<'a> {
     fn in_temporary_folder(recorded: &'a RunFolder, spec: &'a TestSpec) -> Result<Repetition<'a>, Failure> {
-        let temporary = tempfile::Builder::new().prefix(".again-").tempdir_in(recorded.path());
+        let temporary = Scratch::create(recorded.path(), SCRATCH_PREFIX);
         let temporary = temporary.with_context(|| format!("cannot write in {}", recorded.path().display()))?;
 
         let folder = RunFolder::create(temporary.path(), "run", Timestamp::now())?;
@@ -226,7 +231,7 @@ impl<'a> Repetition<'a> {
         recorded: &'a RunFolder,
         spec: &'a TestSpec,
         folder: RunFolder,
-        temporary: Option<tempfile::TempDir>,
+        temporary: Option<Scratch>,
     ) -> Result<Repetition<'a>, Failure> {
         // The test is copied as it was written, with the bundled clients that were laid beside it.
         let copy = || -> std::io::Result<()> {
@@ -277,7 +282,7 @@ fn other_reason(record: &WorldRecord) -> String {
 /// Runs a supervisor to its end, and returns its report.
 fn supervise(order: &Order, system: &System) -> Result<Report, Failure> {
     let advice = || format!("cannot write in {}: {}", order.folder.display(), store::ADVICE);
-    let world = order.folder.join(WORLD_FOLDER);
+    let world = order.folder.join(WORLD);
     fs::create_dir_all(&world).with_context(advice)?;
     let mut errors = tempfile::tempfile_in(&world).with_context(advice)?;
 

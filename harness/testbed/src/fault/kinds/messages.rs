@@ -53,6 +53,7 @@ fn default_delay() -> SignedDuration {
 
 impl Definition for MessageFault {
     const ABOUT: &'static About = &About {
+        may_wait_in_vain: true,
         must_be_named: true,
         hits_dead_nodes: true,
         ..About::new(

@@ -35,6 +35,7 @@ pub struct StallFault(pub Targets);
 
 impl Definition for StallFault {
     const ABOUT: &'static About = &About {
+        may_wait_in_vain: true,
         must_be_named: true,
         preparation: Some(Preparation::DiskLayer),
         missing: || doctor::missing(doctor::fuse),

@@ -36,6 +36,7 @@ pub struct ThreadFault(pub Targets);
 
 impl Definition for ThreadFault {
     const ABOUT: &'static About = &About {
+        may_wait_in_vain: true,
         on_hosts: true,
         missing: || doctor::missing(doctor::threads),
         ..About::new("thread", "Stop one thread of a process (not for state machines)", (110, 160, 235))

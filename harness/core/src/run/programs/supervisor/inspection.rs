@@ -9,10 +9,10 @@ use anyhow::Context;
 use grudge_linux::sandbox;
 use grudge_reports::terminal;
 use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::foreground;
 use grudge_world::{NodeProcess, World};
 use nix::sched::{CloneFlags, setns};
-use nix::sys::signal::{SigHandler, Signal, signal};
-use nix::unistd::{Pid, getpgrp, tcgetpgrp, tcsetpgrp};
+use nix::unistd::Pid;
 
 use crate::run::programs::order::{Inspection, Tool};
 
@@ -68,8 +68,9 @@ pub(super) fn run(
 
     command.envs(inspection.environment.iter().cloned());
     let program = command.get_program().to_owned();
-    let status = in_foreground(|| command.status())
-        .with_context(|| format!("cannot start `{}`; is it installed?", program.display()))?;
+
+    foreground::take();
+    let status = command.status().with_context(|| format!("cannot start `{}`; is it installed?", program.display()))?;
     Ok(status.success())
 }
 
@@ -100,15 +101,4 @@ fn enter_files_of(command: &mut Command, pid: Pid, folder: &Path) -> std::io::Re
         })
     };
     Ok(())
-}
-
-/// Does something with the terminal, if there is one. The sandbox has left its foreground.
-fn in_foreground<T>(work: impl FnOnce() -> T) -> T {
-    let terminal = std::io::stdin();
-    if tcgetpgrp(&terminal).is_ok() {
-        // SAFETY: no handler is installed.
-        let _ = unsafe { signal(Signal::SIGTTOU, SigHandler::SigIgn) };
-        let _ = tcsetpgrp(&terminal, getpgrp());
-    }
-    work()
 }

@@ -22,7 +22,7 @@ use nix::mount::{MsFlags, mount};
 use nix::sys::stat::{Mode, umask};
 
 use super::order::{Order, Report};
-use super::{CALLS, DIGESTS, FOLDER_INSIDE, INPUTS, REPORT, WORLD_FOLDER};
+use super::{DIGESTS, FOLDER_INSIDE, INPUTS, REPORT};
 
 /// The file that gets what the guest writes to standard error.
 const GUEST_ERRORS: &str = "errors";
@@ -47,14 +47,18 @@ pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
         show_folder(&order.folder).with_context(|| format!("cannot mount the run's folder at {FOLDER_INSIDE}"))?;
     }
 
-    let files = folder.join(WORLD_FOLDER);
+    let files = folder.join(store::WORLD);
     let create =
         |name: &str| File::create(files.join(name)).with_context(|| format!("cannot write {name}: {}", store::ADVICE));
     let settings = Settings {
         epoch: Settings::USUAL_EPOCH.max(order.not_before),
         digests: Some(create(DIGESTS)?),
         expected: order.expected.as_ref().and_then(|path| File::open(path).ok()),
-        trace: order.traced.clone().map(|times| create(CALLS).map(|file| Trace { times, file })).transpose()?,
+        trace: order
+            .traced
+            .clone()
+            .map(|times| create(store::SYSTEM_CALLS).map(|file| Trace { times, file }))
+            .transpose()?,
         stop_at: order.inspection.as_ref().map(|inspection| inspection.at),
         ..Settings::new(order.seed, order.nodes, folder.into())
     };

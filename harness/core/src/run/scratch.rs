@@ -1,4 +1,4 @@
-//! Hidden folders in a store, for files that a lab needs only while it runs.
+//! Hidden folders in a store, for files that a command needs only while it runs.
 
 use std::path::Path;
 use std::{fs, io};
@@ -6,16 +6,16 @@ use std::{fs, io};
 use grudge_linux::locked_folder::LockedFolder;
 
 /// Such a folder. It is removed when this is dropped, or, after a kill, when the next with its prefix is created.
-pub(super) struct Scratch(LockedFolder);
+pub(crate) struct Scratch(LockedFolder);
 
 impl Scratch {
     /// Creates one in `store`, and the store if necessary.
-    pub(super) fn create(store: &Path, prefix: &str) -> io::Result<Scratch> {
+    pub(crate) fn create(store: &Path, prefix: &str) -> io::Result<Scratch> {
         fs::create_dir_all(store)?;
         LockedFolder::create(store, prefix).map(Scratch)
     }
 
-    pub(super) fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         self.0.path()
     }
 }
