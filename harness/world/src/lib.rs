@@ -30,6 +30,7 @@ mod net;
 mod process;
 mod record;
 mod requests;
+mod running;
 mod schedule;
 mod settings;
 mod time;

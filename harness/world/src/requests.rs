@@ -228,8 +228,10 @@ impl World {
             if let Some(counter) = counter.upgrade().filter(|_| count > 0)
                 && let Kind::Counter { value, .. } = &counter.kind
             {
-                value.set(value.get() + count as u64);
-                changed.push(counter.source());
+                // The harness has been told of a counter that it has not read yet.
+                if value.replace(value.get() + count as u64) == 0 {
+                    changed.push(counter.source());
+                }
             }
         }
 

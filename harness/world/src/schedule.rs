@@ -1,4 +1,4 @@
-//! The choice of the next thread, and its way from one stop to the next.
+//! The choice of the next thread, and what happens at each of its stops.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::halt::Halt;
 use crate::machine::Stream;
 use crate::process::{Thread, ThreadId, ThreadState};
 use crate::time::ClockKind;
-use crate::tracee::{self, Registers, SYSCALL_LENGTH, Stop, Stuck, Watchdog};
+use crate::tracee::{self, Registers, Stop, before_call};
 use crate::wait::Wait;
 use crate::world::World;
 
@@ -88,11 +88,6 @@ impl Scheduler {
         };
         Some(Turn { thread, calls: self.rng.random_range(1..=MAX_SLICE) })
     }
-}
-
-/// Returns the registers with which a thread makes the call again at which it has stopped.
-pub(crate) fn before_call(registers: Registers) -> Registers {
-    Registers { rip: registers.rip - SYSCALL_LENGTH, rax: registers.orig_rax, orig_rax: u64::MAX, ..registers }
 }
 
 impl World {
@@ -247,85 +242,19 @@ impl World {
     fn resume(&mut self, id: ThreadId) -> Result<(), Halt> {
         let mut signal = 0;
         loop {
-            let stop = self.run_to_stop(id, signal)?;
+            let Some(stop) = self.run_to_stop(id, signal)? else { return Ok(()) };
             signal = 0;
 
             match stop {
                 Stop::Call => return self.arrive_at_call(id),
                 Stop::Spawned { is_vfork } => return self.adopt(id, is_vfork),
                 Stop::Executed => return self.begin_program(id),
-                Stop::CallEnd => {}
+                Stop::Edge => {}
                 Stop::Ended(_) => return Err(Halt::Killed(self.place(id))),
                 Stop::Signal(libc::SIGSEGV) if self.emulate_instruction(id)? => {}
                 Stop::Signal(number) if self.deliver(id, number)? => signal = number,
                 Stop::Signal(_) => return Ok(()),
             }
-        }
-    }
-
-    fn run_to_stop(&mut self, id: ThreadId, signal: i32) -> Result<Stop, Halt> {
-        let Thread { tracee, process, registers, .. } = self.thread(id);
-        let (tracee, process) = (*tracee, *process);
-        let executes = [Sysno::execve, Sysno::execveat].iter().any(|call| call.id() as u64 == registers.orig_rax);
-
-        self.show_clocks(id);
-        tracee.resume(signal)?;
-
-        let has_siblings = self.process(process).threads.len() > 1;
-        let stop = if executes && has_siblings { self.await_execution(id)? } else { self.await_stop(id)? };
-        self.spend(id, self.process(process).image.vdso.time_taken());
-        Ok(stop)
-    }
-
-    fn show_clocks(&self, id: ThreadId) {
-        let process = self.process(self.thread(id).process);
-        let read = |clock| self.read_clock(process.machine, clock);
-        process.image.vdso.show(read(ClockKind::Monotonic), read(ClockKind::Wall), self.is_harness(process.machine));
-    }
-
-    /// Waits for the next stop of the running thread, unless it is stuck.
-    pub(crate) fn await_stop(&mut self, id: ThreadId) -> Result<Stop, Halt> {
-        let tracee = self.thread(id).tracee;
-        let limit = if self.is_harness(self.machine_of(id)) { Duration::MAX } else { self.spin_limit };
-        let mut watchdog = Watchdog::default();
-
-        loop {
-            if let Some((_, stop)) = tracee::next_stop(Some(tracee))? {
-                return Ok(stop);
-            }
-
-            // The checkers have time limits, which must run out.
-            if let Some(since) = &mut self.finished {
-                self.now += std::mem::replace(since, std::time::Instant::now()).elapsed();
-                self.show_clocks(id);
-            }
-
-            match watchdog.look(tracee, limit) {
-                Some(Stuck::Spinning) => {
-                    return Err(Halt::Spinning { place: self.place(id), limit, address: self.address_of(id) });
-                }
-                Some(Stuck::Sleeping) => {
-                    let call = Call::name_of(self.thread(id).registers.orig_rax);
-                    return Err(Halt::Sleeping { place: self.place(id), call });
-                }
-                None => {}
-            }
-        }
-    }
-
-    /// Stops a thread that is running, and names the place of its instruction.
-    fn address_of(&self, id: ThreadId) -> String {
-        let Thread { tracee, process, .. } = *self.thread(id);
-
-        // SAFETY: the call takes no pointer.
-        unsafe {
-            libc::syscall(libc::SYS_tgkill, self.process(process).pid.as_raw(), tracee.0.as_raw(), libc::SIGSTOP)
-        };
-        let address = tracee.wait().and_then(|_| tracee.registers()).map_or(0, |registers| registers.rip);
-
-        match tracee.mapping_at(address).filter(|mapping| mapping.inode != 0) {
-            Some(mapping) => format!("{}+{:#x}", mapping.path, mapping.offset),
-            None => format!("{address:#x}"),
         }
     }
 
@@ -364,7 +293,7 @@ impl World {
     }
 
     /// Lets time pass in which a thread uses the processor.
-    fn spend(&mut self, id: ThreadId, time: Duration) {
+    pub(crate) fn spend(&mut self, id: ThreadId, time: Duration) {
         if time.is_zero() {
             return;
         }

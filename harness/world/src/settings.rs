@@ -16,7 +16,7 @@ pub struct Settings {
     pub epoch: Duration,
     /// The folder with the files of this run. They count as written at the beginning, and are no inputs.
     pub folder: PathBuf,
-    /// The CPU time after which a thread that makes no call halts the world.
+    /// The time after which a thread that makes no call halts the world: simulated time in a cycle, and otherwise CPU time.
     pub spin_limit: Duration,
     /// A file that gets two bytes of the digest after each call.
     pub digests: Option<File>,

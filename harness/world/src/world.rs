@@ -27,7 +27,7 @@ use crate::requests::Subscriptions;
 use crate::schedule::Scheduler;
 use crate::settings::Settings;
 use crate::time::{Agenda, ClockKind, Deadline};
-use crate::tracee::{Processor, Ticker, can_trap_cpuid};
+use crate::tracee::{DeniedCounter, Processor, Ticker, before_call, can_trap_cpuid, spin};
 use crate::wait::{Source, Watchers};
 
 /// Programs in deterministic time. It belongs to the thread that has started it, which must have no other children, and
@@ -86,7 +86,7 @@ pub enum End {
     Exited(ExitStatus),
     /// The time of [`Settings::stop_at`] has come.
     Stopped,
-    /// A tenth of a second of real time has passed. The world can go on.
+    /// A moment of real time has passed. The world can go on.
     Tick,
 }
 
@@ -152,6 +152,7 @@ impl World {
     /// # Errors
     /// The world cannot go on.
     pub fn run(&mut self) -> Result<End, Halt> {
+        let _counter = DeniedCounter::begin();
         loop {
             self.settle()?;
             if let Some(status) = self.status {
@@ -271,11 +272,10 @@ impl World {
 
             // A thread that stands at a call is to stand before it, since the kernel would let the call fail.
             if thread.call.is_some() {
-                thread.tracee.set_registers(&crate::schedule::before_call(thread.registers))?;
+                thread.tracee.set_registers(&before_call(thread.registers))?;
             }
 
-            // SAFETY: the call takes no pointer.
-            unsafe { libc::syscall(libc::SYS_tgkill, pid.as_raw(), thread.tracee.0.as_raw(), libc::SIGSTOP) };
+            spin::interrupt(pid, thread.tracee);
             thread.tracee.detach(0)?;
         }
         Ok(())

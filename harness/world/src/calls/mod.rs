@@ -169,8 +169,8 @@ impl World {
             })?;
         }
 
-        call.tracee.finish_call()?;
-        if self.await_stop(call.thread)? != Stop::CallEnd {
+        call.tracee.resume_to_edge(0)?;
+        if self.await_stop(call.thread)? != Stop::Edge {
             return Err(Halt::Killed(self.place(call.thread)).into());
         }
 

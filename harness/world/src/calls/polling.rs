@@ -1,7 +1,7 @@
 //! poll(2), select(2) and epoll(7).
 
 use std::cell::RefCell;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use nix::errno::Errno;
@@ -10,7 +10,9 @@ use syscalls::Sysno;
 
 use super::{Call, CallError, CallResult, Outcome};
 use crate::descriptor::{Epoll, Interest, Kind, events};
+use crate::process::Process;
 use crate::time::{self, Deadline};
+use crate::tracee::quick_poll;
 use crate::wait::{OnSignal, Source, Wait};
 use crate::world::World;
 
@@ -125,7 +127,11 @@ impl World {
 
     pub(super) fn create_epoll(&mut self, call: &Call) -> CallResult {
         let descriptor = self.execute_call(call)?;
-        self.add_descriptor(call, descriptor, Kind::Epoll(RefCell::new(Epoll::default())), 0);
+        let instance = self.add_descriptor(call, descriptor, Kind::Epoll(RefCell::new(Epoll::default())), 0);
+
+        let epolls = &mut self.process_mut(call.process).epolls;
+        epolls.retain(|other| other.strong_count() > 0);
+        epolls.push(Rc::downgrade(&instance));
         Ok(Outcome::Return(descriptor))
     }
 
@@ -145,9 +151,8 @@ impl World {
                 .read(call.arguments[3])
                 .map(|event: libc::epoll_event| Interest { events: event.events, data: event.u64 })
         };
-        let is_this = |(other, number): &(std::rc::Weak<_>, i32)| {
-            other.as_ptr() == Rc::as_ptr(&instance) && *number == descriptor
-        };
+        let is_this =
+            |(other, number): &(Weak<_>, i32)| other.as_ptr() == Rc::as_ptr(&instance) && *number == descriptor;
 
         match call.int(1) {
             libc::EPOLL_CTL_ADD if target.epoll().is_some_and(|inner| inner.borrow().contains(instance.source())) => {
@@ -171,6 +176,12 @@ impl World {
         Ok(Outcome::DONE)
     }
 
+    /// Returns true if the filter must not answer the [quick polls](quick_poll) of a process now.
+    pub(crate) fn must_see_polls(&self, process: &Process) -> bool {
+        let mut instances = process.epolls.iter().filter_map(Weak::upgrade);
+        instances.any(|it| it.epoll().is_some_and(|epoll| epoll.borrow().must_see_polls(self.streams.is_touched)))
+    }
+
     pub(super) fn wait_on_epoll(&mut self, call: &Call) -> CallResult {
         let [_, address, _, limit, mask, _] = call.arguments;
         let most = usize::try_from(call.int(2)).ok().filter(|most| *most > 0).ok_or(Errno::EINVAL)?;
@@ -181,6 +192,8 @@ impl World {
 
         let instance = self.description(call, call.int(0))?;
         let epoll = instance.epoll().ok_or(Errno::EINVAL)?;
+        epoll.borrow_mut().note_wait(quick_poll::can_come_from(&self.thread(call.thread).registers));
+
         let events = epoll.borrow_mut().take(most, |description| self.readiness(call, description));
         if !events.is_empty() {
             call.tracee.write_array(address, &events)?;

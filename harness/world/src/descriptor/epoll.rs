@@ -18,6 +18,8 @@ pub(crate) struct Epoll {
     items: FxHashMap<Key, Item>,
     /// The items that have changed since they were last seen without an event, oldest first.
     marked: VecDeque<Key>,
+    /// Whether it was waited on by code that can make [quick polls](crate::tracee::quick_poll); none before the first wait.
+    has_quick_polls: Option<bool>,
 }
 
 /// What a program wants to know of a description.
@@ -81,6 +83,16 @@ impl Epoll {
             self.marked.push_back((descriptor, source));
         }
         true
+    }
+
+    /// Notes a wait by code that can make quick polls, or by other code.
+    pub(crate) fn note_wait(&mut self, can_be_quick: bool) {
+        *self.has_quick_polls.get_or_insert(false) |= can_be_quick;
+    }
+
+    /// Returns true if a quick poll could miss an event. `is_stale` says that changes of streams have not been marked yet.
+    pub(crate) fn must_see_polls(&self, is_stale: bool) -> bool {
+        self.has_quick_polls != Some(false) && (is_stale || !self.marked.is_empty())
     }
 
     pub(super) fn has_event(&mut self, readiness: impl Fn(&Description) -> u32) -> bool {

@@ -22,7 +22,7 @@ use super::{NamespaceId, Process, ProcessId, Thread, ThreadId, ThreadState};
 use crate::descriptor::Table;
 use crate::halt::Halt;
 use crate::machine::MachineId;
-use crate::tracee::{self, Image, Stop, Tracee};
+use crate::tracee::{self, Image, Registers, Stop, Tracee};
 use crate::wait::Source;
 use crate::world::World;
 
@@ -73,13 +73,15 @@ impl World {
             number: self.number_thread(self.process(process).machine),
             ids: Vec::new(),
             state: ThreadState::Waiting,
-            registers: tracee.registers()?,
+            registers: Registers { orig_rax: u64::MAX, ..tracee.registers()? },
             call: None,
             alarm: None,
             may_have_signal: false,
             wait_mask: 0,
             interrupted: None,
             clear_on_exit: 0,
+            spin: None,
+            is_to_be_stopped: false,
             busy_calls: 0,
             idle_calls: 0,
             cpu_time: Duration::ZERO,
@@ -115,6 +117,7 @@ impl World {
     pub(crate) fn adopt(&mut self, creator: ThreadId, is_vfork: bool) -> Result<(), Halt> {
         let Thread { tracee, process: parent, registers, .. } = *self.thread(creator);
         let flags = if registers.orig_rax == Sysno::clone.id() as u64 { registers.rdi as i32 } else { 0 };
+        self.thread_mut(creator).registers.orig_rax = u64::MAX;
 
         let child = tracee.other_thread()?;
         if child.wait()? != Stop::Signal(libc::SIGSTOP) {
@@ -128,10 +131,11 @@ impl World {
         }
 
         self.process_mut(parent).has_forked = true;
-        let Process { machine, namespaces, descriptors, image, .. } = self.process(parent);
+        let Process { machine, namespaces, descriptors, epolls, image, .. } = self.process(parent);
         let mut process =
             Process::new(child.0, open_pidfd(child.0)?, *machine, namespaces.clone(), Rc::clone(image), self.now)?;
         process.descriptors = descriptors.clone();
+        process.epolls = epolls.clone();
         process.creator = Some(creator);
         process.vfork_parent = is_vfork.then_some(creator);
 
@@ -177,7 +181,8 @@ impl World {
         const CODE_SEGMENT_OF_64_BITS: u64 = 0x33;
 
         let Thread { tracee, process, .. } = *self.thread(id);
-        tracee.finish_call()?;
+        self.thread_mut(id).registers.orig_rax = u64::MAX;
+        tracee.resume_to_edge(0)?;
         tracee.wait()?;
         if tracee.registers()?.cs != CODE_SEGMENT_OF_64_BITS {
             return Err(Halt::Unsupported { place: self.place(id), what: "32-bit code".to_owned() });
@@ -381,6 +386,7 @@ impl Process {
             namespace_inode: namespace_inode(pid)?,
             threads: Vec::new(),
             descriptors: Table::new(),
+            epolls: Vec::new(),
             image,
             is_stopped: false,
             is_starting: false,

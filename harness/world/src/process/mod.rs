@@ -5,14 +5,15 @@ pub(crate) mod signals;
 pub(crate) mod timers;
 
 use std::os::fd::OwnedFd;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use nix::unistd::Pid;
 
 use crate::calls::CallState;
-use crate::descriptor::Table;
+use crate::descriptor::{Description, Table};
 use crate::machine::MachineId;
+use crate::running::Spin;
 use crate::time::Entry;
 use crate::tracee::{Image, Registers, Tracee};
 use crate::world::World;
@@ -41,6 +42,8 @@ pub(crate) struct Process {
     /// Its threads, oldest first.
     pub threads: Vec<ThreadId>,
     pub descriptors: Table,
+    /// The instances of epoll that it or an ancestor has created.
+    pub epolls: Vec<Weak<Description>>,
     pub image: Rc<Image>,
     /// Set from a SIGSTOP to a SIGCONT.
     pub is_stopped: bool,
@@ -76,7 +79,7 @@ pub(crate) struct Thread {
     /// Its id in each namespace of its process; empty until it is needed.
     ids: Vec<i32>,
     pub state: ThreadState,
-    /// Its registers at its last stop.
+    /// Its registers at its last call. They lose the number of one that has made a thread or a program.
     pub registers: Registers,
     /// The call at which it stands, unless that was answered.
     pub call: Option<CallState>,
@@ -90,6 +93,10 @@ pub(crate) struct Thread {
     pub interrupted: Option<Registers>,
     /// The address that is cleared when it ends (set_tid_address(2)).
     pub clear_on_exit: u64,
+    /// The cycle in which it has been put to sleep.
+    pub spin: Option<Spin>,
+    /// Set while a SIGSTOP is pending that was only meant to interrupt it.
+    pub is_to_be_stopped: bool,
     /// Its calls since it has last waited, and the last of them in a row that have found nothing to do.
     pub busy_calls: u32,
     pub idle_calls: u32,

@@ -3,6 +3,8 @@
 use nix::libc;
 use syscalls::Sysno;
 
+use super::quick_poll;
+
 /// The calls that never wait, and whose results depend on nothing but earlier calls and the machine's files.
 #[rustfmt::skip]
 const UNSEEN: &[Sysno] = {
@@ -31,25 +33,83 @@ const UNSEEN: &[Sysno] = {
     ]
 };
 
+/// The commands of other calls of which the same is true. Each is the second argument.
+const UNSEEN_COMMANDS: [(Sysno, u32); 6] = [
+    (Sysno::fcntl, libc::F_GETFD as u32),
+    (Sysno::fcntl, libc::F_SETFD as u32),
+    (Sysno::ioctl, libc::FIOCLEX as u32),
+    (Sysno::ioctl, libc::FIONCLEX as u32),
+    (Sysno::ioctl, libc::TCGETS as u32),
+    (Sysno::ioctl, libc::TIOCGWINSZ as u32),
+];
+
 /// `AUDIT_ARCH_X86_64` of linux/audit.h.
 const ARCHITECTURE: u32 = 0xc000_003e;
 
-/// Returns the program of classic BPF, with one word for each `struct sock_filter`.
+/// The offsets in a `struct seccomp_data`. The upper half of a value follows its lower half.
+const NUMBER: u32 = 0;
+const ARCHITECTURE_FIELD: u32 = 4;
+const INSTRUCTION: u32 = 8;
+const ARGUMENTS: u32 = 16;
+const UPPER: u32 = 4;
+
+/// Returns a `struct sock_filter`. A jump skips the first number of instructions if it finds its value, or else the second.
+fn instruction(code: u32, skipped: [usize; 2], value: u32) -> u64 {
+    let [if_equal, otherwise] =
+        skipped.map(|count| u8::try_from(count).expect("there are fewer than 256 unseen calls"));
+    u64::from(code) | u64::from(if_equal) << 16 | u64::from(otherwise) << 24 | u64::from(value) << 32
+}
+
+fn load(offset: u32) -> u64 {
+    instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, [0, 0], offset)
+}
+
+fn compare(value: u32, skipped: [usize; 2]) -> u64 {
+    instruction(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, skipped, value)
+}
+
+fn answer(action: u32) -> u64 {
+    instruction(libc::BPF_RET | libc::BPF_K, [0, 0], action)
+}
+
+/// Returns the instructions that take an action if all these fields have these values, and otherwise go on.
+fn rule(fields: &[(u32, u32)], action: u32) -> Vec<u64> {
+    let mut rule = Vec::new();
+    for (index, (offset, value)) in fields.iter().enumerate() {
+        let rest = 2 * (fields.len() - index) - 1;
+        rule.extend([load(*offset), compare(*value, [0, rest])]);
+    }
+
+    rule.push(answer(action));
+    rule
+}
+
+/// Returns the program of classic BPF.
 pub(super) fn program() -> Vec<u64> {
-    let instruction = |code: u32, if_equal: usize, value: u32| {
-        let jump = u8::try_from(if_equal).expect("there are fewer than 256 unseen calls");
-        u64::from(code) | u64::from(jump) << 16 | u64::from(value) << 32
-    };
-    let load = |offset| instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, offset);
-    let skip_if = |value, count| instruction(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, count, value);
-    let answer = |action| instruction(libc::BPF_RET | libc::BPF_K, 0, action);
+    let argument = |index: u32| ARGUMENTS + 8 * index;
 
     // The calls of 32-bit code have other numbers, and fail.
     let not_implemented = libc::SECCOMP_RET_ERRNO | libc::ENOSYS as u32;
-    let mut program = vec![load(4), skip_if(ARCHITECTURE, 1), answer(not_implemented), load(0)];
+    let mut program = vec![load(ARCHITECTURE_FIELD), compare(ARCHITECTURE, [1, 0]), answer(not_implemented)];
 
+    // The error 0 is the result 0.
+    let quick_poll = [
+        (NUMBER, Sysno::epoll_pwait.id() as u32),
+        (INSTRUCTION + UPPER, 0),
+        (argument(2), quick_poll::EVENTS),
+        (argument(3), 0),
+        (argument(4), 0),
+        (argument(4) + UPPER, 0),
+    ];
+    program.extend(rule(&quick_poll, libc::SECCOMP_RET_ERRNO));
+
+    for (call, command) in UNSEEN_COMMANDS {
+        program.extend(rule(&[(NUMBER, call.id() as u32), (argument(1), command)], libc::SECCOMP_RET_ALLOW));
+    }
+
+    program.push(load(NUMBER));
     for (index, call) in UNSEEN.iter().enumerate() {
-        program.push(skip_if(call.id() as u32, UNSEEN.len() - index));
+        program.push(compare(call.id() as u32, [UNSEEN.len() - index, 0]));
     }
 
     program.extend([answer(libc::SECCOMP_RET_TRACE), answer(libc::SECCOMP_RET_ALLOW)]);

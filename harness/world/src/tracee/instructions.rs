@@ -20,33 +20,53 @@ pub fn can_trap_cpuid() -> bool {
     unsafe { libc::syscall(libc::SYS_arch_prctl, ARCH_SET_CPUID, 1) == 0 }
 }
 
+/// An instruction that reads the time-stamp counter.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CounterRead {
+    /// `rdtsc`
+    Plain,
+    /// `rdtscp`, which also names the core.
+    WithCore,
+}
+
+impl CounterRead {
+    /// Decodes the instruction whose bytes `byte` returns. It asks for none beyond its end.
+    pub(super) fn decode(byte: impl Fn(usize) -> Option<u8>) -> Option<CounterRead> {
+        match byte(0).filter(|first| *first == 0x0f).and_then(|_| byte(1))? {
+            0x31 => Some(CounterRead::Plain),
+            0x01 if byte(2)? == 0xf9 => Some(CounterRead::WithCore),
+            _ => None,
+        }
+    }
+
+    pub(super) fn length(self) -> u64 {
+        if self == CounterRead::Plain { 2 } else { 3 }
+    }
+}
+
 /// Executes the instruction at which a thread has faulted, if it is one of these. Returns its new registers.
 pub(crate) fn emulate(tracee: Tracee, mut registers: Registers, now: Duration) -> Option<Registers> {
-    let cycles = (now.as_nanos() * CYCLES) as u64;
-    let read_counter = |registers: &mut Registers| {
-        registers.rax = cycles & 0xffff_ffff;
-        registers.rdx = cycles >> 32;
-    };
+    const CPUID: [u8; 2] = [0x0f, 0xa2];
 
-    match tracee.read::<[u8; 2]>(registers.rip).ok()? {
-        [0x0f, 0xa2] => {
-            let answer = identify(registers.rax as u32, registers.rcx as u32);
-            [registers.rax, registers.rbx, registers.rcx, registers.rdx] = answer.map(u64::from);
-            registers.rip += 2;
-        }
-        // rdtsc
-        [0x0f, 0x31] => {
-            read_counter(&mut registers);
-            registers.rip += 2;
-        }
-        // rdtscp, which also names the core
-        [0x0f, 0x01] if tracee.read::<u8>(registers.rip + 2) == Ok(0xf9) => {
-            read_counter(&mut registers);
-            registers.rcx = 0;
-            registers.rip += 3;
-        }
-        _ => return None,
+    let address = registers.rip;
+    let beginning: [u8; 2] = tracee.read(address).ok()?;
+    if beginning == CPUID {
+        let answer = identify(registers.rax as u32, registers.rcx as u32);
+        [registers.rax, registers.rbx, registers.rcx, registers.rdx] = answer.map(u64::from);
+        registers.rip += CPUID.len() as u64;
+        return Some(registers);
     }
+
+    let byte = |offset: usize| beginning.get(offset).copied().or_else(|| tracee.read(address + offset as u64).ok());
+    let read = CounterRead::decode(byte)?;
+
+    let cycles = (now.as_nanos() * CYCLES) as u64;
+    registers.rax = cycles & 0xffff_ffff;
+    registers.rdx = cycles >> 32;
+    if read == CounterRead::WithCore {
+        registers.rcx = 0;
+    }
+    registers.rip += read.length();
     Some(registers)
 }
 

@@ -1,10 +1,13 @@
 //! The mechanisms by which a thread is stopped, looked at and changed (ptrace(2)). They know nothing of the world.
 
+mod counter;
 mod filter;
 mod instructions;
 mod memory;
 mod processor;
 mod program;
+pub(crate) mod quick_poll;
+pub(crate) mod spin;
 mod vdso;
 mod watchdog;
 
@@ -19,6 +22,7 @@ use nix::libc;
 use nix::unistd::Pid;
 
 use crate::halt::Halt;
+pub(crate) use counter::DeniedCounter;
 pub use instructions::can_trap_cpuid;
 pub(crate) use instructions::emulate;
 pub(crate) use memory::{Buffer, bytes_of};
@@ -30,7 +34,12 @@ pub(crate) use watchdog::{Stuck, Ticker, Watchdog};
 pub(crate) type Registers = libc::user_regs_struct;
 
 /// The length of the instruction `syscall`.
-pub(crate) const SYSCALL_LENGTH: u64 = 2;
+const SYSCALL_LENGTH: u64 = 2;
+
+/// Returns the registers with which a thread makes the call again at which it has stopped.
+pub(crate) fn before_call(registers: Registers) -> Registers {
+    Registers { rip: registers.rip - SYSCALL_LENGTH, rax: registers.orig_rax, orig_rax: u64::MAX, ..registers }
+}
 
 /// The options of all tracees. With the last, the kernel kills them when the world ends in whichever way.
 const OPTIONS: i32 = libc::PTRACE_O_TRACESECCOMP
@@ -50,8 +59,8 @@ pub(crate) struct Tracee(pub Pid);
 pub(crate) enum Stop {
     /// It is about to make a system call.
     Call,
-    /// It has made the call that [`Tracee::finish_call`] has let through.
-    CallEnd,
+    /// It is behind a call, or before the filter of one, after [`Tracee::resume_to_edge`].
+    Edge,
     /// It has made a thread or process. After a vfork it must not go on before that has executed a program or ended.
     Spawned { is_vfork: bool },
     /// It has replaced its program.
@@ -73,7 +82,7 @@ impl Stop {
             (libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK, _) => Stop::Spawned { is_vfork: false },
             (libc::PTRACE_EVENT_VFORK, _) => Stop::Spawned { is_vfork: true },
             (libc::PTRACE_EVENT_EXEC, _) => Stop::Executed,
-            (_, signal) if signal == libc::SIGTRAP | 0x80 => Stop::CallEnd,
+            (_, signal) if signal == libc::SIGTRAP | 0x80 => Stop::Edge,
             (_, signal) => Stop::Signal(signal),
         }
     }
@@ -123,10 +132,10 @@ impl Tracee {
         unsafe { self.request(libc::PTRACE_CONT as _, 0, signal as usize) }.map(drop)
     }
 
-    /// Lets it make the call at which it stands, and stop behind it.
-    pub(crate) fn finish_call(self) -> Result<(), Halt> {
-        // SAFETY: there is no data.
-        unsafe { self.request(libc::PTRACE_SYSCALL as _, 0, 0) }.map(drop)
+    /// Does the same, but stops it also behind the call at which it stands, or else before the filter of its next one.
+    pub(crate) fn resume_to_edge(self, signal: i32) -> Result<(), Halt> {
+        // SAFETY: the data is a number.
+        unsafe { self.request(libc::PTRACE_SYSCALL as _, 0, signal as usize) }.map(drop)
     }
 
     /// Stops tracing it. It gets a signal unless that is 0.

@@ -11,11 +11,14 @@ use nix::unistd::gettid;
 use super::Tracee;
 
 /// The interval between two ticks.
-const TICK: Duration = Duration::from_millis(100);
+const TICK: Duration = Duration::from_millis(20);
 
 /// The ticks after which a thread that sleeps in the kernel is given up. A disk wakes no thread from such a sleep, so a
 /// slow machine does not count towards them.
-const MAX_SLEEPING_TICKS: u32 = 30;
+const MAX_SLEEPING_TICKS: u32 = 150;
+
+/// The CPU time after which a thread is first suspected of spinning. It is suspected again whenever that time has doubled.
+const FIRST_SUSPICION: Duration = Duration::from_millis(20);
 
 static TICKS: AtomicU64 = AtomicU64::new(0);
 
@@ -62,7 +65,10 @@ impl Drop for Ticker {
 
 /// A way in which a thread fails to stop.
 pub(crate) enum Stuck {
-    Spinning,
+    /// It computes for long, which may be a spin.
+    Perhaps,
+    /// It has computed beyond its limit.
+    Computing,
     Sleeping,
 }
 
@@ -73,6 +79,8 @@ pub(crate) struct Watchdog {
     first: Option<Duration>,
     last: Option<Duration>,
     sleeping_ticks: u32,
+    /// The CPU time since the first look at which it was last suspected.
+    suspected: Duration,
 }
 
 impl Watchdog {
@@ -91,6 +99,13 @@ impl Watchdog {
             return Some(Stuck::Sleeping);
         }
 
-        if used - *self.first.get_or_insert(used) > limit { Some(Stuck::Spinning) } else { None }
+        match used - *self.first.get_or_insert(used) {
+            computed if computed > limit => Some(Stuck::Computing),
+            computed if computed >= FIRST_SUSPICION.max(2 * self.suspected) => {
+                self.suspected = computed;
+                Some(Stuck::Perhaps)
+            }
+            _ => None,
+        }
     }
 }

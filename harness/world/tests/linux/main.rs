@@ -69,7 +69,7 @@ macro_rules! probes {
 
 probes! {
     tcp_orderly_end, tcp_reset, tcp_connect, tcp_bind, tcp_back_pressure, udp, epoll, pipes, passed_socket, signals,
-    children, timers, threads, files
+    children, timers, threads, spin_lock, poll_of_go, files
 }
 
 #[test]
@@ -107,6 +107,25 @@ fn a_loop_on_the_clock_ends() {
 fn a_loop_without_a_call_halts_the_world_and_is_named() {
     let halt = simulate(0, &["-c", "while True: pass"]).expect_err("it never ends");
     assert!(matches!(&halt, Halt::Spinning { address, .. } if address.contains("python")), "{halt}");
+}
+
+#[test]
+fn a_loop_that_counts_halts_the_world_and_is_named() {
+    let halt = simulate(0, &["-c", "import itertools; sum(itertools.count())"]).expect_err("it never ends");
+    assert!(matches!(&halt, Halt::Spinning { .. }), "{halt}");
+}
+
+#[test]
+fn the_moment_at_which_a_spin_is_noticed_leaves_no_trace() {
+    let run = || simulate(0, &[PROBES, "spin_lock"]).expect("it runs");
+    assert_eq!(run(), run());
+}
+
+#[test]
+fn a_long_computation_repeats() {
+    let program = "import time\nfor _ in range(5): print(sum(range(5_000_000)), time.monotonic_ns())";
+    let run = || simulate(0, &["-c", program]).expect("it runs");
+    assert_eq!(run(), run());
 }
 
 #[test]

@@ -1,5 +1,6 @@
 """Small programs that print what they see of the kernel. Usage: probes.py NAME, in an empty folder."""
 
+import ctypes
 import errno
 import fcntl
 import mmap
@@ -263,6 +264,47 @@ def threads():
     for worker in workers:
         worker.join()
     print(counts)
+
+
+def spin_lock():
+    libc, lock = ctypes.CDLL(None), ctypes.byref(ctypes.c_int())
+    libc.pthread_spin_init(lock, 0)
+    libc.pthread_spin_lock(lock)
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTRAP])
+
+    def wait():
+        libc.pthread_spin_lock(lock)
+        print("taken", signal.pthread_sigmask(signal.SIG_BLOCK, []))
+
+    waiter = threading.Thread(target=wait)
+    waiter.start()
+    time.sleep(0.2)
+    print("released")
+    libc.pthread_spin_unlock(lock)
+    waiter.join()
+
+
+def poll_of_go():
+    """Polls as Go's scheduler does: for 128 events, by an instruction at a low address."""
+    below_2_gib = 0x40
+    code = mmap.mmap(-1, 4096, mmap.MAP_PRIVATE | below_2_gib, mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC)
+    # xor r10, r10; xor r8, r8; mov eax, 281; syscall; ret
+    code.write(bytes.fromhex("4d31d2 4d31c0 b819010000 0f05 c3"))
+    call = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_int, ctypes.c_char_p, ctypes.c_int)
+    epoll_pwait = call(ctypes.addressof(ctypes.c_char.from_buffer(code)))
+
+    instance, found = select.epoll(), ctypes.create_string_buffer(12 * 128)
+    counter, (reading, writing), (client, server) = os.eventfd(0), os.pipe(), pair()
+    for descriptor in counter, reading, server:
+        instance.register(descriptor, select.EPOLLIN | select.EPOLLET)
+
+    def send():
+        client.send(b"x")
+        events(server, select.POLLIN)
+
+    for change in os.getpid, lambda: os.eventfd_write(counter, 1), lambda: os.write(writing, b"x"), send:
+        change()
+        print([epoll_pwait(instance.fileno(), found, 128) for _ in range(2)])
 
 
 def files():

@@ -1,0 +1,148 @@
+//! Loops in which a thread waits for another without a system call.
+//!
+//! A thread that computes for long is interrupted, and followed instruction by instruction. If its registers go through
+//! the same values again and again, only another thread can end its loop. It is then left at one fixed point of that
+//! cycle, so the real moment of the interruption leaves no trace. Any other thread goes on as if nothing had happened.
+
+use nix::libc;
+use nix::unistd::Pid;
+
+use super::{Registers, Stop, Tracee, before_call, quick_poll, signal_bit};
+use crate::halt::Halt;
+
+/// The most instructions of a cycle.
+const MAX_LENGTH: usize = 200;
+
+/// The rounds that must be alike. A counter in memory shows in the flags within so many.
+const ROUNDS: usize = 4;
+
+/// The flags of the processor that tell of the interruption: trap and resume.
+const FLAGS_OF_TRACING: u64 = 1 << 8 | 1 << 16;
+
+/// The values of the general registers, with the address of the instruction first.
+type State = [u64; 18];
+
+/// The registers for floating-point numbers (`struct user_fpregs_struct`).
+type Vectors = [u64; 64];
+
+/// A loop that changes nothing.
+#[derive(Clone)]
+pub(crate) struct Cycle {
+    /// The state before each of its instructions. The thread is left at the first, which is the lowest.
+    states: Vec<State>,
+}
+
+/// What a thread was found to do.
+pub(crate) enum Finding {
+    Spins(Cycle),
+    /// It has got to a stop of its own.
+    Stops(Stop),
+    /// It computes, and stands still for now.
+    Computes,
+}
+
+/// Asks a running thread of this process to stop with SIGSTOP.
+pub(crate) fn interrupt(process: Pid, tracee: Tracee) {
+    // SAFETY: the call takes no pointer.
+    unsafe { libc::syscall(libc::SYS_tgkill, process.as_raw(), tracee.0.as_raw(), libc::SIGSTOP) };
+}
+
+/// Waits for the stop that [`interrupt`] has asked for. Returns another signal that comes first; the SIGSTOP then follows it.
+pub(crate) fn await_interruption(tracee: Tracee) -> Result<Option<Stop>, Halt> {
+    loop {
+        match tracee.wait()? {
+            Stop::Signal(libc::SIGSTOP) => return Ok(None),
+            // The kernel must not make a call while a signal is pending, so the thread steps back.
+            Stop::Call => tracee.set_registers(&before_call(tracee.registers()?))?,
+            Stop::Edge => quick_poll::reveal(tracee)?,
+            other => return Ok(Some(other)),
+        }
+        tracee.resume(0)?;
+    }
+}
+
+/// Finds out whether a thread that stands still is in a cycle.
+pub(crate) fn examine(tracee: Tracee) -> Result<Finding, Halt> {
+    stepping(tracee, || {
+        let mut states = vec![state_of(tracee)?];
+        let vectors = vectors_of(tracee)?;
+        loop {
+            match step(tracee, states[states.len() - 1][0])? {
+                Ok(state) if state == states[0] => break,
+                Ok(_) if states.len() == MAX_LENGTH => return Ok(Finding::Computes),
+                Ok(state) => states.push(state),
+                Err(finding) => return Ok(finding),
+            }
+        }
+
+        // The last round ends early, at the lowest state.
+        let lowest = (0..states.len()).min_by_key(|index| states[*index]).expect("there is a first state");
+        for length in [states.len(); ROUNDS].into_iter().chain([lowest]) {
+            if vectors_of(tracee)? != vectors {
+                return Ok(Finding::Computes);
+            }
+            if let Some(finding) = follow(tracee, &states, length)? {
+                return Ok(finding);
+            }
+        }
+
+        states.rotate_left(lowest);
+        Ok(Finding::Spins(Cycle { states }))
+    })
+}
+
+/// Lets a thread that was left in a cycle make one more round.
+pub(crate) fn go_round(tracee: Tracee, cycle: Cycle) -> Result<Finding, Halt> {
+    stepping(tracee, || Ok(follow(tracee, &cycle.states, cycle.states.len())?.unwrap_or(Finding::Spins(cycle))))
+}
+
+/// Makes so many steps from the first of these states. Returns none if each has led to the next.
+fn follow(tracee: Tracee, states: &[State], steps: usize) -> Result<Option<Finding>, Halt> {
+    for (state, next) in states.iter().zip(states.iter().cycle().skip(1)).take(steps) {
+        match step(tracee, state[0])? {
+            Ok(state) if state == *next => {}
+            Ok(_) => return Ok(Some(Finding::Computes)),
+            Err(finding) => return Ok(Some(finding)),
+        }
+    }
+    Ok(None)
+}
+
+/// Unblocks SIGTRAP meanwhile. The kernel would otherwise do so for good, and remove its handler.
+fn stepping(tracee: Tracee, work: impl FnOnce() -> Result<Finding, Halt>) -> Result<Finding, Halt> {
+    let mask = tracee.signal_mask()?;
+    tracee.set_signal_mask(mask & !signal_bit(libc::SIGTRAP))?;
+
+    let finding = work()?;
+    tracee.set_signal_mask(mask)?;
+    Ok(finding)
+}
+
+/// Executes the instruction at this address, unless the program could notice the difference.
+fn step(tracee: Tracee, address: u64) -> Result<Result<State, Finding>, Halt> {
+    // `syscall`, `pushf` with or without a prefix, and the instructions that raise a trap.
+    let is_telling =
+        |code: [u8; 2]| matches!(code, [0x0f, 0x05] | [0x9c | 0xcc | 0xcd | 0xf1, _] | [0x66 | 0x48, 0x9c]);
+    if tracee.read::<[u8; 2]>(address).ok().is_none_or(is_telling) {
+        return Ok(Err(Finding::Computes));
+    }
+
+    // SAFETY: there is no data.
+    unsafe { tracee.request(libc::PTRACE_SINGLESTEP as _, 0, 0) }?;
+    match tracee.wait()? {
+        Stop::Signal(libc::SIGTRAP) => state_of(tracee).map(Ok),
+        other => Ok(Err(Finding::Stops(other))),
+    }
+}
+
+#[rustfmt::skip]
+fn state_of(tracee: Tracee) -> Result<State, Halt> {
+    let Registers { rip, eflags, rax, rbx, rcx, rdx, rsi, rdi, rbp, rsp, r8, r9, r10, r11, r12, r13, r14, r15, .. } =
+        tracee.registers()?;
+    Ok([rip, eflags & !FLAGS_OF_TRACING, rax, rbx, rcx, rdx, rsi, rdi, rbp, rsp, r8, r9, r10, r11, r12, r13, r14, r15])
+}
+
+fn vectors_of(tracee: Tracee) -> Result<Vectors, Halt> {
+    // SAFETY: this request writes that structure.
+    unsafe { tracee.fetch(libc::PTRACE_GETFPREGS as _, 0) }
+}
