@@ -4,37 +4,32 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use grudge_linux::tasks;
-use grudge_workloads::client::{Connect, Role};
+use grudge_workloads::client::Role;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::node::Node;
-use super::roles;
+use super::role_poll::Answers;
 use super::tail::Tail;
 
 /// Interval between two reads of the files.
 pub(crate) const READ_INTERVAL: Duration = Duration::from_millis(20);
-/// Interval between two requests for roles.
-const ASK_INTERVAL: Duration = Duration::from_millis(250);
 /// The beginning of the line that a new leader writes.
 const LEADER_PREFIX: &str = "leading ";
 
-/// Starts counting changes of leader, and goes on until the receiver is dropped. Each group has a leader of its own.
-pub(crate) fn begin(groups: Vec<Vec<Node>>, events: Vec<PathBuf>, connect: Arc<dyn Connect>) -> watch::Receiver<u64> {
+/// Starts counting the changes of leader in these files of events, and goes on until the receiver is dropped.
+pub(super) fn of_events(files: &[PathBuf]) -> watch::Receiver<u64> {
     let (count, receiver) = watch::channel(0);
-    if events.is_empty() {
-        for nodes in groups {
-            tasks::spawn(ask(nodes, Arc::clone(&connect), count.clone()));
-        }
-    } else {
-        let tails = events.into_iter().map(Tail::at_its_end).collect();
-        tasks::spawn(read(tails, count));
-    }
+    tasks::spawn(read(files.iter().cloned().map(Tail::at_its_end).collect(), count));
+    receiver
+}
 
+/// Does the same for the answers of nodes. Each group of their indices has a leader of its own.
+pub(super) fn of_answers(groups: Vec<Vec<usize>>, answers: watch::Receiver<Answers>) -> watch::Receiver<u64> {
+    let (count, receiver) = watch::channel(0);
+    tasks::spawn(follow(groups, answers, count));
     receiver
 }
 
@@ -58,26 +53,26 @@ fn count_leader_events(tail: &mut Tail) -> u64 {
 }
 
 /// Counts the nodes that newly report to be the leader.
-async fn ask(nodes: Vec<Node>, connect: Arc<dyn Connect>, count: watch::Sender<u64>) {
-    let nodes: Vec<&Node> = nodes.iter().collect();
-    let mut last: Option<BTreeSet<usize>> = None;
-
+async fn follow(groups: Vec<Vec<usize>>, mut answers: watch::Receiver<Answers>, count: watch::Sender<u64>) {
+    let mut last_leaders: Vec<Option<BTreeSet<usize>>> = vec![None; groups.len()];
     loop {
-        let roles = roles::roles(&nodes, connect.as_ref()).await;
-        let leaders: BTreeSet<usize> =
-            roles.iter().enumerate().filter(|(_, role)| **role == Ok(Role::Leader)).map(|(index, _)| index).collect();
+        let latest = answers.borrow_and_update().clone();
+        for (group, last) in groups.iter().zip(&mut last_leaders) {
+            let leaders: BTreeSet<usize> =
+                group.iter().copied().filter(|node| latest[*node] == Some(Ok(Role::Leader))).collect();
 
-        // Between two leaders there is none. If the same node leads again afterwards, it does not count as new.
-        if !leaders.is_empty() {
-            let new = last.as_ref().map_or(0, |last| leaders.difference(last).count() as u64);
-            if new > 0 {
-                count.send_modify(|count| *count += new);
+            // Between two leaders there is none. If the same node leads again afterwards, it does not count as new.
+            if !leaders.is_empty() {
+                let new = last.as_ref().map_or(0, |last| leaders.difference(last).count() as u64);
+                if new > 0 {
+                    count.send_modify(|count| *count += new);
+                }
+                *last = Some(leaders);
             }
-            last = Some(leaders);
         }
 
         tokio::select! {
-            () = sleep(ASK_INTERVAL) => {}
+            Ok(()) = answers.changed() => {}
             () = count.closed() => return,
         }
     }

@@ -13,6 +13,7 @@ pub mod doctor;
 mod error;
 mod event;
 pub mod exit;
+pub mod file_writes;
 mod formation;
 pub mod last_words;
 mod launch;
@@ -26,6 +27,7 @@ pub(crate) mod peer_connections;
 pub(crate) mod process;
 pub mod ready;
 pub mod recorder;
+pub(crate) mod role_poll;
 pub(crate) mod roles;
 mod shared_state;
 mod spec;
@@ -346,6 +348,7 @@ fn node_locations(spec: &ClusterSpec) -> Result<Vec<NodeLocation>, ClusterError>
 /// Returns the observer of nodes that are started like this. Only replicas of `built_in` protocols write events.
 fn observer_of(starts: &[NodeStart], built_in: bool, connect: &Arc<dyn Connect>) -> NodeObserver {
     NodeObserver {
+        poll: role_poll::RolePoll::default(),
         nodes: starts.iter().map(|start| start.node.clone()).collect(),
         connect: Arc::clone(connect),
         system: None,

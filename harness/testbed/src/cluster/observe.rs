@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use grudge_linux::simulation::{self, Subscription, Topic};
 use grudge_workloads::client::{Connect, Role};
 use tokio::time::sleep;
 
+use super::file_writes::FileWrites;
 use super::node::Node;
 use super::roles;
 use super::tail::Tail;
@@ -31,8 +31,7 @@ pub(crate) fn wait_for_condition(
     match countdown.observation() {
         Observation::Log(_) => {
             let (names, paths): (Vec<String>, Vec<PathBuf>) = nodes.map(|(node, path)| (node.name, path)).unzip();
-            let writes =
-                simulation::is_inside().then(|| Subscription::new(Topic::Writes(paths.clone()))).and_then(Result::ok);
+            let writes = FileWrites::to(paths.clone());
 
             let logs = names.into_iter().zip(paths.into_iter().map(Tail::at_its_end)).collect();
             Box::pin(wait_for_log_line(countdown, logs, writes))
@@ -47,11 +46,7 @@ pub(crate) fn wait_for_condition(
 }
 
 /// Reads the logs again after each of the `writes` of a simulated world, and otherwise at intervals.
-async fn wait_for_log_line(
-    mut countdown: Countdown,
-    mut logs: Vec<(String, Tail)>,
-    writes: Option<Subscription>,
-) -> String {
+async fn wait_for_log_line(mut countdown: Countdown, mut logs: Vec<(String, Tail)>, writes: FileWrites) -> String {
     loop {
         for (name, log) in &mut logs {
             for line in log.new_lines().lines() {
@@ -61,9 +56,8 @@ async fn wait_for_log_line(
             }
         }
 
-        match &writes {
-            Some(writes) if writes.next().await.is_ok() => {}
-            _ => sleep(READ_INTERVAL).await,
+        if !writes.next().await {
+            sleep(READ_INTERVAL).await;
         }
     }
 }

@@ -20,6 +20,7 @@ use super::NodeCondition;
 use super::maelstrom::Router;
 use super::node::{Crash, Node};
 use super::process::Crashes;
+use super::role_poll::{Answers, RolePoll};
 use super::{leader_changes, observe, roles};
 use crate::system::{NamedRole, SecretMask, System};
 
@@ -44,6 +45,7 @@ pub struct NodeObserver {
     pub mask: SecretMask,
     /// The nodes' files of events, in order; none for external systems.
     pub(crate) events: Vec<PathBuf>,
+    pub(crate) poll: RolePoll,
 }
 
 impl NodeObserver {
@@ -80,12 +82,29 @@ impl NodeObserver {
     /// Starts counting how often a node becomes leader.
     #[must_use]
     pub fn leaders(&self) -> watch::Receiver<u64> {
-        let mut groups: BTreeMap<Option<&String>, Vec<Node>> = BTreeMap::new();
-        for (index, node) in self.nodes.iter().enumerate() {
-            groups.entry(self.group_of(index).map(|group| &group.name)).or_default().push(node.clone());
+        match self.events.is_empty() {
+            true => leader_changes::of_answers(self.groups(), self.follow_roles()),
+            false => leader_changes::of_events(&self.events),
         }
+    }
 
-        leader_changes::begin(groups.into_values().collect(), self.events.clone(), Arc::clone(&self.connect))
+    /// Asks the nodes for their roles less often while one leads. A new leader beside it may then be noticed late.
+    pub fn ask_less_often(&self) {
+        self.poll.relax();
+    }
+
+    /// Returns the nodes' latest answers to the question for their roles.
+    pub(super) fn follow_roles(&self) -> watch::Receiver<Answers> {
+        self.poll.follow(&self.nodes, &self.groups(), &self.connect)
+    }
+
+    /// Returns the indices of the nodes of each group, and of those that are in none.
+    fn groups(&self) -> Vec<Vec<usize>> {
+        let mut groups: BTreeMap<Option<&String>, Vec<usize>> = BTreeMap::new();
+        for index in 0..self.nodes.len() {
+            groups.entry(self.group_of(index).map(|group| &group.name)).or_default().push(index);
+        }
+        groups.into_values().collect()
     }
 
     /// Waits from now on until a node meets the condition, and returns its name.

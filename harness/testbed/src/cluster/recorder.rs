@@ -4,17 +4,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::path::Path;
-use std::pin::pin;
 use std::time::Duration;
 
 use anyhow::Result;
-use futures::{Stream, StreamExt, stream};
 use grudge_nodes::runtime::events;
+use grudge_workloads::client::Role;
 use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 
+use super::file_writes::FileWrites;
 use super::last_words::is_alarming;
-use super::roles::roles;
+use super::role_poll::Answers;
 use super::tail::Tail;
 use super::{NodeEvent, NodeEventKind, NodeObserver};
 use crate::store::lanes::{LaneEvent, LaneKind, LaneWriter};
@@ -23,8 +23,6 @@ use crate::store::lanes::{LaneEvent, LaneKind, LaneWriter};
 const READ_INTERVAL: Duration = Duration::from_millis(100);
 /// The least pause after a read, as a multiple of the time that the read has taken.
 const IDLE_FACTOR: u32 = 9;
-/// Pause between two questions for the roles of nodes that write no events.
-const ASK_INTERVAL: Duration = Duration::from_millis(500);
 /// The largest number of log lines that are taken from one node at one read.
 const MAX_LINES: usize = 8;
 /// The largest number of errors that are taken beyond these.
@@ -56,16 +54,22 @@ pub async fn record(
     // Events are read from their beginning, since they have the roles that the nodes took before the run.
     let mut event_files: Vec<_> = observer.events.iter().cloned().map(Tail::from_its_start).collect();
 
+    let writes = FileWrites::to(observer.logs.iter().chain(&observer.events).cloned());
+    let mut has_read = false;
     let mut ticks = interval(READ_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut answers = pin!(asked_roles(observer).fuse());
+
+    // Nodes that write events need not be asked.
+    let mut poll = observer.events.is_empty().then(|| observer.follow_roles());
+    poll.iter_mut().for_each(watch::Receiver::mark_changed);
     let mut last_roles = BTreeMap::new();
 
     loop {
         let mut new = Vec::new();
         tokio::select! {
-            due = ticks.tick() => {
-                live.send_modify(|live| live.longest_stall = live.longest_stall.max(due.elapsed()));
+            delay = next_read(&mut ticks, has_read.then_some(&writes)) => {
+                has_read = true;
+                live.send_modify(|live| live.longest_stall = live.longest_stall.max(delay));
 
                 let now = start.elapsed();
                 new.extend(event_files.iter_mut().zip(&names).flat_map(|(tail, node)| replica_events(tail, now, node)));
@@ -78,7 +82,7 @@ pub async fn record(
                 }
             }
 
-            Some(roles) = answers.next() => {
+            Some(roles) = next_roles(&mut poll) => {
                 for (node, role) in names.iter().zip(roles) {
                     let has_changed = last_roles.insert(node, role.clone()).as_ref() != Some(&role);
                     if has_changed && let Some(role) = role {
@@ -97,6 +101,17 @@ pub async fn record(
 
         lanes.file.append(new)?;
     }
+}
+
+/// Waits for the next tick, and then for one of the `writes` if they are reported. Returns how late the tick was.
+async fn next_read(ticks: &mut Interval, writes: Option<&FileWrites>) -> Duration {
+    let delay = ticks.tick().await.elapsed();
+    if let Some(writes) = writes
+        && writes.next().await
+    {
+        ticks.reset();
+    }
+    delay
 }
 
 /// The file of the lanes, and the logs that are copied to it.
@@ -126,17 +141,16 @@ impl Drop for Lanes<'_> {
     }
 }
 
-/// Asks all nodes for their roles repeatedly. The stream ends at once if nodes write events, or have no roles.
-fn asked_roles(observer: &NodeObserver) -> impl Stream<Item = Vec<Option<NodeEventKind>>> {
-    stream::unfold(Duration::ZERO, move |pause| async move {
-        sleep(pause).await;
-        let asked: Vec<_> = observer.nodes().iter().filter(|_| observer.events.is_empty()).collect();
-        let answers = roles(&asked, &*observer.connect).await.into_iter();
-        let kinds: Vec<_> =
-            answers.map(|answer| answer.map_or(Some(NodeEventKind::Unreachable), NodeEventKind::of_answer)).collect();
+/// Waits for new answers to the question for the nodes' roles, and returns what each shows. Without a poll, none come.
+async fn next_roles(poll: &mut Option<watch::Receiver<Answers>>) -> Option<Vec<Option<NodeEventKind>>> {
+    let answers = poll.as_mut()?;
+    answers.changed().await.ok()?;
 
-        if kinds.iter().all(Option::is_none) { None } else { Some((kinds, ASK_INTERVAL)) }
-    })
+    let kind = |answer: &Result<Role, String>| match answer {
+        Ok(role) => NodeEventKind::of_answer(*role),
+        Err(_) => Some(NodeEventKind::Unreachable),
+    };
+    Some(answers.borrow_and_update().iter().map(|answer| answer.as_ref().and_then(kind)).collect())
 }
 
 /// Returns the row of an event that was noticed at this time of the run.

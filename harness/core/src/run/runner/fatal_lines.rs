@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use grudge_testbed::cluster::exit::SHUTDOWN_TIME;
+use grudge_testbed::cluster::file_writes::FileWrites;
 use grudge_testbed::cluster::tail::Tail;
 use grudge_testbed::cluster::{Crash, LastWords, NodeObserver, last_words, log_text};
 use grudge_testbed::console::names::shortened;
@@ -32,7 +33,10 @@ const MAX_LINE_CHARS: usize = 300;
 const MAX_LAST_READS: u64 = 1_000;
 
 /// Follows the logs of all nodes from their beginning.
-pub(super) struct LogWatch(Arc<Mutex<LogSearch>>);
+pub(super) struct LogWatch {
+    search: Arc<Mutex<LogSearch>>,
+    writes: FileWrites,
+}
 
 struct LogSearch {
     system: Arc<System>,
@@ -56,23 +60,25 @@ impl LogWatch {
         let logs = observer.names().into_iter().zip(tails).collect();
         let system = observer.system.clone()?;
 
+        let writes = FileWrites::to(observer.logs.clone());
         let mut search = LogSearch { system, mask: observer.mask.clone(), logs, found: Vec::new() };
         search.read(None);
-        Some(LogWatch(Arc::new(Mutex::new(search))))
+        Some(LogWatch { search: Arc::new(Mutex::new(search)), writes })
     }
 
     fn lock(&self) -> MutexGuard<'_, LogSearch> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.search)
     }
 
     /// Reads the logs until the future is dropped. The run has begun at `start`.
     pub(super) async fn follow(&self, start: Instant) -> Infallible {
         loop {
+            self.writes.next().await;
             sleep(READ_INTERVAL).await;
 
             // Nodes that log each message would otherwise keep the runner from its operations.
-            let watch = LogWatch(Arc::clone(&self.0));
-            drop(tokio::task::spawn_blocking(move || watch.lock().read(Some(start.elapsed()))).await);
+            let search = Arc::clone(&self.search);
+            drop(tokio::task::spawn_blocking(move || lock(&search).read(Some(start.elapsed()))).await);
         }
     }
 
@@ -95,6 +101,10 @@ impl LogWatch {
     pub(super) fn judge(&self, outcome: &RunOutcome) -> Option<CheckRecord> {
         self.lock().judge(outcome)
     }
+}
+
+fn lock(search: &Mutex<LogSearch>) -> MutexGuard<'_, LogSearch> {
+    search.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl LogSearch {

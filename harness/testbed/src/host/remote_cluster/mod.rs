@@ -18,6 +18,7 @@ use super::agent_client::Agent;
 use super::messages::{AgentCommand, AgentResponse, StartNode};
 use super::{Handshake, HostError};
 use crate::cluster::process::Crashes;
+use crate::cluster::role_poll::RolePoll;
 use crate::cluster::start::{self, NodeLocation, NodeStart, starts};
 use crate::cluster::{ClusterError, ClusterSpec, Node, NodeObserver, ready};
 use crate::fault::targets::Resolved;
@@ -120,8 +121,18 @@ impl RemoteCluster {
         let mask = spec.system.log_mask();
         let roles = spec.system.named_roles(spec.nodes);
         let system = Some(Arc::new(spec.system));
-        let observer =
-            NodeObserver { nodes, system, roles, router: None, connect: spec.connect, crashes, logs, mask, events };
+        let observer = NodeObserver {
+            nodes,
+            system,
+            roles,
+            router: None,
+            connect: spec.connect,
+            crashes,
+            logs,
+            mask,
+            events,
+            poll: RolePoll::default(),
+        };
         tokio::select! {
             served = ready::serving(&observer, spec.patience) => served?,
             lost = first_lost(&agents) => return Err(lost.into()),
