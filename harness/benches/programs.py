@@ -1,16 +1,19 @@
 """Measures the simulation of programs.
 
-    programs.py GRUDGE speed [SYSTEM ...]      simulated seconds for each CPU second
+    programs.py GRUDGE speed [TEST ...]        simulated seconds for each CPU second
     programs.py GRUDGE repeat [SYSTEM ...]     runs seeds with all faults twice, and compares their histories
     programs.py GRUDGE museum [ROW ...]        searches a seed for each row, repeats it, and runs its control
 
-A SYSTEM is a name or a file, with further options of `grudge sim` in the same argument.
+A TEST or SYSTEM is a name or a file, with further options of `grudge sim` in the same argument. The usual tests are those
+in `simulated/`. `museum` prints the values of the table `[museum.simulated.found]` in `harness/suites/museum.toml`.
 """
 
 import argparse
 import json
-import resource
+import math
+import os
 import shlex
+import shutil
 import subprocess
 import tempfile
 import zlib
@@ -23,7 +26,7 @@ from typing import Any
 
 MUSEUM = Path(__file__).parent / "../museum"
 
-TIMED = ["etcd --nodes 3", "nats-kv --nodes 3", "zookeeper --nodes 3", "postgres", "redis"]
+TIMED = sorted(str(test) for test in Path(__file__).with_name("simulated").glob("*.toml"))
 REPEATED = ["etcd", "etcd@3.5.1", "nats", "redis-sentinel", "zookeeper", "postgres", "pysyncobj", "antietcd", "raft"]
 
 
@@ -34,6 +37,7 @@ class Run:
     results: dict[str, Any] | None
     error: str
     history: int
+    cpu_seconds: float
 
     @property
     def verdict(self) -> str:
@@ -49,39 +53,52 @@ class Run:
 
     @property
     def reason(self) -> str:
-        return " ".join((self.results.get("reason", "") if self.results else self.error).split())[:300]
+        if not self.results:
+            return " ".join(self.error.split())[:300]
+
+        explanation = self.results.get("reason") or self.results.get("witness", {}).get("reason", "")
+        return " ".join(f"{(self.results.get('triage') or {}).get('shape', '')}: {explanation}".split())[:300]
 
     def shows_its_row(self) -> bool:
         return bool(self.results and self.results.get("museum", {}).get("outcome") == "shown")
 
 
-def simulate(grudge: str, test: str, seed: int) -> Run:
+def execute(line: list[str]) -> tuple[str, str, float]:
+    """Returns the output of a command, its errors, and the CPU seconds of all its processes."""
+    with tempfile.TemporaryFile("w+") as output, tempfile.TemporaryFile("w+") as errors:
+        process = subprocess.Popen(line, stdout=output, stderr=errors)
+        _, process.returncode, usage = os.wait4(process.pid, 0)
+
+        output.seek(0)
+        errors.seek(0)
+        return output.read(), errors.read(), usage.ru_utime + usage.ru_stime
+
+
+def simulate(options: argparse.Namespace, test: str, seed: int, keeps: bool = False) -> Run:
+    """Makes one run. With `keeps`, its folder is moved to `--keep` unless it is valid."""
     with tempfile.TemporaryDirectory() as store:
-        line = [grudge, "sim", "--programs", *shlex.split(test), "--seed", str(seed), "--store", store, "--json"]
-        ended = subprocess.run(line, capture_output=True, text=True, check=False)
-        if not ended.stdout:
-            return Run(None, ended.stderr, 0)
+        line = [options.grudge, "sim", "--programs", *shlex.split(test), "--seed", str(seed), "--store", store]
+        output, errors, seconds = execute([*line, "--json"])
+        if not output:
+            return Run(None, errors, 0, seconds)
 
-        history = next(Path(store).glob("*/latest/history.csv")).read_bytes()
-        return Run(json.loads(ended.stdout), "", zlib.crc32(history))
-
-
-def cpu_seconds() -> float:
-    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return usage.ru_utime + usage.ru_stime
+        folder = next(Path(store).glob("*/latest")).resolve()
+        run = Run(json.loads(output), "", zlib.crc32((folder / "history.csv").read_bytes()), seconds)
+        if keeps and options.keep and run.verdict != "valid":
+            shutil.move(folder, tempfile.mkdtemp(prefix=f"{folder.parent.name}-{seed}-", dir=options.keep))
+        return run
 
 
-def speed(options: argparse.Namespace, system: str) -> Iterator[str]:
+def speed(options: argparse.Namespace, test: str) -> Iterator[str]:
     """Counts all that the command does, from the start of the cluster to the report."""
     simulated, calls, used = 0.0, 0, 0.0
     for seed in range(options.seeds):
-        before = cpu_seconds()
-        run = simulate(options.grudge, f"{system} --time 60s --rate 20", seed)
+        run = simulate(options, test, seed)
         if run.results:
             runs = 2 if "has-repeated" in run.world else 1
             simulated += runs * run.world["seconds"]
             calls += runs * run.world["calls"]
-            used += cpu_seconds() - before
+            used += run.cpu_seconds
 
     if not simulated:
         yield f"does not run: {run.reason}"
@@ -93,12 +110,12 @@ def repeat(options: argparse.Namespace, system: str) -> Iterator[str]:
     verdicts: Counter[str] = Counter()
     different = 0
     for seed in range(options.seeds):
-        first = simulate(options.grudge, f"{system} --faults all", seed)
+        first = simulate(options, f"{system} --faults all", seed, keeps=True)
         verdicts[first.verdict] += 1
         if first.verdict != "valid":
             yield f"seed {seed} is {first.verdict}: {first.reason}"
 
-        if simulate(options.grudge, f"{system} --faults all", seed).identity != first.identity:
+        if simulate(options, f"{system} --faults all", seed).identity != first.identity:
             different += 1
             yield f"seed {seed} DIFFERS"
     yield f"{options.seeds - different} of {options.seeds} seeds are the same twice; {dict(verdicts)}"
@@ -106,20 +123,21 @@ def repeat(options: argparse.Namespace, system: str) -> Iterator[str]:
 
 def museum(options: argparse.Namespace, row: str) -> Iterator[str]:
     for seed in range(options.seeds):
-        found = simulate(options.grudge, row, seed)
+        found = simulate(options, row, seed)
         if found.shows_its_row():
             break
     else:
         yield f"not found in {options.seeds} seeds; the last is {found.verdict}: {found.reason}"
         return
 
-    same = sum(simulate(options.grudge, row, seed).identity == found.identity for _ in range(options.repeats))
-    yield f"found with seed {seed}, the same in {same} of {options.repeats} repetitions"
+    same = sum(simulate(options, row, seed).identity == found.identity for _ in range(options.repeats))
 
     control = f"{row} {(found.results or {})['museum']['row']['control']}"
-    controls = [simulate(options.grudge, control, seed) for seed in range(options.controls)]
-    yield f"{sum(run.verdict == 'valid' for run in controls)} of {options.controls} controls are clean"
-    yield from (f"control {seed}: {run.reason}" for seed, run in enumerate(controls) if run.verdict != "valid")
+    controls = [simulate(options, control, number, keeps=True) for number in range(options.controls)]
+    clean = sum(run.verdict == "valid" for run in controls)
+
+    yield f"{{ seed = {seed}, seconds = {math.ceil(found.cpu_seconds)}, repeated = {same}, clean = {clean} }}"
+    yield from (f"control {number}: {run.reason}" for number, run in enumerate(controls) if run.verdict != "valid")
 
 
 def main() -> None:
@@ -137,6 +155,7 @@ def main() -> None:
     parser.add_argument("--repeats", type=int, default=10, help="the repetitions of a row that was found")
     parser.add_argument("--controls", type=int, default=20, help="the seeds of its control")
     parser.add_argument("--jobs", type=int, default=1, help="the systems or rows at a time; not for `speed`")
+    parser.add_argument("--keep", type=Path, help="a folder for the runs of systems and controls that are not valid")
     options = parser.parse_intermixed_args()
 
     measure, usual_subjects, usual_seeds = modes[options.mode]

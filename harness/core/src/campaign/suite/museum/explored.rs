@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::Exhibit;
+use super::{Exhibit, check_names};
 
 /// The table `[museum.explored]` of a suite file. The suite does not measure it, since that takes hours.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -23,15 +23,7 @@ pub struct ExploredRows {
 impl ExploredRows {
     /// Fails if it names a row that does not exist, or one row twice.
     pub(super) fn check(&self, rows: &[Exhibit]) -> Result<(), String> {
-        let mut names = self.found.keys().chain(&self.missed);
-        if let Some(unknown) = names.find(|name| !rows.iter().any(|row| row.name == **name)) {
-            return Err(format!("`explored` names `{unknown}`, which is no row"));
-        }
-
-        match self.missed.iter().find(|name| self.found.contains_key(*name)) {
-            Some(both) => Err(format!("`explored` has `{both}` under both `found` and `missed`")),
-            None => Ok(()),
-        }
+        check_names("explored", self.found.keys(), &self.missed, rows)
     }
 
     /// Returns the cell of a row on the page.

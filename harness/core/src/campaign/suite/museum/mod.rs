@@ -8,11 +8,12 @@
 mod explored;
 mod page;
 pub(crate) mod planted;
+mod simulated;
 mod tally;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -26,6 +27,7 @@ pub use explored::ExploredRows;
 pub(super) use grudge_testbed::spec::exhibit::ExhibitFiles;
 pub use grudge_testbed::spec::exhibit::{Exhibit, ExhibitKind, PublicReport, RunRole};
 use grudge_testbed::store::{self, RunFolder};
+pub use simulated::SimulatedRows;
 pub use tally::MuseumRun;
 
 /// The table `[museum]` of a suite file.
@@ -48,6 +50,8 @@ pub struct MuseumSettings {
     pub out_of_reach: Vec<MissedReport>,
     /// What a search finds without the scripts.
     pub explored: Option<ExploredRows>,
+    /// What the simulation of their programs finds.
+    pub simulated: Option<SimulatedRows>,
 }
 
 /// A report that was tried, and not found again.
@@ -75,6 +79,9 @@ pub struct Museum {
     /// What a search finds without the scripts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explored: Option<ExploredRows>,
+    /// What the simulation of their programs finds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub simulated: Option<SimulatedRows>,
     /// The machine, and how many tests it has run at a time; empty before the suite is run.
     pub machine: String,
     /// Set if the suite was run under `--sim`.
@@ -106,17 +113,36 @@ impl MuseumSettings {
         if let Some(explored) = &self.explored {
             explored.check(&rows)?;
         }
+        if let Some(simulated) = &self.simulated {
+            simulated.check(&rows)?;
+        }
 
-        let out_of_reach = self.out_of_reach.clone();
-        let explored = self.explored.clone();
         Ok(Museum {
             allowed_misses: self.runs - self.hits,
             rows,
-            out_of_reach,
-            explored,
+            out_of_reach: self.out_of_reach.clone(),
+            explored: self.explored.clone(),
+            simulated: self.simulated.clone(),
             machine: String::new(),
             is_simulated: false,
         })
+    }
+}
+
+/// Fails if a table of measurements names a row that does not exist, or has one row as both found and missed.
+fn check_names<'a>(
+    table: &str,
+    mut found: impl Iterator<Item = &'a String> + Clone,
+    missed: &'a BTreeSet<String>,
+    rows: &[Exhibit],
+) -> Result<(), String> {
+    if let Some(unknown) = found.clone().chain(missed).find(|name| !rows.iter().any(|row| row.name == **name)) {
+        return Err(format!("`{table}` names `{unknown}`, which is no row"));
+    }
+
+    match found.find(|name| missed.contains(*name)) {
+        Some(both) => Err(format!("`{table}` has `{both}` under both `found` and `missed`")),
+        None => Ok(()),
     }
 }
 

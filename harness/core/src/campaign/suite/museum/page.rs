@@ -6,7 +6,7 @@ use grudge_testbed::console::names::distinct;
 use grudge_testbed::console::names::{counted, quoted};
 
 use super::tally::Tally;
-use super::{Exhibit, ExhibitKind, ExploredRows, MissedReport, Museum, PublicReport, RunRole};
+use super::{Exhibit, ExhibitKind, MissedReport, Museum, PublicReport, RunRole};
 use crate::campaign::suite::report::SuiteReport;
 use crate::campaign::suite::row::TestRow;
 
@@ -48,10 +48,16 @@ pub(super) fn markdown(museum: &Museum, report: &SuiteReport) -> String {
         museum.machine,
     );
 
-    let mut header = format!("{TITLES}\n{ALIGNMENTS}");
-    if let Some(explored) = &museum.explored {
-        header = format!("{TITLES} without script |\n{ALIGNMENTS}---:|");
-        let _ = write!(page, "\n{}\n", explored.method(&rows));
+    let mut titles = TITLES.to_owned();
+    let mut alignments = ALIGNMENTS.to_owned();
+    let copied_columns = [
+        museum.explored.as_ref().map(|explored| ("without script", explored.method(&rows))),
+        museum.simulated.as_ref().map(|simulated| ("in simulation", simulated.method(&rows))),
+    ];
+    for (title, method) in copied_columns.into_iter().flatten() {
+        let _ = write!(titles, " {title} |");
+        alignments.push_str("---:|");
+        let _ = write!(page, "\n{method}\n");
     }
 
     let sections = [
@@ -60,9 +66,9 @@ pub(super) fn markdown(museum: &Museum, report: &SuiteReport) -> String {
     ];
     for (kind, title, meaning) in sections {
         let of_kind = rows.iter().filter(|row| row.kind == kind);
-        let lines: String = of_kind.map(|row| line(row, &report.tests, museum.explored.as_ref())).collect();
+        let lines: String = of_kind.map(|row| line(row, &report.tests, museum)).collect();
         if !lines.is_empty() {
-            let _ = write!(page, "\n## {title}\n\n{meaning}\n\n{header}\n{lines}");
+            let _ = write!(page, "\n## {title}\n\n{meaning}\n\n{titles}\n{alignments}\n{lines}");
         }
     }
 
@@ -96,7 +102,7 @@ pub(super) fn description(exhibit: &Exhibit) -> String {
 }
 
 /// Renders the line of a row.
-fn line(exhibit: &Exhibit, tests: &[TestRow], explored: Option<&ExploredRows>) -> String {
+fn line(exhibit: &Exhibit, tests: &[TestRow], museum: &Museum) -> String {
     let hits = Tally::of(exhibit, RunRole::Test, tests);
     let controls = Tally::of(exhibit, RunRole::Control, tests);
     let share = |tally: &Tally| format!("{} of {}", tally.successes.len(), tally.runs);
@@ -109,7 +115,8 @@ fn line(exhibit: &Exhibit, tests: &[TestRow], explored: Option<&ExploredRows>) -
         code(&exhibit.control),
         share(&controls),
     ];
-    cells.extend(explored.map(|explored| explored.cell(&exhibit.name)));
+    cells.extend(museum.explored.as_ref().map(|explored| explored.cell(&exhibit.name)));
+    cells.extend(museum.simulated.as_ref().map(|simulated| simulated.cell(&exhibit.name)));
     format!("| {} |\n", cells.join(" | "))
 }
 
