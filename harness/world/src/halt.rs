@@ -21,8 +21,8 @@ pub enum Halt {
     },
     /// A thread does not stop, so no other can run.
     #[error(
-        "{place} has run for {} s without a system call, last at {address}; if it waits for another thread in a long \
-         loop, or in one that counts its rounds, that thread never gets its turn",
+        "{place} has run for {} s without a system call, last at {address}; either nothing has ended its loop, or \
+         that is too long or counts its rounds, so that no other thread has had a turn",
         limit.as_secs()
     )]
     Spinning {

@@ -86,7 +86,7 @@ impl World {
                 Some(Stop::Edge) => quick_poll::reveal(tracee)?,
                 Some(Stop::Signal(libc::SIGSTOP)) if std::mem::take(&mut self.thread_mut(id).is_to_be_stopped) => {}
                 Some(stop) => return Ok(Arrival::At(stop)),
-                None if !can_be_interrupted => continue,
+                None if !can_be_interrupted || !spin::can_examine(tracee)? => continue,
                 None => match self.look_for_cycle(id)? {
                     Finding::Spins(cycle) => return Ok(Arrival::In(cycle)),
                     Finding::Stops(stop) => return Ok(Arrival::At(stop)),
@@ -109,7 +109,8 @@ impl World {
     fn show_clocks(&self, id: ThreadId) {
         let process = self.process(self.thread(id).process);
         let read = |clock| self.read_clock(process.machine, clock);
-        process.image.vdso.show(read(ClockKind::Monotonic), read(ClockKind::Wall), self.is_harness(process.machine));
+        let is_free = self.is_harness(process.machine);
+        process.image.vdso.show(read(ClockKind::Monotonic), read(ClockKind::Wall), is_free, self.thread(id).idle_calls);
     }
 
     /// Waits for the next stop of the running thread, unless it is stuck.

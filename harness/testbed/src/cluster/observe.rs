@@ -56,7 +56,7 @@ async fn wait_for_log_line(mut countdown: Countdown, mut logs: Vec<(String, Tail
             }
         }
 
-        if !writes.next().await {
+        if logs.iter().any(|(_, log)| log.has_more()) || !writes.next().await {
             sleep(READ_INTERVAL).await;
         }
     }

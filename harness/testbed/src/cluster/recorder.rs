@@ -55,7 +55,7 @@ pub async fn record(
     let mut event_files: Vec<_> = observer.events.iter().cloned().map(Tail::from_its_start).collect();
 
     let writes = FileWrites::to(observer.logs.iter().chain(&observer.events).cloned());
-    let mut has_read = false;
+    let mut has_read_all = false;
     let mut ticks = interval(READ_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
@@ -67,13 +67,13 @@ pub async fn record(
     loop {
         let mut new = Vec::new();
         tokio::select! {
-            delay = next_read(&mut ticks, has_read.then_some(&writes)) => {
-                has_read = true;
+            delay = next_read(&mut ticks, has_read_all.then_some(&writes)) => {
                 live.send_modify(|live| live.longest_stall = live.longest_stall.max(delay));
 
                 let now = start.elapsed();
                 new.extend(event_files.iter_mut().zip(&names).flat_map(|(tail, node)| replica_events(tail, now, node)));
                 new.extend(lanes.new_log_lines());
+                has_read_all = !lanes.logs.iter().chain(&event_files).any(Tail::has_more);
 
                 // The runner shares this task, so a flood of lines must leave it most of the time.
                 let busy = start.elapsed() - now;

@@ -18,16 +18,18 @@ pub struct Tail {
     /// The end of the last complete line. The rest is read again until it is complete: a restarted writer cuts off a
     /// line that a kill left incomplete.
     read: u64,
+    /// Set if the last read has ended at its limit.
+    has_more: bool,
 }
 
 impl Tail {
     pub(super) fn at_its_end(path: PathBuf) -> Tail {
         let read = path.metadata().map_or(0, |file| file.len());
-        Tail { path, read }
+        Tail { path, read, has_more: false }
     }
 
     pub fn from_its_start(path: PathBuf) -> Tail {
-        Tail { path, read: 0 }
+        Tail { path, read: 0, has_more: false }
     }
 
     /// Returns the complete lines that were appended since the last call, up to a limit. An error is logged, and gives
@@ -41,6 +43,11 @@ impl Tail {
                 String::new()
             }
         }
+    }
+
+    /// Returns true if the last read has left lines for the next.
+    pub fn has_more(&self) -> bool {
+        self.has_more
     }
 
     /// Returns the number of reads that reach the present end of the file, if its lines are short.
@@ -68,6 +75,7 @@ impl Tail {
 
         // The file may have been truncated since the last read.
         self.read = self.read.min(length);
+        self.has_more = length - self.read > MAX_READ_BYTES;
         if length == self.read {
             return Ok(Vec::new());
         }

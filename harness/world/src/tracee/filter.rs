@@ -72,12 +72,22 @@ fn answer(action: u32) -> u64 {
     instruction(libc::BPF_RET | libc::BPF_K, [0, 0], action)
 }
 
-/// Returns the instructions that take an action if all these fields have these values, and otherwise go on.
-fn rule(fields: &[(u32, u32)], action: u32) -> Vec<u64> {
+/// A condition on the field at some offset.
+#[derive(Clone, Copy)]
+enum Field {
+    Is(u32, u32),
+    IsNot(u32, u32),
+}
+
+/// Returns the instructions that take an action if all these conditions hold, and otherwise go on.
+fn rule(fields: &[Field], action: u32) -> Vec<u64> {
     let mut rule = Vec::new();
-    for (index, (offset, value)) in fields.iter().enumerate() {
+    for (index, field) in fields.iter().enumerate() {
         let rest = 2 * (fields.len() - index) - 1;
-        rule.extend([load(*offset), compare(*value, [0, rest])]);
+        rule.extend(match *field {
+            Field::Is(offset, value) => [load(offset), compare(value, [0, rest])],
+            Field::IsNot(offset, value) => [load(offset), compare(value, [rest, 0])],
+        });
     }
 
     rule.push(answer(action));
@@ -94,17 +104,19 @@ pub(super) fn program() -> Vec<u64> {
 
     // The error 0 is the result 0.
     let quick_poll = [
-        (NUMBER, Sysno::epoll_pwait.id() as u32),
-        (INSTRUCTION + UPPER, 0),
-        (argument(2), quick_poll::EVENTS),
-        (argument(3), 0),
-        (argument(4), 0),
-        (argument(4) + UPPER, 0),
+        Field::Is(NUMBER, Sysno::epoll_pwait.id() as u32),
+        Field::Is(INSTRUCTION + UPPER, 0),
+        Field::Is(argument(2), quick_poll::EVENTS),
+        Field::Is(argument(3), 0),
+        Field::Is(argument(4), 0),
+        Field::Is(argument(4) + UPPER, 0),
+        Field::IsNot(argument(5), quick_poll::MASK_BYTES),
     ];
     program.extend(rule(&quick_poll, libc::SECCOMP_RET_ERRNO));
 
     for (call, command) in UNSEEN_COMMANDS {
-        program.extend(rule(&[(NUMBER, call.id() as u32), (argument(1), command)], libc::SECCOMP_RET_ALLOW));
+        let fields = [Field::Is(NUMBER, call.id() as u32), Field::Is(argument(1), command)];
+        program.extend(rule(&fields, libc::SECCOMP_RET_ALLOW));
     }
 
     program.push(load(NUMBER));

@@ -98,6 +98,15 @@ impl Tracee {
         if address == 0 { Ok(None) } else { self.read(address).map(Some) }
     }
 
+    /// Reads some bytes. Those on a page that it does not have are zeros.
+    pub(super) fn read_mapped<const N: usize>(self, address: u64) -> [u8; N] {
+        self.read(address).unwrap_or_else(|_| {
+            let on_page: Vec<u8> =
+                self.read_array(address, N.min((PAGE - address % PAGE) as usize)).unwrap_or_default();
+            std::array::from_fn(|index| on_page.get(index).copied().unwrap_or(0))
+        })
+    }
+
     /// Reads an array, whose length the caller has limited.
     pub(crate) fn read_array<T: Plain>(self, address: u64, count: usize) -> Result<Vec<T>, Errno> {
         self.gather(&[Buffer { address, length: count * size_of::<T>() }], count)

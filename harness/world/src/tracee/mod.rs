@@ -4,6 +4,7 @@ mod counter;
 mod filter;
 mod instructions;
 mod memory;
+mod operand;
 mod processor;
 mod program;
 pub(crate) mod quick_poll;

@@ -1,26 +1,37 @@
 //! Loops in which a thread waits for another without a system call.
 //!
-//! A thread that computes for long is interrupted, and followed instruction by instruction. If its registers go through
-//! the same values again and again, only another thread can end its loop. It is then left at one fixed point of that
-//! cycle, so the real moment of the interruption leaves no trace. Any other thread goes on as if nothing had happened.
+//! A thread that computes for long is interrupted, and followed instruction by instruction. If its registers and the
+//! memory that it changes go through the same values again, only another thread can end its loop. It is then left at one
+//! fixed point of that cycle, so the real moment of the interruption leaves no trace. Any other thread goes on as if
+//! nothing had happened.
 
 use nix::libc;
 use nix::unistd::Pid;
 
+use super::operand::{self, MAX_INSTRUCTION_BYTES};
 use super::{Registers, Stop, Tracee, before_call, quick_poll, signal_bit};
 use crate::halt::Halt;
 
 /// The most instructions of a cycle.
 const MAX_LENGTH: usize = 200;
 
-/// The rounds that must be alike. A counter in memory shows in the flags within so many.
-const ROUNDS: usize = 4;
+/// The further rounds that must be like the first.
+const ROUNDS: usize = 2;
 
 /// The flags of the processor that tell of the interruption: trap and resume.
 const FLAGS_OF_TRACING: u64 = 1 << 8 | 1 << 16;
 
-/// The values of the general registers, with the address of the instruction first.
-type State = [u64; 18];
+/// A thread before one instruction.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct State {
+    address: u64,
+    /// The flags and the general registers.
+    registers: [u64; 17],
+    /// The bytes that the instruction is about to change, if it computes with them.
+    operand: [u8; 8],
+    /// Set if the program could notice a single step over it.
+    is_telling: bool,
+}
 
 /// The registers for floating-point numbers (`struct user_fpregs_struct`).
 type Vectors = [u64; 64];
@@ -39,6 +50,15 @@ pub(crate) enum Finding {
     Stops(Stop),
     /// It computes, and stands still for now.
     Computes,
+}
+
+/// Returns true unless a look at a thread would change its signals: a SIGSTOP discards a pending SIGCONT, and a single
+/// step delivers a pending SIGTRAP and forgets that it was ignored.
+pub(crate) fn can_examine(tracee: Tracee) -> Result<bool, Halt> {
+    let status = tracee.status()?;
+    let pending = status.signals("SigPnd") | status.signals("ShdPnd");
+    let trap = signal_bit(libc::SIGTRAP);
+    Ok(pending & (signal_bit(libc::SIGCONT) | trap) == 0 && status.signals("SigIgn") & trap == 0)
 }
 
 /// Asks a running thread of this process to stop with SIGSTOP.
@@ -67,7 +87,7 @@ pub(crate) fn examine(tracee: Tracee) -> Result<Finding, Halt> {
         let mut states = vec![state_of(tracee)?];
         let vectors = vectors_of(tracee)?;
         loop {
-            match step(tracee, states[states.len() - 1][0])? {
+            match step(tracee, &states[states.len() - 1])? {
                 Ok(state) if state == states[0] => break,
                 Ok(_) if states.len() == MAX_LENGTH => return Ok(Finding::Computes),
                 Ok(state) => states.push(state),
@@ -99,7 +119,7 @@ pub(crate) fn go_round(tracee: Tracee, cycle: Cycle) -> Result<Finding, Halt> {
 /// Makes so many steps from the first of these states. Returns none if each has led to the next.
 fn follow(tracee: Tracee, states: &[State], steps: usize) -> Result<Option<Finding>, Halt> {
     for (state, next) in states.iter().zip(states.iter().cycle().skip(1)).take(steps) {
-        match step(tracee, state[0])? {
+        match step(tracee, state)? {
             Ok(state) if state == *next => {}
             Ok(_) => return Ok(Some(Finding::Computes)),
             Err(finding) => return Ok(Some(finding)),
@@ -118,12 +138,9 @@ fn stepping(tracee: Tracee, work: impl FnOnce() -> Result<Finding, Halt>) -> Res
     Ok(finding)
 }
 
-/// Executes the instruction at this address, unless the program could notice the difference.
-fn step(tracee: Tracee, address: u64) -> Result<Result<State, Finding>, Halt> {
-    // `syscall`, `pushf` with or without a prefix, and the instructions that raise a trap.
-    let is_telling =
-        |code: [u8; 2]| matches!(code, [0x0f, 0x05] | [0x9c | 0xcc | 0xcd | 0xf1, _] | [0x66 | 0x48, 0x9c]);
-    if tracee.read::<[u8; 2]>(address).ok().is_none_or(is_telling) {
+/// Executes the instruction of a thread in this state, unless the program could notice the difference.
+fn step(tracee: Tracee, state: &State) -> Result<Result<State, Finding>, Halt> {
+    if state.is_telling {
         return Ok(Err(Finding::Computes));
     }
 
@@ -135,11 +152,19 @@ fn step(tracee: Tracee, address: u64) -> Result<Result<State, Finding>, Halt> {
     }
 }
 
-#[rustfmt::skip]
 fn state_of(tracee: Tracee) -> Result<State, Halt> {
-    let Registers { rip, eflags, rax, rbx, rcx, rdx, rsi, rdi, rbp, rsp, r8, r9, r10, r11, r12, r13, r14, r15, .. } =
-        tracee.registers()?;
-    Ok([rip, eflags & !FLAGS_OF_TRACING, rax, rbx, rcx, rdx, rsi, rdi, rbp, rsp, r8, r9, r10, r11, r12, r13, r14, r15])
+    let all = tracee.registers()?;
+    let Registers { rax, rbx, rcx, rdx, rsi, rdi, rbp, rsp, r8, r9, r10, r11, r12, r13, r14, r15, .. } = all;
+    let flags = all.eflags & !FLAGS_OF_TRACING;
+    let registers = [flags, rax, rbx, rcx, rdx, rsi, rdi, rbp, rsp, r8, r9, r10, r11, r12, r13, r14, r15];
+
+    let code: [u8; MAX_INSTRUCTION_BYTES] = tracee.read_mapped(all.rip);
+    let operand = operand::changed_by(&code, &all).map(|address| tracee.read_mapped(address)).unwrap_or_default();
+
+    // `syscall`, `pushf` with or without a prefix, the instructions that raise a trap, and code that cannot be read.
+    let is_telling =
+        matches!(code, [0x0f, 0x05, ..] | [0x9c | 0xcc | 0xcd | 0xf1, ..] | [0x66 | 0x48, 0x9c, ..] | [0, 0, ..]);
+    Ok(State { address: all.rip, registers, operand, is_telling })
 }
 
 fn vectors_of(tracee: Tracee) -> Result<Vectors, Halt> {

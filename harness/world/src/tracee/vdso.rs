@@ -26,8 +26,9 @@ const CODE: usize = 0x800;
 
 /// The nanoseconds by which a reading moves the clocks.
 const STEP: u64 = 25;
-/// The readings after which the next is a system call.
-const MAX_READINGS: u64 = 200;
+/// The readings after which the next is a system call, and a bound on those that are added in a loop on the clock.
+const READINGS: u64 = 200;
+const FURTHER_READINGS: u64 = 61;
 
 /// The beginning of the first page, in nanoseconds.
 #[repr(C)]
@@ -214,20 +215,24 @@ impl Vdso {
         unsafe { self.0.as_ref() }
     }
 
-    /// Sets the clocks for the thread that runs next. With `is_free`, reading them takes no time.
-    pub(crate) fn show(&self, monotonic: Duration, wall: Duration, is_free: bool) {
+    /// Sets the clocks for the thread that runs next. With `is_free`, reading them takes no time. `round` counts the
+    /// calls that a loop on the clock has made so far.
+    pub(crate) fn show(&self, monotonic: Duration, wall: Duration, is_free: bool, round: u32) {
+        // With a fixed number, a loop would always stop at the same place. Go cannot preempt a goroutine at some.
+        let further = if round == 0 { 0 } else { u64::from(crc32fast::hash(&round.to_be_bytes())) % FURTHER_READINGS };
+
         let times = self.times();
         times.monotonic.store(monotonic.as_nanos() as u64, Ordering::Relaxed);
         times.wall.store(wall.as_nanos() as u64, Ordering::Relaxed);
         times.used.store(0, Ordering::Relaxed);
         times.step.store(if is_free { 0 } else { STEP }, Ordering::Relaxed);
-        times.limit.store(STEP * MAX_READINGS, Ordering::Relaxed);
+        times.limit.store(STEP * (READINGS + further), Ordering::Relaxed);
     }
 
     /// Returns the time that the readings have taken since then. It is twice what they have seen, so that even a clock
     /// at half its speed has not gone back at the next reading.
     pub(crate) fn time_taken(&self) -> Duration {
-        Duration::from_nanos(2 * self.times().used.load(Ordering::Relaxed).min(STEP * MAX_READINGS))
+        Duration::from_nanos(2 * self.times().used.load(Ordering::Relaxed).min(STEP * (READINGS + FURTHER_READINGS)))
     }
 }
 

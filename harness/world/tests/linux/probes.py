@@ -284,14 +284,42 @@ def spin_lock():
     waiter.join()
 
 
-def poll_of_go():
-    """Polls as Go's scheduler does: for 128 events, by an instruction at a low address."""
+def function(hexadecimal, *types):
+    """Returns a function with this machine code, at a low address."""
     below_2_gib = 0x40
     code = mmap.mmap(-1, 4096, mmap.MAP_PRIVATE | below_2_gib, mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC)
-    # xor r10, r10; xor r8, r8; mov eax, 281; syscall; ret
-    code.write(bytes.fromhex("4d31d2 4d31c0 b819010000 0f05 c3"))
-    call = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_int, ctypes.c_char_p, ctypes.c_int)
-    epoll_pwait = call(ctypes.addressof(ctypes.c_char.from_buffer(code)))
+    code.write(bytes.fromhex(hexadecimal))
+
+    called = ctypes.CFUNCTYPE(ctypes.c_int, *types)(ctypes.addressof(ctypes.c_char.from_buffer(code)))
+    called.code = code
+    return called
+
+
+def count_in_memory():
+    """Counts down by a step that leaves registers and flags as they are."""
+    # lock sub qword [rdi], 4096; jnz to that; ret
+    count_down = function("f048812f00100000 75f6 c3", ctypes.c_void_p)
+    left = ctypes.c_long(4096 * 40_000_000)
+    count_down(ctypes.byref(left))
+    print(left.value)
+
+
+def signals_beside_a_computation():
+    signal.signal(signal.SIGTRAP, signal.SIG_IGN)
+    sum(range(10_000_000))
+    signal.raise_signal(signal.SIGTRAP)
+
+    signal.signal(signal.SIGTRAP, signal.SIG_DFL)
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGCONT])
+    signal.raise_signal(signal.SIGCONT)
+    sum(range(10_000_000))
+    print(signal.sigpending())
+
+
+def poll_of_go():
+    """Polls as Go's scheduler does: for 128 events, by an instruction at a low address."""
+    # xor r10, r10; xor r8, r8; xor r9, r9; mov eax, 281; syscall; ret
+    epoll_pwait = function("4d31d2 4d31c0 4d31c9 b819010000 0f05 c3", ctypes.c_int, ctypes.c_char_p, ctypes.c_int)
 
     instance, found = select.epoll(), ctypes.create_string_buffer(12 * 128)
     counter, (reading, writing), (client, server) = os.eventfd(0), os.pipe(), pair()

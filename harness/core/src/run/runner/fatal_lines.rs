@@ -73,7 +73,10 @@ impl LogWatch {
     /// Reads the logs until the future is dropped. The run has begun at `start`.
     pub(super) async fn follow(&self, start: Instant) -> Infallible {
         loop {
-            self.writes.next().await;
+            let has_more = self.lock().logs.iter().any(|(_, log)| log.has_more());
+            if !has_more {
+                self.writes.next().await;
+            }
             sleep(READ_INTERVAL).await;
 
             // Nodes that log each message would otherwise keep the runner from its operations.
