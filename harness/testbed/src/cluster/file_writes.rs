@@ -14,6 +14,11 @@ impl FileWrites {
         FileWrites(simulation::is_inside().then(subscribe).flatten())
     }
 
+    /// Returns true if writes are reported. Nodes then stand still while the harness reads.
+    pub fn are_reported(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// Waits until a file has been written since the last call. Returns false at once if writes are not reported.
     pub async fn next(&self) -> bool {
         match &self.0 {

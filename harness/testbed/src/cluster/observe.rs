@@ -56,7 +56,8 @@ async fn wait_for_log_line(mut countdown: Countdown, mut logs: Vec<(String, Tail
             }
         }
 
-        if logs.iter().any(|(_, log)| log.has_more()) || !writes.next().await {
+        let can_read_on = writes.are_reported() && logs.iter().any(|(_, log)| log.has_more());
+        if !can_read_on && !writes.next().await {
             sleep(READ_INTERVAL).await;
         }
     }

@@ -27,14 +27,13 @@ struct State {
     address: u64,
     /// The flags and the general registers.
     registers: [u64; 17],
+    /// A hash of the registers for floating-point numbers.
+    vectors: u32,
     /// The bytes that the instruction is about to change, if it computes with them.
     operand: [u8; 8],
     /// Set if the program could notice a single step over it.
     is_telling: bool,
 }
-
-/// The registers for floating-point numbers (`struct user_fpregs_struct`).
-type Vectors = [u64; 64];
 
 /// A loop that changes nothing.
 #[derive(Clone)]
@@ -85,7 +84,6 @@ pub(crate) fn await_interruption(tracee: Tracee) -> Result<Option<Stop>, Halt> {
 pub(crate) fn examine(tracee: Tracee) -> Result<Finding, Halt> {
     stepping(tracee, || {
         let mut states = vec![state_of(tracee)?];
-        let vectors = vectors_of(tracee)?;
         loop {
             match step(tracee, &states[states.len() - 1])? {
                 Ok(state) if state == states[0] => break,
@@ -98,9 +96,6 @@ pub(crate) fn examine(tracee: Tracee) -> Result<Finding, Halt> {
         // The last round ends early, at the lowest state.
         let lowest = (0..states.len()).min_by_key(|index| states[*index]).expect("there is a first state");
         for length in [states.len(); ROUNDS].into_iter().chain([lowest]) {
-            if vectors_of(tracee)? != vectors {
-                return Ok(Finding::Computes);
-            }
             if let Some(finding) = follow(tracee, &states, length)? {
                 return Ok(finding);
             }
@@ -158,16 +153,15 @@ fn state_of(tracee: Tracee) -> Result<State, Halt> {
     let flags = all.eflags & !FLAGS_OF_TRACING;
     let registers = [flags, rax, rbx, rcx, rdx, rsi, rdi, rbp, rsp, r8, r9, r10, r11, r12, r13, r14, r15];
 
+    // SAFETY: this request writes a `struct user_fpregs_struct`.
+    let vectors: [u8; 512] = unsafe { tracee.fetch(libc::PTRACE_GETFPREGS as _, 0) }?;
+    let vectors = crc32fast::hash(&vectors);
+
     let code: [u8; MAX_INSTRUCTION_BYTES] = tracee.read_mapped(all.rip);
     let operand = operand::changed_by(&code, &all).map(|address| tracee.read_mapped(address)).unwrap_or_default();
 
     // `syscall`, `pushf` with or without a prefix, the instructions that raise a trap, and code that cannot be read.
     let is_telling =
         matches!(code, [0x0f, 0x05, ..] | [0x9c | 0xcc | 0xcd | 0xf1, ..] | [0x66 | 0x48, 0x9c, ..] | [0, 0, ..]);
-    Ok(State { address: all.rip, registers, operand, is_telling })
-}
-
-fn vectors_of(tracee: Tracee) -> Result<Vectors, Halt> {
-    // SAFETY: this request writes that structure.
-    unsafe { tracee.fetch(libc::PTRACE_GETFPREGS as _, 0) }
+    Ok(State { address: all.rip, registers, vectors, operand, is_telling })
 }

@@ -296,12 +296,19 @@ def function(hexadecimal, *types):
 
 
 def count_in_memory():
-    """Counts down by a step that leaves registers and flags as they are."""
+    """Counts in ways that leave the general registers and the flags as they are."""
     # lock sub qword [rdi], 4096; jnz to that; ret
     count_down = function("f048812f00100000 75f6 c3", ctypes.c_void_p)
     left = ctypes.c_long(4096 * 40_000_000)
     count_down(ctypes.byref(left))
     print(left.value)
+
+    # movsd xmm0, [rdi]; addsd xmm0, [rdi + 8]; movsd [rdi], xmm0; ucomisd xmm0, [rdi + 16]; xorps xmm0, xmm0;
+    # twelve times pause; jb to the first; ret
+    count_up = function("f20f1007 f20f584708 f20f1107 660f2e4710 0f57c0" + 12 * "f390" + "72d1 c3", ctypes.c_void_p)
+    numbers = (ctypes.c_double * 3)(0, 1, 1_000_000)
+    count_up(numbers)
+    print(numbers[0])
 
 
 def signals_beside_a_computation():

@@ -27,7 +27,7 @@ use std::process::{Command, ExitStatus, Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use grudge_checkers::history::csv;
+use grudge_checkers::history::{History, csv};
 use grudge_checkers::verdict::Verdict;
 use grudge_reports::{Environment, Results, RowResult, WorldRecord};
 use grudge_testbed::console::exit::Failure;
@@ -181,9 +181,7 @@ fn results_of(spec: &TestSpec, folder: &RunFolder, started: Timestamp, report: R
     let mut results = match report.halt {
         None => Results::read(folder)?,
         Some(halt) => {
-            let file = File::options().create(true).append(true).read(true).open(folder.history());
-            let (history, _cut_off) = csv::read(file.context("cannot open the history")?);
-
+            let history = history_so_far(folder).context("cannot complete the history")?;
             let unknown =
                 CheckOutcome::Inconclusive(format!("{halt}; `grudge test` runs it on real processes")).record(CHECK);
             Results::new(spec.clone(), started, &history, vec![unknown])?.in_environment(Environment::here())
@@ -196,6 +194,18 @@ fn results_of(spec: &TestSpec, folder: &RunFolder, started: Timestamp, report: R
     results.environment.simulated = true;
     results.environment.world = Some(report.record);
     Ok(results)
+}
+
+/// Returns the whole events of a run that has halted. If that was before its history began, an empty one is written.
+fn history_so_far(folder: &RunFolder) -> anyhow::Result<History> {
+    let file = File::options().create(true).append(true).read(true).open(folder.history())?;
+    if file.metadata()?.len() == 0 {
+        csv::Writer::new(file)?.flush()?;
+        return Ok(History::default());
+    }
+
+    let (history, _cut_off) = csv::read(file);
+    Ok(history)
 }
 
 /// Records the comparison with another run of the same test. A violation stays one, since its history is real.
