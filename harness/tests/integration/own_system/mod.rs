@@ -131,8 +131,9 @@ fn a_small_test_is_one_that_has_been_run() {
     let Some(_turn) = turn("shrink") else { return };
     let checkout = Checkout::new("");
 
-    // The server keeps its values in memory. The last step is missed, and there is no time to try the test without it.
-    let kill = "[[script]]\nwhen = { acknowledged = 20 }\nfault = { kill = 'one' }\nhold = '0s'\n";
+    // The server keeps its values in memory, and is down until the last reads, so that no new write hides their loss. The
+    // last step is missed, and there is no time to try the test without it.
+    let kill = "[[script]]\nwhen = { acknowledged = 20 }\nfault = { kill = 'one' }\nhold = '2s'\n";
     let missed = "[[script]]\nwhen = { acknowledged = 1000000 }\nwithin = '100ms'\nfault = { kill = 'one' }\n";
     checkout.write("kills.toml", &format!("system = 'mine.toml'\nconcurrency = 2\ntime = '1s'\n{kill}{missed}"));
     checkout.run("test kills.toml", 1);
