@@ -38,6 +38,8 @@ class Run:
     error: str
     history: int
     cpu_seconds: float
+    # Two bytes of the digest for each system call.
+    digests: bytes = b""
 
     @property
     def verdict(self) -> str:
@@ -58,6 +60,12 @@ class Run:
 
         explanation = self.results.get("reason") or self.results.get("witness", {}).get("reason", "")
         return " ".join(f"{(self.results.get('triage') or {}).get('shape', '')}: {explanation}".split())[:300]
+
+    def difference(self, other: "Run") -> str:
+        pairs = enumerate(zip(self.digests, other.digests, strict=False))
+        first = next((place // 2 + 1 for place, (own, others) in pairs if own != others), None)
+        histories = "equal" if self.history == other.history else "different"
+        return f"{self.verdict} and {other.verdict}, {histories} histories, first different call: {first} {other.error}"
 
     def shows_its_row(self) -> bool:
         return bool(self.results and self.results.get("museum", {}).get("outcome") == "shown")
@@ -83,7 +91,8 @@ def simulate(options: argparse.Namespace, test: str, seed: int, keeps: bool = Fa
             return Run(None, errors, 0, seconds)
 
         folder = next(Path(store).glob("*/latest")).resolve()
-        run = Run(json.loads(output), "", zlib.crc32((folder / "history.csv").read_bytes()), seconds)
+        history = zlib.crc32((folder / "history.csv").read_bytes())
+        run = Run(json.loads(output), "", history, seconds, (folder / "world/digests").read_bytes())
         if keeps and options.keep and run.verdict != "valid":
             shutil.move(folder, tempfile.mkdtemp(prefix=f"{folder.parent.name}-{seed}-", dir=options.keep))
         return run
@@ -115,9 +124,10 @@ def repeat(options: argparse.Namespace, system: str) -> Iterator[str]:
         if first.verdict != "valid":
             yield f"seed {seed} is {first.verdict}: {first.reason}"
 
-        if simulate(options, f"{system} --faults all", seed).identity != first.identity:
+        second = simulate(options, f"{system} --faults all", seed)
+        if second.identity != first.identity:
             different += 1
-            yield f"seed {seed} DIFFERS"
+            yield f"seed {seed} DIFFERS: {first.difference(second)}"
     yield f"{options.seeds - different} of {options.seeds} seeds are the same twice; {dict(verdicts)}"
 
 
