@@ -12,9 +12,15 @@ fn is_prefix(byte: u8) -> bool {
     matches!(byte, 0xf0 | 0xf2 | 0xf3 | 0x66 | 0x67 | 0x26 | 0x2e | 0x36 | 0x3e | 0x64 | 0x65 | 0x40..=0x4f)
 }
 
+/// Returns the code of an instruction from its opcode on.
+pub(super) fn without_prefixes(code: &[u8]) -> &[u8] {
+    &code[code.iter().take_while(|byte| is_prefix(**byte)).count()..]
+}
+
 /// Returns the address of that operand, if the instruction with this code has one.
 pub(super) fn changed_by(code: &[u8], registers: &Registers) -> Option<u64> {
-    let (prefixes, rest) = code.split_at(code.iter().position(|byte| !is_prefix(*byte))?);
+    let rest = without_prefixes(code);
+    let prefixes = &code[..code.len() - rest.len()];
     let rex = prefixes.last().filter(|last| *last & 0xf0 == 0x40).copied().unwrap_or(0);
 
     // Arithmetic, logic, shifts and operations on bits, with the bytes of their constants.

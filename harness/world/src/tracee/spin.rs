@@ -82,6 +82,11 @@ pub(crate) fn await_interruption(tracee: Tracee) -> Result<Option<Stop>, Halt> {
 
 /// Finds out whether a thread that stands still is in a cycle.
 pub(crate) fn examine(tracee: Tracee) -> Result<Finding, Halt> {
+    // At the end of a call, the kernel may still decide to make it again.
+    if tracee.registers()?.orig_rax.cast_signed() >= 0 {
+        return Ok(Finding::Computes);
+    }
+
     stepping(tracee, || {
         let mut states = vec![state_of(tracee)?];
         loop {
@@ -160,8 +165,11 @@ fn state_of(tracee: Tracee) -> Result<State, Halt> {
     let code: [u8; MAX_INSTRUCTION_BYTES] = tracee.read_mapped(all.rip);
     let operand = operand::changed_by(&code, &all).map(|address| tracee.read_mapped(address)).unwrap_or_default();
 
-    // `syscall`, `pushf` with or without a prefix, the instructions that raise a trap, and code that cannot be read.
-    let is_telling =
-        matches!(code, [0x0f, 0x05, ..] | [0x9c | 0xcc | 0xcd | 0xf1, ..] | [0x66 | 0x48, 0x9c, ..] | [0, 0, ..]);
+    // These are `syscall`, those that save or restore the flags or raise a trap, and code that cannot be read. After a
+    // step over `popf`, Linux takes the flag for single steps to be the program's own, and leaves it set.
+    let is_telling = matches!(
+        operand::without_prefixes(&code),
+        [0x0f, 0x05, ..] | [0x9c | 0x9d | 0xcf | 0xcc | 0xcd | 0xf1, ..] | [0, 0, ..]
+    );
     Ok(State { address: all.rip, registers, vectors, operand, is_telling })
 }

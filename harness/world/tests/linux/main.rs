@@ -69,7 +69,7 @@ macro_rules! probes {
 
 probes! {
     tcp_orderly_end, tcp_reset, tcp_connect, tcp_bind, tcp_back_pressure, udp, epoll, pipes, passed_socket, signals,
-    children, timers, threads, spin_lock, count_in_memory, signals_beside_a_computation, poll_of_go, files
+    children, timers, threads, spin_lock, count_in_memory, restore_flags, signals_beside_a_computation, poll_of_go, files
 }
 
 #[test]

@@ -311,6 +311,13 @@ def count_in_memory():
     print(numbers[0])
 
 
+def restore_flags():
+    """Spends nearly all its time just before a `popf`, as Java does in the calls of its runtime."""
+    # pushf; fifty times pause; popf; dec edi; jnz to the first; ret
+    function("9c" + 50 * "f390" + "9d ffcf 7596 c3", ctypes.c_int)(300_000)
+    print("done")
+
+
 def signals_beside_a_computation():
     signal.signal(signal.SIGTRAP, signal.SIG_IGN)
     sum(range(10_000_000))
