@@ -26,6 +26,9 @@ use crate::tracee::{self, Image, Registers, Stop, Tracee};
 use crate::wait::Source;
 use crate::world::World;
 
+/// The ticks of real time for which a world that ends waits for its processes.
+const TICKS_TO_DIE: u32 = 5;
+
 /// The way in which a process ends.
 #[derive(Clone, Copy)]
 pub(crate) enum Death {
@@ -357,12 +360,14 @@ impl World {
             let _ = kill(process.pid, Signal::SIGKILL);
         }
 
-        while !self.threads.is_empty() {
+        // What is slow to die ends with this process at the latest.
+        let mut ticks = 0;
+        while !self.threads.is_empty() && ticks < TICKS_TO_DIE {
             match tracee::next_stop(None) {
                 Ok(Some((gone, Stop::Ended(_)))) => self.threads.retain(|_, thread| thread.tracee != gone),
                 Ok(Some(_)) => {}
-                // What is slow to die ends with this process at the latest.
-                Ok(None) | Err(_) => break,
+                Ok(None) => ticks += 1,
+                Err(_) => break,
             }
         }
         self.processes.clear();

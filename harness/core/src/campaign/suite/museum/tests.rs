@@ -88,8 +88,12 @@ fn the_published_page_has_the_rows_and_figures_of_today() {
     let museum = suite().museum.expect("it has a museum");
     let rows: Vec<&Exhibit> = museum.rows.iter().collect();
 
-    let figures = [page::introduction(&rows), museum.explored.as_ref().expect("it has searches").method(&rows)];
-    for text in figures.into_iter().chain(museum.rows.iter().map(page::description)) {
+    let simulated = museum.simulated.as_ref().expect("it has simulations");
+    let cells = simulated.found.keys().map(|row| format!("| {} |", simulated.cell(row)));
+    let searches = museum.explored.as_ref().expect("it has searches").method(&rows);
+
+    let figures = [page::introduction(&rows), searches, simulated.method(&rows)];
+    for text in figures.into_iter().chain(cells).chain(museum.rows.iter().map(page::description)) {
         assert!(published.contains(&text), "docs/museum.md lacks:\n{text}");
     }
 }
@@ -132,6 +136,18 @@ fn the_page_has_the_counts_of_the_runs() {
     let report = report(&["control", "run-new2"]);
     let page = page::markdown(report.museum.as_ref().expect("it has a museum"), &report);
     assert!(page.contains("| `grudge test etcd-14370` | 4 of 5 | 7 s | `--release 3.4.23` | 3 of 3 |"), "{page}");
+}
+
+#[test]
+fn the_page_says_what_the_simulation_has_found() {
+    let report = report(&["control"]);
+    let table = "seeds = 3\nrepeats = 10\ncontrols = 20\nfound.etcd-14370 = { seed = 1, seconds = 4, repeated = 9, clean = 19 }";
+    let simulated = Some(toml::from_str(table).expect("it is such a table"));
+    let museum = Museum { explored: None, simulated, ..report.museum.clone().expect("it has a museum") };
+
+    let page = page::markdown(&museum, &report);
+    assert!(page.contains("| clean | in simulation |"), "{page}");
+    assert!(page.contains("| 3 of 3 | seed 1, 4 s; 9 of 10; 19 of 20 |"), "{page}");
 }
 
 #[test]
