@@ -147,9 +147,11 @@ fn etcd_is_valid_under_leader_kills() {
 #[test]
 fn zookeeper_is_valid_under_leader_kills() {
     // No release has repaired ZOOKEEPER-2846, in which a leader sends a log with a gap. With this setting it sends none.
-    let options = ["--workload", "register", "--set", "snapshot-size-factor=-1"];
+    // Release 3.8.0 also loses writes if its leader dies while a follower catches up (ZOOKEEPER-4643 and its relatives),
+    // so a killed node stays down until the end.
+    let options = ["--workload", "register", "--set", "snapshot-size-factor=-1", "--fault-hold", "25s"];
 
-    // On a busy machine, a JVM may serve no client before the first kill, and take 15 s to start again.
+    // On a busy machine, a JVM may serve no client before the first kill.
     assert_valid_under_leader_kills("zookeeper", &options, "3", "25s");
 }
 
