@@ -9,7 +9,7 @@ use crate::calls::Call;
 use crate::halt::Halt;
 use crate::process::{Thread, ThreadId};
 use crate::time::ClockKind;
-use crate::tracee::spin::{self, Cycle, Finding};
+use crate::tracee::spin::{self, Arrival, Cycle};
 use crate::tracee::{self, Stop, Stuck, Tracee, Watchdog, quick_poll};
 use crate::world::World;
 
@@ -24,12 +24,6 @@ pub(crate) struct Spin {
     slept: Duration,
 }
 
-/// The end of a thread's way.
-enum Arrival {
-    At(Stop),
-    In(Cycle),
-}
-
 /// The function that lets a thread run on, with a signal unless that is 0.
 type Resume = fn(Tracee, i32) -> Result<(), Halt>;
 
@@ -40,14 +34,13 @@ impl World {
         let Thread { tracee, process, .. } = *self.thread(id);
         self.show_clocks(id);
 
-        let (finding, slept) = match self.thread_mut(id).spin.take() {
+        let (arrival, slept) = match self.thread_mut(id).spin.take() {
             Some(Spin { cycle, slept }) => (spin::go_round(tracee, cycle)?, slept),
-            None => (Finding::Computes, Duration::ZERO),
+            None => (None, Duration::ZERO),
         };
-        let (arrival, slept) = match finding {
-            Finding::Spins(cycle) => (Arrival::In(cycle), slept),
-            Finding::Stops(stop) => (Arrival::At(stop), Duration::ZERO),
-            Finding::Computes => (self.run_freely(id, signal)?, Duration::ZERO),
+        let (arrival, slept) = match arrival {
+            Some(arrival) => (arrival, slept),
+            None => (self.run_freely(id, signal)?, Duration::ZERO),
         };
         self.spend(id, self.process(process).image.vdso.time_taken());
 
@@ -87,23 +80,24 @@ impl World {
                 Some(Stop::Signal(libc::SIGSTOP)) if std::mem::take(&mut self.thread_mut(id).is_to_be_stopped) => {}
                 Some(stop) => return Ok(Arrival::At(stop)),
                 None if !can_be_interrupted || !spin::can_examine(tracee)? => continue,
-                None => match self.look_for_cycle(id)? {
-                    Finding::Spins(cycle) => return Ok(Arrival::In(cycle)),
-                    Finding::Stops(stop) => return Ok(Arrival::At(stop)),
-                    Finding::Computes => {}
-                },
+                None => {
+                    if let Some(arrival) = self.look_for_cycle(id)? {
+                        return Ok(arrival);
+                    }
+                }
             }
             resume(tracee, 0)?;
         }
     }
 
-    fn look_for_cycle(&mut self, id: ThreadId) -> Result<Finding, Halt> {
+    /// Interrupts a thread that runs. Returns none if it computes; it then stands still.
+    fn look_for_cycle(&mut self, id: ThreadId) -> Result<Option<Arrival>, Halt> {
         let Thread { tracee, process, .. } = *self.thread(id);
-        spin::interrupt(self.process(process).pid, tracee);
+        tracee.signal(self.process(process).pid, libc::SIGSTOP);
 
         let Some(earlier) = spin::await_interruption(tracee)? else { return spin::examine(tracee) };
         self.thread_mut(id).is_to_be_stopped = true;
-        Ok(Finding::Stops(earlier))
+        Ok(Some(Arrival::At(earlier)))
     }
 
     fn show_clocks(&self, id: ThreadId) {
@@ -142,7 +136,7 @@ impl World {
             match watchdog.look(tracee, limit) {
                 Some(Stuck::Perhaps) => return Ok(None),
                 Some(Stuck::Computing) => {
-                    spin::interrupt(self.process(process).pid, tracee);
+                    tracee.signal(self.process(process).pid, libc::SIGSTOP);
                     tracee.wait()?;
                     return Err(self.spins_for_ever(id));
                 }

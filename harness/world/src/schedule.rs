@@ -249,7 +249,7 @@ impl World {
                 Stop::Call => return self.arrive_at_call(id),
                 Stop::Spawned { is_vfork } => return self.adopt(id, is_vfork),
                 Stop::Executed => return self.begin_program(id),
-                Stop::Edge => {}
+                Stop::Edge => unreachable!("a thread is resumed at once from the edge of a call"),
                 Stop::Ended(_) => return Err(Halt::Killed(self.place(id))),
                 Stop::Signal(libc::SIGSEGV) if self.emulate_instruction(id)? => {}
                 Stop::Signal(number) if self.deliver(id, number)? => signal = number,

@@ -27,7 +27,7 @@ use crate::requests::Subscriptions;
 use crate::schedule::Scheduler;
 use crate::settings::Settings;
 use crate::time::{Agenda, ClockKind, Deadline};
-use crate::tracee::{DeniedCounter, Processor, Ticker, before_call, can_trap_cpuid, spin};
+use crate::tracee::{DeniedCounter, Processor, Ticker, before_call, can_trap_cpuid};
 use crate::wait::{Source, Watchers};
 
 /// Programs in deterministic time. It belongs to the thread that has started it, which must have no other children, and
@@ -275,7 +275,7 @@ impl World {
                 thread.tracee.set_registers(&before_call(thread.registers))?;
             }
 
-            spin::interrupt(pid, thread.tracee);
+            thread.tracee.signal(pid, libc::SIGSTOP);
             thread.tracee.detach(0)?;
         }
         Ok(())

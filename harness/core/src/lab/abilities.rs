@@ -27,7 +27,7 @@ impl Abilities {
                 is_cheap: true,
                 can_branch: true,
                 runs_programs: false,
-                command: "sim",
+                command: backend.command(),
                 folder_prefix: backend.folder_prefix(),
             },
             BackendKind::Programs => Abilities {
@@ -35,7 +35,7 @@ impl Abilities {
                 is_cheap: false,
                 can_branch: false,
                 runs_programs: true,
-                command: "sim --programs",
+                command: backend.command(),
                 folder_prefix: backend.folder_prefix(),
             },
             BackendKind::Processes | BackendKind::Hosts => Abilities {
@@ -43,7 +43,7 @@ impl Abilities {
                 is_cheap: false,
                 can_branch: false,
                 runs_programs: true,
-                command: "test",
+                command: backend.command(),
                 folder_prefix: backend.folder_prefix(),
             },
         }

@@ -171,11 +171,7 @@ impl Reproducer {
         }
 
         let file = quoted(&self.file_name());
-        let verb = match self.backend {
-            BackendKind::Programs => "sim --programs",
-            BackendKind::Simulation => "sim",
-            BackendKind::Processes | BackendKind::Hosts => "test",
-        };
+        let verb = self.backend.command();
         format!("cat > {file} <<'{end}' && {} {verb} {file}\n{}{end}", program::name(), self.text)
     }
 

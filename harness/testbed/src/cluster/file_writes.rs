@@ -2,7 +2,10 @@
 
 use std::path::PathBuf;
 
+use futures::future::BoxFuture;
 use grudge_linux::simulation::{self, Subscription, Topic};
+
+use super::tail::Tail;
 
 /// The writes to some files, from the moment of its creation.
 pub struct FileWrites(Option<Subscription>);
@@ -14,16 +17,14 @@ impl FileWrites {
         FileWrites(simulation::is_inside().then(subscribe).flatten())
     }
 
-    /// Returns true if writes are reported. Nodes then stand still while the harness reads.
-    pub fn are_reported(&self) -> bool {
-        self.0.is_some()
-    }
-
-    /// Waits until a file has been written since the last call. Returns false at once if writes are not reported.
-    pub async fn next(&self) -> bool {
-        match &self.0 {
-            Some(writes) => writes.next().await.is_ok(),
-            None => false,
-        }
+    /// Waits until the readers of these files have something to read. Returns false at once if writes are not reported.
+    pub fn await_unread<'t>(&self, readers: impl IntoIterator<Item = &'t Tail>) -> BoxFuture<'_, bool> {
+        let is_behind = readers.into_iter().any(Tail::may_have_more);
+        Box::pin(async move {
+            match &self.0 {
+                Some(writes) => is_behind || writes.next().await.is_ok(),
+                None => false,
+            }
+        })
     }
 }

@@ -16,7 +16,7 @@ use super::{Countdown, NodeCondition, NodeEventKind, Observation};
 
 /// Interval between two reads of the logs.
 const READ_INTERVAL: Duration = Duration::from_millis(20);
-/// Interval between two requests for roles.
+/// Interval between two requests for roles. A trigger must act sooner than the poll that follows them during a run.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Waits until one of these nodes, given with their logs, meets the condition, and returns its name.
@@ -56,8 +56,7 @@ async fn wait_for_log_line(mut countdown: Countdown, mut logs: Vec<(String, Tail
             }
         }
 
-        let can_read_on = writes.are_reported() && logs.iter().any(|(_, log)| log.has_more());
-        if !can_read_on && !writes.next().await {
+        if !writes.await_unread(logs.iter().map(|(_, log)| log)).await {
             sleep(READ_INTERVAL).await;
         }
     }

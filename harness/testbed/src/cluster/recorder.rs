@@ -55,7 +55,6 @@ pub async fn record(
     let mut event_files: Vec<_> = observer.events.iter().cloned().map(Tail::from_its_start).collect();
 
     let writes = FileWrites::to(observer.logs.iter().chain(&observer.events).cloned());
-    let mut has_read_all = false;
     let mut ticks = interval(READ_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
@@ -65,15 +64,15 @@ pub async fn record(
     let mut last_roles = BTreeMap::new();
 
     loop {
+        let unread = writes.await_unread(lanes.logs.iter().chain(&event_files));
         let mut new = Vec::new();
         tokio::select! {
-            delay = next_read(&mut ticks, has_read_all.then_some(&writes)) => {
+            delay = next_read(&mut ticks, unread) => {
                 live.send_modify(|live| live.longest_stall = live.longest_stall.max(delay));
 
                 let now = start.elapsed();
                 new.extend(event_files.iter_mut().zip(&names).flat_map(|(tail, node)| replica_events(tail, now, node)));
                 new.extend(lanes.new_log_lines());
-                has_read_all = !lanes.logs.iter().chain(&event_files).any(Tail::has_more);
 
                 // The runner shares this task, so a flood of lines must leave it most of the time.
                 let busy = start.elapsed() - now;
@@ -103,12 +102,10 @@ pub async fn record(
     }
 }
 
-/// Waits for the next tick, and then for one of the `writes` if they are reported. Returns how late the tick was.
-async fn next_read(ticks: &mut Interval, writes: Option<&FileWrites>) -> Duration {
+/// Waits for the next tick, and then for `unread` lines if writes are reported. Returns how late the tick was.
+async fn next_read(ticks: &mut Interval, unread: impl Future<Output = bool>) -> Duration {
     let delay = ticks.tick().await.elapsed();
-    if let Some(writes) = writes
-        && writes.next().await
-    {
+    if unread.await {
         ticks.reset();
     }
     delay

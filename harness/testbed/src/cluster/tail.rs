@@ -18,18 +18,18 @@ pub struct Tail {
     /// The end of the last complete line. The rest is read again until it is complete: a restarted writer cuts off a
     /// line that a kill left incomplete.
     read: u64,
-    /// Set if the last read has ended at its limit.
-    has_more: bool,
+    /// Set unless it has got to the end that the file had at the last look.
+    may_have_more: bool,
 }
 
 impl Tail {
     pub(super) fn at_its_end(path: PathBuf) -> Tail {
         let read = path.metadata().map_or(0, |file| file.len());
-        Tail { path, read, has_more: false }
+        Tail { path, read, may_have_more: false }
     }
 
     pub fn from_its_start(path: PathBuf) -> Tail {
-        Tail { path, read: 0, has_more: false }
+        Tail { path, read: 0, may_have_more: true }
     }
 
     /// Returns the complete lines that were appended since the last call, up to a limit. An error is logged, and gives
@@ -45,9 +45,9 @@ impl Tail {
         }
     }
 
-    /// Returns true if the last read has left lines for the next.
-    pub fn has_more(&self) -> bool {
-        self.has_more
+    /// Returns true if the next read may give lines even without a further write.
+    pub(super) fn may_have_more(&self) -> bool {
+        self.may_have_more
     }
 
     /// Returns the number of reads that reach the present end of the file, if its lines are short.
@@ -71,11 +71,12 @@ impl Tail {
     }
 
     fn read_on(&mut self) -> io::Result<Vec<u8>> {
+        self.may_have_more = false;
         let length = self.path.metadata()?.len();
 
         // The file may have been truncated since the last read.
         self.read = self.read.min(length);
-        self.has_more = length - self.read > MAX_READ_BYTES;
+        self.may_have_more = length - self.read > MAX_READ_BYTES;
         if length == self.read {
             return Ok(Vec::new());
         }

@@ -16,6 +16,15 @@ pub enum BackendKind {
 }
 
 impl BackendKind {
+    /// Returns the command that runs one test there.
+    pub fn command(self) -> &'static str {
+        match self {
+            BackendKind::Processes | BackendKind::Hosts => "test",
+            BackendKind::Simulation => "sim",
+            BackendKind::Programs => "sim --programs",
+        }
+    }
+
     /// Returns what stands before the name of a test in the folders of a store.
     pub fn folder_prefix(self) -> &'static str {
         match self {

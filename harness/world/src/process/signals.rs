@@ -48,9 +48,7 @@ impl World {
     /// Sends a signal to a thread in the name of the kernel.
     pub(crate) fn send_to_thread(&mut self, id: ThreadId, signal: i32) {
         let Thread { tracee, process, .. } = *self.thread(id);
-
-        // SAFETY: the call takes no pointer.
-        unsafe { libc::syscall(libc::SYS_tgkill, self.process(process).pid.as_raw(), tracee.0.as_raw(), signal) };
+        tracee.signal(self.process(process).pid, signal);
         self.note_signal(process, Some(id), signal);
     }
 

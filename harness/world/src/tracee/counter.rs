@@ -51,7 +51,7 @@ extern "C" fn on_fault(_: i32, info: *mut libc::siginfo_t, context: *mut c_void)
         let code = registers[libc::REG_RIP as usize] as *const u8;
         let is_forbidden = (*info).si_code == libc::SI_KERNEL;
 
-        let Some(read) = is_forbidden.then(|| CounterRead::decode(|offset| Some(*code.add(offset)))).flatten() else {
+        let Some(read) = is_forbidden.then(|| CounterRead::decode(|offset| *code.add(offset))).flatten() else {
             if let Some(Some(former)) = FORMER_ACTION.get() {
                 let _ = sigaction(Signal::SIGSEGV, former);
             }

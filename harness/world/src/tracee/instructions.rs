@@ -31,10 +31,10 @@ pub(super) enum CounterRead {
 
 impl CounterRead {
     /// Decodes the instruction whose bytes `byte` returns. It asks for none beyond its end.
-    pub(super) fn decode(byte: impl Fn(usize) -> Option<u8>) -> Option<CounterRead> {
-        match byte(0).filter(|first| *first == 0x0f).and_then(|_| byte(1))? {
+    pub(super) fn decode(byte: impl Fn(usize) -> u8) -> Option<CounterRead> {
+        match (byte(0) == 0x0f).then(|| byte(1))? {
             0x31 => Some(CounterRead::Plain),
-            0x01 if byte(2)? == 0xf9 => Some(CounterRead::WithCore),
+            0x01 if byte(2) == 0xf9 => Some(CounterRead::WithCore),
             _ => None,
         }
     }
@@ -48,17 +48,15 @@ impl CounterRead {
 pub(crate) fn emulate(tracee: Tracee, mut registers: Registers, now: Duration) -> Option<Registers> {
     const CPUID: [u8; 2] = [0x0f, 0xa2];
 
-    let address = registers.rip;
-    let beginning: [u8; 2] = tracee.read(address).ok()?;
-    if beginning == CPUID {
+    let code: [u8; 3] = tracee.read_mapped(registers.rip);
+    if code.starts_with(&CPUID) {
         let answer = identify(registers.rax as u32, registers.rcx as u32);
         [registers.rax, registers.rbx, registers.rcx, registers.rdx] = answer.map(u64::from);
         registers.rip += CPUID.len() as u64;
         return Some(registers);
     }
 
-    let byte = |offset: usize| beginning.get(offset).copied().or_else(|| tracee.read(address + offset as u64).ok());
-    let read = CounterRead::decode(byte)?;
+    let read = CounterRead::decode(|offset| code[offset])?;
 
     let cycles = (now.as_nanos() * CYCLES) as u64;
     registers.rax = cycles & 0xffff_ffff;

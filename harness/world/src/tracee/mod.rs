@@ -139,6 +139,12 @@ impl Tracee {
         unsafe { self.request(libc::PTRACE_SYSCALL as _, 0, signal as usize) }.map(drop)
     }
 
+    /// Sends it a signal. `process` is the one that it belongs to.
+    pub(crate) fn signal(self, process: Pid, signal: i32) {
+        // SAFETY: the call takes no pointer.
+        unsafe { libc::syscall(libc::SYS_tgkill, process.as_raw(), self.0.as_raw(), signal) };
+    }
+
     /// Stops tracing it. It gets a signal unless that is 0.
     pub(crate) fn detach(self, signal: i32) -> Result<(), Halt> {
         // SAFETY: the data is a number.

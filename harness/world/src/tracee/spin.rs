@@ -5,8 +5,9 @@
 //! fixed point of that cycle, so the real moment of the interruption leaves no trace. Any other thread goes on as if
 //! nothing had happened.
 
+use std::ops::ControlFlow::{self, Break, Continue};
+
 use nix::libc;
-use nix::unistd::Pid;
 
 use super::operand::{self, MAX_INSTRUCTION_BYTES};
 use super::{Registers, Stop, Tracee, before_call, quick_poll, signal_bit};
@@ -42,14 +43,14 @@ pub(crate) struct Cycle {
     states: Vec<State>,
 }
 
-/// What a thread was found to do.
-pub(crate) enum Finding {
-    Spins(Cycle),
-    /// It has got to a stop of its own.
-    Stops(Stop),
-    /// It computes, and stands still for now.
-    Computes,
+/// The place at which a thread has ceased to make progress.
+pub(crate) enum Arrival {
+    At(Stop),
+    In(Cycle),
 }
+
+/// The end of a look at a thread: its arrival, or none if it computes.
+type Finding = Option<Arrival>;
 
 /// Returns true unless a look at a thread would change its signals: a SIGSTOP discards a pending SIGCONT, and a single
 /// step delivers a pending SIGTRAP and forgets that it was ignored.
@@ -60,13 +61,7 @@ pub(crate) fn can_examine(tracee: Tracee) -> Result<bool, Halt> {
     Ok(pending & (signal_bit(libc::SIGCONT) | trap) == 0 && status.signals("SigIgn") & trap == 0)
 }
 
-/// Asks a running thread of this process to stop with SIGSTOP.
-pub(crate) fn interrupt(process: Pid, tracee: Tracee) {
-    // SAFETY: the call takes no pointer.
-    unsafe { libc::syscall(libc::SYS_tgkill, process.as_raw(), tracee.0.as_raw(), libc::SIGSTOP) };
-}
-
-/// Waits for the stop that [`interrupt`] has asked for. Returns another signal that comes first; the SIGSTOP then follows it.
+/// Waits until a thread takes the SIGSTOP that it was sent. Returns another stop that comes first; the SIGSTOP then follows it.
 pub(crate) fn await_interruption(tracee: Tracee) -> Result<Option<Stop>, Halt> {
     loop {
         match tracee.wait()? {
@@ -80,52 +75,55 @@ pub(crate) fn await_interruption(tracee: Tracee) -> Result<Option<Stop>, Halt> {
     }
 }
 
-/// Finds out whether a thread that stands still is in a cycle.
+/// Finds out whether a thread that stands still is in a cycle. Returns none if it computes.
 pub(crate) fn examine(tracee: Tracee) -> Result<Finding, Halt> {
     // At the end of a call, the kernel may still decide to make it again.
     if tracee.registers()?.orig_rax.cast_signed() >= 0 {
-        return Ok(Finding::Computes);
+        return Ok(None);
     }
 
     stepping(tracee, || {
         let mut states = vec![state_of(tracee)?];
         loop {
             match step(tracee, &states[states.len() - 1])? {
-                Ok(state) if state == states[0] => break,
-                Ok(_) if states.len() == MAX_LENGTH => return Ok(Finding::Computes),
-                Ok(state) => states.push(state),
-                Err(finding) => return Ok(finding),
+                Continue(state) if state == states[0] => break,
+                Continue(_) if states.len() == MAX_LENGTH => return Ok(None),
+                Continue(state) => states.push(state),
+                Break(finding) => return Ok(finding),
             }
         }
 
         // The last round ends early, at the lowest state.
         let lowest = (0..states.len()).min_by_key(|index| states[*index]).expect("there is a first state");
         for length in [states.len(); ROUNDS].into_iter().chain([lowest]) {
-            if let Some(finding) = follow(tracee, &states, length)? {
+            if let Break(finding) = follow(tracee, &states, length)? {
                 return Ok(finding);
             }
         }
 
         states.rotate_left(lowest);
-        Ok(Finding::Spins(Cycle { states }))
+        Ok(Some(Arrival::In(Cycle { states })))
     })
 }
 
-/// Lets a thread that was left in a cycle make one more round.
+/// Lets a thread that was left in a cycle make one more round. Returns none if it has left the cycle and computes.
 pub(crate) fn go_round(tracee: Tracee, cycle: Cycle) -> Result<Finding, Halt> {
-    stepping(tracee, || Ok(follow(tracee, &cycle.states, cycle.states.len())?.unwrap_or(Finding::Spins(cycle))))
+    stepping(tracee, || match follow(tracee, &cycle.states, cycle.states.len())? {
+        Continue(()) => Ok(Some(Arrival::In(cycle))),
+        Break(finding) => Ok(finding),
+    })
 }
 
-/// Makes so many steps from the first of these states. Returns none if each has led to the next.
-fn follow(tracee: Tracee, states: &[State], steps: usize) -> Result<Option<Finding>, Halt> {
+/// Makes so many steps from the first of these states, for as long as each leads to the next.
+fn follow(tracee: Tracee, states: &[State], steps: usize) -> Result<ControlFlow<Finding>, Halt> {
     for (state, next) in states.iter().zip(states.iter().cycle().skip(1)).take(steps) {
         match step(tracee, state)? {
-            Ok(state) if state == *next => {}
-            Ok(_) => return Ok(Some(Finding::Computes)),
-            Err(finding) => return Ok(Some(finding)),
+            Continue(state) if state == *next => {}
+            Continue(_) => return Ok(Break(None)),
+            Break(finding) => return Ok(Break(finding)),
         }
     }
-    Ok(None)
+    Ok(Continue(()))
 }
 
 /// Unblocks SIGTRAP meanwhile. The kernel would otherwise do so for good, and remove its handler.
@@ -139,16 +137,16 @@ fn stepping(tracee: Tracee, work: impl FnOnce() -> Result<Finding, Halt>) -> Res
 }
 
 /// Executes the instruction of a thread in this state, unless the program could notice the difference.
-fn step(tracee: Tracee, state: &State) -> Result<Result<State, Finding>, Halt> {
+fn step(tracee: Tracee, state: &State) -> Result<ControlFlow<Finding, State>, Halt> {
     if state.is_telling {
-        return Ok(Err(Finding::Computes));
+        return Ok(Break(None));
     }
 
     // SAFETY: there is no data.
     unsafe { tracee.request(libc::PTRACE_SINGLESTEP as _, 0, 0) }?;
     match tracee.wait()? {
-        Stop::Signal(libc::SIGTRAP) => state_of(tracee).map(Ok),
-        other => Ok(Err(Finding::Stops(other))),
+        Stop::Signal(libc::SIGTRAP) => state_of(tracee).map(Continue),
+        other => Ok(Break(Some(Arrival::At(other)))),
     }
 }
 

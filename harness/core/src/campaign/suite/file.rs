@@ -234,7 +234,7 @@ impl Suite {
             museum,
             museum_page: file.museum.and_then(|table| table.into_inner().page).and_then(beside),
             // Nights and shards of different worlds must not be compared or merged.
-            name: format!("{}{}", Abilities::of(backend).folder_prefix, stem(path)),
+            name: format!("{}{}", backend.folder_prefix(), stem(path)),
             checksum: crc32fast::hash(text.as_bytes()),
             seed,
             budget: file.budget.map(spec::to_std),
@@ -383,7 +383,7 @@ impl Reader<'_> {
     /// Adds the runs of each row of a `[museum]`, and those of its control.
     fn museum(&mut self, settings: &MuseumSettings) -> Result<Museum, String> {
         let mut rows = settings.read_rows(self.folder, self.is_on_disk)?;
-        let verb = Abilities::of(self.backend).command;
+        let verb = self.backend.command();
         for row in &mut rows {
             row.exhibit.command = format!("grudge {verb} {}", quoted(&row.source.display().to_string()));
         }
@@ -521,7 +521,7 @@ impl Reader<'_> {
             let spec = TestSpec { seed, ..spec.clone() };
             spec.check().map_err(|error| format!("{name}: {error}"))?;
             self.tests.push(SuiteTest {
-                again: reproduce::command(Abilities::of(self.backend).command, &from, &spec),
+                again: reproduce::command(self.backend.command(), &from, &spec),
                 name,
                 spec,
                 expect: expect.clone(),

@@ -73,10 +73,8 @@ impl LogWatch {
     /// Reads the logs until the future is dropped. The run has begun at `start`.
     pub(super) async fn follow(&self, start: Instant) -> Infallible {
         loop {
-            let has_more = self.lock().logs.iter().any(|(_, log)| log.has_more());
-            if !has_more {
-                self.writes.next().await;
-            }
+            let unread = self.writes.await_unread(self.lock().logs.iter().map(|(_, log)| log));
+            unread.await;
             sleep(READ_INTERVAL).await;
 
             // Nodes that log each message would otherwise keep the runner from its operations.
