@@ -18,8 +18,10 @@ pub(crate) enum Source {
     Description(DescriptionId),
     /// The pending signals of a process.
     Signals(ProcessId),
-    /// The children of a process.
+    /// The ends of the children of a process.
     Children(ProcessId),
+    /// Their stops and continuations.
+    StopsOfChildren(ProcessId),
     Disk(MachineId),
 }
 

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use nix::errno::Errno;
 use nix::fcntl::FallocateFlags;
+use nix::sys::stat::FileStat;
 
 use super::damage::{self, FileCopy};
 use super::gate::{CallCounts, Watch};
@@ -29,6 +30,8 @@ pub struct SimulatedDisk {
     home: PathBuf,
     /// A second path of that folder, which the harness uses.
     place: PathBuf,
+    /// The real device on which it lies.
+    device: u64,
     state: DiskState,
     /// The moment that stands for the beginning of the world.
     origin: Instant,
@@ -83,6 +86,7 @@ impl SimulatedDisk {
         state.simulate(origin);
 
         Ok(SimulatedDisk {
+            device: home.metadata()?.dev(),
             home,
             place,
             state,
@@ -127,6 +131,11 @@ impl SimulatedDisk {
         }
 
         layers::find_changed(&self.home, path).map(DiskPath)
+    }
+
+    /// Corrects the attributes of any file: names that were removed do not count, although the disk may still keep them.
+    pub fn attributes(&self, real: FileStat) -> FileStat {
+        if real.st_dev == self.device { self.state.without_trash(real) } else { real }
     }
 
     /// Executes a command of the harness.

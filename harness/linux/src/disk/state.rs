@@ -212,7 +212,7 @@ impl DiskState {
     }
 
     /// Returns the attributes of a file as the node sees them: without names in the trash.
-    fn without_trash(&self, mut stat: FileStat) -> FileStat {
+    pub(super) fn without_trash(&self, mut stat: FileStat) -> FileStat {
         let removed = self.journal.removed(stat.st_ino);
         if removed > 0 {
             stat.st_nlink = if is_folder(&stat) { 0 } else { stat.st_nlink.saturating_sub(removed) };

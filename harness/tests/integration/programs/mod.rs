@@ -102,6 +102,16 @@ fn a_correct_server_survives_each_fault_and_repeats() {
 }
 
 #[test]
+fn a_name_that_the_disk_keeps_for_a_loss_of_power_is_no_link() {
+    let Some(checkout) = Checkout::new("synced") else { return };
+    let check = "import os\nfile = os.open('data/old', os.O_CREAT)\nos.unlink('data/old')\n\
+                 assert os.fstat(file).st_nlink == 0\n";
+    checkout.write("server.py", &format!("{check}{}", checkout.read("server.py")));
+
+    checkout.run("sim mine.toml --faults power --time 5s --concurrency 2 --seed 1", 0);
+}
+
+#[test]
 fn a_node_can_be_started_while_a_thread_of_it_is_to_be_stalled() {
     let Some(checkout) = Checkout::new("synced") else { return };
     let script = "[[script]]\nwhen = { at = '1s' }\nfault.thread = 'all'\nhold = '2s'\n\

@@ -42,7 +42,6 @@ impl World {
     /// Gives a file or folder the present time of the caller's machine.
     pub(super) fn touch(&mut self, call: &Call, inode: &Rc<Inode>) {
         inode.modified.set(Some(self.read_clock(call.machine, ClockKind::Wall)));
-        self.streams.is_touched |= self.streams.watches_files;
         self.subscriptions.note_write(inode);
     }
 

@@ -48,12 +48,14 @@ impl Word {
     }
 
     fn is(&self, other: &Word) -> bool {
-        if self.process == other.process {
-            return self.address == other.address;
+        if self.process == other.process && self.address == other.address {
+            return true;
         }
 
-        let place = |word: &Word| word.tracee.mapping_at(word.address).filter(|mapping| mapping.is_shared);
-        self.may_be_shared && other.may_be_shared && place(self).is_some_and(|own| Some(own) == place(other))
+        let shared = |word: &Word| word.tracee.mapping_at(word.address).filter(|mapping| mapping.is_shared);
+        self.may_be_shared
+            && other.may_be_shared
+            && shared(self).is_some_and(|own| shared(other).is_some_and(|others| own.has_place_of(&others)))
     }
 }
 

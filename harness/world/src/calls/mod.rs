@@ -140,7 +140,7 @@ impl World {
         self.thread_mut(call.thread).call.as_mut().expect("the thread stands at this call")
     }
 
-    fn unsupported(&self, call: &Call, what: impl Into<String>) -> CallError {
+    pub(crate) fn unsupported(&self, call: &Call, what: impl Into<String>) -> CallError {
         Halt::Unsupported { place: self.place(call.thread), what: what.into() }.into()
     }
 

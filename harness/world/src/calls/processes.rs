@@ -6,13 +6,16 @@ use nix::libc;
 use syscalls::Sysno;
 
 use super::machine::NO_USAGE;
-use super::{Call, CallResult, Outcome};
+use super::{Call, CallError, CallResult, Outcome};
 use crate::process::Death;
 use crate::wait::{Source, Wait};
 use crate::world::World;
 
 /// The option of prctl(2) that returns the auxiliary vector, in which the kernel's own vDSO is named.
 const PR_GET_AUXV: i32 = 0x4155_5856;
+
+/// The status of wait(2) for a child that was continued.
+const CONTINUED_STATUS: i32 = 0xffff;
 
 impl World {
     pub(super) fn clone_task(&mut self, call: &Call) -> CallResult {
@@ -46,6 +49,14 @@ impl World {
         }
 
         let (options, usage) = if call.number == Sysno::wait4 { (2, 3) } else { (3, 4) };
+        if call.int(options) & (libc::WSTOPPED | libc::WCONTINUED) != 0 {
+            if let Some(outcome) = self.report_stop(call, call.int(options))? {
+                call.tracee.write_optional(call.arguments[usage], &NO_USAGE)?;
+                return Ok(outcome);
+            }
+            self.watch(call.thread, Source::StopsOfChildren(call.process));
+        }
+
         let mut arguments = call.arguments;
         arguments[options] |= libc::WNOHANG as u64;
 
@@ -65,6 +76,42 @@ impl World {
 
         self.watch(call.thread, Source::Children(call.process));
         Ok(Outcome::Wait(Wait::restartable(None)))
+    }
+
+    /// Answers a wait with a child that was stopped or continued, if there is one. The kernel knows of neither.
+    fn report_stop(&mut self, call: &Call, options: i32) -> Result<Option<Outcome>, CallError> {
+        let named = match (call.number, call.int(0).cast_unsigned()) {
+            (Sysno::wait4, _) => call.int(0),
+            (_, libc::P_ALL) => -1,
+            (_, libc::P_PID) => call.int(1),
+            _ => call.int(1).wrapping_neg(),
+        };
+
+        for child in self.receivers(call, named) {
+            let Some(signal) = self.process(child).unreported_signal else { continue };
+            let (option, status, code) = match signal {
+                libc::SIGCONT => (libc::WCONTINUED, CONTINUED_STATUS, libc::CLD_CONTINUED),
+                _ => (libc::WSTOPPED, libc::W_STOPCODE(signal), libc::CLD_STOPPED),
+            };
+            if options & option == 0 || self.parent_of(child)? != Some(call.process) {
+                continue;
+            }
+
+            if options & libc::WNOWAIT == 0 {
+                self.process_mut(child).unreported_signal = None;
+            }
+
+            let depth = self.process(call.process).namespaces.len() - 1;
+            let id = self.id_at(self.process(child).threads[0], depth).ok_or(Errno::ECHILD)?;
+            if call.number == Sysno::wait4 {
+                call.tracee.write_optional(call.arguments[1], &status)?;
+                return Ok(Some(Outcome::Return(id.into())));
+            }
+
+            call.tracee.write_optional(call.arguments[2], &[libc::SIGCHLD, 0, code, 0, id, 0, signal])?;
+            return Ok(Some(Outcome::DONE));
+        }
+        Ok(None)
     }
 
     pub(super) fn prctl(&mut self, call: &Call) -> CallResult {

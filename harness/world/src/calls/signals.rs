@@ -38,7 +38,7 @@ impl World {
     }
 
     /// Returns the processes that the first argument of kill(2) names.
-    fn receivers(&mut self, call: &Call, id: i32) -> Vec<ProcessId> {
+    pub(super) fn receivers(&mut self, call: &Call, id: i32) -> Vec<ProcessId> {
         if id > 0 {
             return Vec::from_iter(self.find_thread(call.process, id).map(|thread| self.thread(thread).process));
         }

@@ -69,6 +69,10 @@ impl World {
             }
         };
 
+        if let Some(disk) = &self.machines[call.machine.0].disk {
+            stat = disk.attributes(stat);
+        }
+
         let [seconds, nanoseconds] = self.inodes.modified(&inode, &stat);
         (stat.st_atime, stat.st_mtime, stat.st_ctime) = (seconds, seconds, seconds);
         (stat.st_atime_nsec, stat.st_mtime_nsec, stat.st_ctime_nsec) = (nanoseconds, nanoseconds, nanoseconds);

@@ -24,7 +24,7 @@ use crate::process::timers::TimerId;
 use crate::wait::Source;
 use crate::world::World;
 pub(crate) use epoll::{Epoll, Interest};
-pub(crate) use table::{Streams, Table, path_of};
+pub(crate) use table::{PassedSocket, Streams, Table, path_of};
 
 /// The events of poll(2), which epoll shares.
 pub(crate) mod events {
@@ -39,6 +39,8 @@ pub(crate) mod events {
 
     /// Those that are reported without being asked for.
     pub(crate) const ALWAYS: u32 = ERROR | HANG_UP;
+    /// Those after which no more bytes arrive.
+    pub(crate) const ENDS: u32 = ALWAYS | READ_HANG_UP;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -194,6 +196,8 @@ impl World {
 
     /// Clears up after the descriptions that have lost their last descriptor.
     pub(crate) fn clear_up_closed(&mut self) {
+        self.streams.in_flight.retain(|passed| !passed.is_lost());
+
         for closed in self.closed.take() {
             match closed {
                 Closed::Socket(socket) => self.network.close(socket),

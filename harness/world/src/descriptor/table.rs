@@ -21,6 +21,9 @@ use crate::halt::Halt;
 use crate::wait::Source;
 use crate::world::World;
 
+/// The device of `/dev/ptmx`.
+const TERMINAL_MASTER: u64 = libc::makedev(5, 2);
+
 /// The known descriptors of a process.
 pub(crate) type Table = BTreeMap<i32, Rc<Description>>;
 
@@ -29,10 +32,31 @@ pub(crate) struct Streams {
     epoll: Epoll,
     /// Set if a call may have changed one since the last look.
     pub is_touched: bool,
-    /// Set once a program has used inotify, whose stream changes with files.
+    /// Set once a program has used inotify, whose stream can change with any call, also with one that the world does not see.
     pub watches_files: bool,
-    /// The world's sockets that are being passed over a Unix socket, by the inodes of their stand-ins.
-    pub in_flight: Vec<(u64, Rc<Description>)>,
+    pub in_flight: Vec<PassedSocket>,
+}
+
+/// One of the world's sockets that is being passed over a Unix socket.
+pub(crate) struct PassedSocket {
+    description: Rc<Description>,
+    /// The inode of its stand-in.
+    inode: u64,
+    /// Reports the stand-in as ready for as long as that exists, without keeping it open.
+    witness: Epoll,
+}
+
+impl PassedSocket {
+    pub(crate) fn new(description: Rc<Description>, stand_in: &OwnedFd) -> Result<PassedSocket, Errno> {
+        let witness = Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?;
+        witness.add(stand_in, EpollEvent::new(EpollFlags::EPOLLOUT, 0))?;
+        Ok(PassedSocket { description, inode: fstat(stand_in)?.st_ino, witness })
+    }
+
+    /// Returns true once the kernel has dropped the message, and no process has the socket any more.
+    pub(super) fn is_lost(&self) -> bool {
+        self.witness.wait(&mut [EpollEvent::empty()], PollTimeout::ZERO) == Ok(0)
+    }
 }
 
 impl Streams {
@@ -55,6 +79,7 @@ impl Streams {
         let mut changed = Vec::new();
         let mut events = [EpollEvent::empty(); 64];
 
+        self.is_touched |= self.watches_files;
         while std::mem::take(&mut self.is_touched) {
             let count = self.epoll.wait(&mut events, PollTimeout::ZERO);
             changed.extend(events[..count.unwrap_or(0)].iter().map(EpollEvent::data));
@@ -108,8 +133,11 @@ impl World {
             }
             libc::S_IFCHR if is_random => Kind::Random,
             libc::S_IFCHR if libc::major(stat.st_rdev) == 1 => Kind::Device,
-            _ => match self.streams.in_flight.iter().position(|(inode, _)| *inode == stat.st_ino) {
-                Some(place) => return Ok(self.streams.in_flight.remove(place).1),
+
+            // The kernel passes on the bytes and signals of a terminal at moments of its own.
+            libc::S_IFCHR if stat.st_rdev == TERMINAL_MASTER => return Err(self.unsupported(call, "a pseudo-terminal")),
+            _ => match self.streams.in_flight.iter().position(|passed| passed.inode == stat.st_ino) {
+                Some(place) => return Ok(self.streams.in_flight.remove(place).description),
                 None => Kind::Stream(Stream { copy }),
             },
         };

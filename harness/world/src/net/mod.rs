@@ -317,7 +317,8 @@ impl Network {
     }
 
     /// Binds a socket. With `may_move`, it may take the address of another host, and belongs to that from then on.
-    pub(crate) fn bind(&mut self, id: SocketId, mut address: SocketAddr, may_move: bool) -> Result<(), Errno> {
+    pub(crate) fn bind(&mut self, id: SocketId, requested: SocketAddr, may_move: bool) -> Result<(), Errno> {
+        let mut address = requested;
         let socket = self.socket(id);
         if socket.local.is_some() {
             return Err(Errno::EINVAL);
@@ -343,6 +344,9 @@ impl Network {
         let socket = self.socket_mut(id);
         socket.host = host;
         socket.local = Some(address);
+        if let Role::Mailbox(mailbox) = &mut socket.role {
+            mailbox.requested = Some(requested);
+        }
         Ok(())
     }
 
@@ -435,7 +439,7 @@ impl Network {
     pub(crate) fn connect(&mut self, id: SocketId, peer: SocketAddr) -> Result<(), Errno> {
         match self.protocol(id) {
             Protocol::Tcp => self.connect_stream(id, peer),
-            Protocol::Udp => self.set_peer(id, Some(peer)),
+            Protocol::Udp => self.set_peer(id, peer),
         }
     }
 }

@@ -19,6 +19,8 @@ const OVERHEAD_BYTES: usize = 512;
 #[derive(Default)]
 pub(super) struct Mailbox {
     pub peer: Option<SocketAddr>,
+    /// The address that it has asked for, before the world has filled in what was left open.
+    pub requested: Option<SocketAddr>,
     queue: VecDeque<Datagram>,
     queued_bytes: usize,
     is_read_shut: bool,
@@ -60,15 +62,26 @@ impl Network {
         }
     }
 
-    /// Sets the only address with which a UDP socket exchanges datagrams, or removes it.
-    pub(crate) fn set_peer(&mut self, id: SocketId, peer: Option<SocketAddr>) -> Result<(), Errno> {
-        let ends = peer.map(|peer| self.path_to(id, peer)).transpose()?.map(|(ends, _)| ends);
-        if let Some(ends) = ends {
-            self.socket_mut(id).local = Some(ends.local);
-        }
-
-        self.mailbox(id).peer = ends.map(|ends| ends.peer);
+    /// Sets the only address with which a UDP socket exchanges datagrams.
+    pub(super) fn set_peer(&mut self, id: SocketId, peer: SocketAddr) -> Result<(), Errno> {
+        let (ends, _) = self.path_to(id, peer)?;
+        self.socket_mut(id).local = Some(ends.local);
+        self.mailbox(id).peer = Some(ends.peer);
         Ok(())
+    }
+
+    /// Removes the peer of a UDP socket, and those parts of its own address that it has not chosen itself. glibc's
+    /// `getaddrinfo` relies on that.
+    pub(crate) fn disconnect(&mut self, id: SocketId) -> Result<(), Errno> {
+        self.unbind(id);
+        self.socket_mut(id).local = None;
+
+        let mailbox = self.mailbox(id);
+        mailbox.peer = None;
+        match mailbox.requested.take() {
+            Some(chosen) if chosen.port() != 0 || !chosen.ip().is_unspecified() => self.bind(id, chosen, false),
+            _ => Ok(()),
+        }
     }
 
     /// Checks the length of a datagram before it is read from its sender.

@@ -298,8 +298,7 @@ impl World {
 
     fn bury(&mut self, id: ProcessId, death: Death) -> Result<(), Halt> {
         let pid = self.process(id).pid;
-        let parent = Tracee(pid).status()?.ids("PPid").first().copied().map(Pid::from_raw);
-        let parent = self.processes.iter().find(|(_, other)| Some(other.pid) == parent).map(|(parent, _)| *parent);
+        let parent = self.parent_of(id)?;
 
         self.process_mut(id).descriptors = Table::new();
         match death {
@@ -321,7 +320,7 @@ impl World {
         for timer in process.timers.iter().chain([&process.alarm]).flatten() {
             self.remove_timer(*timer);
         }
-        for source in [Source::Signals(id), Source::Children(id)] {
+        for source in [Source::Signals(id), Source::Children(id), Source::StopsOfChildren(id)] {
             self.watchers.remove(&source);
         }
 
@@ -394,6 +393,7 @@ impl Process {
             epolls: Vec::new(),
             image,
             is_stopped: false,
+            unreported_signal: None,
             is_starting: false,
             is_init: false,
             has_forked: false,

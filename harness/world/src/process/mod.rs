@@ -12,6 +12,7 @@ use nix::unistd::Pid;
 
 use crate::calls::CallState;
 use crate::descriptor::{Description, Table};
+use crate::halt::Halt;
 use crate::machine::MachineId;
 use crate::running::Spin;
 use crate::time::Entry;
@@ -47,6 +48,8 @@ pub(crate) struct Process {
     pub image: Rc<Image>,
     /// Set from a SIGSTOP to a SIGCONT.
     pub is_stopped: bool,
+    /// The signal that has last stopped or continued it, until its parent has asked for that.
+    pub unreported_signal: Option<i32>,
     /// Set from its move to a node until it has executed its program. The harness waits for that.
     pub is_starting: bool,
     /// Set for the first process of a container that it has created.
@@ -154,6 +157,12 @@ impl World {
         self.process(self.thread(thread).process).machine
     }
 
+    /// Returns the parent of a process, unless that is the world itself.
+    pub(crate) fn parent_of(&self, id: ProcessId) -> Result<Option<ProcessId>, Halt> {
+        let parent = Tracee(self.process(id).pid).status()?.ids("PPid").first().copied().map(Pid::from_raw);
+        Ok(self.processes.iter().find(|(_, other)| Some(other.pid) == parent).map(|(parent, _)| *parent))
+    }
+
     /// Returns the processes that one of them can see, oldest first.
     pub(crate) fn visible_from(&self, viewer: ProcessId) -> Vec<ProcessId> {
         let container = self.process(viewer).container();
@@ -175,7 +184,7 @@ impl World {
     }
 
     /// Returns the id of a thread in the namespace of this depth.
-    fn id_at(&mut self, id: ThreadId, depth: usize) -> Option<i32> {
+    pub(crate) fn id_at(&mut self, id: ThreadId, depth: usize) -> Option<i32> {
         let thread = self.thread_mut(id);
         if depth == 0 {
             return Some(thread.tracee.0.as_raw());

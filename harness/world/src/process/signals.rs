@@ -35,7 +35,7 @@ impl World {
         let Some(process) = self.processes.get(&id) else { return Ok(()) };
         match signal {
             libc::SIGKILL => return self.end_process(id, Death::Killed),
-            libc::SIGSTOP => self.process_mut(id).is_stopped = true,
+            libc::SIGSTOP => self.set_stopped(id, signal),
             _ => {
                 // SAFETY: the call takes no pointer.
                 unsafe { libc::kill(process.pid.as_raw(), signal) };
@@ -94,8 +94,21 @@ impl World {
         }
     }
 
+    /// Marks a process as stopped by this signal, or as continued if it is SIGCONT.
+    fn set_stopped(&mut self, id: ProcessId, signal: i32) {
+        let is_stopped = signal != libc::SIGCONT;
+        if std::mem::replace(&mut self.process_mut(id).is_stopped, is_stopped) == is_stopped {
+            return;
+        }
+
+        self.process_mut(id).unreported_signal = Some(signal);
+        if let Ok(Some(parent)) = self.parent_of(id) {
+            self.notify(Source::StopsOfChildren(parent));
+        }
+    }
+
     fn continue_process(&mut self, id: ProcessId) {
-        self.process_mut(id).is_stopped = false;
+        self.set_stopped(id, libc::SIGCONT);
         for thread in self.process(id).threads.clone() {
             if self.thread(thread).state == ThreadState::Stopped {
                 self.make_ready(thread);
@@ -164,7 +177,7 @@ impl World {
             // The kernel lets a traced init live on even after a fault, which it would make again for ever.
             true if grudge_linux::container::is_crash_signal(signal) => self.end_process(process, Death::Killed)?,
             true => return Ok(true),
-            false if signal_bit(signal) & STOPPING != 0 => self.process_mut(process).is_stopped = true,
+            false if signal_bit(signal) & STOPPING != 0 => self.set_stopped(process, signal),
             false => self.end_process(process, Death::Resumed(tracee, signal))?,
         }
         Ok(false)

@@ -296,14 +296,20 @@ pub(crate) const fn signal_bit(signal: i32) -> u64 {
 }
 
 /// One address in the memory of a process.
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mapping {
     pub is_shared: bool,
-    pub device: String,
+    device: String,
     pub inode: u64,
     /// Its offset in that file.
     pub offset: u64,
     pub path: String,
+}
+
+impl Mapping {
+    /// Returns true if both are the same byte of one file, under whichever names.
+    pub(crate) fn has_place_of(&self, other: &Mapping) -> bool {
+        (&self.device, self.inode, self.offset) == (&other.device, other.inode, other.offset)
+    }
 }
 
 /// The text of proc_pid_status(5).

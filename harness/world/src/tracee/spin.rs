@@ -28,7 +28,7 @@ struct State {
     address: u64,
     /// The flags and the general registers.
     registers: [u64; 17],
-    /// A hash of the registers for floating-point numbers.
+    /// A hash of the registers for vectors and floating-point numbers.
     vectors: u32,
     /// The bytes that the instruction is about to change, if it computes with them.
     operand: [u8; 8],
@@ -156,10 +156,6 @@ fn state_of(tracee: Tracee) -> Result<State, Halt> {
     let flags = all.eflags & !FLAGS_OF_TRACING;
     let registers = [flags, rax, rbx, rcx, rdx, rsi, rdi, rbp, rsp, r8, r9, r10, r11, r12, r13, r14, r15];
 
-    // SAFETY: this request writes a `struct user_fpregs_struct`.
-    let vectors: [u8; 512] = unsafe { tracee.fetch(libc::PTRACE_GETFPREGS as _, 0) }?;
-    let vectors = crc32fast::hash(&vectors);
-
     let code: [u8; MAX_INSTRUCTION_BYTES] = tracee.read_mapped(all.rip);
     let operand = operand::changed_by(&code, &all).map(|address| tracee.read_mapped(address)).unwrap_or_default();
 
@@ -169,5 +165,23 @@ fn state_of(tracee: Tracee) -> Result<State, Halt> {
         operand::without_prefixes(&code),
         [0x0f, 0x05, ..] | [0x9c | 0x9d | 0xcf | 0xcc | 0xcd | 0xf1, ..] | [0, 0, ..]
     );
-    Ok(State { address: all.rip, registers, vectors, operand, is_telling })
+    Ok(State { address: all.rip, registers, vectors: hash_of_vectors(tracee)?, operand, is_telling })
+}
+
+fn hash_of_vectors(tracee: Tracee) -> Result<u32, Halt> {
+    // The sets of linux/elf.h: that of `xsave`, and its first part for a processor without that.
+    const EXTENDED: usize = 0x202;
+    const LEGACY: usize = 2;
+    // These bytes tell how the registers were last saved, and not what they hold.
+    const HEADER: std::ops::Range<usize> = 464..576;
+
+    let mut bytes = [0_u8; 4_096];
+    let mut buffer = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
+
+    // SAFETY: the request writes at most the bytes of the buffer, and their number.
+    let mut fetch = |set| unsafe { tracee.request(libc::PTRACE_GETREGSET as _, set, &raw mut buffer as usize) };
+    fetch(EXTENDED).or_else(|_| fetch(LEGACY))?;
+
+    bytes[HEADER].fill(0);
+    Ok(crc32fast::hash(&bytes))
 }

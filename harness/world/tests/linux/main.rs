@@ -68,8 +68,17 @@ macro_rules! probes {
 }
 
 probes! {
-    tcp_orderly_end, tcp_reset, tcp_connect, tcp_bind, tcp_back_pressure, udp, epoll, pipes, passed_socket, signals,
-    children, timers, threads, spin_lock, count_in_memory, restore_flags, signals_beside_a_computation, poll_of_go, files
+    tcp_orderly_end, tcp_reset, tcp_connect, tcp_bind, tcp_back_pressure, udp, udp_disconnect, epoll, pipes,
+    filling_streams, wait_for_all, lost_socket, passed_socket, signals, children, stopped_child,
+    semaphore_under_two_names, inotify, timers, threads, spin_lock, count_in_memory, restore_flags,
+    signals_beside_a_computation, poll_of_go, files
+}
+
+#[test]
+fn a_count_in_the_upper_half_of_a_vector_is_no_spin() {
+    if is_x86_feature_detected!("avx") {
+        compare_with_linux("count_in_upper_half_of_vector");
+    }
 }
 
 #[test]
@@ -132,6 +141,12 @@ fn a_long_computation_repeats() {
 fn an_unknown_call_halts_the_world_and_is_named() {
     let halt = simulate(0, &["-c", "import ctypes; ctypes.CDLL(None).msgget(0, 0)"]).expect_err("it is not simulated");
     assert!(matches!(&halt, Halt::Unsupported { what, .. } if what.contains("`msgget`")), "{halt}");
+}
+
+#[test]
+fn a_pseudo_terminal_halts_the_world_and_is_named() {
+    let halt = simulate(0, &["-c", "import os; os.write(os.openpty()[0], b'x')"]).expect_err("it is not simulated");
+    assert!(matches!(&halt, Halt::Unsupported { what, .. } if what.contains("pseudo-terminal")), "{halt}");
 }
 
 #[test]

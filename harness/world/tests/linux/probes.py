@@ -152,6 +152,17 @@ def udp():
     show("refused", lambda: other.recv(1))
 
 
+def udp_disconnect():
+    for chosen in (None, ("0.0.0.0", 0), ("127.0.0.1", 0)):
+        own = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        if chosen:
+            own.bind(chosen)
+        own.connect(("127.0.0.1", 9))
+        print(ctypes.CDLL(None).connect(own.fileno(), bytes(16), 16), own.getsockname()[0])
+
+    print(("0.0.0.0", 80) in [found[4] for found in socket.getaddrinfo(None, 80, flags=socket.AI_PASSIVE)])
+
+
 def epoll():
     for mode in (0, select.EPOLLET, select.EPOLLONESHOT):
         client, server = pair()
@@ -195,6 +206,44 @@ def pipes():
         show("eventfd", lambda: os.eventfd_read(counter))
 
 
+def filling_streams():
+    """A stream takes writes long after it has ceased to be ready for them."""
+    reading, writing = os.pipe()
+    print(sum(os.write(writing, bytes(100)) for _ in range(630)), events(writing))
+
+    one, other = socket.socketpair()
+    print(sum(one.send(b"hello") for _ in range(100)), socket.send_fds(one, [b"x"], [reading]))
+
+    threading.Timer(0.01, other.makefile("rb").read, [1_501]).start()
+    credentials = (socket.SOL_SOCKET, socket.SCM_CREDENTIALS, struct.pack("iII", os.getpid(), os.getuid(), os.getgid()))
+    print(sum(one.sendmsg([b"x"], [credentials]) for _ in range(1_000)))
+
+
+def wait_for_all():
+    one, other = socket.socketpair()
+    threading.Thread(target=lambda: (one.sendall(bytes(500_000)), one.close())).start()
+    print([len(other.recv(300_000, socket.MSG_WAITALL)) for _ in range(3)])
+
+    one, other = socket.socketpair(type=socket.SOCK_SEQPACKET)
+    one.send(b"short")
+    print(other.recv(99, socket.MSG_WAITALL))
+
+    client, server = pair()
+    client.send(b"ab")
+    threading.Timer(0.01, client.send, [b"cd"]).start()
+    print(server.recv(4, socket.MSG_PEEK | socket.MSG_WAITALL))
+
+
+def lost_socket():
+    client, server = pair()
+    sender, receiver = socket.socketpair()
+    socket.send_fds(sender, [b"x"], [server.fileno()])
+    server.close()
+    print(events(client))
+    receiver.close()
+    print(client.recv(9))
+
+
 def passed_socket():
     client, server = pair()
     parent, child = socket.socketpair()
@@ -231,6 +280,54 @@ def children():
         print(child.wait())
     show("none left", os.wait)
     show("no program", lambda: subprocess.run(["./missing"], check=False))
+
+
+def stopped_child():
+    child = os.fork()
+    if child == 0:
+        os.kill(os.getpid(), signal.SIGSTOP)
+        time.sleep(60)
+
+    seen = os.waitid(os.P_PID, child, os.WSTOPPED | os.WNOWAIT)
+    print(seen.si_pid == child, seen.si_code, seen.si_status)
+    print(os.waitpid(-1, os.WUNTRACED)[1], os.waitpid(child, os.WUNTRACED | os.WNOHANG))
+    for number in (signal.SIGCONT, signal.SIGKILL):
+        os.kill(child, number)
+        print(os.waitpid(child, os.WCONTINUED)[1])
+
+
+def semaphore_under_two_names():
+    def mapped(name):
+        return ctypes.byref(ctypes.c_char.from_buffer(mmap.mmap(os.open(name, os.O_RDWR), 64)))
+
+    with open("first", "wb") as file:
+        file.write(bytes(64))
+    os.link("first", "second")
+
+    libc = ctypes.CDLL(None)
+    own = mapped("first")
+    libc.sem_init(own, 1, 0)
+
+    # The child stays, since its end would wake all who wait for a word that has changed.
+    child = os.fork()
+    if child == 0:
+        time.sleep(0.01)
+        libc.sem_post(mapped("second"))
+        signal.pause()
+    print(libc.sem_wait(own))
+    os.kill(child, signal.SIGKILL)
+
+
+def inotify():
+    closed_after_writing, attributes = 8, 4
+    libc = ctypes.CDLL(None)
+    queue = libc.inotify_init()
+    libc.inotify_add_watch(queue, b".", closed_after_writing | attributes)
+
+    file = os.open("a", os.O_CREAT | os.O_WRONLY)
+    for action in (lambda: os.fchmod(file, 0o600), lambda: os.close(file)):
+        threading.Timer(0.01, action).start()
+        print(struct.unpack_from("iI", os.read(queue, 99))[1])
 
 
 def timers():
@@ -309,6 +406,15 @@ def count_in_memory():
     numbers = (ctypes.c_double * 3)(0, 1, 1_000_000)
     count_up(numbers)
     print(numbers[0])
+
+
+def count_in_upper_half_of_vector():
+    # vzeroall; vmovupd ymm1, [rdi]; vmovupd ymm2, [rdi + 32]; then in a loop: vaddpd ymm0, ymm0, ymm1; twelve times pause;
+    # vcmpnlepd ymm3, ymm0, ymm2; vptest ymm3, ymm3; jz to its first; vzeroupper; ret
+    loop = "c5fd58c1" + 12 * "f390" + "c5fdc2da06 c4e27d17db 74d8"
+    steps_and_limits = (ctypes.c_double * 8)(0, 0, 0, 1, 1, 1, 1, 1_000_000)
+    function("c5fc77 c5fd100f c5fd105720" + loop + "c5f877 c3", ctypes.c_void_p)(steps_and_limits)
+    print("done")
 
 
 def restore_flags():

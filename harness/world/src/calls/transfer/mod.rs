@@ -22,6 +22,9 @@ const ADDRESS_LENGTH_OFFSET: u64 = 8;
 const CONTROL_LENGTH_OFFSET: u64 = 40;
 const RESULT_OFFSET: u64 = 56;
 
+/// The most bytes that are copied to or from a stream at a time.
+const PIECE_BYTES: usize = 256 << 10;
+
 /// The arguments of such a call. Of several messages, only the first is moved.
 struct Transfer {
     buffers: Vec<Buffer>,
@@ -65,7 +68,7 @@ impl Transfer {
                 let sends = matches!(call.number, sendmsg | sendmmsg);
                 Transfer {
                     buffers: call.tracee.read_buffers(vector, count)?,
-                    flags: call.int(if matches!(call.number, sendmsg | recvmsg) { 2 } else { 3 }),
+                    flags: call.int(Transfer::flags_index(call)),
                     offset: None,
                     peer,
                     peer_length: if sends { peer_length } else { address + ADDRESS_LENGTH_OFFSET },
@@ -74,6 +77,11 @@ impl Transfer {
                 }
             }
         })
+    }
+
+    /// Returns the index of the argument that has the flags of a call on a socket.
+    fn flags_index(call: &Call) -> usize {
+        if matches!(call.number, Sysno::sendmsg | Sysno::recvmsg) { 2 } else { 3 }
     }
 
     fn length(&self) -> usize {

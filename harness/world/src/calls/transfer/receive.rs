@@ -1,11 +1,13 @@
 //! Reading.
 
 use std::cell::RefCell;
+use std::os::fd::AsRawFd;
 
 use nix::errno::Errno;
 use nix::libc;
+use nix::sys::socket::{MsgFlags, SockType, getsockopt, recv, sockopt};
 
-use super::{CONTROL_LENGTH_OFFSET, Transfer, passed_descriptors};
+use super::{CONTROL_LENGTH_OFFSET, PIECE_BYTES, Transfer, passed_descriptors};
 use crate::calls::sockets::netlink_address;
 use crate::calls::{Call, CallResult, Outcome};
 use crate::descriptor::{Description, Kind, Stream, Text, events, path_of};
@@ -93,13 +95,18 @@ impl World {
         description: &Description,
         stream: &Stream,
     ) -> CallResult {
+        let wants_all = transfer.has(libc::MSG_WAITALL)
+            && !transfer.has(libc::MSG_PEEK)
+            && World::blocks(description, transfer.flags)
+            && getsockopt(&stream.copy, sockopt::SockType) == Ok(SockType::Stream);
+        if wants_all && transfer.control.length == 0 {
+            return self.read_in_pieces(call, transfer, description, stream);
+        }
+
         let readiness = stream.readiness();
-        let has_ended = readiness & (events::ALWAYS | events::READ_HANG_UP) != 0;
+        let has_ended = readiness & events::ENDS != 0;
         let is_short = || {
-            let waiting = rustix::io::ioctl_fionread(&stream.copy).unwrap_or(u64::MAX);
-            transfer.has(libc::MSG_WAITALL)
-                && World::blocks(description, transfer.flags)
-                && waiting < transfer.length() as u64
+            wants_all && rustix::io::ioctl_fionread(&stream.copy).is_ok_and(|bytes| bytes < transfer.length() as u64)
         };
 
         if !has_ended && transfer.length() > 0 && (readiness & events::READABLE == 0 || is_short()) {
@@ -120,6 +127,32 @@ impl World {
         Ok(Outcome::Return(result))
     }
 
+    /// Reads in the place of a caller that would wait in the kernel until its buffers are full.
+    fn read_in_pieces(
+        &mut self,
+        call: &Call,
+        transfer: &Transfer,
+        description: &Description,
+        stream: &Stream,
+    ) -> CallResult {
+        self.streams.is_touched = true;
+        while self.state(call).progress < transfer.length() {
+            let progress = self.state(call).progress;
+            let mut bytes = vec![0; PIECE_BYTES.min(transfer.length() - progress)];
+
+            let count = match recv(stream.copy.as_raw_fd(), &mut bytes, MsgFlags::MSG_DONTWAIT) {
+                Err(Errno::EAGAIN) => return self.await_ready(call, description, transfer.flags, events::READABLE),
+                Err(error) if progress == 0 => return Err(error.into()),
+                Ok(0) | Err(_) => break,
+                Ok(count) => count,
+            };
+
+            call.tracee.scatter(&Buffer::after(&transfer.buffers, progress), &bytes[..count])?;
+            self.state(call).progress += count;
+        }
+        transfer.complete(call, self.state(call).progress, &[], 0)
+    }
+
     fn read_connection(
         &mut self,
         call: &Call,
@@ -129,6 +162,17 @@ impl World {
     ) -> CallResult {
         let peeks = transfer.has(libc::MSG_PEEK);
         let wants_all = transfer.has(libc::MSG_WAITALL) && !peeks;
+
+        let is_short = || {
+            self.network.unread_bytes(socket) < transfer.length() && self.network.readiness(socket) & events::ENDS == 0
+        };
+        if peeks
+            && transfer.has(libc::MSG_WAITALL)
+            && is_short()
+            && let wait @ Outcome::Wait(_) = self.await_ready(call, description, transfer.flags, events::READABLE)?
+        {
+            return Ok(wait);
+        }
 
         loop {
             let progress = self.state(call).progress;

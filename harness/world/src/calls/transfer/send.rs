@@ -6,22 +6,18 @@ use std::os::unix::fs::FileExt;
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc;
-use nix::sys::stat::fstat;
 use nix::unistd::{Whence, lseek};
 
-use super::{Transfer, passed_descriptors};
+use super::{PIECE_BYTES, Transfer, passed_descriptors};
 use crate::calls::sockets::read_address;
 use crate::calls::{Call, CallError, CallResult, Outcome};
-use crate::descriptor::{Description, Kind, Stream, events};
+use crate::descriptor::{Description, Kind, PassedSocket, Stream, events};
 use crate::net::{Network, Protocol, SocketId, interfaces};
 use crate::tracee::Buffer;
 use crate::world::World;
 
 /// The bytes that a pipe or Unix socket takes at once if it is ready (`PIPE_BUF`).
 const ATOMIC_BYTES: usize = 4_096;
-
-/// The most bytes that are copied to a stream at a time.
-const PIECE_BYTES: usize = 256 << 10;
 
 /// The bytes of a write to a file, pipe or Unix socket that are added to the digest.
 const HASHED_BYTES: usize = 4_096;
@@ -139,39 +135,53 @@ impl World {
     ) -> CallResult {
         self.streams.is_touched = true;
         let blocks = World::blocks(description, transfer.flags);
-        let is_plain = transfer.control.length == 0 && transfer.peer == 0;
-        if blocks && is_plain && transfer.length() > ATOMIC_BYTES {
-            return self.write_in_pieces(call, transfer, description, stream);
+        let is_long = transfer.length() > ATOMIC_BYTES;
+
+        // A stream ceases to be ready well before it is full, so the write must be tried.
+        let is_filling = || stream.readiness() & (events::WRITABLE | events::ALWAYS) == 0;
+        if transfer.control.length == 0 && transfer.peer == 0 {
+            let may_wait = blocks && (is_long || transfer.length() > 0 && is_filling());
+            return if may_wait {
+                self.write_in_pieces(call, transfer, description, stream)
+            } else {
+                Ok(Outcome::Pass)
+            };
         }
 
-        // The end of a pipe for reading is never ready for this, and the kernel refuses the call at once.
-        let is_wrong_end =
-            || fcntl(&stream.copy, FcntlArg::F_GETFL).is_ok_and(|flags| flags & libc::O_ACCMODE == libc::O_RDONLY);
-        if blocks && stream.readiness() & (events::WRITABLE | events::ALWAYS) == 0 && !is_wrong_end() {
+        let may_wait = blocks && is_filling();
+        if may_wait && (is_long || self.state(call).is_executed) {
             return self.await_ready(call, description, transfer.flags, events::WRITABLE);
         }
-        if transfer.control.length == 0 {
-            return Ok(Outcome::Pass);
+        if self.state(call).is_executed {
+            return Ok(Outcome::Repeat);
+        }
+
+        let mut arguments = call.arguments;
+        if may_wait {
+            arguments[Transfer::flags_index(call)] |= libc::MSG_DONTWAIT as u64;
         }
 
         let passed = self.sockets_to_pass(call, transfer)?;
-        let result = self.execute_call(call)?;
-        self.streams.in_flight.extend(passed);
-        Ok(Outcome::Return(result))
+        match self.execute_instead(call, call.number, arguments) {
+            Err(CallError::Errno(Errno::EAGAIN)) => {
+                self.await_ready(call, description, transfer.flags, events::WRITABLE)
+            }
+            result => {
+                let result = result?;
+                self.streams.in_flight.extend(passed);
+                Ok(Outcome::Return(result))
+            }
+        }
     }
 
-    /// Returns the sockets of the world that a message passes, with the inodes of their stand-ins.
-    fn sockets_to_pass(
-        &mut self,
-        call: &Call,
-        transfer: &Transfer,
-    ) -> Result<Vec<(u64, std::rc::Rc<Description>)>, CallError> {
+    /// Returns the sockets of the world that a message passes.
+    fn sockets_to_pass(&mut self, call: &Call, transfer: &Transfer) -> Result<Vec<PassedSocket>, CallError> {
         let mut sockets = Vec::new();
         for descriptor in passed_descriptors(call, transfer.control)? {
             let description = self.description(call, descriptor)?;
             match description.kind {
                 Kind::Socket(_) | Kind::Netlink(_) => {
-                    sockets.push((fstat(self.copy_descriptor(call, descriptor)?)?.st_ino, description))
+                    sockets.push(PassedSocket::new(description, &self.copy_descriptor(call, descriptor)?)?)
                 }
                 Kind::Epoll(_) | Kind::Counter { .. } | Kind::Timer(_) | Kind::Signals(_) => {
                     return Err(self.unsupported(call, "a Unix socket to pass an epoll, eventfd, timerfd or signalfd"));
