@@ -74,6 +74,13 @@ impl Streams {
         let _ = self.epoll.add(copy, event).or_else(|_| self.epoll.modify(copy, &mut event));
     }
 
+    /// Notes that a description has been taken out of a message.
+    pub(crate) fn note_arrival(&mut self, description: &Description) {
+        if let Some(place) = self.in_flight.iter().position(|passed| passed.description.id == description.id) {
+            self.in_flight.remove(place);
+        }
+    }
+
     /// Returns the streams that have changed, in an order that does not depend on the kernel.
     pub(crate) fn take_changed(&mut self) -> Vec<Source> {
         let mut changed = Vec::new();
@@ -136,8 +143,8 @@ impl World {
 
             // The kernel passes on the bytes and signals of a terminal at moments of its own.
             libc::S_IFCHR if stat.st_rdev == TERMINAL_MASTER => return Err(self.unsupported(call, "a pseudo-terminal")),
-            _ => match self.streams.in_flight.iter().position(|passed| passed.inode == stat.st_ino) {
-                Some(place) => return Ok(self.streams.in_flight.remove(place).description),
+            _ => match self.streams.in_flight.iter().find(|passed| passed.inode == stat.st_ino) {
+                Some(passed) => return Ok(Rc::clone(&passed.description)),
                 None => Kind::Stream(Stream { copy }),
             },
         };

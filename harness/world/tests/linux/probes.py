@@ -219,10 +219,23 @@ def filling_streams():
     print(sum(one.sendmsg([b"x"], [credentials]) for _ in range(1_000)))
 
 
+def sender_of_a_burst():
+    one, other = socket.socketpair(type=socket.SOCK_DGRAM)
+    other.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
+    sizes = [5_000] + 150 * [1]
+    threading.Thread(target=lambda: [one.send(bytes(size)) for size in sizes]).start()
+    time.sleep(0.05)
+    print({struct.unpack_from("i", other.recvmsg(1, 99)[1][0][2])[0] == os.getpid() for _ in sizes})
+
+
 def wait_for_all():
     one, other = socket.socketpair()
     threading.Thread(target=lambda: (one.sendall(bytes(500_000)), one.close())).start()
-    print([len(other.recv(300_000, socket.MSG_WAITALL)) for _ in range(3)])
+    print([len(other.recvmsg(300_000, 99, socket.MSG_WAITALL)[0]) for _ in range(3)])
+
+    one, other = socket.socketpair()
+    threading.Timer(0.01, socket.send_fds, [one, [b"descriptors end it"], [1]]).start()
+    print(other.recvmsg(99, 99, socket.MSG_WAITALL)[0])
 
     one, other = socket.socketpair(type=socket.SOCK_SEQPACKET)
     one.send(b"short")
@@ -250,6 +263,7 @@ def passed_socket():
     socket.send_fds(parent, [b"x"], [server.fileno()])
     server.close()
     if os.fork() == 0:
+        child.recvmsg(1, 99, socket.MSG_PEEK)
         os.write(socket.recv_fds(child, 1, 1)[1][0], b"from the child")
         os._exit(0)
     print(client.recv(99), client.recv(99))

@@ -68,7 +68,7 @@ impl Transfer {
                 let sends = matches!(call.number, sendmsg | sendmmsg);
                 Transfer {
                     buffers: call.tracee.read_buffers(vector, count)?,
-                    flags: call.int(Transfer::flags_index(call)),
+                    flags: call.int(if matches!(call.number, sendmsg | recvmsg) { 2 } else { 3 }),
                     offset: None,
                     peer,
                     peer_length: if sends { peer_length } else { address + ADDRESS_LENGTH_OFFSET },
@@ -77,11 +77,6 @@ impl Transfer {
                 }
             }
         })
-    }
-
-    /// Returns the index of the argument that has the flags of a call on a socket.
-    fn flags_index(call: &Call) -> usize {
-        if matches!(call.number, Sysno::sendmsg | Sysno::recvmsg) { 2 } else { 3 }
     }
 
     fn length(&self) -> usize {

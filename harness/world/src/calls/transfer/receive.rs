@@ -1,11 +1,12 @@
 //! Reading.
 
 use std::cell::RefCell;
+use std::io::IoSliceMut;
 use std::os::fd::AsRawFd;
 
 use nix::errno::Errno;
 use nix::libc;
-use nix::sys::socket::{MsgFlags, SockType, getsockopt, recv, sockopt};
+use nix::sys::socket::{MsgFlags, SockType, getsockopt, recv, recvmsg, sockopt};
 
 use super::{CONTROL_LENGTH_OFFSET, PIECE_BYTES, Transfer, passed_descriptors};
 use crate::calls::sockets::netlink_address;
@@ -95,21 +96,16 @@ impl World {
         description: &Description,
         stream: &Stream,
     ) -> CallResult {
-        let wants_all = transfer.has(libc::MSG_WAITALL)
-            && !transfer.has(libc::MSG_PEEK)
+        let peeks = transfer.has(libc::MSG_PEEK);
+        let would_wait_for_more = transfer.has(libc::MSG_WAITALL)
+            && !peeks
             && World::blocks(description, transfer.flags)
-            && getsockopt(&stream.copy, sockopt::SockType) == Ok(SockType::Stream);
-        if wants_all && transfer.control.length == 0 {
+            && stream.falls_short_of(transfer.length());
+        if would_wait_for_more || self.state(call).progress > 0 {
             return self.read_in_pieces(call, transfer, description, stream);
         }
 
-        let readiness = stream.readiness();
-        let has_ended = readiness & events::ENDS != 0;
-        let is_short = || {
-            wants_all && rustix::io::ioctl_fionread(&stream.copy).is_ok_and(|bytes| bytes < transfer.length() as u64)
-        };
-
-        if !has_ended && transfer.length() > 0 && (readiness & events::READABLE == 0 || is_short()) {
+        if transfer.length() > 0 && stream.readiness() & (events::READABLE | events::ENDS) == 0 {
             return self.await_ready(call, description, transfer.flags, events::READABLE);
         }
 
@@ -122,7 +118,10 @@ impl World {
         let result = self.execute_call(call)?;
         let length = call.tracee.read::<u64>(transfer.header + CONTROL_LENGTH_OFFSET)? as usize;
         for descriptor in passed_descriptors(call, Buffer { length, ..transfer.control })? {
-            self.description(call, descriptor)?;
+            let received = self.description(call, descriptor)?;
+            if !peeks {
+                self.streams.note_arrival(&received);
+            }
         }
         Ok(Outcome::Return(result))
     }
@@ -139,6 +138,9 @@ impl World {
         while self.state(call).progress < transfer.length() {
             let progress = self.state(call).progress;
             let mut bytes = vec![0; PIECE_BYTES.min(transfer.length() - progress)];
+            if stream.has_control_data_within(bytes.len()) {
+                return Err(self.unsupported(call, "`MSG_WAITALL` up to a later message with descriptors"));
+            }
 
             let count = match recv(stream.copy.as_raw_fd(), &mut bytes, MsgFlags::MSG_DONTWAIT) {
                 Err(Errno::EAGAIN) => return self.await_ready(call, description, transfer.flags, events::READABLE),
@@ -200,6 +202,24 @@ impl World {
             }
             self.state(call).progress += bytes.len();
         }
+    }
+}
+
+impl Stream {
+    /// Returns true for a Unix socket of bytes that has fewer than so many, and no descriptors, which would end a read.
+    fn falls_short_of(&self, length: usize) -> bool {
+        getsockopt(&self.copy, sockopt::SockType) == Ok(SockType::Stream)
+            && rustix::io::ioctl_fionread(&self.copy).is_ok_and(|queued| queued < length as u64)
+            && !self.has_control_data_within(PIECE_BYTES.min(length))
+    }
+
+    fn has_control_data_within(&self, length: usize) -> bool {
+        let mut bytes = vec![0; length];
+        let mut buffers = [IoSliceMut::new(&mut bytes)];
+
+        let peeked =
+            recvmsg::<()>(self.copy.as_raw_fd(), &mut buffers, None, MsgFlags::MSG_PEEK | MsgFlags::MSG_DONTWAIT);
+        peeked.is_ok_and(|message| message.flags.contains(MsgFlags::MSG_CTRUNC))
     }
 }
 

@@ -1,12 +1,12 @@
 //! Writing.
 
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc;
-use nix::unistd::{Whence, lseek};
+use nix::unistd::{Whence, lseek, write};
+use syscalls::Sysno;
 
 use super::{PIECE_BYTES, Transfer, passed_descriptors};
 use crate::calls::sockets::read_address;
@@ -134,44 +134,38 @@ impl World {
         stream: &Stream,
     ) -> CallResult {
         self.streams.is_touched = true;
-        let blocks = World::blocks(description, transfer.flags);
-        let is_long = transfer.length() > ATOMIC_BYTES;
+        if self.state(call).progress > 0 {
+            return self.write_rest(call, transfer, description, stream);
+        }
 
-        // A stream ceases to be ready well before it is full, so the write must be tried.
+        // A stream ceases to be ready well before it is full, so a write must be tried before it waits.
         let is_filling = || stream.readiness() & (events::WRITABLE | events::ALWAYS) == 0;
-        if transfer.control.length == 0 && transfer.peer == 0 {
-            let may_wait = blocks && (is_long || transfer.length() > 0 && is_filling());
-            return if may_wait {
-                self.write_in_pieces(call, transfer, description, stream)
-            } else {
-                Ok(Outcome::Pass)
-            };
-        }
-
-        let may_wait = blocks && is_filling();
-        if may_wait && (is_long || self.state(call).is_executed) {
-            return self.await_ready(call, description, transfer.flags, events::WRITABLE);
-        }
+        let wait = |world: &mut World| world.await_ready(call, description, transfer.flags, events::WRITABLE);
         if self.state(call).is_executed {
-            return Ok(Outcome::Repeat);
+            return if is_filling() { wait(self) } else { Ok(Outcome::Repeat) };
         }
 
-        let mut arguments = call.arguments;
-        if may_wait {
-            arguments[Transfer::flags_index(call)] |= libc::MSG_DONTWAIT as u64;
+        let may_be_cut = transfer.length() > ATOMIC_BYTES && transfer.peer == 0;
+        let may_wait = World::blocks(description, transfer.flags) && (may_be_cut || is_filling());
+        if !may_wait && transfer.control.length == 0 {
+            return Ok(Outcome::Pass);
         }
 
+        // The caller writes the beginning itself, since a message carries its credentials.
         let passed = self.sockets_to_pass(call, transfer)?;
-        match self.execute_instead(call, call.number, arguments) {
-            Err(CallError::Errno(Errno::EAGAIN)) => {
-                self.await_ready(call, description, transfer.flags, events::WRITABLE)
-            }
-            result => {
-                let result = result?;
-                self.streams.in_flight.extend(passed);
-                Ok(Outcome::Return(result))
-            }
+        let result =
+            if may_wait { stream.without_waiting(|| self.execute_call(call)) } else { self.execute_call(call) };
+        let written = match result {
+            Err(CallError::Errno(Errno::EAGAIN)) => return wait(self),
+            result => result? as usize,
+        };
+        self.streams.in_flight.extend(passed);
+
+        if !may_wait || written == transfer.length() || call.number == Sysno::sendmmsg {
+            return Ok(Outcome::count(written));
         }
+        self.state(call).progress = written;
+        self.write_rest(call, transfer, description, stream)
     }
 
     /// Returns the sockets of the world that a message passes.
@@ -193,7 +187,7 @@ impl World {
     }
 
     /// Writes in the place of a caller that would wait in the kernel until all its bytes are taken.
-    fn write_in_pieces(
+    fn write_rest(
         &mut self,
         call: &Call,
         transfer: &Transfer,
@@ -271,14 +265,18 @@ impl World {
 }
 
 impl Stream {
-    /// Writes what the stream takes now. No program runs meanwhile, so none sees the flag that this needs.
-    fn write_without_waiting(&self, bytes: &[u8]) -> Result<usize, Errno> {
+    /// Does some work in which no call on the stream waits. No program runs meanwhile, so none sees the flag for that.
+    fn without_waiting<T, E: From<Errno>>(&self, work: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
         let flags = OFlag::from_bits_retain(fcntl(&self.copy, FcntlArg::F_GETFL)?);
         fcntl(&self.copy, FcntlArg::F_SETFL(flags | OFlag::O_NONBLOCK))?;
 
-        // SAFETY: the bytes are only read. Rust's runtime ignores the SIGPIPE.
-        let written = Errno::result(unsafe { libc::write(self.copy.as_raw_fd(), bytes.as_ptr().cast(), bytes.len()) });
+        let result = work();
         fcntl(&self.copy, FcntlArg::F_SETFL(flags))?;
-        written.map(isize::unsigned_abs)
+        result
+    }
+
+    /// Writes what the stream takes now. Rust's runtime ignores the SIGPIPE.
+    fn write_without_waiting(&self, bytes: &[u8]) -> Result<usize, Errno> {
+        self.without_waiting(|| write(&self.copy, bytes))
     }
 }
