@@ -24,7 +24,7 @@ impl World {
             readv | writev | preadv | pwritev | sendmsg | recvmsg | fsync | fdatasync | fallocate | accept
             | accept4 | connect | bind | listen | shutdown | flock | fstat | getdents64 | lseek | close => descriptor(),
             open | creat | stat | lstat | mkdir | rmdir | unlink | truncate | execve => path(0),
-            openat | newfstatat | mkdirat | unlinkat => path(1),
+            openat | openat2 | newfstatat | mkdirat | unlinkat => path(1),
             rename | link | symlink => format!("{}, {}", path(0), path(1)),
             renameat | renameat2 | linkat => format!("{}, {}", path(1), path(3)),
             futex => format!("{:#x}", call.arguments[0]),

@@ -129,6 +129,16 @@ impl World {
         self.open_with(call, at, call.int(index), call.arguments[index + 1])
     }
 
+    /// Handles openat2(2). What only the real disk or its cache could decide fails as on a kernel without that call.
+    pub(super) fn open_restricted(&mut self, call: &Call, at: At) -> CallResult {
+        let [flags, mode, rules]: [u64; 3] = call.tracee.read(call.arguments[2])?;
+        let flags = flags as i32;
+        if flags & WAITING_FLAGS != 0 || rules & (libc::RESOLVE_CACHED | libc::RESOLVE_IN_ROOT) != 0 {
+            return Err(Errno::ENOSYS.into());
+        }
+        self.open_with(call, at, flags, mode)
+    }
+
     fn open_with(&mut self, call: &Call, at: At, flags: i32, mode: u64) -> CallResult {
         let is_harness = self.is_harness(call.machine);
         let changes = flags & (libc::O_CREAT | libc::O_TRUNC | WAITING_FLAGS) != 0;
@@ -157,6 +167,9 @@ impl World {
         }
 
         let open = |world: &mut World| -> Result<i64, CallError> {
+            if call.number == Sysno::openat2 {
+                return world.execute_call(call);
+            }
             let arguments = [at.folder as u64, at.path, (flags & !WAITING_FLAGS) as u64, mode, 0, 0];
             world.execute_instead(call, Sysno::openat, arguments)
         };

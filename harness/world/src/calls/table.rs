@@ -88,6 +88,7 @@ impl World {
             // Files
             open => self.open(call, here(first), 1),
             openat => self.open(call, at(0), 2),
+            openat2 if !self.is_harness(call.machine) => self.open_restricted(call, at(0)),
             creat => self.create(call),
             lseek => self.seek(call),
             ftruncate => self.truncate_open(call),
@@ -136,7 +137,6 @@ impl World {
             clone3
             | rseq
             | statx
-            | openat2
             | pidfd_open
             | pidfd_getfd
             | pidfd_send_signal

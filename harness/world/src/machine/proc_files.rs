@@ -1,14 +1,18 @@
 //! The files of `/proc` and `/sys` whose real content differs from run to run (proc(5)).
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use nix::sys::stat;
 use rand::RngExt;
 
-use super::{FREE_MEMORY_BYTES, MEMORY_BYTES};
+use super::{FREE_MEMORY_BYTES, MEMORY_BYTES, MachineId};
 use crate::calls::Call;
+use crate::descriptor::Kind;
+use crate::net::table::{OpenSocket, SocketTable};
 use crate::process::{Process, Thread};
 use crate::time::ClockKind;
 use crate::tracee::bytes_of;
@@ -76,7 +80,12 @@ impl World {
 
             // The harness builds containers from what it reads there.
             _ if self.is_harness(call.machine) => return None,
+            ["net", name] => {
+                let list = |table| self.network.table(table, &self.open_sockets(call.machine));
+                SocketTable::named(name).map(list).unwrap_or_default()
+            }
             [name] if STEADY.contains(name) => return None,
+            ["attr", ..] => return None,
             ["auxv"] => return Some(bytes_of(&owner?.0.image.auxiliary).to_vec()),
             ["statm"] => format!("{} {RESIDENT_PAGES} 0 0 0 0 0\n", 4 * RESIDENT_PAGES),
             ["cgroup"] => "0::/\n".to_owned(),
@@ -85,6 +94,21 @@ impl World {
             _ => String::new(),
         };
         Some(text.into_bytes())
+    }
+
+    /// Returns the sockets that the processes of a machine have, oldest first.
+    fn open_sockets(&self, machine: MachineId) -> Vec<OpenSocket> {
+        let mut sockets = BTreeMap::new();
+        for process in self.processes.values().filter(|process| process.machine == machine) {
+            for (descriptor, description) in &process.descriptors {
+                if let Kind::Socket(id) = description.kind
+                    && let Ok(stand_in) = stat::stat(format!("/proc/{}/fd/{descriptor}", process.pid).as_str())
+                {
+                    sockets.insert(id, OpenSocket { id, user: stand_in.st_uid, inode: stand_in.st_ino });
+                }
+            }
+        }
+        sockets.into_values().collect()
     }
 
     fn file_of_machine(&mut self, call: &Call, path: &str, real: &File) -> Option<String> {

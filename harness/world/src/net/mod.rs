@@ -7,6 +7,7 @@ mod address;
 pub(crate) mod interfaces;
 mod link;
 mod options;
+pub(crate) mod table;
 mod tcp;
 #[cfg(test)]
 mod tests;

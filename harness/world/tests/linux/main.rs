@@ -68,10 +68,10 @@ macro_rules! probes {
 }
 
 probes! {
-    tcp_orderly_end, tcp_reset, tcp_connect, tcp_bind, tcp_back_pressure, udp, udp_disconnect, epoll, pipes,
-    filling_streams, sender_of_a_burst, wait_for_all, lost_socket, passed_socket, signals, children, stopped_child,
+    tcp_orderly_end, tcp_reset, tcp_connect, tcp_bind, tcp_back_pressure, udp, udp_disconnect, socket_tables, epoll,
+    pipes, filling_streams, sender_of_a_burst, wait_for_all, lost_socket, passed_socket, signals, children, stopped_child,
     semaphore_under_two_names, inotify, timers, threads, spin_lock, count_in_memory, restore_flags,
-    signals_beside_a_computation, poll_of_go, files
+    signals_beside_a_computation, poll_of_go, files, open_beneath
 }
 
 #[test]

@@ -163,6 +163,25 @@ def udp_disconnect():
     print(("0.0.0.0", 80) in [found[4] for found in socket.getaddrinfo(None, 80, flags=socket.AI_PASSIVE)])
 
 
+def socket_tables():
+    def row(table, own):
+        inode = os.readlink(f"/proc/self/fd/{own.fileno()}")[8:-1]
+        with open(f"/proc/net/{table}") as rows:
+            fields = next(row.split() for row in rows if row.split()[9] == inode)
+        address, port = fields[1].split(":")
+        return address, int(port, 16) == own.getsockname()[1], fields[2].split(":")[0], fields[3]
+
+    client, server = pair()
+    print(row("tcp", socket.create_server(("127.0.0.1", 0))), row("tcp", client))
+    client.close()
+    events(server, select.POLLRDHUP)
+    print(row("tcp", server))
+
+    mailbox = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+    mailbox.bind(("", 0))
+    print(row("udp", mailbox))
+
+
 def epoll():
     for mode in (0, select.EPOLLET, select.EPOLLONESHOT):
         client, server = pair()
@@ -494,6 +513,15 @@ def files():
     show("locked", lambda: fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB))
     threading.Timer(0.01, os.close, [file]).start()
     show("released", lambda: fcntl.flock(other, fcntl.LOCK_EX))
+
+
+def open_beneath():
+    openat2, beneath, current_folder = 437, 8, -100
+    libc = ctypes.CDLL(None, use_errno=True)
+    how = struct.pack("QQQ", os.O_CREAT | os.O_WRONLY, 0o600, beneath)
+    for path in (b"inside", b"/outside"):
+        opened = libc.syscall(openat2, current_folder, path, how, ctypes.c_size_t(len(how)))
+        print(errno.errorcode[ctypes.get_errno()] if opened < 0 else os.listdir())
 
 
 globals()[sys.argv[1]]()
