@@ -117,7 +117,7 @@ def speed(options: argparse.Namespace, test: str) -> Iterator[str]:
 
 def repeat(options: argparse.Namespace, system: str) -> Iterator[str]:
     verdicts: Counter[str] = Counter()
-    different = 0
+    same = 0
     for seed in range(options.seeds):
         first = simulate(options, f"{system} --faults all", seed, keeps=True)
         verdicts[first.verdict] += 1
@@ -125,10 +125,11 @@ def repeat(options: argparse.Namespace, system: str) -> Iterator[str]:
             yield f"seed {seed} is {first.verdict}: {first.reason}"
 
         second = simulate(options, f"{system} --faults all", seed)
-        if second.identity != first.identity:
-            different += 1
+        if second.identity == first.identity:
+            same += first.results is not None
+        else:
             yield f"seed {seed} DIFFERS: {first.difference(second)}"
-    yield f"{options.seeds - different} of {options.seeds} seeds are the same twice; {dict(verdicts)}"
+    yield f"{same} of {options.seeds} seeds are the same twice; {dict(verdicts)}"
 
 
 def museum(options: argparse.Namespace, row: str) -> Iterator[str]:

@@ -64,7 +64,7 @@ impl SimulatedRows {
         format!(
             "*In simulation* has the first of {} seeds with which `grudge sim ROW` showed the same finding, and the CPU time of that\n\
              command, which runs a failure twice. Then come the repetitions that had the same history, and the seeds with which the\n\
-             control was valid. It found {found} of the {} rows; {missed} were missed, and {} were not measured. Other machines may need\n\
+             control was valid. It found {found} of the {} rows and missed {missed}; {} were not measured. Other machines may need\n\
              other seeds. This column is copied from the suite's file, since its runs take hours.",
             self.seeds,
             rows.len(),
