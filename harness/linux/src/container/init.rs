@@ -85,8 +85,14 @@ fn start_all(launch: &Launch) -> io::Result<Result<(Vec<i32>, LogFiles), InitRep
         }
 
         if let Some(node) = launch.simulated_node {
+            // Only the world's own processes do without huge pages.
+            let join_node = move || {
+                prctl::set_thp_disable(false)?;
+                simulation::tell(&Request::Join(node))
+            };
+
             // SAFETY: as above.
-            unsafe { command.pre_exec(move || simulation::tell(&Request::Join(node))) };
+            unsafe { command.pre_exec(join_node) };
         }
 
         let child = command.args(&line[1..]).process_group(0).spawn();

@@ -309,8 +309,11 @@ fn supervise(order: &Order, system: &System) -> Result<Report, Failure> {
             .process_group(0);
     }
 
+    // With huge pages, the allocator would take 8 MB in each of the world's many small processes. Nodes get them back.
+    let prepare = || prctl::set_pdeathsig(Signal::SIGKILL).and_then(|()| prctl::set_thp_disable(true));
+
     // SAFETY: between fork and exec only prctl is called, a plain system call.
-    unsafe { command.pre_exec(|| Ok(prctl::set_pdeathsig(Signal::SIGKILL)?)) };
+    unsafe { command.pre_exec(move || Ok(prepare()?)) };
     let status = wait(command).context("cannot run `grudge world`")?;
 
     let mut stderr = Vec::new();
