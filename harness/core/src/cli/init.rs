@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::Args;
+use grudge_checkers::history::{History, Kind};
 use grudge_checkers::verdict::Verdict;
 use grudge_reports::{Results, terminal};
 use grudge_testbed::console::exit::{Exit, Failure};
@@ -24,7 +25,7 @@ use grudge_testbed::system::{System, SystemRef, SystemTemplate};
 use grudge_workloads::operation::is_timeout;
 use jiff::SignedDuration;
 
-use crate::lab::Lab;
+use crate::lab::{Lab, Trial};
 use crate::run::programs;
 
 /// The length of the load of the trial, and the time for which its recovery may make no progress.
@@ -33,6 +34,8 @@ const TRIAL_TIME: SignedDuration = SignedDuration::from_secs(2);
 const SLOW_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 /// The time in which the nodes must begin to serve. A file with a mistake should not keep its author waiting.
 const TRIAL_PATIENCE: Duration = Duration::from_secs(15);
+/// The most trials that wait for a read of a missing key.
+const MAX_TRIALS: u64 = 8;
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -153,7 +156,7 @@ fn try_out(system: &System, store: &Path) -> Result<Results, Failure> {
     let trial = TestSpec { faults: Vec::new(), time: TRIAL_TIME, recovery: TRIAL_TIME, ..usual };
 
     let mut lab = Lab::clusters(1, store);
-    let mut run = |test: TestSpec| Ok(lab.run_one(test)?.keep(store)?.results);
+    let mut run = |test: TestSpec| Ok(run_until_key_is_missed(&mut lab, test)?.keep(store)?.results);
     let results = run(trial.clone())?;
 
     // A server that is only slow passes with a longer timeout. Slowness does not explain a wrong answer.
@@ -162,6 +165,29 @@ fn try_out(system: &System, store: &Path) -> Result<Results, Failure> {
         return run(TestSpec { timeout: SLOW_TIMEOUT, ..trial });
     }
     Ok(results)
+}
+
+/// Runs a trial, and others with the next seeds for as long as each key happens to be written before it is read. That
+/// is so in about one of ten, which leaves untried what the table `[http]` says of a missing key.
+fn run_until_key_is_missed(lab: &mut Lab, test: TestSpec) -> Result<Trial, Failure> {
+    let has_http = test.resolved()?.system().http.is_some();
+    let mut trial = lab.run_one(test.clone())?;
+
+    for number in 1..MAX_TRIALS {
+        if !has_http || trial.verdict() != Verdict::Valid || !has_found_every_key(&*trial.history()?) {
+            break;
+        }
+        trial = lab.run_one(TestSpec { seed: test.seed + number, ..test.clone() })?;
+    }
+    Ok(trial)
+}
+
+/// Returns true if there are reads of registers, and all have returned a value.
+fn has_found_every_key(history: &History) -> bool {
+    let mut reads = history.events.iter().filter(|event| event.f == "read" && event.kind != Kind::Invoke).peekable();
+    let has_writes = history.events.iter().any(|event| event.f == "write");
+
+    has_writes && reads.peek().is_some() && reads.all(|read| read.kind == Kind::Ok && !read.value.is_null())
 }
 
 /// Simulates the trial twice, and says whether the system works there and repeats.
