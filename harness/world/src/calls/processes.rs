@@ -101,7 +101,7 @@ impl World {
                 self.process_mut(child).unreported_signal = None;
             }
 
-            let depth = self.process(call.process).namespaces.len() - 1;
+            let depth = self.process(call.process).depth();
             let id = self.id_at(self.process(child).threads[0], depth).ok_or(Errno::ECHILD)?;
             if call.number == Sysno::wait4 {
                 call.tracee.write_optional(call.arguments[1], &status)?;

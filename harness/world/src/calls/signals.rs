@@ -44,7 +44,7 @@ impl World {
         }
 
         let caller = self.process(call.process);
-        let depth = caller.namespaces.len() - 1;
+        let depth = caller.depth();
         let is_named = |other: &ProcessId| {
             let process = self.process(*other);
             match id {

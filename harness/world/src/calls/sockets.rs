@@ -143,7 +143,10 @@ impl World {
 
         let Some(peer) = self.address_argument(call, socket)? else {
             return match self.network.protocol(socket) {
-                Protocol::Udp => Ok(self.network.disconnect(socket).map(|()| Outcome::DONE)?),
+                Protocol::Udp => {
+                    self.network.disconnect(socket);
+                    Ok(Outcome::DONE)
+                }
                 Protocol::Tcp => Err(self.unsupported(call, "`connect` to AF_UNSPEC on a TCP socket")),
             };
         };

@@ -28,6 +28,9 @@ const BLOCKS: i64 = 32 << 20;
 const PROC_TYPE: i64 = 0x9fa0;
 const EXT4_TYPE: i64 = 0xef53;
 
+/// The longest target of a link to a pipe or socket.
+const MAX_UNNAMED_LINK: i32 = "socket:[4294967295]".len() as i32;
+
 impl World {
     /// Returns the number that programs see of a file.
     fn number_of(&mut self, call: &Call, inode: &Inode) -> u64 {
@@ -39,6 +42,38 @@ impl World {
 
         inode.number.set(Some(number));
         number
+    }
+
+    /// Returns the number that programs see of the pipe or socket with this number in the kernel.
+    pub(crate) fn number_of_unnamed(&mut self, call: &Call, inode: u64) -> u64 {
+        let inode = self.inodes.of_unnamed(inode);
+        self.number_of(call, &inode)
+    }
+
+    /// Handles a call that reads a link, whose path, buffer and size are the arguments from this index on. The links in
+    /// `/proc/PID/fd` name pipes and sockets by their numbers (proc_pid_fd(5)).
+    pub(super) fn read_link(&mut self, call: &Call, index: usize) -> CallResult {
+        if self.is_harness(call.machine) {
+            return Ok(Outcome::Pass);
+        }
+
+        let path = call.tracee.read_path(call.arguments[index])?;
+        if !path.as_os_str().as_bytes().last().is_some_and(u8::is_ascii_digit) {
+            return Ok(Outcome::Pass);
+        }
+
+        let address = call.arguments[index + 1];
+        let before = call.tracee.read_array::<u8>(address, call.int(index + 2).clamp(0, MAX_UNNAMED_LINK) as usize);
+        let length = self.execute_call(call)?;
+        let target: Vec<u8> = call.tracee.read_array(address, length as usize)?;
+        let Some((kind, inode)) = parse_unnamed(&target) else { return Ok(Outcome::Return(length)) };
+
+        // No digit of a longer number may stay behind, since programs rely on the zeros that they have put there.
+        let mut target = format!("{kind}:[{}]", self.number_of_unnamed(call, inode)).into_bytes();
+        target.truncate(call.int(index + 2) as usize);
+        call.tracee.write_array(address, &before.unwrap_or_default())?;
+        call.tracee.write_array(address, &target)?;
+        Ok(Outcome::count(target.len()))
     }
 
     /// Handles a call that writes a `struct stat` to this address.
@@ -61,11 +96,7 @@ impl World {
             _ => {
                 self.execute_call(call)?;
                 let stat: libc::stat = call.tracee.read(address)?;
-
-                // Pipes and sockets come and go in numbers.
-                let is_transient =
-                    is_of_descriptor && matches!(stat.st_mode & libc::S_IFMT, libc::S_IFIFO | libc::S_IFSOCK);
-                (stat, if is_transient { Default::default() } else { self.inode(call, &stat) })
+                (stat, self.inode(call, &stat))
             }
         };
 
@@ -194,6 +225,12 @@ impl World {
         }
         Ok(Outcome::DONE)
     }
+}
+
+/// Splits the target of a link such as `socket:[1234]` into its kind and its number.
+fn parse_unnamed(target: &[u8]) -> Option<(&str, u64)> {
+    let (kind, number) = str::from_utf8(target).ok()?.strip_suffix(']')?.split_once(":[")?;
+    matches!(kind, "pipe" | "socket").then_some((kind, number.parse().ok()?))
 }
 
 /// Returns a `struct linux_dirent64`. `next` is the position of the entry after it.

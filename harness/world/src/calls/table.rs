@@ -98,6 +98,8 @@ impl World {
             sync_file_range => Ok(Outcome::DONE),
             stat | lstat | fstat => self.stat(call, second),
             newfstatat => self.stat(call, third),
+            readlink => self.read_link(call, 0),
+            readlinkat => self.read_link(call, 1),
             statfs | fstatfs => self.describe_file_system(call),
             getdents64 => self.list(call),
             utime | utimes | futimesat | utimensat => self.set_times(call),

@@ -1,17 +1,22 @@
 //! The numbers and times of files, as programs see them. The kernel's own differ from run to run.
 
 use std::cell::Cell;
-use std::fs;
 use std::os::unix::fs::MetadataExt;
+use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
+use std::{fs, io};
 
 use nix::libc;
+use nix::sys::stat::fstat;
 use rustc_hash::FxHashMap;
 
 use crate::halt::Halt;
 use crate::process::NamespaceId;
+
+/// A pipe or socket keeps its number at least until so many others have been looked at.
+const MAX_RECENT: usize = 14_000;
 
 /// What the world knows of a file.
 #[derive(Default)]
@@ -33,6 +38,7 @@ struct Key {
 /// All files that programs have looked at.
 pub(crate) struct Inodes {
     known: FxHashMap<Key, Rc<Inode>>,
+    unnamed: Unnamed,
     /// The device of the run's folder, which outlasts all containers.
     lasting_device: u64,
     /// The real time at which the world began.
@@ -40,13 +46,30 @@ pub(crate) struct Inodes {
     epoch: Duration,
 }
 
+/// The pipes and sockets that programs have looked at. The world does not see each of them end, so it forgets those that
+/// nobody has looked at for long.
+struct Unnamed {
+    /// The kernel's file systems of pipes and of sockets, which draw their numbers from one counter.
+    devices: [u64; 2],
+    recent: FxHashMap<u64, Rc<Inode>>,
+    older: FxHashMap<u64, Rc<Inode>>,
+}
+
+impl Unnamed {
+    fn new() -> io::Result<Unnamed> {
+        let devices = [fstat(io::pipe()?.0)?.st_dev, fstat(UnixDatagram::unbound()?)?.st_dev];
+        Ok(Unnamed { devices, recent: FxHashMap::default(), older: FxHashMap::default() })
+    }
+}
+
 impl Inodes {
     /// Counts all files in the run's folder as written at the beginning of the world.
     pub(crate) fn new(folder: &Path, epoch: Duration) -> Result<Inodes, Halt> {
         let lasting_device = folder.metadata().map_err(Halt::at("read the run's folder"))?.dev();
         let started = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let unnamed = Unnamed::new().map_err(Halt::at("make a pipe and a socket"))?;
 
-        let mut inodes = Inodes { known: FxHashMap::default(), lasting_device, started, epoch };
+        let mut inodes = Inodes { known: FxHashMap::default(), unnamed, lasting_device, started, epoch };
         inodes.add_folder(folder);
         Ok(inodes)
     }
@@ -69,8 +92,21 @@ impl Inodes {
 
     /// Returns the record of a file that a process of this container has.
     pub(crate) fn of(&mut self, container: NamespaceId, stat: &libc::stat) -> Rc<Inode> {
+        if self.unnamed.devices.contains(&stat.st_dev) {
+            return self.of_unnamed(stat.st_ino);
+        }
+
         // The kernel may give the number of a file without a name to the next one at any moment.
         if stat.st_nlink == 0 { Rc::default() } else { self.of_number(container, stat.st_dev, stat.st_ino) }
+    }
+
+    /// Returns the record of the pipe or socket to which the kernel has given this number.
+    pub(crate) fn of_unnamed(&mut self, inode: u64) -> Rc<Inode> {
+        let Unnamed { recent, older, .. } = &mut self.unnamed;
+        if recent.len() == MAX_RECENT {
+            *older = std::mem::take(recent);
+        }
+        Rc::clone(recent.entry(inode).or_insert_with(|| older.remove(&inode).unwrap_or_default()))
     }
 
     pub(crate) fn of_number(&mut self, container: NamespaceId, device: u64, inode: u64) -> Rc<Inode> {

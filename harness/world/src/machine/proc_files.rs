@@ -9,7 +9,7 @@ use std::path::Path;
 use nix::sys::stat;
 use rand::RngExt;
 
-use super::{FREE_MEMORY_BYTES, MEMORY_BYTES, MachineId};
+use super::{FREE_MEMORY_BYTES, MEMORY_BYTES};
 use crate::calls::Call;
 use crate::descriptor::Kind;
 use crate::net::table::{OpenSocket, SocketTable};
@@ -21,8 +21,9 @@ use crate::world::World;
 /// The memory that every process claims to use, in pages.
 const RESIDENT_PAGES: u64 = 4_096;
 
-/// The files of a process that the kernel fills as it should.
-const STEADY: [&str; 13] = [
+/// The files and folders of a process that the kernel fills as it should.
+const STEADY: [&str; 14] = [
+    "attr",
     "maps",
     "cmdline",
     "environ",
@@ -80,12 +81,8 @@ impl World {
 
             // The harness builds containers from what it reads there.
             _ if self.is_harness(call.machine) => return None,
-            ["net", name] => {
-                let list = |table| self.network.table(table, &self.open_sockets(call.machine));
-                SocketTable::named(name).map(list).unwrap_or_default()
-            }
-            [name] if STEADY.contains(name) => return None,
-            ["attr", ..] => return None,
+            ["net", name] => SocketTable::named(name).map(|table| self.list_sockets(call, table)).unwrap_or_default(),
+            [name, ..] if STEADY.contains(name) => return None,
             ["auxv"] => return Some(bytes_of(&owner?.0.image.auxiliary).to_vec()),
             ["statm"] => format!("{} {RESIDENT_PAGES} 0 0 0 0 0\n", 4 * RESIDENT_PAGES),
             ["cgroup"] => "0::/\n".to_owned(),
@@ -96,19 +93,28 @@ impl World {
         Some(text.into_bytes())
     }
 
-    /// Returns the sockets that the processes of a machine have, oldest first.
-    fn open_sockets(&self, machine: MachineId) -> Vec<OpenSocket> {
-        let mut sockets = BTreeMap::new();
-        for process in self.processes.values().filter(|process| process.machine == machine) {
+    /// Returns a table of the sockets that the processes of the caller's machine have, oldest first.
+    fn list_sockets(&mut self, call: &Call, table: SocketTable) -> String {
+        let mut stand_ins = BTreeMap::new();
+        for process in self.processes.values().filter(|process| process.machine == call.machine) {
             for (descriptor, description) in &process.descriptors {
                 if let Kind::Socket(id) = description.kind
                     && let Ok(stand_in) = stat::stat(format!("/proc/{}/fd/{descriptor}", process.pid).as_str())
                 {
-                    sockets.insert(id, OpenSocket { id, user: stand_in.st_uid, inode: stand_in.st_ino });
+                    stand_ins.insert(id, stand_in);
                 }
             }
         }
-        sockets.into_values().collect()
+
+        let mut sockets = Vec::new();
+        for (id, stand_in) in stand_ins {
+            sockets.push(OpenSocket {
+                id,
+                user: stand_in.st_uid,
+                inode: self.number_of_unnamed(call, stand_in.st_ino),
+            });
+        }
+        self.network.table(table, &sockets)
     }
 
     fn file_of_machine(&mut self, call: &Call, path: &str, real: &File) -> Option<String> {

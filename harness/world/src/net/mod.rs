@@ -270,7 +270,10 @@ impl Network {
 
     pub(crate) fn local_address(&self, id: SocketId) -> SocketAddr {
         let socket = self.socket(id);
-        socket.local.unwrap_or(SocketAddr::new(socket.family.unspecified(), 0))
+
+        // A UDP socket that has lost its port by a disconnect keeps the address that it has chosen.
+        let requested = if let Role::Mailbox(mailbox) = &socket.role { mailbox.requested } else { None };
+        socket.local.or(requested).unwrap_or(SocketAddr::new(socket.family.unspecified(), 0))
     }
 
     pub(crate) fn peer_address(&self, id: SocketId) -> Result<SocketAddr, Errno> {

@@ -71,11 +71,10 @@ impl Network {
             let peer = table.format(self.peer_address(*id).unwrap_or(SocketAddr::new(table.family.unspecified(), 0)));
             let queues = format!("{:08X}:{:08X}", self.unacknowledged_bytes(*id), self.unread_bytes(*id));
 
-            // The inode differs from run to run, but the length of the row must not.
             let state = state as u8;
             let _ = writeln!(
                 text,
-                "{row:4}: {local} {peer} {state:02X} {queues} 00:00000000 00000000 {user:5} 0 {inode:10} 1 0 0"
+                "{row:4}: {local} {peer} {state:02X} {queues} 00:00000000 00000000 {user:5} 0 {inode} 1 0 0"
             );
         }
         text

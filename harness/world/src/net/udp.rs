@@ -72,19 +72,18 @@ impl Network {
 
     /// Removes the peer of a UDP socket, and those parts of its own address that it has not chosen itself. glibc's
     /// `getaddrinfo` relies on that.
-    pub(crate) fn disconnect(&mut self, id: SocketId) -> Result<(), Errno> {
+    pub(crate) fn disconnect(&mut self, id: SocketId) {
         let mailbox = self.mailbox(id);
         mailbox.peer = None;
-        let Some(requested) = mailbox.requested else { return Ok(()) };
+        let Some(requested) = mailbox.requested else { return };
 
         if requested.port() != 0 {
             self.socket_mut(id).local = Some(requested);
-            return Ok(());
+            return;
         }
 
         self.unbind(id);
         self.socket_mut(id).local = None;
-        if requested.ip().is_unspecified() { Ok(()) } else { self.bind(id, requested, false) }
     }
 
     /// Checks the length of a datagram before it is read from its sender.

@@ -126,6 +126,11 @@ impl Process {
         *self.namespaces.last().expect("a process has a namespace")
     }
 
+    /// Returns the number of PID namespaces between the world's and its own.
+    pub(crate) fn depth(&self) -> usize {
+        self.namespaces.len() - 1
+    }
+
     pub(crate) fn is_init(&self) -> bool {
         self.is_init
     }
@@ -172,7 +177,7 @@ impl World {
 
     /// Finds the thread that a process knows by this id.
     pub(crate) fn find_thread(&mut self, viewer: ProcessId, id: i32) -> Option<ThreadId> {
-        let depth = self.process(viewer).namespaces.len() - 1;
+        let depth = self.process(viewer).depth();
 
         // Mostly it is a process, or a thread of the viewer.
         let visible = self.visible_from(viewer);

@@ -24,7 +24,7 @@ const UNSEEN: &[Sysno] = {
         arch_prctl, set_robust_list, get_robust_list, personality, getrlimit, setrlimit, prlimit64, umask,
         sched_getparam, sched_getscheduler, sched_getattr, sched_get_priority_max, sched_get_priority_min,
         // Files, apart from their content and their times
-        getcwd, chdir, fchdir, access, faccessat, faccessat2, readlink, readlinkat, chmod, fchmod, fchmodat, fchmodat2,
+        getcwd, chdir, fchdir, access, faccessat, faccessat2, chmod, fchmod, fchmodat, fchmodat2,
         chown, fchown, lchown, fchownat, getxattr, lgetxattr, fgetxattr, setxattr, lsetxattr, fsetxattr, listxattr,
         llistxattr, flistxattr, removexattr, lremovexattr, fremovexattr, fadvise64, readahead, pipe, pipe2, socketpair,
         inotify_add_watch, inotify_rm_watch,

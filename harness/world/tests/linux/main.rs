@@ -71,7 +71,16 @@ probes! {
     tcp_orderly_end, tcp_reset, tcp_connect, tcp_bind, tcp_back_pressure, udp, udp_disconnect, socket_tables, epoll,
     pipes, filling_streams, sender_of_a_burst, wait_for_all, lost_socket, passed_socket, signals, children, stopped_child,
     semaphore_under_two_names, inotify, timers, threads, spin_lock, count_in_memory, restore_flags,
-    signals_beside_a_computation, poll_of_go, files, open_beneath
+    signals_beside_a_computation, poll_of_go, files, open_beneath, numbers_of_sockets_and_pipes,
+    wait_for_all_beside_credentials, interrupted_wait_for_all
+}
+
+#[test]
+fn all_of_a_long_write_comes_from_its_sender() {
+    // The worlds of these tests have no namespaces, so only root may send in the name of a program.
+    if nix::unistd::geteuid().is_root() {
+        compare_with_linux("sender_of_a_long_write");
+    }
 }
 
 #[test]
@@ -87,7 +96,7 @@ fn a_seed_fixes_times_random_bytes_addresses_and_the_order_of_threads() {
 import os, socket, threading, time
 nameless = socket.socket(socket.AF_UNIX)
 nameless.bind('')
-print(nameless.getsockname())
+print(nameless.getsockname(), os.readlink(f'/proc/self/fd/{nameless.fileno()}'))
 def work(name):
     for _ in range(50):
         os.write(1, name)

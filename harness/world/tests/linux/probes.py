@@ -158,7 +158,9 @@ def udp_disconnect():
         if chosen:
             own.bind(chosen)
         own.connect(("127.0.0.1", 9))
-        print(ctypes.CDLL(None).connect(own.fileno(), bytes(16), 16), own.getsockname()[0])
+        print(ctypes.CDLL(None).connect(own.fileno(), bytes(16), 16), own.getsockname())
+        own.sendto(b"", ("127.0.0.1", 9))
+        print(own.getsockname()[0], own.getsockname()[1] > 0)
 
     print(("0.0.0.0", 80) in [found[4] for found in socket.getaddrinfo(None, 80, flags=socket.AI_PASSIVE)])
 
@@ -180,6 +182,13 @@ def socket_tables():
     mailbox = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     mailbox.bind(("", 0))
     print(row("udp", mailbox))
+
+
+def numbers_of_sockets_and_pipes():
+    listener = socket.create_server(("127.0.0.1", 0))
+    for descriptor in listener.fileno(), os.pipe()[0]:
+        number, link = os.fstat(descriptor).st_ino, f"/proc/self/fd/{descriptor}"
+        print(os.stat(link).st_ino == number, os.readlink(link).replace(str(number), "its number"))
 
 
 def epoll():
@@ -264,6 +273,34 @@ def wait_for_all():
     client.send(b"ab")
     threading.Timer(0.01, client.send, [b"cd"]).start()
     print(server.recv(4, socket.MSG_PEEK | socket.MSG_WAITALL))
+
+
+def wait_for_all_beside_credentials():
+    one, other = socket.socketpair()
+    other.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
+    one.send(b"ab")
+    threading.Timer(0.01, one.send, [b"cd"]).start()
+    print(other.recv(4, socket.MSG_WAITALL))
+
+
+def sender_of_a_long_write():
+    one, other = socket.socketpair()
+    other.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
+    threading.Thread(target=lambda: (one.sendall(bytes(900_000)), one.close())).start()
+
+    senders = set()
+    while (message := other.recvmsg(50_000, 99))[0]:
+        senders.add(struct.unpack_from("i", message[1][0][2])[0] == os.getpid())
+    print(senders)
+
+
+def interrupted_wait_for_all():
+    client, server = pair()
+    client.send(b"ab")
+    signal.signal(signal.SIGALRM, lambda *_: None)
+    signal.setitimer(signal.ITIMER_REAL, 0.02, 0.02)
+    print([server.recvmsg(4, 99, flags | socket.MSG_WAITALL) for flags in (socket.MSG_PEEK, 0)])
+    signal.setitimer(signal.ITIMER_REAL, 0)
 
 
 def lost_socket():

@@ -6,7 +6,7 @@ use std::os::fd::AsRawFd;
 
 use nix::errno::Errno;
 use nix::libc;
-use nix::sys::socket::{MsgFlags, SockType, getsockopt, recv, recvmsg, sockopt};
+use nix::sys::socket::{MsgFlags, SockType, UnixCredentials, getsockopt, recv, recvmsg, sockopt};
 
 use super::{CONTROL_LENGTH_OFFSET, PIECE_BYTES, Transfer, passed_descriptors};
 use crate::calls::sockets::netlink_address;
@@ -134,16 +134,20 @@ impl World {
         description: &Description,
         stream: &Stream,
     ) -> CallResult {
+        if transfer.control.length > 0 && stream.passes_credentials() {
+            return Err(self.unsupported(call, "`MSG_WAITALL` for messages with their credentials"));
+        }
+
         self.streams.is_touched = true;
         while self.state(call).progress < transfer.length() {
             let progress = self.state(call).progress;
             let mut bytes = vec![0; PIECE_BYTES.min(transfer.length() - progress)];
-            if stream.has_control_data_within(bytes.len()) {
+            if stream.has_descriptors_within(bytes.len()) {
                 return Err(self.unsupported(call, "`MSG_WAITALL` up to a later message with descriptors"));
             }
 
             let count = match recv(stream.copy.as_raw_fd(), &mut bytes, MsgFlags::MSG_DONTWAIT) {
-                Err(Errno::EAGAIN) => return self.await_ready(call, description, transfer.flags, events::READABLE),
+                Err(Errno::EAGAIN) => return self.await_more(call, transfer, description),
                 Err(error) if progress == 0 => return Err(error.into()),
                 Ok(0) | Err(_) => break,
                 Ok(count) => count,
@@ -162,18 +166,8 @@ impl World {
         description: &Description,
         socket: SocketId,
     ) -> CallResult {
-        let peeks = transfer.has(libc::MSG_PEEK);
-        let wants_all = transfer.has(libc::MSG_WAITALL) && !peeks;
-
-        let is_short = || {
-            self.network.unread_bytes(socket) < transfer.length() && self.network.readiness(socket) & events::ENDS == 0
-        };
-        if peeks
-            && transfer.has(libc::MSG_WAITALL)
-            && is_short()
-            && let wait @ Outcome::Wait(_) = self.await_ready(call, description, transfer.flags, events::READABLE)?
-        {
-            return Ok(wait);
+        if transfer.has(libc::MSG_PEEK) {
+            return self.peek_at_connection(call, transfer, description, socket);
         }
 
         loop {
@@ -182,9 +176,7 @@ impl World {
 
             let bytes = match self.network.peek(socket, wanted) {
                 Ok(bytes) => bytes,
-                Err(Errno::EAGAIN) if wanted > 0 => {
-                    return self.await_ready(call, description, transfer.flags, events::READABLE);
-                }
+                Err(Errno::EAGAIN) if wanted > 0 => return self.await_more(call, transfer, description),
                 Err(Errno::EAGAIN) => Vec::new(),
                 Err(_) if progress > 0 => Vec::new(),
                 Err(error) => return Err(error.into()),
@@ -193,15 +185,45 @@ impl World {
             if !transfer.has(libc::MSG_TRUNC) {
                 call.tracee.scatter(&Buffer::after(&transfer.buffers, progress), &bytes)?;
             }
-            if !peeks {
-                self.network.consume(socket, bytes.len());
-            }
+            self.network.consume(socket, bytes.len());
 
-            if !wants_all || bytes.is_empty() || bytes.len() == wanted {
+            if !transfer.has(libc::MSG_WAITALL) || bytes.is_empty() || bytes.len() == wanted {
                 return transfer.complete(call, progress + bytes.len(), &[], 0);
             }
             self.state(call).progress += bytes.len();
         }
+    }
+
+    fn peek_at_connection(
+        &mut self,
+        call: &Call,
+        transfer: &Transfer,
+        description: &Description,
+        socket: SocketId,
+    ) -> CallResult {
+        let (bytes, may_grow) = match self.network.peek(socket, transfer.length()) {
+            Ok(bytes) => (bytes, transfer.has(libc::MSG_WAITALL) && self.network.readiness(socket) & events::ENDS == 0),
+            Err(Errno::EAGAIN) => (Vec::new(), true),
+            Err(error) => return Err(error.into()),
+        };
+        if !transfer.has(libc::MSG_TRUNC) {
+            call.tracee.scatter(&transfer.buffers, &bytes)?;
+        }
+
+        if !may_grow || bytes.len() == transfer.length() {
+            return transfer.complete(call, bytes.len(), &[], 0);
+        }
+        self.state(call).progress = bytes.len();
+        self.await_more(call, transfer, description)
+    }
+
+    /// Waits for further bytes. A signal or a time limit ends the call with those that it has, so its header is completed now.
+    fn await_more(&mut self, call: &Call, transfer: &Transfer, description: &Description) -> CallResult {
+        let progress = self.state(call).progress;
+        if progress > 0 {
+            transfer.complete(call, progress, &[], 0)?;
+        }
+        self.await_ready(call, description, transfer.flags, events::READABLE)
     }
 }
 
@@ -209,16 +231,26 @@ impl Stream {
     /// Returns true for a Unix socket of bytes that has fewer than so many, and no descriptors, which would end a read.
     fn falls_short_of(&self, length: usize) -> bool {
         getsockopt(&self.copy, sockopt::SockType) == Ok(SockType::Stream)
-            && rustix::io::ioctl_fionread(&self.copy).is_ok_and(|queued| queued < length as u64)
-            && !self.has_control_data_within(PIECE_BYTES.min(length))
+            && self.queued_bytes() < length
+            && !self.has_descriptors_within(length)
     }
 
-    fn has_control_data_within(&self, length: usize) -> bool {
-        let mut bytes = vec![0; length];
+    fn queued_bytes(&self) -> usize {
+        rustix::io::ioctl_fionread(&self.copy).unwrap_or_default() as usize
+    }
+
+    fn passes_credentials(&self) -> bool {
+        getsockopt(&self.copy, sockopt::PassCred) == Ok(true)
+    }
+
+    fn has_descriptors_within(&self, length: usize) -> bool {
+        let mut bytes = vec![0; length.min(self.queued_bytes())];
         let mut buffers = [IoSliceMut::new(&mut bytes)];
 
-        let peeked =
-            recvmsg::<()>(self.copy.as_raw_fd(), &mut buffers, None, MsgFlags::MSG_PEEK | MsgFlags::MSG_DONTWAIT);
+        // There is room for the credentials alone, so only descriptors are cut off.
+        let mut control = self.passes_credentials().then(|| nix::cmsg_space!(UnixCredentials));
+        let flags = MsgFlags::MSG_PEEK | MsgFlags::MSG_DONTWAIT;
+        let peeked = recvmsg::<()>(self.copy.as_raw_fd(), &mut buffers, control.as_deref_mut(), flags);
         peeked.is_ok_and(|message| message.flags.contains(MsgFlags::MSG_CTRUNC))
     }
 }

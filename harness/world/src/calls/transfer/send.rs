@@ -1,10 +1,13 @@
 //! Writing.
 
+use std::io::IoSlice;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc;
+use nix::sys::socket::{ControlMessage, MsgFlags, UnixCredentials, getsockopt, sendmsg, sockopt};
 use nix::unistd::{Whence, lseek, write};
 use syscalls::Sysno;
 
@@ -202,7 +205,7 @@ impl World {
 
             let count = PIECE_BYTES.min(transfer.length() - progress);
             let bytes: Vec<u8> = call.tracee.gather(&Buffer::after(&transfer.buffers, progress), count)?;
-            match stream.write_without_waiting(&bytes) {
+            match self.write_for(call, stream, &bytes) {
                 Ok(written) => self.state(call).progress += written,
                 Err(Errno::EAGAIN) => return self.await_ready(call, description, transfer.flags, events::WRITABLE),
                 Err(error) => return self.fail_write(call, transfer.flags, error),
@@ -257,10 +260,32 @@ impl World {
             }
             Kind::Stream(stream) => {
                 self.streams.is_touched = true;
-                stream.write_without_waiting(bytes)
+                self.write_for(call, stream, bytes)
             }
             _ => Err(Errno::EINVAL),
         }
+    }
+
+    /// Writes what a stream takes now, in the caller's name. Rust's runtime ignores the SIGPIPE.
+    fn write_for(&self, call: &Call, stream: &Stream, bytes: &[u8]) -> Result<usize, Errno> {
+        let is_socket = getsockopt(&stream.copy, sockopt::SockType).is_ok();
+        if is_socket && let Some(credentials) = self.credentials(call) {
+            let control = [ControlMessage::ScmCredentials(&credentials)];
+            let sent =
+                sendmsg::<()>(stream.copy.as_raw_fd(), &[IoSlice::new(bytes)], &control, MsgFlags::MSG_DONTWAIT, None);
+
+            // A world without namespaces of its own may not speak for another process (unix(7), `SCM_CREDENTIALS`).
+            if sent != Err(Errno::EPERM) {
+                return sent;
+            }
+        }
+        stream.without_waiting(|| write(&stream.copy, bytes))
+    }
+
+    fn credentials(&self, call: &Call) -> Option<UnixCredentials> {
+        let status = call.tracee.status().ok()?;
+        let real = |name| Some(status.ids(name).first()?.cast_unsigned());
+        Some(libc::ucred { pid: self.process(call.process).pid.as_raw(), uid: real("Uid")?, gid: real("Gid")? }.into())
     }
 }
 
@@ -273,10 +298,5 @@ impl Stream {
         let result = work();
         fcntl(&self.copy, FcntlArg::F_SETFL(flags))?;
         result
-    }
-
-    /// Writes what the stream takes now. Rust's runtime ignores the SIGPIPE.
-    fn write_without_waiting(&self, bytes: &[u8]) -> Result<usize, Errno> {
-        self.without_waiting(|| write(&self.copy, bytes))
     }
 }
