@@ -115,7 +115,7 @@ fn replay(
 ) -> Result<ReplaySummary, Failure> {
     let mut lab = Lab::new(backend, Some(1), Folders::Lasting(args.store.clone())).with_log();
 
-    let family = format!("{}{}", lab.abilities().folder_prefix, recorded.spec.name());
+    let family = format!("{}{}", lab.backend().folder_prefix(), recorded.spec.name());
     let latest = args.store.join(family).join("latest").canonicalize();
 
     interrupt::install_handlers().context("cannot install signal handlers")?;

@@ -13,39 +13,20 @@ pub(crate) struct Abilities {
     pub(crate) can_branch: bool,
     /// Its nodes are programs, which have to be installed, and which have files and connections.
     pub(crate) runs_programs: bool,
-    /// The command that runs one test there.
-    pub(crate) command: &'static str,
-    /// What stands before the name of a test in the folders of a store.
-    pub(crate) folder_prefix: &'static str,
 }
 
 impl Abilities {
     pub(crate) fn of(backend: BackendKind) -> Abilities {
         match backend {
-            BackendKind::Simulation => Abilities {
-                repeats_exactly: true,
-                is_cheap: true,
-                can_branch: true,
-                runs_programs: false,
-                command: backend.command(),
-                folder_prefix: backend.folder_prefix(),
-            },
-            BackendKind::Programs => Abilities {
-                repeats_exactly: true,
-                is_cheap: false,
-                can_branch: false,
-                runs_programs: true,
-                command: backend.command(),
-                folder_prefix: backend.folder_prefix(),
-            },
-            BackendKind::Processes | BackendKind::Hosts => Abilities {
-                repeats_exactly: false,
-                is_cheap: false,
-                can_branch: false,
-                runs_programs: true,
-                command: backend.command(),
-                folder_prefix: backend.folder_prefix(),
-            },
+            BackendKind::Simulation => {
+                Abilities { repeats_exactly: true, is_cheap: true, can_branch: true, runs_programs: false }
+            }
+            BackendKind::Programs => {
+                Abilities { repeats_exactly: true, is_cheap: false, can_branch: false, runs_programs: true }
+            }
+            BackendKind::Processes | BackendKind::Hosts => {
+                Abilities { repeats_exactly: false, is_cheap: false, can_branch: false, runs_programs: true }
+            }
         }
     }
 }

@@ -169,6 +169,6 @@ impl Exploration<'_> {
 
     /// Returns the name of the folder with all searches of a system, and their corpus. Releases share it.
     fn name(&self, space: &SearchSpace) -> String {
-        format!("explore-{}{}", space.abilities().folder_prefix, space.system.name)
+        format!("explore-{}{}", space.backend.folder_prefix(), space.system.name)
     }
 }

@@ -128,7 +128,7 @@ impl Shrinker {
     }
 
     fn result(&self, chosen: Accepted, reliability: Reliability) -> ShrunkTest {
-        ShrunkTest::new(chosen.trial, reliability, self.lab.abilities())
+        ShrunkTest::new(chosen.trial, reliability, &self.lab)
     }
 
     /// Runs candidates as far as the time allows.

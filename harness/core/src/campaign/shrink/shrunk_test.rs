@@ -11,7 +11,7 @@ use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store::{self, RunFolder};
 
 use super::file;
-use crate::lab::{Abilities, Trial};
+use crate::lab::{Lab, Trial};
 
 /// The runs by which a chosen test is measured, and those of them that must fail for it to be reliable.
 pub(super) const RELIABLE: Tries = Tries { failed: 4, runs: 5 };
@@ -37,9 +37,9 @@ pub(crate) enum Reliability {
 }
 
 impl ShrunkTest {
-    /// Returns the test of a run that has failed in a world with these abilities.
-    pub(super) fn new(failure: Trial, reliability: Reliability, abilities: Abilities) -> ShrunkTest {
-        ShrunkTest { failure, reliability, command: abilities.command }
+    /// Returns the test of a run that has failed in this lab.
+    pub(super) fn new(failure: Trial, reliability: Reliability, lab: &Lab) -> ShrunkTest {
+        ShrunkTest { failure, reliability, command: lab.backend().command() }
     }
 
     pub(crate) fn spec(&self) -> &TestSpec {

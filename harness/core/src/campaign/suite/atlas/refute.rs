@@ -50,7 +50,7 @@ pub(super) fn simulate(
         ..TestSpec::usual(system.name.as_str().into(), None, seed, backend)
     });
 
-    let beginning = format!("grudge {} {}", lab.abilities().command, system.name);
+    let beginning = format!("grudge {} {}", lab.backend().command(), system.name);
     lab.collect(tests, budget, |trial| {
         let TestSpec { workload, seed, .. } = trial.spec.clone();
         let command = format!("{beginning} --workload {workload} --faults {FAULTS} --time {TIME:#} --seed {seed}");
