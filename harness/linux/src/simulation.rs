@@ -115,6 +115,8 @@ pub enum Topic {
     Writes(Vec<PathBuf>),
     /// A new TCP connection between this node and another.
     Connections(usize),
+    /// A call on a file that the disk of any node begins to hold.
+    HeldCalls,
 }
 
 /// Notes that this process was started by a world.

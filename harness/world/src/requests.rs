@@ -35,11 +35,14 @@ pub(crate) struct Subscriptions {
     all: Vec<(Subject, Weak<Description>)>,
     /// The files that were written in the present step.
     written: Vec<Rc<Inode>>,
+    /// The number of calls that disks have begun to hold in it.
+    pub held_calls: usize,
 }
 
 enum Subject {
     Writes(Vec<Rc<Inode>>),
     Connections(Host),
+    HeldCalls,
 }
 
 impl Subscriptions {
@@ -197,6 +200,7 @@ impl World {
 
         let subject = match topic {
             Topic::Connections(node) => Subject::Connections(node),
+            Topic::HeldCalls => Subject::HeldCalls,
             Topic::Writes(paths) => {
                 let stats: Vec<_> = paths.iter().map(nix::sys::stat::stat).collect::<Result<_, _>>()?;
                 Subject::Writes(stats.iter().map(|stat| self.inode(call, stat)).collect())
@@ -211,7 +215,8 @@ impl World {
     pub(crate) fn publish_events(&mut self) {
         let connected = self.network.take_connected();
         let written = std::mem::take(&mut self.subscriptions.written);
-        if connected.is_empty() && written.is_empty() {
+        let held_calls = std::mem::take(&mut self.subscriptions.held_calls);
+        if connected.is_empty() && written.is_empty() && held_calls == 0 {
             return;
         }
 
@@ -220,6 +225,7 @@ impl World {
         for (subject, counter) in &self.subscriptions.all {
             let count = match subject {
                 Subject::Connections(node) => connected.iter().filter(|host| *host == node).count(),
+                Subject::HeldCalls => held_calls,
                 Subject::Writes(files) => {
                     written.iter().filter(|it| files.iter().any(|file| Rc::ptr_eq(file, it))).count()
                 }

@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use grudge_linux::disk::{DiskError, Watch};
+use grudge_linux::simulation::{self, Subscription, Topic};
 use grudge_linux::tasks;
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
@@ -164,6 +165,9 @@ async fn first_held(
     watch: Watch,
     mut skipped: u64,
 ) -> Result<HeldCall, FaultError> {
+    // Each look costs a simulation more than the time between two, so there it waits for a reason to look.
+    let held_calls = if simulation::is_inside() { Subscription::new(Topic::HeldCalls).ok() } else { None };
+
     loop {
         let mut state = cluster.lock().await?;
         for node in nodes.iter().copied() {
@@ -185,6 +189,9 @@ async fn first_held(
         }
 
         drop(state);
+        if let Some(held_calls) = &held_calls {
+            drop(held_calls.next().await);
+        }
         sleep(POLL_INTERVAL).await;
     }
 }

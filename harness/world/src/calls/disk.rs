@@ -87,6 +87,7 @@ impl World {
 
     fn hold(&mut self, call: &Call, machine: MachineId, stage: Stage) -> Outcome {
         self.state(call).stage = stage;
+        self.subscriptions.held_calls += 1;
         self.watch(call.thread, Source::Disk(machine));
         HELD
     }
