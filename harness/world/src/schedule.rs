@@ -265,6 +265,7 @@ impl World {
 
         tracee.set_registers(&registers)?;
         if !self.is_harness(self.machine_of(id)) {
+            self.restore_fault_action(id)?;
             self.spend(id, CALL_TIME / 10);
         }
         Ok(true)

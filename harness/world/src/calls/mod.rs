@@ -8,6 +8,7 @@ mod descriptors;
 mod disk;
 mod files;
 pub(crate) mod futex;
+mod links;
 mod machine;
 mod names;
 mod polling;

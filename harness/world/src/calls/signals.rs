@@ -8,13 +8,21 @@ use syscalls::Sysno;
 
 use super::{Call, CallResult, Outcome};
 use crate::descriptor::Kind;
-use crate::process::{ProcessId, ThreadId};
+use crate::process::{FaultAction, ProcessId, ThreadId};
 use crate::time;
 use crate::tracee::Tracee;
 use crate::wait::{OnSignal, Source, Wait};
 use crate::world::World;
 
 impl World {
+    /// Handles the one rt_sigaction(2) that the filter shows, that for SIGSEGV.
+    pub(super) fn set_fault_action(&mut self, call: &Call) -> CallResult {
+        if let Some(action) = call.tracee.read_optional(call.arguments[1])? {
+            self.process_mut(call.process).fault_action = FaultAction::of(action);
+        }
+        Ok(Outcome::Pass)
+    }
+
     pub(super) fn kill(&mut self, call: &Call) -> CallResult {
         let signal = call.int(1);
         if signal == 0 {

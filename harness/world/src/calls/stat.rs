@@ -13,7 +13,7 @@ use syscalls::Sysno;
 
 use super::names::At;
 use super::{Call, CallError, CallResult, Outcome};
-use crate::descriptor::{Kind, Listing, OpenFile};
+use crate::descriptor::{Kind, Listing, OpenFile, path_of};
 use crate::machine::inodes::Inode;
 use crate::time::{self, ClockKind};
 use crate::tracee::bytes_of;
@@ -27,9 +27,6 @@ const BLOCKS: i64 = 32 << 20;
 /// The types of two file systems (statfs(2)). The C libraries give their constants different types.
 const PROC_TYPE: i64 = 0x9fa0;
 const EXT4_TYPE: i64 = 0xef53;
-
-/// The longest target of a link to a pipe or socket.
-const MAX_UNNAMED_LINK: i32 = "socket:[4294967295]".len() as i32;
 
 impl World {
     /// Returns the number that programs see of a file.
@@ -50,40 +47,40 @@ impl World {
         self.number_of(call, &inode)
     }
 
-    /// Handles a call that reads a link, whose path, buffer and size are the arguments from this index on. The links in
-    /// `/proc/PID/fd` name pipes and sockets by their numbers (proc_pid_fd(5)).
-    pub(super) fn read_link(&mut self, call: &Call, index: usize) -> CallResult {
-        if self.is_harness(call.machine) {
-            return Ok(Outcome::Pass);
-        }
-
-        let path = call.tracee.read_path(call.arguments[index])?;
-        if !path.as_os_str().as_bytes().last().is_some_and(u8::is_ascii_digit) {
-            return Ok(Outcome::Pass);
-        }
-
-        let address = call.arguments[index + 1];
-        let before = call.tracee.read_array::<u8>(address, call.int(index + 2).clamp(0, MAX_UNNAMED_LINK) as usize);
-        let length = self.execute_call(call)?;
-        let target: Vec<u8> = call.tracee.read_array(address, length as usize)?;
-        let Some((kind, inode)) = parse_unnamed(&target) else { return Ok(Outcome::Return(length)) };
-
-        // No digit of a longer number may stay behind, since programs rely on the zeros that they have put there.
-        let mut target = format!("{kind}:[{}]", self.number_of_unnamed(call, inode)).into_bytes();
-        target.truncate(call.int(index + 2) as usize);
-        call.tracee.write_array(address, &before.unwrap_or_default())?;
-        call.tracee.write_array(address, &target)?;
-        Ok(Outcome::count(target.len()))
-    }
-
     /// Handles a call that writes a `struct stat` to this address.
     pub(super) fn stat(&mut self, call: &Call, address: u64) -> CallResult {
         if self.is_harness(call.machine) {
             return Ok(Outcome::Pass);
         }
 
+        let stat = self.attributes(call, address, |world| world.execute_call(call))?;
+        call.tracee.write(address, &stat)?;
+        Ok(Outcome::DONE)
+    }
+
+    /// Handles statx(2). Like many file systems, it reports only what stat(2) has.
+    pub(super) fn statx(&mut self, call: &Call) -> CallResult {
+        if self.is_harness(call.machine) {
+            return Ok(Outcome::Pass);
+        }
+
+        let [folder, path, flags, _, address, _] = call.arguments;
+        let arguments = [folder, path, address, flags & !(libc::AT_STATX_SYNC_TYPE as u64), 0, 0];
+        let stat = self.attributes(call, address, |world| world.execute_instead(call, Sysno::newfstatat, arguments))?;
+        call.tracee.write_array(address, &extended(&stat))?;
+        Ok(Outcome::DONE)
+    }
+
+    /// Describes the file of such a call. `ask_kernel` has the kernel's `struct stat` written to `address`.
+    fn attributes(
+        &mut self,
+        call: &Call,
+        address: u64,
+        ask_kernel: impl FnOnce(&mut World) -> Result<i64, CallError>,
+    ) -> Result<libc::stat, CallError> {
+        let flags = call.int(if call.number == Sysno::statx { 2 } else { 3 });
         let is_of_descriptor = match call.number {
-            Sysno::newfstatat if call.int(3) & libc::AT_EMPTY_PATH != 0 && call.int(0) >= 0 => {
+            Sysno::newfstatat | Sysno::statx if flags & libc::AT_EMPTY_PATH != 0 && call.int(0) >= 0 => {
                 call.tracee.read_optional::<u8>(call.arguments[1])?.is_none_or(|first| first == 0)
             }
             number => number == Sysno::fstat,
@@ -94,7 +91,7 @@ impl World {
         let (mut stat, inode) = match description.as_ref().map(|description| &description.kind) {
             Some(Kind::File(file)) => (fstat(&file.copy)?, file.inode.clone()),
             _ => {
-                self.execute_call(call)?;
+                ask_kernel(self)?;
                 let stat: libc::stat = call.tracee.read(address)?;
                 (stat, self.inode(call, &stat))
             }
@@ -115,9 +112,7 @@ impl World {
         stat.st_ino = self.number_of(call, &inode);
         stat.st_blksize = BLOCK_BYTES;
         stat.st_blocks = (stat.st_size.cast_unsigned().div_ceil(BLOCK_BYTES as u64) * 8).cast_signed();
-
-        call.tracee.write(address, &stat)?;
-        Ok(Outcome::DONE)
+        Ok(stat)
     }
 
     pub(super) fn describe_file_system(&mut self, call: &Call) -> CallResult {
@@ -180,13 +175,18 @@ impl World {
         }
         found.sort_by(|one, other| one.0.cmp(&other.0));
 
-        let device = fstat(&folder.copy)?.st_dev;
+        // One more name in a folder of the machine moves the memory of the program that lists it.
+        let stat = fstat(&folder.copy)?;
+        if !self.is_harness(call.machine) && self.inodes.is_untouched(&folder.inode, &stat) {
+            self.recorder.note_input(&path_of(&folder.copy), &stat);
+        }
+
         let container = self.process(call.process).container();
         let mut entries = Vec::new();
 
         for (name, mut number, kind) in found {
             if !self.is_harness(call.machine) {
-                let inode = self.inodes.of_number(container, device, number);
+                let inode = self.inodes.of_number(container, stat.st_dev, number);
                 number = self.number_of(call, &inode);
             }
             entries.push(entry(&name, number, kind, entries.len() as u64 + 1));
@@ -227,10 +227,25 @@ impl World {
     }
 }
 
-/// Splits the target of a link such as `socket:[1234]` into its kind and its number.
-fn parse_unnamed(target: &[u8]) -> Option<(&str, u64)> {
-    let (kind, number) = str::from_utf8(target).ok()?.strip_suffix(']')?.split_once(":[")?;
-    matches!(kind, "pipe" | "socket").then_some((kind, number.parse().ok()?))
+/// Returns a `struct statx` (linux/stat.h).
+fn extended(stat: &libc::stat) -> Vec<u8> {
+    const LENGTH: usize = 256;
+
+    let time = [stat.st_mtime, stat.st_mtime_nsec];
+    let no_birth = [0, 0];
+    let devices = [stat.st_rdev, stat.st_dev].map(|device| [libc::major(device), libc::minor(device)]);
+
+    // The zeros are the attributes and their mask.
+    let mut bytes = [
+        bytes_of(&[libc::STATX_BASIC_STATS, stat.st_blksize as u32, 0, 0]),
+        bytes_of(&[stat.st_nlink as u32, stat.st_uid, stat.st_gid, stat.st_mode]),
+        bytes_of(&[stat.st_ino.cast_signed(), stat.st_size, stat.st_blocks, 0]),
+        bytes_of(&[time, no_birth, time, time]),
+        bytes_of(&devices),
+    ]
+    .concat();
+    bytes.resize(LENGTH, 0);
+    bytes
 }
 
 /// Returns a `struct linux_dirent64`. `next` is the position of the entry after it.

@@ -34,6 +34,7 @@ impl World {
             // Signals
             kill | rt_sigqueueinfo => self.kill(call),
             tkill | tgkill | rt_tgsigqueueinfo => self.kill_thread(call),
+            rt_sigaction => self.set_fault_action(call),
             pause | rt_sigsuspend => Self::await_signal(call),
             rt_sigtimedwait => self.take_signal(call),
             signalfd | signalfd4 => self.signalfd(call),
@@ -98,6 +99,7 @@ impl World {
             sync_file_range => Ok(Outcome::DONE),
             stat | lstat | fstat => self.stat(call, second),
             newfstatat => self.stat(call, third),
+            statx => self.statx(call),
             readlink => self.read_link(call, 0),
             readlinkat => self.read_link(call, 1),
             statfs | fstatfs => self.describe_file_system(call),
@@ -128,8 +130,8 @@ impl World {
             sched_setaffinity | sched_setscheduler | sched_setparam | sched_setattr | setpriority | ioprio_set
             | ioprio_get => Ok(Outcome::DONE),
 
-            // The harness builds containers, and its behaviour does not depend on the times of files.
-            statx | openat2 | open_tree | move_mount | fsopen | fsconfig | fsmount | mount_setattr
+            // The harness builds containers.
+            openat2 | open_tree | move_mount | fsopen | fsconfig | fsmount | mount_setattr
                 if self.is_harness(call.machine) =>
             {
                 Ok(Outcome::Pass)
@@ -138,7 +140,6 @@ impl World {
             // Programs know that older kernels lack these, and do without them.
             clone3
             | rseq
-            | statx
             | pidfd_open
             | pidfd_getfd
             | pidfd_send_signal

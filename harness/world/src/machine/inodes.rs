@@ -122,13 +122,17 @@ impl Inodes {
         self.known.retain(|key, _| key.container != Some(container));
     }
 
-    /// Returns true for a file that the real machine has had before the run.
+    /// Returns true for a regular file that the real machine has had before the run.
     pub(crate) fn is_input(&self, inode: &Inode, stat: &libc::stat) -> bool {
+        stat.st_mode & libc::S_IFMT == libc::S_IFREG && self.is_untouched(inode, stat)
+    }
+
+    /// Returns the same for a file of any type.
+    pub(crate) fn is_untouched(&self, inode: &Inode, stat: &libc::stat) -> bool {
         let changed = crate::time::of_timespec([stat.st_ctime, stat.st_ctime_nsec]).unwrap_or_default();
-        let is_regular = stat.st_mode & libc::S_IFMT == libc::S_IFREG;
 
         // The files of the kernel have no blocks, and the time at which they were first looked at.
-        is_regular && stat.st_blocks > 0 && inode.modified.get().is_none() && changed < self.started
+        stat.st_blocks > 0 && inode.modified.get().is_none() && changed < self.started
     }
 
     /// Returns the time at which a file was last changed. An input keeps its own, by which Python checks its caches.

@@ -134,11 +134,12 @@ impl World {
         }
 
         self.process_mut(parent).has_forked = true;
-        let Process { machine, namespaces, descriptors, epolls, image, .. } = self.process(parent);
+        let Process { machine, namespaces, descriptors, epolls, image, fault_action, .. } = self.process(parent);
         let mut process =
             Process::new(child.0, open_pidfd(child.0)?, *machine, namespaces.clone(), Rc::clone(image), self.now)?;
         process.descriptors = descriptors.clone();
         process.epolls = epolls.clone();
+        process.fault_action = *fault_action;
         process.creator = Some(creator);
         process.vfork_parent = is_vfork.then_some(creator);
 
@@ -212,6 +213,7 @@ impl World {
         let image = Image::install(tracee, &self.process(process).pidfd, random, false, self.traps_cpuid)?;
         self.process_mut(process).image = Rc::new(image);
         self.process_mut(process).is_starting = false;
+        self.process_mut(process).fault_action.take_if(|action| !action.ignores());
 
         self.streams.is_touched = true;
         self.release_vfork_parent(process);
@@ -392,6 +394,7 @@ impl Process {
             descriptors: Table::new(),
             epolls: Vec::new(),
             image,
+            fault_action: None,
             is_stopped: false,
             unreported_signal: None,
             is_starting: false,

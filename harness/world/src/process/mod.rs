@@ -1,5 +1,6 @@
 //! Processes and their threads.
 
+mod fault_action;
 mod life;
 pub(crate) mod signals;
 pub(crate) mod timers;
@@ -18,6 +19,7 @@ use crate::running::Spin;
 use crate::time::Entry;
 use crate::tracee::{Image, Registers, Tracee};
 use crate::world::World;
+pub(crate) use fault_action::FaultAction;
 pub(crate) use life::Death;
 use timers::TimerId;
 
@@ -46,6 +48,8 @@ pub(crate) struct Process {
     /// The instances of epoll that it or an ancestor has created.
     pub epolls: Vec<Weak<Description>>,
     pub image: Rc<Image>,
+    /// Its action for SIGSEGV.
+    pub fault_action: Option<FaultAction>,
     /// Set from a SIGSTOP to a SIGCONT.
     pub is_stopped: bool,
     /// The signal that has last stopped or continued it, until its parent has asked for that.

@@ -164,6 +164,9 @@ impl World {
         if signal == libc::SIGCHLD {
             tracee.edit_signal(|info| info[8..12].fill(0))?;
         }
+        if signal == libc::SIGSEGV {
+            self.process_mut(process).fault_action.take_if(|action| action.is_one_shot());
+        }
         if signal_bit(signal) & HARMLESS != 0 {
             return Ok(true);
         }

@@ -114,6 +114,11 @@ pub(super) fn program() -> Vec<u64> {
     ];
     program.extend(rule(&quick_poll, libc::SECCOMP_RET_ERRNO));
 
+    // The world has to know the action for the signal by which it emulates instructions.
+    let fault_action =
+        [Field::Is(NUMBER, Sysno::rt_sigaction.id() as u32), Field::Is(argument(0), libc::SIGSEGV as u32)];
+    program.extend(rule(&fault_action, libc::SECCOMP_RET_TRACE));
+
     for (call, command) in UNSEEN_COMMANDS {
         let fields = [Field::Is(NUMBER, call.id() as u32), Field::Is(argument(1), command)];
         program.extend(rule(&fields, libc::SECCOMP_RET_ALLOW));

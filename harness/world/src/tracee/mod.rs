@@ -203,7 +203,7 @@ impl Tracee {
         unsafe { self.fetch(PTRACE_GETSIGMASK, size_of::<u64>()) }
     }
 
-    fn set_signal_mask(self, mask: u64) -> Result<(), Halt> {
+    pub(crate) fn set_signal_mask(self, mask: u64) -> Result<(), Halt> {
         // SAFETY: this request reads as many bytes as its address says.
         unsafe { self.request(PTRACE_SETSIGMASK, size_of::<u64>(), &raw const mask as usize) }.map(drop)
     }

@@ -69,6 +69,8 @@ pub(crate) struct Image {
     pub vdso: Vdso,
     /// Its auxiliary vector as it was changed (getauxval(3)).
     pub auxiliary: Vec<[u64; 2]>,
+    /// The address of some memory that only the world uses.
+    spare: u64,
 }
 
 impl Image {
@@ -113,7 +115,20 @@ impl Image {
             tracee.write_array(start, &auxiliary)
         };
         write().map_err(Halt::at("write a program's stack"))?;
-        Ok(Image { vdso, auxiliary })
+        Ok(Image { vdso, auxiliary, spare: pages + vdso::SPARE as u64 })
+    }
+
+    /// Lets a thread that stands between two instructions set the action for a signal. A pending SIGSTOP is dropped.
+    pub(crate) fn set_signal_action(&self, tracee: Tracee, signal: i32, action: [u64; 4]) -> Result<(), Halt> {
+        let registers = tracee.registers()?;
+        tracee.write(self.spare, &action).map_err(Halt::at("write the action for a signal"))?;
+
+        // The program's own code may lie in shared memory that even a tracer cannot write.
+        tracee.set_registers(&Registers { rip: self.spare + size_of_val(&action) as u64, ..registers })?;
+        let injector = Injector::begin(tracee)?;
+        injector.call(Sysno::rt_sigaction, [signal as u64, self.spare, 0, size_of::<u64>() as u64, 0, 0])?;
+        injector.end()?;
+        tracee.set_registers(&registers)
     }
 }
 
@@ -181,7 +196,7 @@ impl Injector {
             self.tracee.resume(0)?;
             match self.tracee.wait()? {
                 Stop::Signal(libc::SIGTRAP) => break,
-                Stop::Call => {}
+                Stop::Call | Stop::Signal(libc::SIGSTOP) => {}
                 _ => return Err(Halt::at("prepare a program")(Errno::ESRCH)),
             }
         }

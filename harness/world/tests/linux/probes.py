@@ -303,6 +303,15 @@ def interrupted_wait_for_all():
     signal.setitimer(signal.ITIMER_REAL, 0)
 
 
+def reset_during_wait_for_all():
+    client, server = pair()
+    client.send(b"ab")
+    client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    threading.Timer(0.01, client.close).start()
+    for _ in range(2):
+        show("read", lambda: server.recv(4, socket.MSG_WAITALL))
+
+
 def lost_socket():
     client, server = pair()
     sender, receiver = socket.socketpair()
@@ -506,6 +515,20 @@ def signals_beside_a_computation():
     print(signal.sigpending())
 
 
+def counter_beside_a_blocked_fault():
+    read_counter = function("0f31 c3")  # rdtsc; ret
+    signal.signal(signal.SIGSEGV, lambda *_: print("caught"))
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGSEGV])
+    read_counter()
+    print(signal.pthread_sigmask(signal.SIG_SETMASK, []))
+    signal.raise_signal(signal.SIGSEGV)
+
+    signal.signal(signal.SIGSEGV, signal.SIG_IGN)
+    read_counter()
+    signal.raise_signal(signal.SIGSEGV)
+    print("ignored")
+
+
 def poll_of_go():
     """Polls as Go's scheduler does: for 128 events, by an instruction at a low address."""
     # xor r10, r10; xor r8, r8; xor r9, r9; mov eax, 281; syscall; ret
@@ -550,6 +573,19 @@ def files():
     show("locked", lambda: fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB))
     threading.Timer(0.01, os.close, [file]).start()
     show("released", lambda: fcntl.flock(other, fcntl.LOCK_EX))
+
+
+def statx_beside_stat():
+    statx, current_folder, without_sync, basic = 332, -100, 0x4000, 0x7FF
+    os.write(os.open("a", os.O_CREAT | os.O_WRONLY), b"abc")
+    for path in (b"a", b"/dev/null"):
+        found, known = ctypes.create_string_buffer(256), os.stat(path)
+        print(ctypes.CDLL(None).syscall(statx, current_folder, path, without_sync, basic, found))
+
+        print(struct.unpack_from("IIIH", found, 16), struct.unpack_from("II", found, 128))
+        print(struct.unpack_from("QQ", found, 32) == (known.st_ino, known.st_size))
+        print(struct.unpack_from("qI", found, 112) == divmod(known.st_mtime_ns, 10**9))
+        print(os.makedev(*struct.unpack_from("II", found, 136)) == known.st_dev)
 
 
 def open_beneath():

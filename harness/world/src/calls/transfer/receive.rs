@@ -174,11 +174,18 @@ impl World {
             let progress = self.state(call).progress;
             let wanted = transfer.length() - progress;
 
+            // An error is kept for the next call.
+            if progress > 0
+                && self.network.unread_bytes(socket) == 0
+                && self.network.readiness(socket) & events::ERROR != 0
+            {
+                return transfer.complete(call, progress, &[], 0);
+            }
+
             let bytes = match self.network.peek(socket, wanted) {
                 Ok(bytes) => bytes,
                 Err(Errno::EAGAIN) if wanted > 0 => return self.await_more(call, transfer, description),
                 Err(Errno::EAGAIN) => Vec::new(),
-                Err(_) if progress > 0 => Vec::new(),
                 Err(error) => return Err(error.into()),
             };
 

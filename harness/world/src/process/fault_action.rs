@@ -1,0 +1,51 @@
+//! Keeps the action of a program for SIGSEGV, although `cpuid` and `rdtsc` raise that signal here.
+//!
+//! If a thread faults while it blocks or ignores the signal, the kernel unblocks that and resets its action, before any
+//! tracer is told (`force_sig_info_to_task` in kernel/signal.c). Threads of libraries often block all signals, and the
+//! next null pointer would then kill a JVM.
+
+use nix::libc;
+
+use super::{Thread, ThreadId};
+use crate::halt::Halt;
+use crate::tracee::signal_bit;
+use crate::world::World;
+
+/// An action other than the default, as a `struct sigaction` of the kernel: handler, flags, restorer and mask.
+#[derive(Clone, Copy)]
+pub(crate) struct FaultAction([u64; 4]);
+
+impl FaultAction {
+    pub(crate) fn of(words: [u64; 4]) -> Option<FaultAction> {
+        (words[0] != libc::SIG_DFL as u64).then_some(FaultAction(words))
+    }
+
+    pub(super) fn ignores(self) -> bool {
+        self.0[0] == libc::SIG_IGN as u64
+    }
+
+    /// Returns true if its handler runs only once.
+    pub(super) fn is_one_shot(self) -> bool {
+        self.0[1] as i32 & libc::SA_RESETHAND != 0
+    }
+}
+
+impl World {
+    /// Undoes what the kernel has done about the fault of an instruction that the world has emulated.
+    pub(crate) fn restore_fault_action(&mut self, id: ThreadId) -> Result<(), Halt> {
+        let Thread { tracee, process, .. } = *self.thread(id);
+        let process = self.process(process);
+        let Some(action) = process.fault_action else { return Ok(()) };
+
+        let fault = signal_bit(libc::SIGSEGV);
+        if tracee.status()?.signals("SigCgt") & fault != 0 {
+            return Ok(());
+        }
+
+        process.image.set_signal_action(tracee, libc::SIGSEGV, action.0)?;
+        self.thread_mut(id).is_to_be_stopped = false;
+
+        // A handler is reset only if the signal was blocked.
+        if action.ignores() { Ok(()) } else { tracee.set_signal_mask(tracee.signal_mask()? | fault) }
+    }
+}
