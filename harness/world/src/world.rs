@@ -313,6 +313,11 @@ impl World {
     }
 
     pub(crate) fn inode(&mut self, call: &Call, stat: &libc::stat) -> Rc<Inode> {
+        if stat.st_nlink == 0
+            && let Some(inode) = self.inode_of_open_file(call, stat)
+        {
+            return inode;
+        }
         self.inodes.of(self.processes[&call.process].container(), stat)
     }
 

@@ -15,6 +15,7 @@ use super::names::At;
 use super::{Call, CallError, CallResult, Outcome};
 use crate::descriptor::{Kind, Listing, OpenFile, path_of};
 use crate::machine::inodes::Inode;
+use crate::machine::proc_files;
 use crate::time::{self, ClockKind};
 use crate::tracee::bytes_of;
 use crate::world::World;
@@ -93,6 +94,9 @@ impl World {
             _ => {
                 ask_kernel(self)?;
                 let stat: libc::stat = call.tracee.read(address)?;
+                if stat.st_nlink == 0 {
+                    self.learn_descriptor_of(call, &stat)?;
+                }
                 (stat, self.inode(call, &stat))
             }
         };
@@ -177,8 +181,12 @@ impl World {
 
         // One more name in a folder of the machine moves the memory of the program that lists it.
         let stat = fstat(&folder.copy)?;
-        if !self.is_harness(call.machine) && self.inodes.is_untouched(&folder.inode, &stat) {
-            self.recorder.note_input(&path_of(&folder.copy), &stat);
+        let path = path_of(&folder.copy);
+        if !self.is_harness(call.machine)
+            && !proc_files::is_of_kernel(&path)
+            && self.inodes.is_untouched(&folder.inode, &stat)
+        {
+            self.recorder.note_input(&path, &stat);
         }
 
         let container = self.process(call.process).container();

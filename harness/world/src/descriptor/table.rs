@@ -12,12 +12,14 @@ use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
 use nix::poll::PollTimeout;
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags};
-use nix::sys::stat::fstat;
+use nix::sys::stat::{fstat, stat};
 use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
 
 use super::{Description, DescriptionId, Kind, OnDisk, OpenFile, Stream, Text};
 use crate::calls::{Call, CallError};
 use crate::halt::Halt;
+use crate::machine::inodes::Inode;
+use crate::machine::proc_files;
 use crate::wait::Source;
 use crate::world::World;
 
@@ -103,6 +105,10 @@ pub(crate) fn path_of(file: impl AsFd) -> PathBuf {
     fs::read_link(format!("/proc/self/fd/{}", file.as_fd().as_raw_fd())).unwrap_or_default()
 }
 
+fn is_same_file(one: &libc::stat, other: &libc::stat) -> bool {
+    (one.st_dev, one.st_ino) == (other.st_dev, other.st_ino)
+}
+
 impl World {
     /// Returns a copy of a descriptor of the caller.
     pub(crate) fn copy_descriptor(&self, call: &Call, descriptor: i32) -> Result<OwnedFd, CallError> {
@@ -122,6 +128,24 @@ impl World {
         let description = self.examine(call, self.copy_descriptor(call, descriptor)?)?;
         self.process_mut(call.process).descriptors.insert(descriptor, Rc::clone(&description));
         Ok(description)
+    }
+
+    /// Learns the first descriptor that the caller has of a file, if it has any.
+    pub(crate) fn learn_descriptor_of(&mut self, call: &Call, file: &libc::stat) -> Result<(), CallError> {
+        let mut links = fs::read_dir(format!("/proc/{}/fd", call.tracee.0)).into_iter().flatten().flatten();
+        let link = links.find(|link| stat(&link.path()).is_ok_and(|other| is_same_file(file, &other)));
+
+        match link.and_then(|link| link.file_name().to_str()?.parse().ok()) {
+            Some(descriptor) => self.description(call, descriptor).map(drop),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the record of a file from a known descriptor of the caller. Nothing else keeps that of one without a name.
+    pub(crate) fn inode_of_open_file(&self, call: &Call, file: &libc::stat) -> Option<Rc<Inode>> {
+        let mut open = self.process(call.process).descriptors.values().filter_map(|description| description.file());
+        open.find(|open| fstat(&open.copy).is_ok_and(|other| is_same_file(file, &other)))
+            .map(|open| Rc::clone(&open.inode))
     }
 
     fn examine(&mut self, call: &Call, copy: OwnedFd) -> Result<Rc<Description>, CallError> {
@@ -160,7 +184,7 @@ impl World {
         let is_regular = stat.st_mode & libc::S_IFMT == libc::S_IFREG;
         let writes = || fcntl(&copy, FcntlArg::F_GETFL).is_ok_and(|flags| flags & libc::O_ACCMODE != libc::O_RDONLY);
 
-        let is_of_kernel = path.starts_with("/proc") || path.starts_with("/sys");
+        let is_of_kernel = proc_files::is_of_kernel(path);
         if is_of_kernel
             && is_regular
             && !writes()

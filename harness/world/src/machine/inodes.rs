@@ -124,15 +124,14 @@ impl Inodes {
 
     /// Returns true for a regular file that the real machine has had before the run.
     pub(crate) fn is_input(&self, inode: &Inode, stat: &libc::stat) -> bool {
-        stat.st_mode & libc::S_IFMT == libc::S_IFREG && self.is_untouched(inode, stat)
+        // The files of the kernel have no blocks, and the time at which they were first looked at.
+        stat.st_mode & libc::S_IFMT == libc::S_IFREG && stat.st_blocks > 0 && self.is_untouched(inode, stat)
     }
 
-    /// Returns the same for a file of any type.
+    /// Returns true if a file of any type has not changed since the world began.
     pub(crate) fn is_untouched(&self, inode: &Inode, stat: &libc::stat) -> bool {
         let changed = crate::time::of_timespec([stat.st_ctime, stat.st_ctime_nsec]).unwrap_or_default();
-
-        // The files of the kernel have no blocks, and the time at which they were first looked at.
-        stat.st_blocks > 0 && inode.modified.get().is_none() && changed < self.started
+        inode.modified.get().is_none() && changed < self.started
     }
 
     /// Returns the time at which a file was last changed. An input keeps its own, by which Python checks its caches.

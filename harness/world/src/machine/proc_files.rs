@@ -44,6 +44,10 @@ const PROCESSOR_LISTS: [&str; 3] =
     ["/sys/devices/system/cpu/online", "/sys/devices/system/cpu/possible", "/sys/devices/system/cpu/present"];
 const HUGE_PAGES: &str = "/sys/kernel/mm/transparent_hugepage";
 
+pub(crate) fn is_of_kernel(path: &Path) -> bool {
+    path.starts_with("/proc") || path.starts_with("/sys")
+}
+
 /// Returns true for a path of the real machine that nodes do not have: its devices, its control groups, and the
 /// folder in which each JVM looks at all others.
 pub(crate) fn is_hidden(path: &Path) -> bool {

@@ -26,7 +26,7 @@ impl FaultAction {
 
     /// Returns true if its handler runs only once.
     pub(super) fn is_one_shot(self) -> bool {
-        self.0[1] as i32 & libc::SA_RESETHAND != 0
+        !self.ignores() && self.0[1] as i32 & libc::SA_RESETHAND != 0
     }
 }
 

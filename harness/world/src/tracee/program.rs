@@ -14,7 +14,7 @@ use syscalls::Sysno;
 
 use super::instructions::ARCH_SET_CPUID;
 use super::vdso::{self, Vdso};
-use super::{Registers, Stop, Tracee, filter, signal_bit};
+use super::{Registers, Stop, Tracee, filter};
 use crate::halt::Halt;
 
 /// The limit of open files. A higher one would cost a stop for each number in programs that close them all.
@@ -23,8 +23,8 @@ const MAX_OPEN_FILES: u64 = 16_384;
 /// The size of the stack, which decides where the kernel puts all other memory.
 const STACK_BYTES: u64 = 8 << 20;
 
-/// The instructions `syscall` and `int3`.
-const CALL_AND_TRAP: usize = 0xcc_05_0f;
+/// The instruction `syscall`.
+const CALL: usize = 0x05_0f;
 
 /// Starts the first program of a world. It stops before its first instruction.
 pub(crate) fn spawn(command: &mut Command) -> Result<Tracee, Halt> {
@@ -167,12 +167,12 @@ impl Injector {
     fn begin(tracee: Tracee) -> Result<Injector, Halt> {
         let registers = tracee.registers()?;
         let signal_mask = tracee.signal_mask()?;
-        tracee.set_signal_mask(!signal_bit(libc::SIGTRAP))?;
+        tracee.set_signal_mask(u64::MAX)?;
 
         // SAFETY: these requests read and write one word of the tracee, also where it may not write itself.
         let instruction = unsafe {
             let instruction = tracee.fetch(libc::PTRACE_PEEKTEXT as _, registers.rip as usize)?;
-            tracee.request(libc::PTRACE_POKETEXT as _, registers.rip as usize, CALL_AND_TRAP)?;
+            tracee.request(libc::PTRACE_POKETEXT as _, registers.rip as usize, CALL)?;
             instruction
         };
         Ok(Injector { tracee, registers, instruction, signal_mask })
@@ -192,10 +192,12 @@ impl Injector {
             ..self.registers
         })?;
 
-        loop {
-            self.tracee.resume(0)?;
+        // The call stops at its beginning and at its end. A trap behind it would change the program's own SIGTRAP.
+        let mut edges = 0;
+        while edges < 2 {
+            self.tracee.resume_to_edge(0)?;
             match self.tracee.wait()? {
-                Stop::Signal(libc::SIGTRAP) => break,
+                Stop::Edge => edges += 1,
                 Stop::Call | Stop::Signal(libc::SIGSTOP) => {}
                 _ => return Err(Halt::at("prepare a program")(Errno::ESRCH)),
             }

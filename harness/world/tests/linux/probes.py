@@ -523,9 +523,10 @@ def counter_beside_a_blocked_fault():
     print(signal.pthread_sigmask(signal.SIG_SETMASK, []))
     signal.raise_signal(signal.SIGSEGV)
 
-    signal.signal(signal.SIGSEGV, signal.SIG_IGN)
-    read_counter()
-    signal.raise_signal(signal.SIGSEGV)
+    for ignored in signal.SIGSEGV, signal.SIGTRAP:
+        signal.signal(ignored, signal.SIG_IGN)
+        read_counter()
+        signal.raise_signal(ignored)
     print("ignored")
 
 
@@ -586,6 +587,11 @@ def statx_beside_stat():
         print(struct.unpack_from("QQ", found, 32) == (known.st_ino, known.st_size))
         print(struct.unpack_from("qI", found, 112) == divmod(known.st_mtime_ns, 10**9))
         print(os.makedev(*struct.unpack_from("II", found, 136)) == known.st_dev)
+
+
+def files_without_a_name():
+    one, other = (f"/proc/self/fd/{os.memfd_create('file')}" for _ in range(2))
+    print(os.path.samestat(os.stat(one), os.fstat(os.open(one, os.O_RDONLY))), os.path.samefile(one, other))
 
 
 def open_beneath():
