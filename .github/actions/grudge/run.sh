@@ -37,7 +37,7 @@ if [[ $MERGE == true ]]; then
 fi
 
 if [[ -n $EXPLORE ]]; then
-  run explore "$EXPLORE" --budget "$EXPLORE_BUDGET"
+  run explore "$EXPLORE" --budget "$EXPLORE_BUDGET" ${SHARD:+--shard "$SHARD"}
 fi
 
 # The steps that keep the reports do not run as root.

@@ -1,4 +1,4 @@
-//! Tests of the scripts that run a suite on many machines. The commands of SLURM and Kubernetes are stand-ins.
+//! Tests of the scripts that run a suite or a search on many machines. The commands of SLURM and Kubernetes are stand-ins.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -13,8 +13,11 @@ const SUITE: &str = "seeds = 2\nset = { time = '500ms', nodes = 1, require = { o
 
 /// Runs each task of the array at once. The tasks fail, and the submission succeeds.
 const SBATCH: &str = r#"
-for word; do case $word in --array=1-*) tasks=${word#*=1-};; esac; done
-for task in $(seq "$tasks"); do SLURM_ARRAY_TASK_ID=$task sh -c "$word" >&2; done
+while [ "${1#--}" != "$1" ]; do
+  case $1 in --array=1-*) tasks=${1#*=1-};; --wrap) wrap=-c;; esac
+  shift
+done
+for task in $(seq "$tasks"); do SLURM_ARRAY_TASK_ID=$task sh $wrap "$@" >&2; done
 echo '42;cluster'
 "#;
 
@@ -84,6 +87,15 @@ fn slurm_merges_all_shards_and_returns_the_verdict() {
 
     assert_eq!(output.status.code(), Some(1), "{}", printed(&output));
     assert!(String::from_utf8_lossy(&output.stdout).contains("\n2 tests: "), "{}", printed(&output));
+}
+
+#[test]
+fn slurm_prints_each_shard_of_a_search_and_returns_its_verdict() {
+    let search = "2 raft --workload ids --misuse --faults pause --time 8s --rate 30 --seed 2 --runs 4 --shrink 0s";
+    let output = Night::new().run("docs/shards/slurm-explore.sh", &Vec::from_iter(search.split(' ')), &[]);
+
+    assert_eq!(output.status.code(), Some(1), "{}", printed(&output));
+    assert!(["shard 1/2", "shard 2/2"].iter().all(|shard| printed(&output).contains(shard)), "{}", printed(&output));
 }
 
 #[test]

@@ -15,8 +15,9 @@ use jiff::SignedDuration;
 
 use super::heading;
 use super::spec_args::SpecArgs;
-use crate::campaign::explore::{Exploration, Mechanism, Progress};
-use crate::run::sim;
+use crate::campaign::explore::{Exploration, Mechanism, Progress, SearchEnd, SearchReport, SearchRequest};
+use crate::campaign::suite::shard::Shard;
+use crate::run::{programs, sim};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -53,6 +54,15 @@ pub(super) struct ExploreArgs {
     /// Use real processes, although the system can be simulated
     #[arg(long, help_heading = SEARCH)]
     pub(super) real: bool,
+    /// Simulate programs in any case: also those of a built-in replica, and without falling back on real processes
+    #[arg(long, conflicts_with = "real", help_heading = SEARCH)]
+    pub(super) programs: bool,
+    /// Search as the I-th of N machines, which draw different tests and divide the crash points among them
+    #[arg(long, value_name = "I/N", help_heading = SEARCH)]
+    pub(super) shard: Option<Shard>,
+    /// Also go on from the corpora in these stores, such as those of last night's shards
+    #[arg(long, value_name = "DIR", num_args = 1.., conflicts_with = "fresh", help_heading = SEARCH)]
+    pub(super) merge: Vec<PathBuf>,
     /// Number of runs at a time [default: one simulation per core, or as many clusters as the machine carries]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024), help_heading = SEARCH)]
     pub(super) jobs: Option<u16>,
@@ -90,15 +100,25 @@ pub(super) fn parse_budget(text: &str) -> Result<SignedDuration, String> {
 
 pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
     let on_processes = args.spec.search_request(BackendKind::Processes)?;
-    let (backend, request) = match !args.real && sim::can_simulate(&on_processes.base) {
-        true => (BackendKind::Simulation, args.spec.search_request(BackendKind::Simulation)?),
-        false => (BackendKind::Processes, on_processes),
+    let (backend, request) = if args.programs {
+        programs::check_built()?;
+        (BackendKind::Programs, on_processes)
+    } else if !args.real && sim::can_simulate(&on_processes.base) {
+        (BackendKind::Simulation, args.spec.search_request(BackendKind::Simulation)?)
+    } else if !args.real && programs::check_built().is_ok() {
+        (BackendKind::Programs, on_processes)
+    } else {
+        (BackendKind::Processes, on_processes)
     };
 
     interrupt::install_handlers().context("cannot install signal handlers")?;
     let status = StatusLine::new("measuring the system");
     let exploration = Exploration {
         backend,
+        has_fallback: backend == BackendKind::Programs && !args.programs,
+        obstacle: None,
+        shard: args.shard,
+        merge: &args.merge,
         budget: args.budget.unsigned_abs(),
         runs: args.runs,
         jobs: args.jobs.map(usize::from),
@@ -110,11 +130,29 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
         on_progress: &|progress| show(&status, &progress),
     };
 
-    let report = exploration.run(request)?;
+    let report = search(&exploration, request)?;
     drop(status);
 
     terminal::print(&if args.json { report.to_json()? } else { terminal::escaped(&report.summary()) });
     Ok(report.exit())
+}
+
+/// Searches in the world of the settings, or else on real processes in the time that is left.
+fn search(exploration: &Exploration<'_>, request: SearchRequest) -> Result<SearchReport, Failure> {
+    match exploration.run(request.clone())? {
+        SearchEnd::Report(report) => Ok(*report),
+        SearchEnd::Obstacle { reason, took } => {
+            let fallback = Exploration {
+                backend: BackendKind::Processes,
+                has_fallback: false,
+                obstacle: Some(&reason),
+                // A world may take half a minute to give up on a loop, which must not cost a short search all its runs.
+                budget: exploration.budget.saturating_sub(took).max(exploration.budget / 2),
+                ..*exploration
+            };
+            search(&fallback, request)
+        }
+    }
 }
 
 fn show(status: &StatusLine, progress: &Progress<'_>) {

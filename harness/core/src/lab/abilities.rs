@@ -16,6 +16,11 @@ pub(crate) struct Abilities {
 }
 
 impl Abilities {
+    /// Returns true if its nodes are programs whose runs cost by what they compute, and not by how long they wait.
+    pub(crate) fn simulates_programs(self) -> bool {
+        self.runs_programs && self.repeats_exactly
+    }
+
     pub(crate) fn of(backend: BackendKind) -> Abilities {
         match backend {
             BackendKind::Simulation => {

@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 use grudge_testbed::console::exit::Failure;
-use grudge_testbed::console::stop::{self, Stop};
+use grudge_testbed::console::stop::Stop;
 use grudge_testbed::fault::BackendKind;
 
 pub(crate) use crate::run::sim::{Branch, Study};
@@ -139,6 +139,12 @@ impl Lab {
         Lab { world }
     }
 
+    /// Creates the clusters on which a failure of simulated programs can be tried. No other lab has such a counterpart.
+    pub(crate) fn real_counterpart(&self) -> Option<Lab> {
+        let World::Simulator(simulator) = &self.world else { return None };
+        Some(Lab::new(BackendKind::Processes, None, simulator.folders()?))
+    }
+
     /// Lets its runs write to standard error as a single run does. They are silent otherwise, since there are so many.
     pub(crate) fn with_log(mut self) -> Lab {
         match &mut self.world {
@@ -240,11 +246,10 @@ impl Lab {
     /// It cannot be run, or was interrupted before it had a verdict.
     pub(crate) fn run_one(&mut self, test: impl Into<Job>) -> Result<Trial, Failure> {
         if let World::Simulator(simulator) = &self.world {
-            return simulator.run_one(&test.into());
+            return simulator.run_one(&test.into(), &Stop::never());
         }
 
-        let (_, never) = stop::pair();
-        let trial = self.run_one_until(&never, test.into())?;
+        let trial = self.run_one_until(&Stop::never(), test.into())?;
         Ok(trial.ok_or_else(|| anyhow!("the run was interrupted before it had a verdict"))?)
     }
 

@@ -1,5 +1,6 @@
 //! The order in which the simulator runs and absorbs tests. Clusters are tested through the commands that use them.
 
+use grudge_testbed::console::stop;
 use std::time::Duration;
 
 use jiff::SignedDuration;

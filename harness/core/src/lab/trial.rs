@@ -154,6 +154,11 @@ impl Trial {
         }
     }
 
+    /// Returns the reason why its world could not run it to its end, if so.
+    pub(crate) fn halt(&self) -> Option<&str> {
+        self.judgements().iter().find(|record| record.checker == programs::CHECK)?.verdict.reason()
+    }
+
     /// Returns its faults as its report lists them.
     pub(crate) fn faults(&self) -> Vec<FaultSpan> {
         match &self.record {

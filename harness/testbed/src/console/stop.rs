@@ -32,6 +32,12 @@ impl Stopper {
 }
 
 impl Stop {
+    /// Returns one that is never requested.
+    #[must_use]
+    pub fn never() -> Stop {
+        pair().1
+    }
+
     /// Returns true if the request was sent.
     #[must_use]
     pub fn requested(&self) -> bool {

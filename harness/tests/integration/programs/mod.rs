@@ -1,6 +1,8 @@
 //! Unmodified programs in simulation, most of them the server in `server.py`.
 #![cfg(target_arch = "x86_64")]
 
+mod search;
+
 use std::fs;
 use std::path::PathBuf;
 

@@ -13,7 +13,7 @@ fn a_finding_is_announced_before_the_other_measurements_end() {
     // Each node keeps values of its own, so the first run fails, which has no fault.
     let Some(test) = ZooTest::new(&format!("exec {SERVER} alone"), &[], "") else { return };
 
-    let line = "explore test.toml --faults kill --jobs 1 --runs 1 --shrink 0s --store store --json";
+    let line = "explore test.toml --real --faults kill --jobs 1 --runs 1 --shrink 0s --store store --json";
     let mut search = command(test.folder.path(), line);
     search.args(TWO_NODES).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut running = search.spawn().expect("the binary was built");

@@ -17,7 +17,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Mechanism;
 use super::behaviour::{Feature, Moment};
+use super::crash_tour::Attempts;
 use super::drawn_test::DrawnTest;
+use super::measurements::Measurements;
 use super::recording::Essence;
 use super::space::SearchSpace;
 
@@ -62,6 +64,18 @@ pub(super) struct Corpus {
     entries: Vec<Entry>,
     /// Tests that have failed, which the next search runs first.
     pub(super) failures: Vec<DrawnTest>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) crash_points: Attempts,
+    /// What the last search has measured, by the command that runs a test in its world.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    measured: BTreeMap<String, KeptMeasurements>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct KeptMeasurements {
+    /// A hash of the system's description and release.
+    system: u32,
+    values: Measurements,
 }
 
 impl Corpus {
@@ -71,7 +85,7 @@ impl Corpus {
     /// failing tests for all later ones.
     pub(super) fn path(folder: &Path, space: &SearchSpace, without: &[Mechanism]) -> Result<PathBuf> {
         let base = space.base();
-        let given = DrawnTest::without_script(&TestSpec { seed: 0, ..base.clone() });
+        let given = DrawnTest::without_script(&TestSpec { seed: 0, rate: space.requested_rate, ..base.clone() });
         let times = (base.ttl, base.recovery, base.fault_gap, base.fault_hold);
         let options =
             json::compact(&(given, times, space.is_fixed(), without)).context("cannot name the corpus")?.into_bytes();
@@ -110,6 +124,41 @@ impl Corpus {
         fs::rename(&temporary, path).with_context(advice)
     }
 
+    /// Adds the corpora with the name of `own` in these stores, which stay as they are. Returns their number.
+    pub(super) fn merge_stores(&mut self, own: &Path, stores: &[PathBuf]) -> usize {
+        let store = own.ancestors().nth(2).expect("a corpus lies in a folder of its store");
+        let name = own.strip_prefix(store).expect("it is an ancestor");
+
+        let mut merged = 0;
+        for path in stores.iter().map(|store| store.join(name)) {
+            // A shard that has failed must not cost the next night's search.
+            match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+                Ok(other) => {
+                    self.merge(other);
+                    merged += 1;
+                }
+                Err(error) => tracing::warn!(
+                    "{} is not merged: {error}; only a search with the same options writes it",
+                    path.display()
+                ),
+            }
+        }
+        merged
+    }
+
+    /// Returns what the last search of the same system in the same world has measured.
+    pub(super) fn measurements(&self, space: &SearchSpace) -> Option<Measurements> {
+        self.measured
+            .get(space.backend.command())
+            .filter(|kept| kept.system == space.system_hash())
+            .map(|kept| kept.values)
+    }
+
+    pub(super) fn keep_measurements(&mut self, space: &SearchSpace, values: Measurements) {
+        self.measured
+            .insert(space.backend.command().to_owned(), KeptMeasurements { system: space.system_hash(), values });
+    }
+
     /// Adds what only another corpus has. Both may stem from the same one, so of two counts the higher holds.
     fn merge(&mut self, other: Corpus) {
         self.runs = self.runs.max(other.runs);
@@ -117,6 +166,14 @@ impl Corpus {
         for (feature, runs) in other.features {
             let own = self.features.entry(feature).or_default();
             *own = runs.max(*own);
+        }
+
+        for (point, attempts) in other.crash_points {
+            let own = self.crash_points.entry(point).or_default();
+            *own = attempts.max(*own);
+        }
+        for (world, kept) in other.measured {
+            self.measured.entry(world).or_insert(kept);
         }
 
         for entry in other.entries {

@@ -23,7 +23,7 @@ const RECENT_RUNS: usize = 100;
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct Coverage {
     pub(super) runs: u64,
-    /// The first of them, which only measured the system.
+    /// Those of them that only measured the system.
     pub(super) measuring_runs: u64,
     /// Those of the others that had a fault, and were checked to their end or have failed.
     pub(super) runs_with_faults: u64,
@@ -119,15 +119,17 @@ impl Coverage {
             *self.parameters.entry(format!("{name}={value}")).or_default() += 1;
         }
 
-        let has_fault = essence.schedule.faults.iter().any(|fault| fault.done.is_some());
-        self.runs_with_faults += u64::from(has_fault && self.runs > self.measuring_runs);
-
         for fault in essence.schedule.faults.iter().filter(|fault| fault.done.is_some()) {
             *self.faults.entry(fault.drawn.kind().to_string()).or_default() += 1;
             if let Some(cue) = Cue::of(&fault.when) {
                 *self.cues.entry(cue.to_string()).or_default() += 1;
             }
         }
+    }
+
+    /// Returns the number of runs whose tests the search has drawn.
+    pub(super) fn drawn_runs(&self) -> u64 {
+        self.runs - self.measuring_runs
     }
 
     pub(super) fn add_error(&mut self, failure: &Failure) {

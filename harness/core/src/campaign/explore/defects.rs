@@ -15,12 +15,13 @@ use grudge_testbed::store;
 use serde::Serialize;
 
 use super::discovery::Discovery;
-use super::{Exploration, Progress};
+use super::{Exploration, Progress, real_runs};
 use crate::campaign::explain::odds;
 use crate::campaign::shrink::attempts::Attempts;
 use crate::campaign::shrink::{Goal, Origin, Original, Reliability, Shrinker};
 use crate::campaign::symptom::Symptom;
 use crate::lab::{Budget, Lab};
+use crate::run::FinishedRun;
 
 /// Work that may take all the time leaves one in so many parts of it to the work that follows.
 const PART_LEFT_OVER: u32 = 3;
@@ -60,6 +61,14 @@ pub(super) struct SmallTest {
     pub(super) run: String,
     /// Its runs, or those with other seeds if its own repeats exactly.
     pub(super) tries: Tries,
+    /// The first difference between two simulations of it, which should have none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) difference: Option<String>,
+    /// Its runs on real processes, if it is one of simulated programs and there was time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) real_tries: Option<Tries>,
+    #[serde(skip)]
+    pub(super) has_real_counterpart: bool,
     pub(super) explanation: Option<Explanation>,
     #[serde(skip)]
     pub(super) spec: TestSpec,
@@ -172,7 +181,8 @@ impl SmallTest {
 
         // Where runs can branch, the explanation needs runs of its own. Elsewhere those of the shrinking give it.
         let can_branch = lab.abilities().can_branch;
-        let time = if can_branch { larger_part(time) } else { time };
+        let has_real_counterpart = lab.abilities().simulates_programs();
+        let time = if can_branch || has_real_counterpart { larger_part(time) } else { time };
         let mut shrinker = Shrinker::new(lab.another(), Goal::Symptom(symptom.clone()), Origin::Search, time);
 
         // The defect is reported with or without a small test.
@@ -193,13 +203,27 @@ impl SmallTest {
             _ => reliability.tries(),
         };
 
-        let folder = small.keep_run(store)?;
+        let FinishedRun { folder, results } = small.keep_run(store)?;
+        let difference = results.environment.world.and_then(|world| world.difference);
+        let real_tries = real_runs::of(&spec, symptom, lab, budget);
+
         let explanation = if can_branch { odds::of_test(&spec, symptom, lab, budget)? } else { needs };
         if let Some(explanation) = &explanation {
             explanation.attach_to(&folder)?;
         }
 
         let run = store::relative(folder.path());
-        Ok(Some(SmallTest { file: store::relative(file), run, tries, explanation, spec, reliability, command }))
+        Ok(Some(SmallTest {
+            file: store::relative(file),
+            run,
+            tries,
+            difference,
+            real_tries,
+            has_real_counterpart,
+            explanation,
+            spec,
+            reliability,
+            command,
+        }))
     }
 }

@@ -24,6 +24,9 @@ pub(super) struct DrawnTest {
     timeout: SignedDuration,
     parameters: ParameterValues,
     time: SignedDuration,
+    /// Present if its script may prolong it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    overtime: Option<SignedDuration>,
     seed: u64,
     faults: Vec<FaultSelector>,
     script: Vec<Step>,
@@ -31,7 +34,8 @@ pub(super) struct DrawnTest {
 
 impl DrawnTest {
     pub(super) fn of(spec: &TestSpec) -> DrawnTest {
-        DrawnTest { script: spec.script.clone(), ..DrawnTest::without_script(spec) }
+        let overtime = spec.overtime.filter(|overtime| !overtime.is_zero());
+        DrawnTest { script: spec.script.clone(), overtime, ..DrawnTest::without_script(spec) }
     }
 
     pub(super) fn without_script(spec: &TestSpec) -> DrawnTest {
@@ -48,17 +52,31 @@ impl DrawnTest {
             timeout: spec.timeout,
             parameters: spec.parameters.clone(),
             time: spec.time,
+            overtime: None,
             seed: spec.seed,
             faults: spec.faults.clone(),
             script: Vec::new(),
         }
     }
 
+    /// Returns only the workload, the load and the parameters of a test.
+    pub(super) fn settings_of(spec: &TestSpec) -> DrawnTest {
+        DrawnTest { time: SignedDuration::ZERO, seed: 0, faults: Vec::new(), ..DrawnTest::without_script(spec) }
+    }
+
     /// Returns the whole test, with all that the user has fixed for this search.
     pub(super) fn to_spec(&self, space: &SearchSpace) -> TestSpec {
         let mut drawn = self.clone();
         let base = space.base().clone();
-        let spec = TestSpec { time: drawn.time, seed: drawn.seed, faults: drawn.faults, script: drawn.script, ..base };
+        let overtime = drawn.overtime.or(base.overtime);
+        let spec = TestSpec {
+            time: drawn.time,
+            overtime,
+            seed: drawn.seed,
+            faults: drawn.faults,
+            script: drawn.script,
+            ..base
+        };
         if space.is_fixed() {
             return spec;
         }
@@ -86,6 +104,6 @@ impl DrawnTest {
         space.workloads.contains(&self.workload)
             && space.nodes.iter().any(|(nodes, _)| *nodes == self.nodes)
             && self.faults.iter().all(|selector| space.has(selector.kind()))
-            && self.script.iter().all(|step| space.allows(&step.fault))
+            && self.script.iter().all(|step| space.allows(&step.fault) || space.stalls_before_crash(&step.fault))
     }
 }

@@ -9,8 +9,8 @@ use grudge_linux::disk::FileCall;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
 use grudge_testbed::console::names::value_name;
-use grudge_testbed::fault::{Fault, FaultKind, KillFault, PartitionFault, PartitionShape, Targets};
-use grudge_testbed::nemesis::episodes::TimeScale;
+use grudge_testbed::fault::{Fault, FaultKind, Targets};
+use grudge_testbed::finding::CheckId;
 use grudge_testbed::nemesis::episodes::cues::Cue;
 use grudge_testbed::nemesis::{FaultSelector, Step, Trigger};
 use grudge_testbed::spec::{self, TestSpec};
@@ -19,12 +19,13 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
-use super::Progress;
+use super::Exploration;
 use super::announcer::Announcer;
+use super::measurements::{MeasurementLog, Measurements};
 use super::recording::Recording;
-use super::recovery::Recovery;
 use super::space::SearchSpace;
 use super::timeline::What;
+use crate::campaign::symptom::Symptom;
 use crate::lab::{Budget, Campaign, Job, Lab, Trial};
 use crate::run::runner::caveats::{NO_FAILOVER, Warning};
 
@@ -33,9 +34,8 @@ const ELECTION_RUNS: [Duration; 2] = [Duration::from_secs(5), Duration::from_sec
 /// Two runs of the same length wait for an election for times that differ by at most so many seconds.
 const WAIT_TOLERANCE: f64 = 1.0;
 /// How often an election and a restart are measured where runs are cheap. One may take twice as long as most.
+/// Elsewhere the runs of the search correct it.
 const CHEAP_TRIES: usize = 5;
-/// The same where each run takes a noticeable part of the budget.
-const COSTLY_TRIES: usize = 2;
 /// The length of the other runs. It is short, since the budget does not limit them.
 const SHORT_RUN: Duration = Duration::from_secs(5);
 /// The healthy run is so many times as long if that is cheap: a few hundred operations end before the first snapshot.
@@ -44,10 +44,6 @@ const CHEAP_HEALTHY_FACTOR: i32 = 6;
 const DOWNTIME: Duration = Duration::from_millis(2_500);
 /// The time of a run at which its fault begins: after the first operations, and with most of the run still to come.
 const FAULT_BEGINS: Duration = Duration::from_millis(500);
-/// The unit of faults for a system without elections, unless a restart takes longer. It is a guess at an election.
-const DEFAULT_ELECTION: Duration = Duration::from_millis(500);
-/// The smallest unit of faults. Many last only a fraction of it, and would be over before they have any effect.
-const MIN_ELECTION: Duration = Duration::from_millis(100);
 
 /// Parts of the names that systems give to the files of their snapshots.
 const SNAPSHOT_NAMES: [&str; 5] = ["snap", "dump", "checkpoint", "ckpt", ".rdb"];
@@ -86,37 +82,12 @@ pub(super) struct MeasuringRun {
     pub(super) ended: Instant,
 }
 
-/// What was measured. Times are in seconds.
-#[derive(Clone, Debug, Default, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) struct Measurements {
-    /// From the start of a node's process until it accepts clients.
-    pub(super) start: Option<f64>,
-    /// From then until an operation succeeds there.
-    pub(super) catch_up: Option<f64>,
-    /// From cutting the leader off until another node leads.
-    pub(super) election: Option<f64>,
-    /// The number of successful operations from one snapshot to the next.
-    pub(super) snapshot_every: Option<u64>,
-}
-
-impl Measurements {
-    pub(super) fn scale(&self, spec: &TestSpec) -> TimeScale {
-        let restart = Duration::from_secs_f64(self.start.unwrap_or_default() + self.catch_up.unwrap_or_default());
-        let election = self.election.map_or(DEFAULT_ELECTION.max(restart), Duration::from_secs_f64);
-        TimeScale {
-            election: election.max(MIN_ELECTION),
-            restart,
-            ttl: spec::to_std(spec.ttl),
-            snapshot_every: self.snapshot_every,
-        }
-    }
-}
-
 /// The kinds of runs.
 #[derive(Clone, PartialEq)]
 enum Probe {
     Healthy,
+    /// The same run again, which shows whether the system repeats.
+    Repetition,
     Restart {
         crash: Fault,
     },
@@ -138,54 +109,99 @@ pub(super) struct Survey<'a> {
     /// All probes, of which so many have begun.
     probes: Vec<Probe>,
     begun: usize,
-    /// The results of each run.
-    results: Vec<Measurements>,
+    pub(super) log: MeasurementLog,
     /// The kinds of faults that this machine cannot inject.
     pub(super) lacking: Vec<FaultKind>,
     pub(super) runs: Vec<MeasuringRun>,
     pub(super) announcer: Announcer,
-    on_progress: &'a dyn Fn(Progress<'_>),
+    settings: &'a Exploration<'a>,
     /// The seconds for which a run has waited in vain for an election, at most.
     longest_wait: Option<f64>,
+    /// The digest of the healthy run.
+    digest: Option<u32>,
+    /// The reason why the system has to be searched in another world, if there is one to fall back on.
+    pub(super) obstacle: Option<String>,
 }
 
 impl<'a> Survey<'a> {
-    /// Measures a system. Runs that fail and cannot be repeated are kept in `store` at once.
-    pub(super) fn take(
-        space: &'a SearchSpace,
-        lab: &mut Lab,
-        store: &'a Path,
-        on_progress: &'a dyn Fn(Progress<'_>),
-    ) -> Result<Survey<'a>, Failure> {
-        let probes = vec![Probe::Healthy];
-        let mut survey = Survey {
+    /// Prepares the measurement of a system. Runs that fail and cannot be repeated are kept in `store` at once.
+    pub(super) fn new(space: &'a SearchSpace, store: &'a Path, settings: &'a Exploration<'a>) -> Survey<'a> {
+        Survey {
             space,
             store,
-            probes,
+            settings,
+            probes: Vec::new(),
             begun: 0,
-            results: Vec::new(),
+            log: MeasurementLog::default(),
             lacking: Vec::new(),
             runs: Vec::new(),
             announcer: Announcer::new(),
-            on_progress,
             longest_wait: None,
-        };
+            digest: None,
+            obstacle: None,
+        }
+    }
 
-        let restart = crash(space).map(|crash| Probe::Restart { crash });
-        let election = deposition(space).map(|deposition| Probe::Election { deposition, attempt: 0 });
-        let tries = if space.abilities().is_cheap { CHEAP_TRIES } else { COSTLY_TRIES };
-        for _ in 0..tries {
-            survey.probes.extend(restart.iter().chain(&election).cloned());
+    /// Learns what the system does, and measures those of its times that are not `known`.
+    pub(super) fn take(&mut self, lab: &mut Lab, known: Measurements) -> Result<(), Failure> {
+        let abilities = self.space.abilities();
+        self.log.add(known);
+
+        self.probes.push(Probe::Healthy);
+        if self.settings.has_fallback {
+            self.probes.push(Probe::Repetition);
         }
 
-        lab.run(&mut survey, Budget::UNLIMITED)?;
-        Ok(survey)
+        // Simulated programs record their calls on files at no cost in time, so one restart serves both purposes.
+        let restart = crash(self.space).filter(|_| known.start.is_none() || abilities.simulates_programs());
+        let restart = restart.map(|crash| Probe::Restart { crash });
+        let election = self.first_election().filter(|_| known.election.is_none());
+
+        for _ in 0..if abilities.is_cheap { CHEAP_TRIES } else { 1 } {
+            self.probes.extend(restart.iter().chain(&election).cloned());
+        }
+        lab.run(self, Budget::UNLIMITED)
+    }
+
+    /// Measures only an election.
+    pub(super) fn take_election(&mut self, lab: &mut Lab) -> Result<(), Failure> {
+        self.probes.extend(self.first_election());
+        lab.run(self, Budget::UNLIMITED)
+    }
+
+    fn first_election(&self) -> Option<Probe> {
+        Some(Probe::Election { deposition: self.space.deposition()?, attempt: 0 })
+    }
+
+    /// Returns the reason why a run shows that the system cannot be searched in this world, if it does.
+    fn obstacle_in(&mut self, probe: &Probe, outcome: &Result<Trial, Failure>) -> Option<String> {
+        let trial = match outcome {
+            Ok(trial) => trial,
+            Err(failure) => return Some(failure.to_string()),
+        };
+
+        let digest = trial.digest().ok().flatten();
+        match probe {
+            _ if trial.halt().is_some() => trial.halt().map(str::to_owned),
+            Probe::Repetition if digest != self.digest => Some("two runs with one seed differ".to_owned()),
+            Probe::Healthy => {
+                self.digest = digest;
+
+                // A program that misses something in this world gives up. It does not answer wrongly.
+                let has_given_up = |symptom: &Symptom| {
+                    matches!(symptom.finding.check(), CheckId::Processes | CheckId::Logs | CheckId::Liveness)
+                };
+                let symptom = Symptom::of_trial(trial).into_iter().find(has_given_up)?;
+                Some(format!("without any fault, {}", symptom.reason))
+            }
+            _ => None,
+        }
     }
 
     fn test(&self, probe: &Probe) -> TestSpec {
         let step = |fault: &Fault, hold| Step::new(Trigger::At(FAULT_BEGINS), fault.clone(), hold);
         let (time, script) = match probe {
-            Probe::Healthy => (SHORT_RUN, Vec::new()),
+            Probe::Healthy | Probe::Repetition => (SHORT_RUN, Vec::new()),
             Probe::Restart { crash } | Probe::RecordedRestart { crash } => (SHORT_RUN, vec![step(crash, DOWNTIME)]),
             Probe::Election { deposition, attempt } => {
                 let until = Some(Trigger::Leader { nth: 1, then: Duration::ZERO });
@@ -198,29 +214,13 @@ impl<'a> Survey<'a> {
         let plain = self.space.plain_test();
 
         let is_cheap = *probe == Probe::Healthy && self.space.abilities().is_cheap;
-        let seed = plain.seed.wrapping_add(self.begun as u64);
+        let seed = plain.seed.wrapping_add(if *probe == Probe::Repetition { 0 } else { self.begun as u64 });
         TestSpec { time: if is_cheap { time * CHEAP_HEALTHY_FACTOR } else { time }, script, seed, ..plain }
-    }
-
-    /// Returns the median of each measurement; of two values, the lower one.
-    pub(super) fn measurements(&self) -> Measurements {
-        let median = |value: fn(&Measurements) -> Option<f64>| {
-            let mut values: Vec<f64> = self.results.iter().filter_map(value).collect();
-            values.sort_by(f64::total_cmp);
-            values.get(values.len().checked_sub(1)? / 2).copied()
-        };
-
-        Measurements {
-            start: median(|it| it.start),
-            catch_up: median(|it| it.catch_up),
-            election: median(|it| it.election),
-            snapshot_every: self.results.iter().find_map(|it| it.snapshot_every),
-        }
     }
 
     /// Returns the election that was waited for, if no run has seen one.
     pub(super) fn missed_election(&self) -> Option<MissedElection> {
-        let seconds = self.longest_wait.filter(|_| self.results.iter().all(|result| result.election.is_none()))?;
+        let seconds = self.longest_wait.filter(|_| self.log.medians().election.is_none())?;
         Some(MissedElection { seconds, is_expected: self.space.system.leader.is_some() })
     }
 
@@ -238,7 +238,7 @@ impl<'a> Survey<'a> {
     }
 
     fn read(&mut self, probe: Probe, run: Recording) {
-        self.announcer.announce(&run.symptoms, &Warning::all(&run.judgements), &run.spec, self.on_progress);
+        self.announcer.announce(&run.symptoms, &Warning::all(&run.judgements), &run.spec, self.settings.on_progress);
 
         let mut result = Measurements::default();
         match probe {
@@ -246,14 +246,16 @@ impl<'a> Survey<'a> {
                 result.snapshot_every = snapshot_interval(&run);
 
                 let shows_files = run.timeline.iter().any(|it| matches!(it.what, What::Cue(Cue::File(..))));
-                if shows_files && let Some(crash) = crash(self.space) {
+                if shows_files
+                    && !self.space.abilities().simulates_programs()
+                    && let Some(crash) = crash(self.space)
+                {
                     self.probes.push(Probe::RecordedRestart { crash });
                 }
             }
-            Probe::RecordedRestart { .. } => {}
+            Probe::Repetition | Probe::RecordedRestart { .. } => {}
             Probe::Restart { .. } => {
-                result.start = run.recovery.and_then(Recovery::start).map(|time| time.as_secs_f64());
-                result.catch_up = run.recovery.and_then(Recovery::catch_up).map(|time| time.as_secs_f64());
+                result = run.recoveries.first().map(|it| it.measurements(None)).unwrap_or_default()
             }
             Probe::Election { deposition, attempt } => {
                 // An interruption heals the fault, too.
@@ -269,7 +271,7 @@ impl<'a> Survey<'a> {
             }
         }
 
-        self.results.push(result);
+        self.log.add(result);
         self.runs.push(MeasuringRun { recording: run, ended: Instant::now() });
     }
 }
@@ -282,7 +284,7 @@ impl<'a> Campaign for Survey<'a> {
         let job = Job { label: self.begun, ..Recording::job(self.test(&probe)) };
         self.begun += 1;
 
-        if !self.space.abilities().runs_programs {
+        if self.space.abilities().repeats_exactly {
             return Some(job);
         }
 
@@ -303,8 +305,14 @@ impl<'a> Campaign for Survey<'a> {
 
     fn absorb(&mut self, job: Job, outcome: Result<Trial, Failure>) -> Result<(), Failure> {
         let probe = self.probes[job.label].clone();
+        if self.settings.has_fallback && self.obstacle.is_none() && !interrupt::requested() {
+            self.obstacle = self.obstacle_in(&probe, &outcome);
+        }
+
         let trial = match outcome {
+            _ if self.obstacle.is_some() || probe == Probe::Repetition => return Ok(()),
             Ok(trial) => trial,
+            Err(_) if interrupt::requested() => return Ok(()),
             Err(failure) if self.space.abilities().repeats_exactly => return Err(failure),
             // One cluster in many fails to start, which must not cost a night's search.
             Err(failure @ Failure::Harness(_)) if job.label == 0 && !interrupt::requested() => {
@@ -323,13 +331,17 @@ impl<'a> Campaign for Survey<'a> {
         self.lacking.extend(trial.left_out());
 
         let mut recording = Recording::of(trial)?;
-        recording.spec.record_files = false;
+        recording.spec.record_files = self.space.base().record_files;
         if let Some(failed) = &mut recording.failed {
             failed.preserve(self.store)?;
         }
 
         self.read(probe, recording);
         Ok(())
+    }
+
+    fn is_over(&self) -> bool {
+        self.obstacle.is_some()
     }
 }
 
@@ -346,18 +358,10 @@ fn crash(space: &SearchSpace) -> Option<Fault> {
     usual.chain(named).find(|fault| space.allows(fault))
 }
 
-/// Returns a fault of the search that makes the other nodes replace their leader, if it has one.
-fn deposition(space: &SearchSpace) -> Option<Fault> {
-    // A kill closes connections, which some systems notice long before a timeout.
-    let faults: [Fault; 2] = [PartitionFault(PartitionShape::Leader).into(), KillFault(Targets::Leader).into()];
-    let has_elections = space.has_leader() && space.fewest_nodes() > 1;
-    faults.into_iter().find(|fault| has_elections && space.allows(fault))
-}
-
 /// Returns the seconds for which the leader was cut off, if the election of another has ended that.
 fn election(run: &Recording) -> Option<f64> {
     let fault = run.schedule.faults.first().filter(|fault| fault.error.is_none())?;
-    let healed = run.recovery.map(|recovery| recovery.began).filter(|healed| *healed < spec::to_std(run.spec.time))?;
+    let healed = run.recoveries.first()?.began.filter(|healed| *healed < spec::to_std(run.spec.time))?;
     Some(healed.as_secs_f64() - fault.start)
 }
 

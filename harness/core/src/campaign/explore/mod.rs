@@ -1,7 +1,8 @@
 //! The search for defects that nobody has described.
 //!
 //! 1. It [measures](measure) the system, for the units in which faults are drawn.
-//! 2. The [planner] draws tests from the [space] of workloads, settings and [episodes](grudge_testbed::nemesis::episodes).
+//! 2. The [planner] draws tests from the [space] of workloads, settings and [episodes](grudge_testbed::nemesis::episodes),
+//!    and those of the [tour](crash_tour) of all crash points.
 //! 3. The [search] runs them. From the [timeline] of each run it learns the [occasions] on which nodes do what, and
 //!    whether its [behaviour] is new. The ways to its moments join the [corpus], and the planner varies them.
 //! 4. Runs that fail in a new way are [discoveries](discovery), which are grouped into [defects], shrunk and explained.
@@ -13,13 +14,17 @@ mod behaviour;
 mod chance;
 mod corpus;
 mod coverage;
+mod crash_tour;
 mod defects;
 mod discovery;
 mod drawn_test;
 mod log_template;
 mod measure;
+mod measurements;
 mod occasions;
 mod planner;
+mod queue;
+mod real_runs;
 mod recording;
 mod recovery;
 mod report;
@@ -29,19 +34,23 @@ mod summary;
 mod timeline;
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use grudge_reports::first_line;
 use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::names::shortened;
 use grudge_testbed::console::{interrupt, program};
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::store;
 use jiff::Timestamp;
 
-use super::symptom::Symptom;
+use super::suite::shard::Shard;
+use super::symptom::{MAX_REASON, Symptom};
 use crate::lab::{Budget, Folders, Lab};
 use corpus::Corpus;
-use measure::{MeasuringRun, Survey};
+use measure::Survey;
 pub(crate) use planner::Mechanism;
 use planner::Planner;
 pub(crate) use report::SearchReport;
@@ -54,10 +63,19 @@ use space::SearchSpace;
 const LONGEST_RUN_PART: u32 = 4;
 /// One in so many parts of the budget is for shrinking once there is a finding. The rest may bring further defects.
 const SHRINKING_PART: u32 = 3;
+/// The number of a shard changes the bits of the seed from this one on, so that it repeats no shard of another night.
+const SHARD_SEED_SHIFT: u32 = 40;
 
 /// The settings of a search.
 pub(crate) struct Exploration<'a> {
     pub(crate) backend: BackendKind,
+    /// Set if the caller has another world for a system that does not work in this one.
+    pub(crate) has_fallback: bool,
+    /// The reason why another world was given up for this one.
+    pub(crate) obstacle: Option<&'a str>,
+    pub(crate) shard: Option<Shard>,
+    /// Further stores, whose corpora it begins with.
+    pub(crate) merge: &'a [PathBuf],
     pub(crate) budget: Duration,
     /// The most tests to draw.
     pub(crate) runs: Option<u64>,
@@ -73,6 +91,22 @@ pub(crate) struct Exploration<'a> {
     pub(crate) on_progress: &'a dyn Fn(Progress<'_>),
 }
 
+/// The way in which a search has ended.
+pub(crate) enum SearchEnd {
+    Report(Box<SearchReport>),
+    /// The system does not work in its world, which has taken this much of the budget to show.
+    Obstacle {
+        reason: String,
+        took: Duration,
+    },
+}
+
+impl SearchEnd {
+    fn obstacle(reason: &str, took: Duration) -> SearchEnd {
+        SearchEnd::Obstacle { reason: shortened(first_line(reason), MAX_REASON), took }
+    }
+}
+
 /// News of a search.
 pub(crate) enum Progress<'a> {
     Searching { runs: u64, features: usize, findings: usize },
@@ -82,27 +116,50 @@ pub(crate) enum Progress<'a> {
 
 impl Exploration<'_> {
     /// Searches, and writes the report to a new folder of the store. Ctrl-C ends it early.
-    pub(crate) fn run(&self, request: SearchRequest) -> Result<SearchReport, Failure> {
+    pub(crate) fn run(&self, mut request: SearchRequest) -> Result<SearchEnd, Failure> {
         let started = Timestamp::now();
-        let mut space = SearchSpace::new(request, self.backend)?;
+        let seed = request.base.seed;
+        let shard = self.shard.unwrap_or(Shard::WHOLE);
+        request.base.seed ^= (shard.index() as u64) << SHARD_SEED_SHIFT;
+
+        let mut space = match SearchSpace::new(request, self.backend) {
+            Err(refusal) if self.has_fallback => return Ok(SearchEnd::obstacle(&refusal.to_string(), Duration::ZERO)),
+            space => space?,
+        };
         if space.abilities().runs_programs {
             space.system.install()?;
             space.system.installed()?;
         }
+        if let Some(obstacle) = self.obstacle {
+            tracing::warn!("the search uses real processes, since the simulation fails: {obstacle}");
+        }
 
         let began = Instant::now();
-        let budget = Budget::of(self.budget);
         let family = self.store.join(self.name(&space));
         let folder = store::create_timestamped(&family, started)?;
         let without = self.switched_off(&space);
+
         let corpus_file = if self.fresh { None } else { Some(Corpus::path(&family, &space, &without)?) };
-        let corpus = corpus_file.as_deref().map(Corpus::read).transpose()?.unwrap_or_default();
+        let mut corpus = corpus_file.as_deref().map(Corpus::read).transpose()?.unwrap_or_default();
+        let merged_corpora = corpus_file.as_deref().map_or(0, |own| corpus.merge_stores(own, self.merge));
+        let known = corpus.measurements(&space).unwrap_or_default();
+
+        let give_up = |reason: &str| {
+            // The folder stays if it has a run that has failed.
+            drop(fs::remove_dir(&folder));
+            Ok(SearchEnd::obstacle(reason, began.elapsed()))
+        };
 
         let mut lab = Lab::new(self.backend, self.jobs, Folders::Temporary(family.clone()));
-        let survey = Survey::take(&space, &mut lab, &folder, self.on_progress)?;
-        let measurements = survey.measurements();
-        let missed_election = survey.missed_election();
-        let Survey { lacking, runs, announcer, .. } = survey;
+        let mut survey = Survey::new(&space, &folder, self);
+        survey.take(&mut lab, known)?;
+        if let Some(reason) = &survey.obstacle {
+            return give_up(reason);
+        }
+
+        let measuring = began.elapsed();
+        let mut missed_election = survey.missed_election();
+        let Survey { lacking, runs, announcer, log, .. } = survey;
         let lacks_named_fault = lacking.iter().any(|kind| space.is_named(*kind));
         space.remove_faults(
             &lacking,
@@ -110,20 +167,21 @@ impl Exploration<'_> {
         );
         space.require_faults()?;
 
-        let scale = measurements.scale(space.base());
-        let seed = space.base().seed;
-        let planner = Planner::new(space, scale, corpus, &without, self.budget / LONGEST_RUN_PART);
+        let planner = Planner::new(space, log, corpus, &without, self.budget / LONGEST_RUN_PART, shard);
         let mut search = Search::new(self, announcer, planner, &folder, corpus_file, began);
-        search.coverage.measuring_runs = runs.len() as u64;
-        for MeasuringRun { recording, ended } in runs {
-            let essence = recording.into_essence(scale, &search.planner.cues);
-            search.learn(essence, ended)?;
+        search.learn_from_survey(runs)?;
+        search.run(&mut lab)?;
+
+        if let Some(reason) = search.obstacle.as_ref().filter(|_| search.discoveries.is_empty()) {
+            return give_up(reason);
+        }
+        if known.election.is_some() {
+            missed_election = search.confirm_failover(&mut lab)?;
         }
 
-        search.run(&mut lab, budget)?;
         search.save_corpus()?;
         let searched = began.elapsed();
-        let Search { planner, coverage, discoveries, .. } = search;
+        let Search { planner, coverage, discoveries, budget, .. } = search;
 
         // With a finding near its end, the search takes longer than its budget.
         let time = self.shrink.unwrap_or(budget.left().max(self.time_for_shrinking()));
@@ -132,13 +190,18 @@ impl Exploration<'_> {
         let mut report = SearchReport {
             system: planner.space.base().system.to_string(),
             simulated: lab.abilities().repeats_exactly,
+            not_simulated: self.obstacle.map(str::to_owned),
+            shard: self.shard,
+            merged_corpora,
+            measuring_seconds: measuring.as_secs_f64(),
             started,
             seed,
             seconds: searched.as_secs_f64(),
             side_by_side: lab.width(),
             without,
             interrupted: interrupt::requested(),
-            measurements,
+            measurements: planner.log.medians(),
+            crash_points: planner.tour.report(),
             missed_election,
             outlook: coverage.outlook(&planner),
             coverage,
@@ -148,7 +211,7 @@ impl Exploration<'_> {
         };
         report.doubt = report.find_doubt(lacks_named_fault);
         report.save(&folder)?;
-        Ok(report)
+        Ok(SearchEnd::Report(Box::new(report)))
     }
 
     /// Returns the mechanisms that are not used, in their order.
@@ -167,8 +230,10 @@ impl Exploration<'_> {
         self.shrink.unwrap_or(self.budget / SHRINKING_PART)
     }
 
-    /// Returns the name of the folder with all searches of a system, and their corpus. Releases share it.
+    /// Returns the name of the folder with all searches of a system, and their corpus. Releases share it, and so do
+    /// all worlds of programs.
     fn name(&self, space: &SearchSpace) -> String {
-        format!("explore-{}{}", space.backend.folder_prefix(), space.system.name)
+        let prefix = if space.abilities().runs_programs { "" } else { space.backend.folder_prefix() };
+        format!("explore-{prefix}{}", space.system.name)
     }
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 use clap::ValueEnum;
 use grudge_testbed::cluster::Observation;
 use grudge_testbed::fault::FaultKind;
-use grudge_testbed::fault::targets::KnownRoles;
 use grudge_testbed::nemesis::episodes::cues::{Cue, Cues, Occasion};
 use grudge_testbed::nemesis::episodes::{self, Palette, Tempo, TimeScale};
 use grudge_testbed::nemesis::{FaultSelector, FaultSet, Step, TimeRange};
@@ -18,16 +17,29 @@ use serde::Serialize;
 
 use super::chance::Chance;
 use super::corpus::{Corpus, Entry};
+use super::crash_tour::{CrashTour, Visit};
+use super::drawn_test::DrawnTest;
+use super::measurements::MeasurementLog;
 use super::occasions::Sample;
+use super::recording::Essence;
+use super::recovery::Recovery;
 use super::space::SearchSpace;
+use crate::campaign::suite::shard::Shard;
 use crate::lab::Abilities;
 
 /// The length of a run in recoveries, each an election and a restart, so that it has room for several episodes.
 const RECOVERIES: u32 = 20;
-/// The limits of a cheap run's length, however fast or slowly its system recovers.
-const CHEAP_LENGTHS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(60)];
-/// The same for a costly run. Its cluster takes seconds to start, which should be the smaller part of its time.
-const COSTLY_LENGTHS: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(60)];
+/// The limits of a simulated run's length, however fast or slowly its system recovers.
+const SIMULATED_LENGTHS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(60)];
+/// The same for a real run. Its cluster takes seconds to start, which should be the smaller part of its time.
+const REAL_LENGTHS: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(60)];
+/// Simulated programs cost by their operations, so a run ends after about so many, but not before so many recoveries.
+const OPERATIONS_OF_PROGRAMS: f64 = 800.0;
+const MIN_RECOVERIES: u32 = 6;
+/// A run for crash points may go on for so many times its estimated length, since calls may come late.
+const MAX_PROLONGATION: i32 = 4;
+/// Every second test is for crash points until all have had their turn. After that, so many others come in between.
+const TESTS_BETWEEN_LATER_LEGS: u32 = 7;
 /// A script is longer than its run by one in so many parts, since cues may come sooner than estimated.
 const SPARE_SCRIPT_PART: u32 = 4;
 /// No episode is added to a script of so many steps, however long its run is and however short they are.
@@ -69,18 +81,28 @@ pub(crate) enum Mechanism {
     Failpoints,
     /// Variations of the episodes that have led to a rare moment
     Variations,
+    /// A crash at every call on files in turn
+    CrashPoints,
+}
+
+/// A test, with the crash points that it is meant for.
+pub(super) struct Plan {
+    pub(super) spec: TestSpec,
+    pub(super) visits: Vec<Visit>,
 }
 
 /// The source of a search's tests.
 pub(super) struct Planner {
     pub(super) space: SearchSpace,
-    pub(super) scale: TimeScale,
+    pub(super) log: MeasurementLog,
     pub(super) cues: Cues,
     pub(super) corpus: Corpus,
     without: Vec<Mechanism>,
-    /// The length of a run with episodes.
-    length: Duration,
-    /// The limit for the length of a run with the usual faults.
+    pub(super) tour: CrashTour,
+    /// The number of tests since the last one for crash points.
+    since_tour: u32,
+    shard: Shard,
+    /// The limit for the length of a run.
     longest: Duration,
     /// Tests that failed in earlier searches, and have not been run again.
     failures: Vec<TestSpec>,
@@ -91,15 +113,14 @@ impl Planner {
     /// Creates a planner whose runs on real processes take no longer than `longest`, unless the user says so.
     pub(super) fn new(
         space: SearchSpace,
-        scale: TimeScale,
+        log: MeasurementLog,
         corpus: Corpus,
         without: &[Mechanism],
         longest: Duration,
+        shard: Shard,
     ) -> Planner {
-        let Abilities { is_cheap, runs_programs, .. } = space.abilities();
-        let [shortest, most] = if is_cheap { CHEAP_LENGTHS } else { COSTLY_LENGTHS };
-        let length = (RECOVERIES * (scale.election + scale.restart)).clamp(shortest, most);
-        let longest = if is_cheap { Duration::MAX } else { Duration::from_secs(longest.as_secs().max(1)) };
+        let Abilities { repeats_exactly, runs_programs, .. } = space.abilities();
+        let longest = if repeats_exactly { Duration::MAX } else { Duration::from_secs(longest.as_secs().max(1)) };
 
         let mut cues = Cues::default();
         if runs_programs && space.fewest_nodes() > 1 && !without.contains(&Mechanism::Cues) {
@@ -107,15 +128,22 @@ impl Planner {
             cues.learn(Occasion::Restart, [&Cue::Observed(Observation::Connection)]);
         }
 
+        let has_tour =
+            [Mechanism::Episodes, Mechanism::Cues, Mechanism::CrashPoints].iter().all(|it| !without.contains(it));
+        let crashes = if has_tour { space.crashes_at_calls() } else { Vec::new() };
+        let has_quorums = space.system.roles.is_empty() && space.fewest_nodes() >= 3 && space.fewest_nodes() % 2 == 1;
+
         let failures = corpus.failures.iter().rev().filter(|test| test.fits(&space));
         Planner {
             failures: failures.map(|test| test.to_spec(&space)).collect(),
-            length: space.given_time().unwrap_or(Duration::from_secs(length.as_secs()).min(longest)),
+            tour: CrashTour::new(crashes, has_quorums, shard, corpus.crash_points.clone()),
+            since_tour: TESTS_BETWEEN_LATER_LEGS,
+            shard,
             longest: space.given_time().unwrap_or(longest),
             rng: ChaCha8Rng::seed_from_u64(space.base().seed),
             without: without.to_vec(),
             space,
-            scale,
+            log,
             cues,
             corpus,
         }
@@ -125,8 +153,38 @@ impl Planner {
         !self.without.contains(&mechanism)
     }
 
+    pub(super) fn scale(&self) -> TimeScale {
+        self.log.medians().scale(self.space.base())
+    }
+
+    /// Corrects the system's times by those of a run. Where runs are cheap, enough of them have measured it.
+    pub(super) fn correct_times(&mut self, recoveries: &[Recovery]) {
+        let deposition = self.space.deposition();
+        for recovery in recoveries.iter().filter(|_| !self.space.abilities().is_cheap) {
+            self.log.add(recovery.measurements(deposition.as_ref()));
+        }
+    }
+
+    /// Learns what the nodes of a run have done.
+    pub(super) fn learn(&mut self, essence: &mut Essence) {
+        self.learn_cues(&essence.samples);
+
+        let settings = DrawnTest::settings_of(&essence.spec);
+        for seen in std::mem::take(&mut essence.calls) {
+            self.tour.learn(seen, &settings);
+        }
+    }
+
+    /// Adds the measurements and the crash points to the corpus, for the next search.
+    pub(super) fn update_corpus(&mut self) {
+        self.corpus.crash_points.extend(self.tour.attempts());
+        if !self.space.abilities().is_cheap {
+            self.corpus.keep_measurements(&self.space, self.log.medians());
+        }
+    }
+
     /// Learns on which occasions the nodes of a run have shown which cues.
-    pub(super) fn learn(&mut self, samples: &[Sample]) {
+    fn learn_cues(&mut self, samples: &[Sample]) {
         let is_inside =
             |cue: &Cue| matches!(cue, Cue::Point(_) | Cue::Observed(Observation::Sent(_) | Observation::Received(_)));
         let uses_cues = self.uses(Mechanism::Cues);
@@ -142,11 +200,73 @@ impl Planner {
         }
     }
 
-    pub(super) fn next(&mut self) -> TestSpec {
-        if let Some(failure) = self.failures.pop() {
-            return failure;
+    pub(super) fn next(&mut self) -> Plan {
+        if let Some(spec) = self.failures.pop() {
+            return Plan { spec, visits: Vec::new() };
         }
 
+        let pause = if self.tour.has_open_points() { 1 } else { TESTS_BETWEEN_LATER_LEGS };
+        if self.since_tour >= pause
+            && let Some(plan) = self.leg_of_tour()
+        {
+            self.since_tour = 0;
+            return plan;
+        }
+
+        self.since_tour = self.since_tour.saturating_add(1);
+        Plan { spec: self.fresh_or_variation(), visits: Vec::new() }
+    }
+
+    /// Draws a test for the most urgent crash points, with the settings under which their calls were seen.
+    fn leg_of_tour(&mut self) -> Option<Plan> {
+        let (settings, stations) = self.tour.next_leg()?;
+        let nodes = self.space.fewest_nodes();
+        let mut spec = TestSpec { seed: self.next_seed(), nodes, record_files: true, ..settings.to_spec(&self.space) };
+
+        let length = self.length(&spec);
+        let palette = self.space.palette(&spec, self.scale(), &self.cues);
+        let mut visits = Vec::new();
+
+        for station in stations {
+            let (point, way) = self.tour.way_to(station);
+            let episode = palette.crash_at(point, way, &mut self.rng);
+            if !visits.is_empty() && palette.length(&spec.script) + palette.length(&episode) > length {
+                break;
+            }
+
+            self.tour.set_out(station);
+            visits.push(Visit { station, steps: spec.script.len()..spec.script.len() + episode.len() });
+            spec.script.extend(episode);
+        }
+
+        // The run lasts for as long as its script needs. A hold of the whole `time` would not be waited for.
+        let time =
+            self.space.given_time().unwrap_or_else(|| Duration::from_secs(palette.length(&spec.script).as_secs() + 2));
+        spec.time = SignedDuration::try_from(time).ok()?;
+        if self.space.given_time().is_none() {
+            spec.overtime = Some(spec.time * MAX_PROLONGATION);
+        }
+        Some(Plan { spec: self.space.with_overrides(spec), visits })
+    }
+
+    /// Returns the length of a run with episodes.
+    fn length(&self, spec: &TestSpec) -> Duration {
+        let [shortest, most] = if self.space.abilities().repeats_exactly { SIMULATED_LENGTHS } else { REAL_LENGTHS };
+        let length = (RECOVERIES * self.scale().recovery()).clamp(shortest, most);
+        self.space.given_time().unwrap_or(Duration::from_secs(length.as_secs()).min(self.longest(spec)))
+    }
+
+    /// Returns the limit for the length of any run.
+    fn longest(&self, spec: &TestSpec) -> Duration {
+        if self.space.given_time().is_some() || !self.space.abilities().simulates_programs() {
+            return self.longest;
+        }
+
+        let affordable = spec.rate.map_or(0.0, |rate| OPERATIONS_OF_PROGRAMS / rate);
+        Duration::from_secs(affordable.max((MIN_RECOVERIES * self.scale().recovery()).as_secs_f64()).ceil() as u64)
+    }
+
+    fn fresh_or_variation(&mut self) -> TestSpec {
         if !self.uses(Mechanism::Variations) || !VARIATION.draw(&mut self.rng) {
             return self.fresh();
         }
@@ -171,18 +291,18 @@ impl Planner {
         let mut spec = self.space.plain_test();
         if !is_plain {
             let workload = self.next_workload();
-            spec = self.space.draw_settings(workload, self.scale, &mut self.rng);
+            spec = self.space.draw_settings(workload, self.scale(), &mut self.rng);
         }
         spec.seed = self.next_seed();
 
         // A failure detector is judged by long kills that come alone, which only the usual faults provide.
         let detects_failures = spec.workload_info().is_some_and(|info| info.detection_time(spec.nodes).is_some());
         if is_usual || detects_failures || !self.uses(Mechanism::Episodes) {
-            let longest = SignedDuration::try_from(self.longest).unwrap_or(spec.time);
+            let longest = SignedDuration::try_from(self.longest(&spec)).unwrap_or(spec.time);
             return self.with_usual_faults(TestSpec { time: spec.time.min(longest), ..spec });
         }
 
-        spec.time = SignedDuration::try_from(self.length).unwrap_or(spec.time);
+        spec.time = SignedDuration::try_from(self.length(&spec)).unwrap_or(spec.time);
         self.fill(spec, |palette, rng| palette.episode(rng))
     }
 
@@ -207,8 +327,8 @@ impl Planner {
 
     /// Repeats the episode that has led to a moment, each time with other faults from there on.
     fn variation(&mut self, entry: &Entry) -> TestSpec {
-        let time = SignedDuration::try_from(self.length).unwrap_or_default();
-        let spec = TestSpec { seed: self.next_seed(), time, ..entry.test.to_spec(&self.space) };
+        let mut spec = TestSpec { seed: self.next_seed(), ..entry.test.to_spec(&self.space) };
+        spec.time = SignedDuration::try_from(self.length(&spec)).unwrap_or_default();
         self.fill(spec, |palette, rng| palette.sequel(&entry.approach, rng))
     }
 
@@ -216,16 +336,7 @@ impl Planner {
     fn fill(&mut self, spec: TestSpec, draw: impl Fn(Palette<'_>, &mut ChaCha8Rng) -> Vec<Step>) -> TestSpec {
         let faults = self.swarm();
         let tempo = self.tempo(&spec);
-        let lock_holder = spec.workload_info().is_some_and(|info| info.takes_locks);
-        let palette = Palette {
-            faults: &faults,
-            nodes: spec.nodes,
-            roles: KnownRoles { leader: self.space.has_leader(), lock_holder, nodes: spec.nodes },
-            backend: self.space.backend,
-            scale: self.scale,
-            tempo,
-            cues: &self.cues,
-        };
+        let palette = Palette { faults: &faults, tempo, ..self.space.palette(&spec, self.scale(), &self.cues) };
 
         let time = spec.time.unsigned_abs();
         let mut script = Vec::new();
@@ -235,7 +346,7 @@ impl Planner {
 
         let has_disks = self.space.has(FaultKind::Disk) || self.space.has(FaultKind::Power);
         let waits_for_files = self.cues.all().any(|cue| matches!(cue, Cue::File(..)));
-        let record_files = self.space.abilities().runs_programs && (has_disks || waits_for_files);
+        let record_files = spec.record_files || self.space.abilities().runs_programs && (has_disks || waits_for_files);
         TestSpec { script, record_files, ..spec }
     }
 
@@ -281,7 +392,7 @@ impl Planner {
         }
 
         // The turns go on where the last search has stopped.
-        let turn = self.corpus.turns;
+        let turn = self.shard.item_of_round(self.corpus.turns);
         self.corpus.turns += 1;
         self.space.workloads[turn % self.space.workloads.len()].clone()
     }

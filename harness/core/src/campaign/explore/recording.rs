@@ -11,7 +11,7 @@ use grudge_testbed::spec::TestSpec;
 use grudge_workloads::check::FailureClass;
 
 use super::behaviour::{Behaviour, Outcomes};
-use super::occasions::{self, Sample};
+use super::occasions::{self, Sample, SeenCall};
 use super::recovery::{self, Recovery};
 use super::timeline::{self, Happening};
 use crate::campaign::symptom::{self, Symptom};
@@ -34,7 +34,9 @@ pub(super) struct Recording {
     outcomes: Outcomes,
     /// The number of operations that have succeeded.
     pub(super) acknowledged: u64,
-    pub(super) recovery: Option<Recovery>,
+    pub(super) recoveries: Vec<Recovery>,
+    /// The reason why its world could not run it to its end, if so.
+    pub(super) halt: Option<String>,
     /// The run itself if it has symptoms, so that it can be kept.
     pub(super) failed: Option<Trial>,
 }
@@ -52,6 +54,10 @@ pub(super) struct Essence {
     pub(super) excused_outage: Option<String>,
     pub(super) behaviour: Behaviour,
     pub(super) samples: Vec<Sample>,
+    pub(super) calls: Vec<SeenCall>,
+    pub(super) recoveries: Vec<Recovery>,
+    /// The reason why its world could not run it to its end, if so.
+    pub(super) halt: Option<String>,
     pub(super) acknowledged: u64,
     /// The number of things that have happened at its nodes, for each second of its main phase.
     pace: f64,
@@ -73,7 +79,8 @@ impl Recording {
     }
 
     pub(super) fn of(mut trial: Trial) -> Result<Recording, Failure> {
-        let schedule = trial.schedule()?;
+        // A world that halts before its cluster is up leaves no schedule.
+        let schedule = if trial.halt().is_some() { Schedule::default() } else { trial.schedule()? };
         let timeline = timeline::of(trial.take_observations(), &schedule);
 
         let history = trial.history()?;
@@ -83,8 +90,9 @@ impl Recording {
             leader_changes: trial.leader_changes(),
             symptoms: Symptom::of_trial(&trial),
             outcomes: Outcomes::of(&trial.spec.workload, &history),
-            acknowledged: recovery::successes(&history).count() as u64,
-            recovery: Recovery::of(&history, &schedule),
+            acknowledged: recovery::successes(&history.events).count() as u64,
+            recoveries: Recovery::all(&history, &schedule, &timeline),
+            halt: trial.halt().map(str::to_owned),
             failed: None,
             schedule,
             timeline,
@@ -98,13 +106,18 @@ impl Recording {
 
     pub(super) fn into_essence(self, scale: TimeScale, cues: &Cues) -> Essence {
         let outage = self.judgements.iter().find(|it| it.finding && it.class == Some(FailureClass::Liveness));
+        let samples = occasions::samples(&self.timeline, scale);
+
         Essence {
             excused_outage: outage.and_then(|record| record.verdict.reason()).map(str::to_owned),
             doubt: symptom::doubt(&self.judgements, &self.symptoms),
             warnings: Warning::all(&self.judgements),
             leader_changes: self.leader_changes,
             behaviour: Behaviour::of(&self.timeline, self.spec.nodes, self.outcomes, cues),
-            samples: occasions::samples(&self.timeline, scale),
+            calls: occasions::calls(&self.timeline, &samples, self.spec.time.unsigned_abs()),
+            samples,
+            recoveries: self.recoveries,
+            halt: self.halt,
             acknowledged: self.acknowledged,
             pace: self.timeline.len() as f64 / self.spec.time.as_secs_f64().max(1.0),
             spec: self.spec,

@@ -11,8 +11,11 @@ use serde::Serialize;
 
 use super::Mechanism;
 use super::coverage::{Coverage, Outlook};
+use super::crash_tour::CrashPointReport;
 use super::defects::Defect;
-use super::measure::{Measurements, MissedElection};
+use super::measure::MissedElection;
+use super::measurements::Measurements;
+use crate::campaign::suite::shard::Shard;
 use crate::run::runner::caveats::NO_FAILOVER;
 
 /// The result of a search.
@@ -21,10 +24,19 @@ use crate::run::runner::caveats::NO_FAILOVER;
 pub(crate) struct SearchReport {
     pub(super) system: String,
     pub(super) simulated: bool,
+    /// The reason why it was not, although that was tried first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) not_simulated: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) shard: Option<Shard>,
+    /// The number of the corpora of other stores that it has taken in.
+    pub(super) merged_corpora: usize,
     pub(super) started: Timestamp,
     pub(super) seed: u64,
     /// The time of the search, without shrinking.
     pub(super) seconds: f64,
+    /// The part of that in which it has measured the system.
+    pub(super) measuring_seconds: f64,
     /// The most runs at a time.
     pub(super) side_by_side: usize,
     pub(super) without: Vec<Mechanism>,
@@ -34,6 +46,8 @@ pub(crate) struct SearchReport {
     pub(super) missed_election: Option<MissedElection>,
     pub(super) defects: Vec<Defect>,
     pub(super) coverage: Coverage,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) crash_points: Option<CrashPointReport>,
     pub(super) outlook: Outlook,
     pub(super) folder: String,
     /// The reason for the verdict `unknown`.
@@ -44,7 +58,7 @@ pub(crate) struct SearchReport {
 impl SearchReport {
     /// Returns the reason why the search says nothing although it has found no defect, if so.
     pub(super) fn find_doubt(&self, lacks_named_fault: bool) -> Option<&'static str> {
-        let drawn = self.coverage.runs - self.coverage.measuring_runs + self.coverage.failed_starts();
+        let drawn = self.coverage.drawn_runs() + self.coverage.failed_starts();
         if !self.defects.is_empty() {
             None
         } else if self.interrupted {

@@ -1,7 +1,8 @@
 //! The search itself: draws tests, runs them, and learns from each.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use grudge_testbed::console::exit::Failure;
@@ -10,15 +11,16 @@ use grudge_testbed::spec::TestSpec;
 use super::announcer::Announcer;
 use super::coverage::Coverage;
 use super::discovery::Discovery;
+use super::measure::{MeasuringRun, MissedElection, Survey};
 use super::planner::Planner;
+use super::queue::{Knowledge, Queue};
 use super::recording::{Essence, Recording};
 use super::{Exploration, Progress};
 use crate::campaign::symptom::Symptom;
 use crate::lab::{Budget, Campaign, Job, Lab, Trial};
 
-/// Where runs repeat exactly, so many tests are drawn before any is learned from. That number does not depend on the
-/// machine, and so neither does the search.
-const BATCH: usize = 32;
+/// The search moves to another world once this one has failed to finish so many runs, and one in so many of all.
+const MAX_HALTS: u64 = 3;
 /// The search ends when so many more tests have failed to start than have been run. A few that fail at its
 /// beginning say nothing about the rest.
 const MAX_EXCESS_FAILURES: u64 = 32;
@@ -41,28 +43,18 @@ pub(super) struct Search<'a> {
     corpus_file: Option<PathBuf>,
     saved: Instant,
     began: Instant,
+    pub(super) budget: Budget,
     /// The time for the search once it has found something. The rest is for shrinking.
     with_discoveries: Budget,
-    /// The number of tests that are left to be drawn.
-    runs_left: u64,
     /// The tests whose clusters did not start, by their number of nodes.
     failed_starts: BTreeMap<usize, u32>,
-    batch: Batch,
-}
-
-/// Tests that were drawn together, and are learned from together.
-#[derive(Default)]
-struct Batch {
-    /// Those that have not begun.
-    waiting: VecDeque<TestSpec>,
-    /// The number of all.
-    size: usize,
-    ended: Vec<EndedTest>,
-}
-
-struct EndedTest {
-    spec: TestSpec,
-    outcome: Result<Essence, Failure>,
+    queue: Queue,
+    /// What was known when the test that has last begun was drawn.
+    knowledge: Option<Arc<Knowledge>>,
+    /// The number of runs that the world could not finish.
+    halts: u64,
+    /// The reason why the search has to move to another world, if there is one to fall back on.
+    pub(super) obstacle: Option<String>,
 }
 
 impl<'a> Search<'a> {
@@ -86,49 +78,62 @@ impl<'a> Search<'a> {
             saved: began,
             began,
             with_discoveries: Budget::of(with_discoveries.saturating_sub(began.elapsed())),
-            runs_left: settings.runs.unwrap_or(u64::MAX),
+            budget: Budget::of(settings.budget.saturating_sub(began.elapsed())),
             failed_starts: BTreeMap::new(),
-            batch: Batch::default(),
+            queue: Queue::new(settings.runs),
+            knowledge: None,
+            halts: 0,
+            obstacle: None,
         }
     }
 
-    pub(super) fn run(&mut self, lab: &mut Lab, budget: Budget) -> Result<(), Failure> {
-        lab.run(self, budget)?;
-        self.learn_from_batch()
+    pub(super) fn run(&mut self, lab: &mut Lab) -> Result<(), Failure> {
+        self.queue.refill(&mut self.planner);
+        let budget = self.budget;
+        lab.run(self, budget)
     }
 
-    /// Learns from the tests of the batch that have ended, and gives up the others.
-    fn learn_from_batch(&mut self) -> Result<(), Failure> {
-        for EndedTest { spec, outcome } in std::mem::take(&mut self.batch).ended {
-            let essence = match outcome {
-                Ok(essence) => essence,
-                Err(failure) => {
-                    self.fail(&spec, failure)?;
-                    continue;
-                }
-            };
-
-            // With few runs, each cue has to get its crash in turn.
-            if !self.planner.space.abilities().is_cheap {
-                self.planner.cues.count_crashes(&essence.schedule, spec.time.unsigned_abs());
-            }
-            self.learn(essence, Instant::now())?;
+    /// Learns from the runs of a survey.
+    pub(super) fn learn_from_survey(&mut self, runs: Vec<MeasuringRun>) -> Result<(), Failure> {
+        for MeasuringRun { recording, ended } in runs {
+            let essence = recording.into_essence(self.planner.scale(), &self.planner.cues);
+            self.coverage.measuring_runs += 1;
+            self.learn(essence, ended)?;
         }
         Ok(())
     }
 
-    fn next_test(&mut self) -> Option<TestSpec> {
-        if self.runs_left == 0 || self.is_over() {
-            return None;
+    /// Measures the election that the survey has left out, unless the runs have shown that the system still elects
+    /// leaders. Returns it if it does not come.
+    pub(super) fn confirm_failover(&mut self, lab: &mut Lab) -> Result<Option<MissedElection>, Failure> {
+        if self.planner.log.elections() > 1 || !self.discoveries.is_empty() {
+            return Ok(None);
         }
 
-        self.runs_left -= 1;
-        Some(self.planner.next())
+        let mut survey = Survey::new(&self.planner.space, self.store, self.settings);
+        std::mem::swap(&mut survey.announcer, &mut self.announcer);
+        survey.take_election(lab)?;
+
+        let missed = survey.missed_election();
+        let Survey { log, runs, announcer, .. } = survey;
+        self.announcer = announcer;
+        self.planner.log.replace_elections(log);
+        self.learn_from_survey(runs)?;
+        Ok(missed)
+    }
+
+    fn note_halt(&mut self, reason: &str) {
+        self.halts += 1;
+
+        let is_frequent = self.halts >= MAX_HALTS && self.halts * MAX_HALTS > self.coverage.drawn_runs();
+        if is_frequent && self.settings.has_fallback && self.discoveries.is_empty() {
+            self.obstacle = Some(reason.to_owned());
+        }
     }
 
     /// Learns from a run, and keeps it if it is the first with a symptom.
-    pub(super) fn learn(&mut self, mut essence: Essence, ended: Instant) -> Result<(), Failure> {
-        self.planner.learn(&essence.samples);
+    fn learn(&mut self, mut essence: Essence, ended: Instant) -> Result<(), Failure> {
+        self.planner.learn(&mut essence);
 
         // Variations of a failing test would mostly fail again, and crowd out the search for other defects.
         let is_new = essence.symptoms.is_empty() && self.planner.corpus.absorb(&essence);
@@ -166,6 +171,8 @@ impl<'a> Search<'a> {
 
     pub(super) fn save_corpus(&mut self) -> anyhow::Result<()> {
         self.saved = Instant::now();
+        self.planner.update_corpus();
+
         match &self.corpus_file {
             Some(file) => self.planner.corpus.save(file),
             None => Ok(()),
@@ -199,34 +206,48 @@ impl<'a> Campaign for Search<'a> {
     type Essence = Essence;
 
     fn next(&mut self) -> Option<Job> {
-        if !self.planner.space.abilities().repeats_exactly {
-            return self.next_test().map(Recording::job);
-        }
-
-        if self.batch.size == 0 {
-            self.batch.waiting = (0..BATCH).map_while(|_| self.next_test()).collect();
-            self.batch.size = self.batch.waiting.len();
-        }
-        self.batch.waiting.pop_front().map(Recording::job)
+        let (job, knowledge) = self.queue.pop(&mut self.planner)?;
+        self.knowledge = Some(knowledge);
+        Some(job)
     }
 
     fn examiner(&self) -> impl FnOnce(Trial) -> Result<Essence, Failure> + Send + use<'a> {
-        let scale = self.planner.scale;
-        let cues = self.planner.cues.clone();
-        move |run| Ok(Recording::of(run)?.into_essence(scale, &cues))
+        let knowledge = self.knowledge.clone().expect("a test has begun");
+        move |run| Ok(Recording::of(run)?.into_essence(knowledge.scale, &knowledge.cues))
     }
 
     fn absorb(&mut self, job: Job, outcome: Result<Essence, Failure>) -> Result<(), Failure> {
-        let has_failed = outcome.as_ref().is_ok_and(|essence| !essence.symptoms.is_empty());
-        self.batch.ended.push(EndedTest { spec: job.spec, outcome });
+        let checked = outcome.as_ref().ok().filter(|essence| essence.doubt.is_none());
+        for visit in self.queue.end(&job) {
+            self.planner.tour.conclude(visit, checked.map(|essence| &essence.schedule));
+        }
 
-        if self.batch.ended.len() >= self.batch.size || has_failed && self.settings.until_failure {
-            self.learn_from_batch()?;
+        let has_fault = checked.is_some_and(|essence| essence.schedule.faults.iter().any(|fault| fault.done.is_some()));
+        self.coverage.runs_with_faults += u64::from(has_fault);
+
+        match outcome {
+            Ok(essence) => {
+                if let Some(reason) = &essence.halt {
+                    self.note_halt(reason);
+                }
+                self.planner.correct_times(&essence.recoveries);
+                self.learn(essence, Instant::now())?;
+            }
+            Err(failure) => self.fail(&job.spec, failure)?,
+        }
+
+        if !self.is_over() {
+            self.queue.refill(&mut self.planner);
         }
         Ok(())
     }
 
     fn is_over(&self) -> bool {
-        !self.discoveries.is_empty() && (self.settings.until_failure || !self.with_discoveries.fits(Duration::ZERO))
+        let has_found_enough = !self.discoveries.is_empty()
+            && (self.settings.until_failure || !self.with_discoveries.fits(Duration::ZERO));
+
+        // How long simulated programs will take is not known beforehand, so their last runs are given up.
+        let is_late = self.planner.space.abilities().simulates_programs() && !self.budget.fits(Duration::ZERO);
+        has_found_enough || is_late || self.obstacle.is_some()
     }
 }

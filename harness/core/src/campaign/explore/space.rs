@@ -6,8 +6,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use grudge_testbed::console::exit::Failure;
-use grudge_testbed::fault::{BackendKind, Fault, FaultKind};
-use grudge_testbed::nemesis::episodes::{TimeScale, log_uniform};
+use grudge_testbed::fault::targets::KnownRoles;
+use grudge_testbed::fault::{BackendKind, Fault, FaultKind, KillFault, PartitionFault, PartitionShape, Targets};
+use grudge_testbed::nemesis::episodes::cues::Cues;
+use grudge_testbed::nemesis::episodes::{Palette, Tempo, TimeScale, log_uniform};
 use grudge_testbed::nemesis::{FaultSelector, FaultSet};
 use grudge_testbed::spec::{Overrides, TestSpec};
 use grudge_testbed::system::{LeaderDiscovery, MEMBER_ACTION, ParameterValue, Promise, System};
@@ -27,6 +29,8 @@ const MAIN_WORKLOADS: [&str; 3] = ["set", "set-eventual", "reconfig"];
 /// Workloads that each test another part of a server. The rest mostly use those parts in other ways.
 const BASIC_WORKLOADS: [&str; 10] =
     ["lease", "watch", "session", "multi", "lock", "log", "list-append", "container", "ttl", "persistent-watch"];
+/// The kinds of faults that a search could use, but does not unless it is told to.
+const NAMED_ONLY: [FaultKind; 3] = [FaultKind::Wipe, FaultKind::File, FaultKind::Member];
 /// The sizes of clusters with their weights. Most defects need only three nodes, and show soonest with them.
 const NODES: [(usize, u32); 3] = [(3, 16), (4, 1), (5, 3)];
 /// The weight of four nodes if the voters change. Only an even number of voters can fall into two halves that are each a
@@ -38,6 +42,8 @@ const FOUR_WITH_CHANGES: u32 = 24;
 const CHEAP_RATES: &[(Range<u64>, u32)] = &[(5..15, 16), (15..45, 18), (45..135, 6), (135..400, 1)];
 /// The same for costly runs, which a low rate would not make any cheaper.
 const COSTLY_RATES: &[(Range<u64>, u32)] = &[(15..45, 12), (45..135, 4), (135..400, 1)];
+/// The rate of simulated programs whose test has no limit. They compute in no time, so nothing else would slow them.
+const RATE_WITHOUT_LIMIT: f64 = 200.0;
 /// A system whose elections take longer gets lower rates in simulation, so that a fault costs as many operations.
 const BRISK_ELECTION: Duration = Duration::from_millis(400);
 /// Its rates are at most so many times lower, since operations still have to meet.
@@ -81,6 +87,7 @@ enum Keys {
 }
 
 /// What the user has asked to search.
+#[derive(Clone)]
 pub(crate) struct SearchRequest {
     /// The test that all others are made of. Its script is not used.
     pub(crate) base: TestSpec,
@@ -105,6 +112,8 @@ pub(crate) struct LeftOut {
 /// All that a search may choose.
 pub(super) struct SearchSpace {
     request: SearchRequest,
+    /// The rate of the request, before it was fitted to the world.
+    pub(super) requested_rate: Option<f64>,
     pub(super) system: System,
     pub(super) backend: BackendKind,
     pub(super) workloads: Vec<String>,
@@ -112,6 +121,19 @@ pub(super) struct SearchSpace {
     pub(super) nodes: Vec<(usize, u32)>,
     pub(super) parameters: BTreeMap<String, Vec<ParameterValue>>,
     pub(super) left_out: Vec<LeftOut>,
+}
+
+impl SearchRequest {
+    fn fit_to_simulated_programs(&mut self, backend: BackendKind) {
+        // All runs record their calls on files, so that a test of the corpus gives the same run again.
+        self.base.record_files = true;
+
+        if !self.is_fixed {
+            self.base.rate = TestSpec::usual(self.base.system.clone(), None, 0, backend).rate;
+            self.overrides.apply_to(&mut self.base);
+        }
+        self.base.rate.get_or_insert(RATE_WITHOUT_LIMIT);
+    }
 }
 
 impl SearchSpace {
@@ -122,11 +144,17 @@ impl SearchSpace {
         // A drawn script is longer than its run on purpose, and may wait for cues that do not come.
         request.base.overtime.get_or_insert_default();
 
+        let requested_rate = request.base.rate;
+        if Abilities::of(backend).simulates_programs() {
+            request.fit_to_simulated_programs(backend);
+        }
+
         let (system, _) = request.base.resolve(backend)?;
         let mut space = SearchSpace {
             nodes: node_counts(&request, &system),
             parameters: if request.is_fixed { BTreeMap::new() } else { system.explored_parameters() },
             request,
+            requested_rate,
             system,
             backend,
             workloads: Vec::new(),
@@ -212,6 +240,10 @@ impl SearchSpace {
             let tolerated = self.system.tolerated_faults(self.request.file.as_deref())?;
             let kinds: Vec<FaultKind> = self.kinds().into_iter().filter(|kind| !tolerated.contains(kind)).collect();
             self.remove_faults(&kinds, "the system's file does not list them under `tolerates`");
+
+            let is_unused = |kind: &&FaultKind| kind.supports(self.backend) && !self.has(**kind);
+            let unused = NAMED_ONLY.iter().filter(is_unused).map(ToString::to_string).collect();
+            self.leave_out(unused, "they destroy data or change the members, so --faults has to name them");
         }
         self.require_faults()
     }
@@ -272,6 +304,46 @@ impl SearchSpace {
             FaultSelector::On(named) => named.kind() == fault.kind() && named.selection() == fault.selection(),
             _ => selector.kind() == fault.kind(),
         })
+    }
+
+    /// Returns the kinds of crashes that may hit any node at a call on its files.
+    pub(super) fn crashes_at_calls(&self) -> Vec<FaultKind> {
+        let is_possible =
+            |kind: &FaultKind| self.abilities().runs_programs && self.faults.contains(&FaultSelector::Any(*kind));
+        FaultKind::CRASHES.into_iter().filter(is_possible).collect()
+    }
+
+    /// Returns true for the fault that holds a call before such a crash.
+    pub(super) fn stalls_before_crash(&self, fault: &Fault) -> bool {
+        fault.kind() == FaultKind::Stall && !self.crashes_at_calls().is_empty()
+    }
+
+    /// Returns a fault of the search that makes the other nodes replace their leader, if it has one.
+    pub(super) fn deposition(&self) -> Option<Fault> {
+        // A kill closes connections, which some systems notice long before a timeout.
+        let faults: [Fault; 2] = [PartitionFault(PartitionShape::Leader).into(), KillFault(Targets::Leader).into()];
+        let has_elections = self.has_leader() && self.fewest_nodes() > 1;
+        faults.into_iter().find(|fault| has_elections && self.allows(fault))
+    }
+
+    /// Returns all that the episodes of a test can be drawn from.
+    pub(super) fn palette<'a>(&'a self, spec: &TestSpec, scale: TimeScale, cues: &'a Cues) -> Palette<'a> {
+        let lock_holder = spec.workload_info().is_some_and(|info| info.takes_locks);
+        let roles = KnownRoles { leader: self.has_leader(), lock_holder, nodes: spec.nodes };
+        Palette {
+            faults: &self.faults,
+            nodes: spec.nodes,
+            roles,
+            backend: self.backend,
+            scale,
+            tempo: Tempo::Slow,
+            cues,
+        }
+    }
+
+    /// Returns a hash of the system's description, with its release.
+    pub(super) fn system_hash(&self) -> u32 {
+        crc32fast::hash(toml::to_string(&self.system).unwrap_or_default().as_bytes())
     }
 
     pub(super) fn has_leader(&self) -> bool {

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
+use grudge_reports::explanation::Tries;
 use grudge_testbed::console::names::{counted, quoted};
 use grudge_testbed::console::program;
 use grudge_testbed::nemesis::{Repeat, Step};
 
 use super::LeftOut;
 use super::SearchReport;
+use super::crash_tour::CrashPointReport;
 use super::defects::{Defect, Sign};
 use crate::campaign::shrink::Reliability;
 use crate::run::runner::caveats::NO_FAILOVER;
@@ -20,7 +22,9 @@ const MAX_SETBACKS: usize = 4;
 
 impl SearchReport {
     pub(crate) fn summary(&self) -> String {
-        let mut lines = vec![self.header(), self.measured(), String::new()];
+        let mut lines = vec![self.header()];
+        lines.extend(self.not_simulated.iter().map(|reason| format!("not simulated: {reason}")));
+        lines.extend([self.measured(), String::new()]);
         lines.extend(self.covered());
         lines.extend(self.warnings());
 
@@ -41,10 +45,16 @@ impl SearchReport {
 
     fn header(&self) -> String {
         let place = if self.simulated { "in simulation" } else { "on real processes" };
-        let runs = counted(self.coverage.runs, "run");
+        let runs = counted(self.coverage.drawn_runs(), "run");
+        let shard = self.shard.map(|shard| format!(", shard {shard}")).unwrap_or_default();
         format!(
-            "{} {place}: {runs} in {:.0} s, up to {} at a time, seed {}",
-            self.system, self.seconds, self.side_by_side, self.seed
+            "{} {place}: {runs} in {:.0} s after {} in {:.0} s, up to {} at a time, seed {}{shard}",
+            self.system,
+            self.seconds - self.measuring_seconds,
+            counted(self.coverage.measuring_runs, "measuring run"),
+            self.measuring_seconds,
+            self.side_by_side,
+            self.seed
         )
     }
 
@@ -73,11 +83,13 @@ impl SearchReport {
                 counted(coverage.cues.len(), "cue"),
             ),
             format!("  faults: {}", counts(&coverage.faults)),
+            format!("  runs by workload: {}", counts(&coverage.workloads)),
             format!("  runs by nodes: {}", counts(&coverage.nodes)),
         ];
         if !coverage.parameters.is_empty() {
             lines.push(format!("  runs by parameter: {}", counts(&coverage.parameters)));
         }
+        lines.extend(self.crash_points.iter().flat_map(CrashPointReport::lines));
 
         let gaps = [
             ("workloads never checked", &outlook.workloads_not_checked),
@@ -153,6 +165,7 @@ impl SearchReport {
         };
 
         let reliability = match small.reliability {
+            _ if small.difference.is_some() => "has failed once, but does not repeat, as its report says".to_owned(),
             Reliability::Exact { other_seeds } => format!("always fails with its seed, and with {other_seeds} others"),
             _ => format!("has failed in {} runs", small.tries),
         };
@@ -168,6 +181,19 @@ impl SearchReport {
 
         if let Some(Repeat::Group { times, .. }) = small.spec.script.last().and_then(|step| step.repeat) {
             lines.push(format!("    all of that {times} times"));
+        }
+
+        match small.real_tries {
+            Some(tries @ Tries { failed: 0, .. }) => lines.push(format!(
+                "  not confirmed on real processes, whose timing differs: it has failed in {tries} runs"
+            )),
+            Some(tries) => lines.push(format!("  confirmed on real processes: it has failed in {tries} runs")),
+            None if small.has_real_counterpart => lines.push(format!(
+                "  not tried on real processes; try: {} replay {} --real",
+                program::name(),
+                quoted(&small.run)
+            )),
+            None => {}
         }
 
         if let Some(explanation) = &small.explanation {
@@ -190,6 +216,19 @@ fn step_line(number: usize, step: &Step) -> String {
 fn counts(counts: &BTreeMap<impl Display, u64>) -> String {
     let all: Vec<String> = counts.iter().map(|(name, count)| format!("{name} ({count})")).collect();
     if all.is_empty() { "none".to_owned() } else { all.join(", ") }
+}
+
+impl CrashPointReport {
+    fn lines(&self) -> Vec<String> {
+        let CrashPointReport { calls, tried, missed, left } = self;
+        let all = tried.len() + missed.len() + left.len();
+
+        let mut lines =
+            vec![format!("crash points: {} of {all} tried, at {} on files", tried.len(), counted(*calls, "call"))];
+        lines.extend(missed.first().map(|first| format!("  {} not reached, such as: {first}", missed.len())));
+        lines.extend(left.first().map(|first| format!("  {} left for other searches, such as: {first}", left.len())));
+        lines
+    }
 }
 
 impl LeftOut {

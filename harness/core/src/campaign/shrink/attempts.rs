@@ -1,7 +1,7 @@
 //! Runs tests several times each, and counts how often they fail as the original did.
 
 use std::iter;
-use std::ops::{ControlFlow, Range};
+use std::ops::ControlFlow;
 
 use grudge_reports::explanation::Tries;
 use grudge_testbed::console::exit::Failure;
@@ -13,7 +13,8 @@ use crate::campaign::symptom::{self, Symptom};
 use crate::lab::{Budget, Job, Lab, Trial};
 
 /// The seeds with which it is measured how reliably a test fails. They are not those that it was chosen by.
-const MEASURING_SEEDS: Range<u64> = 1_000..1_020;
+const FIRST_MEASURING_SEED: u64 = 1_000;
+pub(super) const MEASURING_SEEDS: u32 = 20;
 
 /// The way in which a run has to fail.
 pub(crate) enum Goal {
@@ -41,8 +42,8 @@ pub(crate) enum Seeds {
     Near { tries: u32 },
     /// Its own first, and then those from 0 on.
     OwnAndLowest { count: u32 },
-    /// [Seeds](MEASURING_SEEDS) that no search tries.
-    Measuring,
+    /// So many that no search tries.
+    Measuring { count: u32 },
 }
 
 impl Seeds {
@@ -54,7 +55,7 @@ impl Seeds {
             Seeds::OwnAndLowest { count } => {
                 iter::once(own).chain((0..u64::from(count)).filter(|seed| *seed != own)).collect()
             }
-            Seeds::Measuring => MEASURING_SEEDS.collect(),
+            Seeds::Measuring { count } => (FIRST_MEASURING_SEED..).take(count as usize).collect(),
         }
     }
 }
@@ -99,7 +100,13 @@ enum Try {
 impl<'a> Attempts<'a> {
     /// Returns the attempts that measure how a test fares with other seeds than its own.
     pub(crate) fn with_other_seeds(lab: &'a mut Lab, goal: &'a Goal) -> Attempts<'a> {
-        Attempts { lab, goal, seeds: Seeds::Measuring, cutoff: None, budget: Budget::UNLIMITED }
+        Attempts {
+            lab,
+            goal,
+            seeds: Seeds::Measuring { count: MEASURING_SEEDS },
+            cutoff: None,
+            budget: Budget::UNLIMITED,
+        }
     }
 
     pub(crate) fn run_one(&mut self, test: &TestSpec) -> Result<Outcome, Failure> {

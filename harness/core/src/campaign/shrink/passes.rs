@@ -9,7 +9,7 @@ use grudge_testbed::nemesis::{FailpointStop, NodeCondition, Step, Trigger};
 use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
 
-use super::node_id;
+use super::{node_id, omissions};
 
 /// Lists simpler tests.
 pub(super) type Pass = fn(&TestSpec) -> Vec<TestSpec>;
@@ -28,6 +28,9 @@ pub(super) const ALL: [Pass; 10] = [
     shorter_waits,
     simpler_steps,
 ];
+
+/// The passes that have few candidates, and matter most to a reader.
+pub(super) const COARSE: [Pass; 4] = [fewer_rounds, omissions::candidates, shorter_time, fewer_nodes];
 
 /// Round times in milliseconds.
 const ROUND_MILLIS: [u64; 11] = [0, 50, 100, 200, 500, 1_000, 2_000, 3_000, 5_000, 7_000, 10_000];

@@ -3,7 +3,7 @@
 
 use grudge_testbed::spec::TestSpec;
 
-use super::attempts::{Cutoff, Seeds};
+use super::attempts::{Cutoff, MEASURING_SEEDS, Seeds};
 use super::failed_run::{self, Original};
 use super::passes::{self, Pass};
 use super::{episodes, omissions};
@@ -13,6 +13,8 @@ use crate::lab::Abilities;
 const ENOUGH_ONE_IN: u32 = 4;
 /// The further seeds of a candidate in a search, which has to share its time among all its findings.
 const SEEDS_IN_A_SEARCH: u32 = 12;
+/// The same where each run takes seconds.
+const FEW_SEEDS: u32 = 3;
 /// The runs of each candidate that repeats an episode. With fewer, luck would explain too much to tell what is needed.
 const TRIES_OF_AN_EPISODE: u32 = 4;
 /// No candidate gets more tries, since their seeds are listed before the first is run.
@@ -51,8 +53,8 @@ pub(super) struct Policy {
 /// What is done with the smallest candidate, which may have failed by luck.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Confirmation {
-    /// It is run with seeds by which it was not chosen.
-    OtherSeeds,
+    /// It is run with so many seeds by which it was not chosen.
+    OtherSeeds { count: u32 },
     /// It is run again, and so are larger candidates if it seldom fails. Time is kept back for that.
     FurtherRuns,
     /// Unless it has failed in every try, its steps are repeated more often.
@@ -65,6 +67,7 @@ impl Policy {
         match (origin, abilities.repeats_exactly) {
             (Origin::Test { tries }, true) => Policy::by_seeds(bounded(tries)),
             (Origin::Test { tries }, false) => Policy::by_one_failure(bounded(tries)),
+            (Origin::Search, true) if !abilities.is_cheap => Policy::by_few_seeds(),
             (Origin::Search, true) => Policy { trusts_original: true, ..Policy::by_seeds(SEEDS_IN_A_SEARCH) },
             (Origin::Search, false) => Policy::by_comparison(),
         }
@@ -83,7 +86,21 @@ impl Policy {
             enough: Some((count / ENOUGH_ONE_IN).max(1)),
             tolerance: 0,
             always_runs_once: false,
-            confirmation: Confirmation::OtherSeeds,
+            confirmation: Confirmation::OtherSeeds { count: MEASURING_SEEDS },
+        }
+    }
+
+    /// A search of simulated programs has time for a few dozen runs. So it begins with single episodes, and makes
+    /// only the largest cuts.
+    fn by_few_seeds() -> Policy {
+        Policy {
+            starts: episodes::suspects,
+            trusts_original: true,
+            passes: &passes::COARSE,
+            drops_missed_steps: true,
+            enough: Some(2),
+            confirmation: Confirmation::OtherSeeds { count: FEW_SEEDS + 1 },
+            ..Policy::by_seeds(FEW_SEEDS)
         }
     }
 

@@ -111,9 +111,10 @@ impl Shrinker {
         let Some(smallest) = self.accepted.pop() else { return Ok(None) };
 
         let small = match self.policy.confirmation {
-            Confirmation::OtherSeeds => {
+            Confirmation::OtherSeeds { count } => {
                 on_measuring(&smallest.trial.spec);
-                let outcome = Attempts::with_other_seeds(&mut self.lab, &self.goal).run_one(&smallest.trial.spec)?;
+                let usual = Attempts::with_other_seeds(&mut self.lab, &self.goal);
+                let outcome = Attempts { seeds: Seeds::Measuring { count }, ..usual }.run_one(&smallest.trial.spec)?;
                 self.result(smallest, Reliability::Exact { other_seeds: outcome.tries })
             }
             Confirmation::FurtherRuns => self.most_reliable(smallest, on_measuring),

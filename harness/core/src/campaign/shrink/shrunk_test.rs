@@ -8,10 +8,11 @@ use grudge_reports::small_test::{CHOSEN_BY_THEM, FAILED_IN};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::finding::Findings;
 use grudge_testbed::spec::TestSpec;
-use grudge_testbed::store::{self, RunFolder};
+use grudge_testbed::store;
 
 use super::file;
 use crate::lab::{Lab, Trial};
+use crate::run::FinishedRun;
 
 /// The runs by which a chosen test is measured, and those of them that must fail for it to be reliable.
 pub(super) const RELIABLE: Tries = Tries { failed: 4, runs: 5 };
@@ -51,8 +52,8 @@ impl ShrunkTest {
     }
 
     /// Gives the run in which it has failed a folder in `store`.
-    pub(crate) fn keep_run(self, store: &Path) -> Result<RunFolder, Failure> {
-        Ok(self.failure.keep(store)?.folder)
+    pub(crate) fn keep_run(self, store: &Path) -> Result<FinishedRun, Failure> {
+        self.failure.keep(store)
     }
 
     /// Writes its file, with the bundled programs of its clients beside it, and returns the text. The file names that

@@ -16,8 +16,7 @@ const MEASURING_PART: u32 = 2;
 /// Decides whether a run may still start.
 pub(super) struct TimeLimit {
     pub(super) budget: Budget,
-    /// Set if the length of a test says nothing about the time that it takes.
-    is_cheap: bool,
+    abilities: Abilities,
     max_reserve: Duration,
     /// Set if the next run starts although it cannot end in time.
     has_free_run: bool,
@@ -30,7 +29,7 @@ impl TimeLimit {
         let has_reserve = policy.confirmation == Confirmation::FurtherRuns;
         TimeLimit {
             budget: Budget::of(time),
-            is_cheap: abilities.is_cheap,
+            abilities,
             max_reserve: if has_reserve { time / MEASURING_PART } else { Duration::ZERO },
             has_free_run: policy.always_runs_once,
             last_run: Duration::ZERO,
@@ -43,8 +42,13 @@ impl TimeLimit {
             return !interrupt::requested();
         }
 
-        // A script may go on after the time of its test.
-        let run = if self.is_cheap { Duration::ZERO } else { spec::to_std(length).max(self.last_run) };
+        let run = match self.abilities {
+            Abilities { is_cheap: true, .. } => Duration::ZERO,
+            // The length of a simulated test says nothing about the time that it takes.
+            Abilities { repeats_exactly: true, .. } => self.last_run,
+            // A script may go on after the time of its test.
+            _ => spec::to_std(length).max(self.last_run),
+        };
         let reserve = (self.last_run * RELIABLE.runs).min(self.max_reserve);
         self.budget.fits(run + reserve)
     }

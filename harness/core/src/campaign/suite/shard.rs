@@ -1,4 +1,4 @@
-//! One machine's share of a suite: `2/8` is the second of eight. The machines need no coordination.
+//! One machine's share of a suite or a search: `2/8` is the second of eight. The machines need no coordination.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -17,6 +17,24 @@ pub struct Shard {
 }
 
 impl Shard {
+    /// The share of a machine that works alone.
+    pub(crate) const WHOLE: Shard = Shard { index: 0, of: 1 };
+
+    /// Returns its number, from 0.
+    pub(crate) fn index(self) -> usize {
+        self.index
+    }
+
+    /// Returns true if the item with this number belongs to it, when items are dealt out in turn.
+    pub(crate) fn has(self, number: usize) -> bool {
+        number % self.of == self.index
+    }
+
+    /// Returns the number of the item that it gets in a round of such a deal.
+    pub(crate) fn item_of_round(self, round: usize) -> usize {
+        round * self.of + self.index
+    }
+
     /// Returns all shares of the same suite.
     pub fn all(self) -> impl Iterator<Item = Shard> {
         (0..self.of).map(move |index| Shard { index, ..self })

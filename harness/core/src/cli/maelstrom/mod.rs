@@ -82,6 +82,9 @@ struct MaelstromSearch {
     /// End the search at its first finding, and shrink that
     #[arg(long)]
     until_failure: bool,
+    /// Use real processes, although the program can be simulated
+    #[arg(long)]
+    real: bool,
     /// Number of runs at a time [default: as many as the machine carries]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
@@ -231,14 +234,19 @@ fn run_test(MaelstromTest { program, nemesis_interval, test_count }: &MaelstromT
     test::run(&TestArgs::of(spec, seeds, program.store.clone(), program.json))
 }
 
-fn run_search(MaelstromSearch { program, budget, until_failure, jobs }: &MaelstromSearch) -> Result<Exit, Failure> {
+fn run_search(
+    MaelstromSearch { program, budget, until_failure, real, jobs }: &MaelstromSearch,
+) -> Result<Exit, Failure> {
     let options = program.options()?;
     explore::run(&ExploreArgs {
         budget: *budget,
         runs: None,
         until_failure: *until_failure,
         shrink: None,
-        real: false,
+        real: *real,
+        programs: false,
+        shard: None,
+        merge: Vec::new(),
         jobs: *jobs,
         fresh: false,
         without: Vec::new(),

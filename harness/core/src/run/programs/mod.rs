@@ -32,6 +32,7 @@ use grudge_checkers::verdict::Verdict;
 use grudge_reports::{Environment, Results, RowResult, WorldRecord};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
+use grudge_testbed::console::stop::Stop;
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::spec::exhibit::ExhibitFiles;
@@ -60,7 +61,7 @@ const INPUTS: &str = "inputs.txt";
 const REPORT: &str = "report.json";
 
 /// The name of the check that fails if the world has.
-const CHECK: &str = "simulation";
+pub(crate) const CHECK: &str = "simulation";
 
 /// The time before a violation for which the calls of a failed run are listed.
 const TRACED_TIME: Duration = Duration::from_secs(1);
@@ -93,11 +94,21 @@ fn prepare(spec: &TestSpec) -> Result<System, Failure> {
 /// # Errors
 /// The test is invalid, its cluster does not start, or the harness has failed.
 pub(crate) fn run(spec: &TestSpec, row: Option<ExhibitFiles>, store: &Path) -> Result<FinishedRun, Failure> {
+    run_until(&Stop::never(), spec, row, store)
+}
+
+/// Does the same, but `stop` cuts the run short as Ctrl-C does.
+pub(crate) fn run_until(
+    stop: &Stop,
+    spec: &TestSpec,
+    row: Option<ExhibitFiles>,
+    store: &Path,
+) -> Result<FinishedRun, Failure> {
     let system = prepare(spec)?;
     let started = Timestamp::now();
     let folder = folder::create(store, BackendKind::Programs, spec, started)?;
 
-    let report = supervise(&Order::of(&folder, spec, &system), &system)?;
+    let report = supervise(&Order::of(&folder, spec, &system), &system, stop)?;
     let mut results = results_of(spec, &folder, started, report)?;
     results.museum = row.map(|row| RowResult::of(row, &results, &folder, &system.log_mask()));
 
@@ -260,7 +271,11 @@ impl<'a> Repetition<'a> {
 
     fn run(&self, change: impl FnOnce(Order) -> Order) -> Result<Report, Failure> {
         let expected = world_file(self.recorded, DIGESTS).canonicalize().ok();
-        supervise(&change(Order { expected, ..Order::of(&self.folder, self.spec, &self.system) }), &self.system)
+        supervise(
+            &change(Order { expected, ..Order::of(&self.folder, self.spec, &self.system) }),
+            &self.system,
+            &Stop::never(),
+        )
     }
 
     /// Describes the first point at which this run has left the recorded one, and the inputs that may be the reason.
@@ -290,7 +305,7 @@ fn other_reason(record: &WorldRecord) -> String {
 }
 
 /// Runs a supervisor to its end, and returns its report.
-fn supervise(order: &Order, system: &System) -> Result<Report, Failure> {
+fn supervise(order: &Order, system: &System, stop: &Stop) -> Result<Report, Failure> {
     let advice = || format!("cannot write in {}: {}", order.folder.display(), store::ADVICE);
     let world = order.folder.join(WORLD);
     fs::create_dir_all(&world).with_context(advice)?;
@@ -314,7 +329,7 @@ fn supervise(order: &Order, system: &System) -> Result<Report, Failure> {
 
     // SAFETY: between fork and exec only prctl is called, a plain system call.
     unsafe { command.pre_exec(move || Ok(prepare()?)) };
-    let status = wait(command).context("cannot run `grudge world`")?;
+    let status = wait(command, stop).context("cannot run `grudge world`")?;
 
     let mut stderr = Vec::new();
     errors.rewind().and_then(|()| errors.read_to_end(&mut stderr)).with_context(advice)?;
@@ -326,10 +341,10 @@ fn supervise(order: &Order, system: &System) -> Result<Report, Failure> {
     Ok(serde_json::from_slice(&report).context("cannot read the report of `grudge world`")?)
 }
 
-/// Runs a command, and passes Ctrl-C on to it.
-fn wait(mut command: Command) -> std::io::Result<ExitStatus> {
+/// Runs a command, and passes Ctrl-C or a request to stop on to it.
+fn wait(mut command: Command, stop: &Stop) -> std::io::Result<ExitStatus> {
     let mut child = command.spawn()?;
-    while !interrupt::requested() {
+    while !interrupt::requested() && !stop.requested() {
         match child.try_wait()? {
             Some(status) => return Ok(status),
             None => std::thread::sleep(POLL_INTERVAL),

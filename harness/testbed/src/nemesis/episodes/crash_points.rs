@@ -1,58 +1,143 @@
-//! Crashes a node at each call on its files in turn.
+//! The episode that crashes a node at one call on its files.
 //!
 //! Most defects of recovery need just one crash, between two particular calls: Pillai et al., "All File Systems Are Not
-//! Created Equal", 2014. A search on real processes has time for only a few hundred faults, so it cannot leave to chance
-//! that each call gets one.
+//! Created Equal", 2014. In a cluster, the other nodes mostly repair what that node has lost, unless its copy is the only
+//! one in the next quorum.
 
+use std::fmt;
 use std::time::Duration;
 
-use rand::seq::IndexedRandom;
+use grudge_linux::disk::FileEvent;
+use rand::seq::{IndexedRandom, SliceRandom};
 
 use super::cues::Occasion;
-use super::sketch::Sketch;
+use super::sketch::{Sketch, Wait, named};
+use crate::cluster::FileStop;
 use crate::fault::{Fault, FaultKind, Targets};
+use crate::nemesis::Trigger;
 
-/// A healthy node is given so long to make a call, beyond a recovery. Chores such as snapshots come every few seconds.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// The longest time for which a call is held before its crash. A busy machine delays a thread for as long.
+const MAX_STALL: Duration = Duration::from_millis(300);
+/// The unit to which measured times are rounded up.
+const TIME_UNIT: Duration = Duration::from_millis(100);
 
-/// Returns true if nodes can be crashed, and a call has had few crashes so far.
-pub(super) fn fits(sketch: &Sketch<'_>) -> bool {
-    FaultKind::CRASHES.into_iter().any(|kind| sketch.has(kind)) && sketch.palette.cues.has_crash_points()
+/// A crash at a call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CrashPoint {
+    pub event: FileEvent,
+    /// One of [`FaultKind::CRASHES`].
+    pub kind: FaultKind,
+    /// Set if the node is the only one in both the quorum before the crash and that after it. That needs an odd number
+    /// of nodes, and at least three.
+    pub decides_quorum: bool,
 }
 
-/// Brings about the occasion on which nodes make a call, and crashes the one that makes it.
-pub(super) fn crash_point(sketch: &mut Sketch<'_>) {
-    let (occasion, call) = sketch.palette.cues.draw_crash_point(sketch.rng).expect("the pattern fits");
-    let patience = PATIENCE + sketch.recovery();
+/// The way in which an episode gets to the call of a crash point.
+#[derive(Clone, Copy, Debug)]
+pub struct WayToCall {
+    pub occasion: Occasion,
+    /// The usual time from one such call of a node to its next.
+    pub interval: Duration,
+    pub victim: Victim,
+}
 
-    let moment = match cause(sketch, occasion) {
-        None => sketch.opening_with(call, patience),
-        Some((fault, hold)) => {
-            let opening = sketch.timed_opening();
-            sketch.push(opening, fault, hold);
-            sketch.wait_for(call, hold)
-        }
+/// The choice of the node that crashes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Victim {
+    /// A node is chosen beforehand. Its call is held for a moment before the crash, in which its other threads go on.
+    Chosen,
+    /// The first node that makes the call crashes at once. Some calls are made in one role only.
+    FirstToCall,
+}
+
+/// Brings about the occasion on which nodes make a call, and crashes one that makes it.
+pub(super) fn draw(sketch: &mut Sketch<'_>, point: &CrashPoint, mut way: WayToCall) {
+    // These times may end up in a small test, which people read.
+    let scale = &mut sketch.palette.scale;
+    for time in [&mut scale.election, &mut scale.restart, &mut way.interval] {
+        *time = TIME_UNIT * time.div_duration_f64(TIME_UNIT).ceil() as u32;
+    }
+
+    let mut others: Vec<String> = (1..=sketch.palette.nodes).map(|id| format!("n{id}")).collect();
+    others.shuffle(sketch.rng);
+    let node = others.pop().expect("a cluster has a node");
+
+    // The other nodes are to lose nothing themselves.
+    let outage = if sketch.has(FaultKind::Kill) { FaultKind::Kill } else { point.kind };
+    if point.decides_quorum {
+        let minority = sketch.fault_on(outage, &Targets::Nodes(others[..others.len() / 2].to_vec()));
+        sketch.push(Trigger::Calm(sketch.recovery()).into(), minority, Duration::ZERO);
+    }
+
+    let call = lead_to_call(sketch, point, way, &node);
+    crash(sketch, point.kind, call, way.victim, &node);
+
+    if point.decides_quorum {
+        // `all` are those that still run. They stay down while the others elect a leader and serve.
+        let rest = sketch.fault_on(outage, &Targets::All);
+        sketch.push(Wait::AT_ONCE, rest, 3 * sketch.recovery());
+
+        let longest_waits = sketch.steps.iter().map(|step| step.within.unwrap_or(MAX_STALL)).sum();
+        sketch.steps[0].hold = Some(longest_waits);
+        sketch.end_with_last_step(0, Duration::ZERO);
+    }
+}
+
+/// Adds the fault that causes the occasion of a call, if it needs one. Returns the wait for that call.
+fn lead_to_call(sketch: &mut Sketch<'_>, point: &CrashPoint, way: WayToCall, node: &str) -> Wait {
+    // A frequent call passes a few times, so that the cluster has done some work in its present state.
+    let passed = match way.occasion {
+        Occasion::Calm => sketch.palette.scale.election.div_duration_f64(way.interval) as u64,
+        _ => 0,
     };
+    let only_node = (way.victim == Victim::Chosen).then(|| node.to_owned());
+    let call = Trigger::File(FileStop { event: point.event.clone(), node: only_node, nth: 1 + passed });
+    let patience = 2 * (way.interval + sketch.recovery());
 
-    let crash = sketch.crash(&Targets::AtTrigger);
-    let hold = sketch.brief();
-    sketch.push(moment, crash, hold);
+    match cause(sketch, way.occasion, node) {
+        Some((fault, hold)) => {
+            let opening = if point.decides_quorum { sketch.progress() } else { sketch.timed_opening() };
+            sketch.push(opening, fault, hold);
+            sketch.wait_for(call, hold + patience)
+        }
+        None if point.decides_quorum => sketch.wait_for(call, patience),
+        None => sketch.opening_with(call, patience),
+    }
 }
 
-/// Draws a fault that leads to an occasion, with its duration. Returns none if a healthy cluster has to do.
-fn cause(sketch: &mut Sketch<'_>, occasion: Occasion) -> Option<(Fault, Duration)> {
-    let (kind, targets) = match occasion {
+fn crash(sketch: &mut Sketch<'_>, kind: FaultKind, call: Wait, victim: Victim, node: &str) {
+    let downtime = sketch.palette.scale.election / 2;
+    if victim == Victim::FirstToCall {
+        let crash = sketch.fault_on(kind, &Targets::AtTrigger);
+        return sketch.push(call, crash, downtime);
+    }
+
+    let stall = sketch.fault_on(FaultKind::Stall, &Targets::AtTrigger);
+    sketch.push(call, stall, sketch.recovery() + MAX_STALL);
+
+    let crash = sketch.fault_on(kind, &named(node));
+    sketch.push(Trigger::Previous(downtime.min(MAX_STALL)).into(), crash, downtime);
+    sketch.end_with_last_step(sketch.steps.len() - 2, Duration::ZERO);
+}
+
+/// Draws a fault that leads to an occasion at a node, with its duration. Returns none if a healthy cluster has to do.
+fn cause(sketch: &mut Sketch<'_>, occasion: Occasion, node: &str) -> Option<(Fault, Duration)> {
+    let targets = if occasion == Occasion::Loss { sketch.targets(&[(Targets::Leader, 1)]) } else { named(node) };
+    let kind = match occasion {
         Occasion::Calm => return None,
         Occasion::Action => {
             let procedure = *sketch.procedures().choose(sketch.rng)?;
             return Some((sketch.fault_of(procedure), sketch.brief()));
         }
-        Occasion::Restart => (sketch.outage_among(|kind| kind.about().keeps_down)?, Targets::One),
-        Occasion::Rejoin => (sketch.outage_kind(&Targets::One)?, Targets::One),
-        Occasion::Loss => {
-            let targets = sketch.targets(&[(Targets::Leader, 1)]);
-            (sketch.outage_kind(&targets)?, targets)
-        }
+        Occasion::Restart => sketch.outage_among(|kind| kind.about().keeps_down)?,
+        Occasion::Rejoin | Occasion::Loss => sketch.outage_kind(&targets)?,
     };
     Some((sketch.fault_on(kind, &targets), sketch.hold()))
+}
+
+impl fmt::Display for CrashPoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let node = if self.decides_quorum { "the node that decides the quorum" } else { "a node" };
+        write!(f, "{} when {node} {}", self.kind, self.event)
+    }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::time::Duration;
 
 use grudge_linux::disk::{FileCall, FileEvent, FilePattern, Moment};
 use grudge_nodes::replica::failpoint::Failpoint;
@@ -14,12 +13,10 @@ use serde::{Deserialize, Serialize};
 use super::Tempo;
 use crate::cluster::{FailpointStop, FileStop, NodeCondition, Observation};
 use crate::console::names::value_name;
-use crate::nemesis::{Schedule, Trigger};
+use crate::nemesis::Trigger;
 
 /// The most cues that are kept. A log whose lines all differ must not fill the memory.
 const MAX_CUES: usize = 2_000;
-/// A call on files is sought out until it has had so many crashes: before and after it, with and without a loss of power.
-const CRASHES_PER_CALL: u32 = 8;
 
 /// Something that a node does.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -52,8 +49,6 @@ pub enum Occasion {
 pub struct Cues {
     occasions: BTreeMap<Occasion, u64>,
     seen: BTreeMap<Cue, BTreeMap<Occasion, u64>>,
-    /// The number of crashes that have waited for each cue, in vain or not.
-    crashes: BTreeMap<Cue, u32>,
 }
 
 impl Cues {
@@ -67,17 +62,6 @@ impl Cues {
             if let Some(counts) = self.seen.get_mut(cue) {
                 *counts.entry(occasion).or_default() += 1;
             }
-        }
-    }
-
-    /// Counts the crashes that were meant for the node that shows a cue, in a run of this length.
-    pub fn count_crashes(&mut self, schedule: &Schedule, length: Duration) {
-        let crashes = schedule.faults.iter().filter(|it| it.drawn.kind().is_crash() && it.drawn.is_at_trigger());
-
-        // A drawn script outlasts its run, and its last steps never have their turn.
-        let had_turn = crashes.filter(|crash| crash.start < length.as_secs_f64());
-        for cue in had_turn.filter_map(|crash| Cue::of(&crash.when)) {
-            *self.crashes.entry(cue).or_default() += 1;
         }
     }
 
@@ -121,39 +105,6 @@ impl Cues {
             false => 1 + u64::from(rng.random_ratio(1, 8)),
         };
         cue.trigger(node, nth, rng)
-    }
-
-    /// Returns the calls on files that have had few crashes, each with its weight.
-    fn crash_points(&self) -> impl Iterator<Item = (&Cue, u32)> {
-        self.all().filter_map(|cue| {
-            let Cue::File(call, _) = cue else { return None };
-
-            // A change of a folder is a step in replacing a file. Crashes at random times mostly come between writes.
-            let weight = if matches!(call, FileCall::Write | FileCall::Fsync) { 1 } else { 3 };
-            let due = CRASHES_PER_CALL.saturating_sub(self.crashes.get(cue).copied().unwrap_or_default());
-            (due > 0).then_some((cue, weight * due * due))
-        })
-    }
-
-    /// Returns true if a call on files has had few crashes.
-    pub(super) fn has_crash_points(&self) -> bool {
-        self.crash_points().next().is_some()
-    }
-
-    /// Draws a trigger for a call on files that has had few crashes, and an occasion on which nodes make it.
-    pub(super) fn draw_crash_point(&self, rng: &mut ChaCha8Rng) -> Option<(Occasion, Trigger)> {
-        let points: Vec<(&Cue, u32)> = self.crash_points().collect();
-        let (cue, _) = points.choose_weighted(rng, |(_, weight)| *weight).ok()?;
-
-        // What a healthy node does is seen on all other occasions, too, and needs none of them.
-        let occasions: Vec<Occasion> = self.seen[*cue].keys().copied().collect();
-        let occasion = match self.is_routine(cue) {
-            true => Occasion::Calm,
-            false => *occasions.choose_weighted(rng, |occasion| self.weight(cue, *occasion, Tempo::Fast)).ok()?,
-        };
-
-        let nth = 1 + u64::from(rng.random_ratio(1, 4));
-        Some((occasion, cue.trigger(None, nth, rng)?))
     }
 
     /// Weighs a cue by the share of the occasions that have shown it.

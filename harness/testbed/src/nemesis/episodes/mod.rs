@@ -22,6 +22,7 @@ use super::{FaultSelector, Step, Trigger};
 use crate::fault::targets::KnownRoles;
 use crate::fault::{BackendKind, FaultKind};
 pub use approach::Approach;
+pub use crash_points::{CrashPoint, Victim, WayToCall};
 use cues::Cues;
 use sketch::Sketch;
 pub use sketch::is_outage;
@@ -38,6 +39,13 @@ pub struct TimeScale {
     pub ttl: Duration,
     /// The number of successful operations from one snapshot to the next, if any was seen.
     pub snapshot_every: Option<u64>,
+}
+
+impl TimeScale {
+    /// Returns the time that a cluster needs to get over the loss and the return of a node.
+    pub fn recovery(self) -> Duration {
+        self.election + self.restart
+    }
 }
 
 /// The pace of the episodes in one run.
@@ -90,6 +98,13 @@ impl Palette<'_> {
     pub fn sequel(self, approach: &Approach, rng: &mut ChaCha8Rng) -> Vec<Step> {
         let mut sketch = Sketch::new(self, rng);
         relay::break_in(&mut sketch, approach);
+        sketch.into_steps()
+    }
+
+    /// Draws the episode of a crash point.
+    pub fn crash_at(self, point: &CrashPoint, way: WayToCall, rng: &mut ChaCha8Rng) -> Vec<Step> {
+        let mut sketch = Sketch::new(self, rng);
+        crash_points::draw(&mut sketch, point, way);
         sketch.into_steps()
     }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 
-use super::crash_points::{self, crash_point};
 use super::cues::{Cue, Occasion};
 use super::relay::relay;
 use super::sketch::{Sketch, Wait, named, occasion_after};
@@ -21,7 +20,7 @@ struct Pattern {
     fits: fn(&Sketch<'_>) -> bool,
 }
 
-const PATTERNS: [Pattern; 9] = [
+const PATTERNS: [Pattern; 8] = [
     Pattern { draw: single, weight: Weight { fast: 1, slow: 10 }, fits: |_| true },
     Pattern { draw: burst, weight: Weight { fast: 3, slow: 3 }, fits: |_| true },
     Pattern { draw: relay, weight: Weight { fast: 20, slow: 3 }, fits: |sketch| sketch.palette.nodes > 2 },
@@ -30,7 +29,6 @@ const PATTERNS: [Pattern; 9] = [
     Pattern { draw: blackout, weight: Weight { fast: 1, slow: 2 }, fits: |_| true },
     Pattern { draw: ambush, weight: Weight { fast: 1, slow: 3 }, fits: |_| true },
     Pattern { draw: mishap, weight: Weight { fast: 4, slow: 8 }, fits: |sketch| !sketch.procedures().is_empty() },
-    Pattern { draw: crash_point, weight: Weight { fast: 8, slow: 16 }, fits: crash_points::fits },
 ];
 
 /// Draws an episode of any pattern. Some take place in a cluster that is slow.

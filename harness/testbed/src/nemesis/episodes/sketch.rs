@@ -91,9 +91,8 @@ impl<'a> Sketch<'a> {
         self.time(self.palette.scale.election, low, high)
     }
 
-    /// Returns the time that a cluster needs to get over the loss and the return of a node.
     pub(super) fn recovery(&self) -> Duration {
-        self.palette.scale.election + self.palette.scale.restart
+        self.palette.scale.recovery()
     }
 
     /// Draws the duration of a fault that is over before the others replace a leader.

@@ -1,4 +1,4 @@
-use grudge_linux::disk::FileCall;
+use grudge_linux::disk::{FileCall, FileEvent, FilePattern, Moment};
 use grudge_nodes::kind::ReplicaKind;
 use grudge_nodes::replica::failpoint::Failpoint;
 use rand::SeedableRng;
@@ -7,7 +7,6 @@ use super::cues::{Cue, Occasion};
 use super::*;
 use crate::cluster::{Observation, ObservedRole};
 use crate::fault::FaultKind;
-use crate::nemesis::Schedule;
 
 const SCALE: TimeScale = TimeScale {
     election: Duration::from_millis(300),
@@ -68,52 +67,55 @@ fn every_drawn_step_is_valid_for_its_backend_and_cluster() {
     }
 }
 
-/// Returns cues with a rename that only a restart shows, among many lines of a log.
-fn cues_with_rename() -> (Cues, Cue) {
-    let rename = Cue::File(FileCall::Rename, "snapshot".to_owned());
-    let lines: Vec<Cue> = (0..50).map(|line| Cue::Observed(Observation::Log(format!("line {line}")))).collect();
+/// Draws the episode of a kill after a rename, among five nodes.
+fn crash_at_rename(decides_quorum: bool, occasion: Occasion, victim: Victim, seed: u64) -> Vec<Step> {
+    let event = FileEvent { moment: Moment::After, call: FileCall::Rename, file: FilePattern::known("snapshot") };
+    let point = CrashPoint { event, kind: FaultKind::Kill, decides_quorum };
+    let way = WayToCall { occasion, interval: Duration::from_secs(1), victim };
 
-    let mut cues = Cues::default();
-    cues.learn(Occasion::Calm, &lines);
-    cues.learn(Occasion::Restart, lines.iter().chain([&rename]));
-    (cues, rename)
+    let faults = FaultSelector::all(BackendKind::Processes, None);
+    palette(&faults, 5, BackendKind::Processes, &Cues::default()).crash_at(
+        &point,
+        way,
+        &mut ChaCha8Rng::seed_from_u64(seed),
+    )
 }
 
 #[test]
-fn a_crash_point_follows_the_restart_that_leads_to_its_call() {
-    let faults = FaultSelector::all(BackendKind::Processes, None);
-    let (cues, rename) = cues_with_rename();
-
+fn every_step_of_a_crash_point_is_valid() {
+    let names: Vec<String> = (1..=5).map(|id| format!("n{id}")).collect();
     for seed in 0..100 {
-        let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let mut sketch = Sketch::new(palette(&faults, 1, BackendKind::Processes, &cues), &mut rng);
-        crash_points::crash_point(&mut sketch);
-
-        let [restart, crash] = &sketch.steps[..] else { panic!("seed {seed}: {:?}", sketch.steps) };
-        assert!(restart.fault.kind().about().keeps_down, "seed {seed}: {restart}");
-        assert!(crash.fault.is_at_trigger() && Cue::of(&crash.when).as_ref() == Some(&rename), "seed {seed}: {crash}");
-        assert_eq!(crash.check(BackendKind::Processes, None, &["n1".to_owned()]), Ok(()), "seed {seed}");
+        for occasion in [Occasion::Calm, Occasion::Loss, Occasion::Restart, Occasion::Rejoin, Occasion::Action] {
+            for victim in [Victim::Chosen, Victim::FirstToCall] {
+                let steps = crash_at_rename(seed % 2 == 0, occasion, victim, seed);
+                let checked = steps.iter().try_for_each(|step| step.check(BackendKind::Processes, None, &names));
+                assert_eq!((checked, split(&steps).count()), (Ok(()), 1), "seed {seed}: {steps:?}");
+            }
+        }
     }
 }
 
 #[test]
-fn a_call_that_has_had_its_crashes_is_no_longer_sought_out() {
-    let (mut cues, _) = cues_with_rename();
-    let crash = |start| {
-        let text =
-            format!("start = {start}.0\nwhen = {{ after = 'rename', file = 'snapshot' }}\ndrawn = {{ kill = 'here' }}");
-        toml::from_str(&text).expect("a fault")
-    };
+fn a_crash_point_follows_the_restart_that_leads_to_its_call() {
+    for seed in 0..100 {
+        let steps = crash_at_rename(false, Occasion::Restart, Victim::FirstToCall, seed);
 
-    // The second is recorded at the end of the run, without having had its turn.
-    let schedule = Schedule { faults: vec![crash(1), crash(10)] };
+        let [restart, crash] = &steps[..] else { panic!("seed {seed}: {steps:?}") };
+        assert!(restart.fault.kind().about().keeps_down, "seed {seed}: {restart}");
+        assert!(crash.fault.is_at_trigger() && matches!(crash.when, Trigger::File(_)), "seed {seed}: {crash}");
+    }
+}
 
-    let is_sought = (0..9).map(|_| {
-        let is_sought = cues.has_crash_points();
-        cues.count_crashes(&schedule, Duration::from_secs(10));
-        is_sought
-    });
-    assert_eq!(is_sought.collect::<Vec<_>>(), [true, true, true, true, true, true, true, true, false]);
+#[test]
+fn the_node_that_decides_a_quorum_of_five_comes_back_with_two_that_were_down() {
+    for seed in 0..100 {
+        let steps = crash_at_rename(true, Occasion::Calm, Victim::Chosen, seed);
+        let [minority, _, crash, rest] = &steps[..] else { panic!("seed {seed}: {steps:?}") };
+
+        let down = minority.fault.node_names();
+        assert!(down.len() == 2 && !down.contains(&crash.fault.node_names()[0]), "seed {seed}: {steps:?}");
+        assert!(matches!(minority.until, Some(Trigger::Next { nth: 3, .. })) && crash.hold < rest.hold, "seed {seed}");
+    }
 }
 
 #[test]

@@ -1,0 +1,115 @@
+//! The times by which a system lives. The measuring runs give the first values, and later runs correct them.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use grudge_testbed::nemesis::episodes::TimeScale;
+use grudge_testbed::spec::{self, TestSpec};
+use serde::{Deserialize, Serialize};
+
+/// The unit of faults for a system without elections, unless a restart takes longer. It is a guess at an election.
+const DEFAULT_ELECTION: Duration = Duration::from_millis(500);
+/// The smallest unit of faults. Many last only a fraction of it, and would be over before they have any effect.
+const MIN_ELECTION: Duration = Duration::from_millis(100);
+/// So many of the latest values of a time count. Older ones may be from a moment at which the machine was busy.
+const LATEST_VALUES: usize = 15;
+
+/// What was measured. Times are in seconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Measurements {
+    /// From the start of a node's process until it accepts clients.
+    pub(super) start: Option<f64>,
+    /// From then until an operation succeeds there.
+    pub(super) catch_up: Option<f64>,
+    /// From cutting the leader off until another node leads.
+    pub(super) election: Option<f64>,
+    /// The number of successful operations from one snapshot to the next.
+    pub(super) snapshot_every: Option<u64>,
+}
+
+impl Measurements {
+    pub(super) fn scale(&self, spec: &TestSpec) -> TimeScale {
+        let restart = Duration::from_secs_f64(self.start.unwrap_or_default() + self.catch_up.unwrap_or_default());
+        let election = self.election.map_or(DEFAULT_ELECTION.max(restart), Duration::from_secs_f64);
+        TimeScale {
+            election: election.max(MIN_ELECTION),
+            restart,
+            ttl: spec::to_std(spec.ttl),
+            snapshot_every: self.snapshot_every,
+        }
+    }
+}
+
+/// The latest values of each measurement.
+#[derive(Clone, Default)]
+pub(super) struct MeasurementLog {
+    start: Latest,
+    catch_up: Latest,
+    election: Latest,
+    snapshot_every: Option<u64>,
+}
+
+#[derive(Clone, Default)]
+struct Latest(VecDeque<f64>);
+
+impl MeasurementLog {
+    pub(super) fn add(&mut self, values: Measurements) {
+        self.start.add(values.start);
+        self.catch_up.add(values.catch_up);
+        self.election.add(values.election);
+        self.snapshot_every = values.snapshot_every.or(self.snapshot_every);
+    }
+
+    /// Returns the number of elections that count.
+    pub(super) fn elections(&self) -> usize {
+        self.election.0.len()
+    }
+
+    pub(super) fn replace_elections(&mut self, newer: MeasurementLog) {
+        self.election = newer.election;
+    }
+
+    /// Returns the median of each time.
+    pub(super) fn medians(&self) -> Measurements {
+        Measurements {
+            start: self.start.median(),
+            catch_up: self.catch_up.median(),
+            election: self.election.median(),
+            snapshot_every: self.snapshot_every,
+        }
+    }
+}
+
+impl Latest {
+    /// Adds a number of seconds, unless no run can have measured it. A corpus may have been edited.
+    fn add(&mut self, value: Option<f64>) {
+        const MAX_SECONDS: f64 = 3_600.0;
+
+        if let Some(value) = value.filter(|value| (0.0..MAX_SECONDS).contains(value)) {
+            self.0.push_front(value);
+            self.0.truncate(LATEST_VALUES);
+        }
+    }
+
+    /// Of two values in the middle, it is the lower one.
+    fn median(&self) -> Option<f64> {
+        let mut values = Vec::from(self.0.clone());
+        values.sort_by(f64::total_cmp);
+        values.get(values.len().checked_sub(1)? / 2).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_few_quick_starts_correct_any_number_of_slow_ones() {
+        let mut log = MeasurementLog::default();
+        for start in [[7.3; 100].as_slice(), &[0.2; 8]].concat() {
+            log.add(Measurements { start: Some(start), ..Measurements::default() });
+        }
+        assert_eq!(log.medians(), Measurements { start: Some(0.2), ..Measurements::default() });
+    }
+}

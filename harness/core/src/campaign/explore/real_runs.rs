@@ -1,0 +1,29 @@
+//! Tries the small test of simulated programs on real processes.
+
+use grudge_reports::explanation::Tries;
+use grudge_testbed::spec::TestSpec;
+
+use crate::campaign::shrink::Goal;
+use crate::campaign::shrink::attempts::{Attempts, Seeds};
+use crate::campaign::symptom::Symptom;
+use crate::lab::{Budget, Lab};
+
+/// The runs of a test. They take place side by side, as far as the machine carries them.
+const TRIES: u32 = 3;
+
+/// Returns how often a test shows its symptom on the real counterpart of a lab. Returns none if there is no such
+/// counterpart, or if no run was checked in the time.
+pub(super) fn of(test: &TestSpec, symptom: &Symptom, lab: &Lab, budget: Budget) -> Option<Tries> {
+    let lab = &mut lab.real_counterpart()?;
+    let goal = &Goal::Symptom(symptom.clone());
+
+    // Real nodes take longer to start, so the script gets the usual time to finish.
+    let test = TestSpec { overtime: None, record_files: false, ..test.clone() };
+    match (Attempts { lab, goal, seeds: Seeds::Near { tries: TRIES }, cutoff: None, budget }).run_one(&test) {
+        Ok(outcome) => Some(outcome.checked_tries()).filter(|tries| tries.runs > 0),
+        Err(failure) => {
+            tracing::warn!("{symptom} could not be tried on real processes: {failure}");
+            None
+        }
+    }
+}

@@ -1,0 +1,49 @@
+"""A server that replaces its one file at each write. Usage: replacing.py ADDRESS FOLDER, with a file `mode` beside it."""
+
+import ctypes
+import itertools
+import json
+import os
+import sys
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+
+mode = Path(__file__).with_name("mode").read_text()
+state = Path(sys.argv[2], "state")
+values = json.loads(state.read_text()) if state.exists() else {}
+requests = itertools.count()
+
+
+def save():
+    new = state.with_suffix(".new")
+    with open(os.open(new, os.O_CREAT | os.O_WRONLY), "w") as file:
+        file.write(json.dumps(values).ljust(4000))
+    if mode == "removes first":
+        state.unlink(missing_ok=True)
+    os.rename(new, state)
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.answer(200 if self.path in values else 404, values.get(self.path, ""))
+
+    def do_PUT(self):
+        values[self.path] = self.rfile.read(int(self.headers["Content-Length"])).decode()
+        save()
+        self.answer(200, "")
+
+    def answer(self, status, body):
+        # The simulation has no message queues. This one does not exist, so nothing is left on a real machine.
+        if mode == f"asks for a queue at request {next(requests)}":
+            ctypes.CDLL(None).msgget(0x67727564, 0)
+
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body.encode())
+
+    def log_message(self, *_):
+        pass
+
+
+HTTPServer((sys.argv[1], 8000), Handler).serve_forever()

@@ -1,0 +1,115 @@
+//! Searches of programs, most of them of the server in `replacing.py`.
+
+use serde_json::Value;
+
+use super::{Checkout, assert_has};
+use crate::binary::{command, is_installed, printed};
+
+const SEARCH: &str = "explore mine.toml --workload register --faults kill --rate 10 --concurrency 2 --seed 1";
+
+/// The options of a search that only has to take place.
+const BRIEF: &str = "--runs 1 --time 4s";
+
+impl Checkout {
+    fn with_replacing_server(mode: &str) -> Option<Checkout> {
+        let checkout = Checkout::new(mode)?;
+        checkout.write("server.py", include_str!("replacing.py"));
+        Some(checkout)
+    }
+
+    /// Searches with these further options, expects one of these exit codes, and returns the report.
+    fn search(&self, options: &str, codes: &[i32]) -> Value {
+        let output = command(self.folder.path(), &format!("{SEARCH} {options} --json")).output().expect("it was built");
+        assert!(output.status.code().is_some_and(|code| codes.contains(&code)), "{options}\n{}", printed(&output));
+        serde_json::from_slice(&output.stdout).expect("it prints JSON")
+    }
+}
+
+fn crash_points<'a>(report: &'a Value, state: &str) -> &'a [Value] {
+    report["crash-points"][state].as_array().unwrap_or_else(|| panic!("no crash points in {report}"))
+}
+
+#[test]
+fn a_crash_between_two_calls_is_found_and_its_small_test_fails() {
+    let Some(checkout) = Checkout::with_replacing_server("removes first") else { return };
+    let report = checkout.search("--runs 4 --until-failure --shrink 10s", &[1]);
+
+    let small = report["defects"][0]["small"]["file"].as_str().expect("the drawn test serves at least");
+    assert!(small.starts_with("store/explore-mine/") && report["simulated"] == true, "{report}");
+    checkout.run(&format!("sim {small}"), 1);
+}
+
+#[test]
+fn a_correct_server_is_valid_at_all_its_crash_points() {
+    let Some(checkout) = Checkout::with_replacing_server("") else { return };
+    let summary = checkout.run(&format!("{SEARCH} --runs 1 --time 15s"), 0);
+    assert_has(&summary, "crash points: 6 of 6 tried, at 3 calls on files");
+}
+
+#[test]
+fn a_search_of_programs_is_the_same_with_any_number_of_jobs() {
+    let Some(checkout) = Checkout::with_replacing_server("") else { return };
+    let [one, three] =
+        [1, 3].map(|jobs| checkout.search(&format!("--runs 5 --time 2s --fresh --jobs {jobs}"), &[0, 2]));
+
+    for part in ["coverage", "outlook", "crash-points", "measurements"] {
+        assert_eq!(one[part], three[part]);
+    }
+}
+
+#[test]
+fn a_server_that_the_simulation_cannot_run_is_searched_on_real_processes() {
+    let Some(checkout) = Checkout::with_replacing_server("asks for a queue at request 1") else { return };
+    let report = checkout.search(BRIEF, &[0, 2]);
+
+    assert_eq!(report["simulated"], false);
+    assert_has(report["not-simulated"].as_str().expect("a reason"), "`msgget`");
+}
+
+#[test]
+fn a_search_that_insists_on_the_simulation_is_unknown_for_such_a_server() {
+    let Some(checkout) = Checkout::with_replacing_server("asks for a queue at request 1") else { return };
+    let report = checkout.search(&format!("{BRIEF} --programs"), &[2]);
+    assert_has(&report["coverage"]["inconclusive"].to_string(), "`msgget`");
+}
+
+#[test]
+fn a_search_goes_on_with_the_crash_points_that_the_shards_have_left() {
+    let Some(checkout) = Checkout::with_replacing_server("") else { return };
+    let searches = ["--shard 1/2 --store one", "--shard 2/2 --store two", "--merge one two"];
+    let reports = searches.map(|options| checkout.search(&format!("--runs 1 --time 3s {options}"), &[0]));
+
+    let mut tried = std::collections::BTreeSet::new();
+    for report in &reports {
+        let points = crash_points(report, "tried");
+        assert!(
+            !points.is_empty() && points.iter().all(|point| tried.insert(point.to_string())),
+            "{points:?} {tried:?}"
+        );
+    }
+}
+
+#[test]
+fn a_later_search_keeps_the_election_time_of_the_last() {
+    let Some(checkout) = Checkout::new("") else { return };
+    let line = "explore raft --programs --workload register --nodes 3 --faults partition:leader --fault-hold 2s \
+                --fault-gap 1s --rate 10 --runs 1 --time 4s --seed 1";
+
+    assert_has(&checkout.run(line, 0), "after 2 measuring runs");
+    assert_has(&checkout.run(line, 0), "after 1 measuring run");
+}
+
+#[test]
+#[ignore = "runs in `make test-long`"]
+fn a_loss_that_other_nodes_would_repair_is_found_where_it_decides_the_quorum() {
+    let Some(checkout) = is_installed("pysyncobj").then(|| Checkout::new("")).flatten() else { return };
+    let line = "explore pysyncobj --set compact-after=100 --faults kill --seed 1 --runs 12 --until-failure --shrink 0s";
+    assert_has(&checkout.run(line, 1), "lost");
+}
+
+#[test]
+#[ignore = "runs in `make test-long`"]
+fn a_small_test_is_confirmed_on_real_processes() {
+    let Some(checkout) = Checkout::with_replacing_server("removes first") else { return };
+    assert_has(&checkout.run(&format!("{SEARCH} --until-failure --shrink 5m"), 1), "\n  confirmed on real processes");
+}
