@@ -7,10 +7,9 @@
 #![cfg_attr(not(all(feature = "perfetto", feature = "png")), allow(dead_code))]
 
 use std::collections::BTreeMap;
-use std::fs::File;
 
 use anyhow::{Context, Result};
-use grudge_checkers::history::{History, csv};
+use grudge_checkers::history::History;
 use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::verdict::Verdict;
 use grudge_testbed::console::exit::Failure;
@@ -280,8 +279,7 @@ impl Results {
 pub fn rewrite(folder: &RunFolder) -> Result<Results> {
     let results = Results::read(folder)?;
     let path = folder.history();
-    let file = File::open(&path).with_context(|| format!("cannot read {}", path.display()))?;
-    let (history, damage) = csv::read(file);
+    let (history, damage) = store::history::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
 
     if let Some(damage) = damage {
         tracing::warn!("{}: {damage}; the report shows the events before that", path.display());
