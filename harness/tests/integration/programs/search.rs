@@ -103,7 +103,7 @@ fn a_later_search_keeps_the_election_time_of_the_last() {
 #[ignore = "runs in `make test-long`"]
 fn a_loss_that_other_nodes_would_repair_is_found_where_it_decides_the_quorum() {
     let Some(checkout) = is_installed("pysyncobj").then(|| Checkout::new("")).flatten() else { return };
-    let line = "explore pysyncobj --set compact-after=100 --faults kill --seed 1 --runs 12 --until-failure --shrink 0s";
+    let line = "explore pysyncobj --faults kill --seed 1 --runs 12 --until-failure --shrink 0s";
     assert_has(&checkout.run(line, 1), "lost");
 }
 

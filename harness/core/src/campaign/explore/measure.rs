@@ -9,14 +9,12 @@ use grudge_linux::disk::FileCall;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
 use grudge_testbed::console::names::value_name;
-use grudge_testbed::fault::{Fault, FaultKind, Targets};
+use grudge_testbed::fault::{Fault, FaultKind};
 use grudge_testbed::finding::CheckId;
 use grudge_testbed::nemesis::episodes::cues::Cue;
-use grudge_testbed::nemesis::{FaultSelector, Step, Trigger};
+use grudge_testbed::nemesis::{Step, Trigger};
 use grudge_testbed::spec::{self, TestSpec};
 use jiff::SignedDuration;
-use rand::SeedableRng;
-use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
 use super::Exploration;
@@ -153,7 +151,7 @@ impl<'a> Survey<'a> {
         }
 
         // Simulated programs record their calls on files at no cost in time, so one restart serves both purposes.
-        let restart = crash(self.space).filter(|_| known.start.is_none() || abilities.simulates_programs());
+        let restart = self.space.crash().filter(|_| known.start.is_none() || abilities.simulates_programs());
         let restart = restart.map(|crash| Probe::Restart { crash });
         let election = self.first_election().filter(|_| known.election.is_none());
 
@@ -248,7 +246,7 @@ impl<'a> Survey<'a> {
                 let shows_files = run.timeline.iter().any(|it| matches!(it.what, What::Cue(Cue::File(..))));
                 if shows_files
                     && !self.space.abilities().simulates_programs()
-                    && let Some(crash) = crash(self.space)
+                    && let Some(crash) = self.space.crash()
                 {
                     self.probes.push(Probe::RecordedRestart { crash });
                 }
@@ -260,7 +258,10 @@ impl<'a> Survey<'a> {
             Probe::Election { deposition, attempt } => {
                 // An interruption heals the fault, too.
                 result.election = election(&run).filter(|_| !interrupt::requested());
-                if result.election.is_none() {
+
+                // A crash ends a run before it has waited.
+                if result.election.is_none() && !run.symptoms.iter().any(|it| *it.finding.check() == CheckId::Processes)
+                {
                     self.note_missed_election(&run);
                 }
 
@@ -341,21 +342,9 @@ impl<'a> Campaign for Survey<'a> {
     }
 
     fn is_over(&self) -> bool {
-        self.obstacle.is_some()
+        let has_finding = self.runs.iter().any(|run| !run.recording.symptoms.is_empty());
+        self.obstacle.is_some() || has_finding && self.settings.until_failure
     }
-}
-
-/// Returns a fault of the search that ends the process of a node, if it has one.
-fn crash(space: &SearchSpace) -> Option<Fault> {
-    let targets = if space.has_leader() { Targets::Leader } else { Targets::One };
-
-    let mut rng = ChaCha8Rng::seed_from_u64(space.base().seed);
-    let usual = FaultKind::CRASHES.into_iter().filter_map(|kind| kind.on(&targets.to_string(), &mut rng).ok());
-    let named = space.faults.iter().filter_map(|selector| match selector {
-        FaultSelector::On(fault) if fault.kind().is_crash() => Some(fault.clone()),
-        _ => None,
-    });
-    usual.chain(named).find(|fault| space.allows(fault))
 }
 
 /// Returns the seconds for which the leader was cut off, if the election of another has ended that.

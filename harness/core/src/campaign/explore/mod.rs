@@ -28,6 +28,7 @@ mod real_runs;
 mod recording;
 mod recovery;
 mod report;
+mod scouts;
 mod search;
 mod space;
 mod summary;

@@ -23,6 +23,7 @@ use super::measurements::MeasurementLog;
 use super::occasions::Sample;
 use super::recording::Essence;
 use super::recovery::Recovery;
+use super::scouts;
 use super::space::SearchSpace;
 use crate::campaign::suite::shard::Shard;
 use crate::lab::Abilities;
@@ -104,8 +105,8 @@ pub(super) struct Planner {
     shard: Shard,
     /// The limit for the length of a run.
     longest: Duration,
-    /// Tests that failed in earlier searches, and have not been run again.
-    failures: Vec<TestSpec>,
+    /// The tests that come before all others, the first one last: those that failed in earlier searches, and the scouts.
+    prepared: Vec<TestSpec>,
     rng: ChaCha8Rng,
 }
 
@@ -133,14 +134,20 @@ impl Planner {
         let crashes = if has_tour { space.crashes_at_calls() } else { Vec::new() };
         let has_quorums = space.system.roles.is_empty() && space.fewest_nodes() >= 3 && space.fewest_nodes() % 2 == 1;
 
+        let mut rng = ChaCha8Rng::seed_from_u64(space.base().seed);
+        let has_scouts = !crashes.is_empty() && !without.contains(&Mechanism::Settings);
+        let mut prepared = if has_scouts { scouts::draw(&space, &mut rng) } else { Vec::new() };
+
         let failures = corpus.failures.iter().rev().filter(|test| test.fits(&space));
+        prepared.extend(failures.map(|test| test.to_spec(&space)));
+
         Planner {
-            failures: failures.map(|test| test.to_spec(&space)).collect(),
+            prepared,
             tour: CrashTour::new(crashes, has_quorums, shard, corpus.crash_points.clone()),
             since_tour: TESTS_BETWEEN_LATER_LEGS,
             shard,
             longest: space.given_time().unwrap_or(longest),
-            rng: ChaCha8Rng::seed_from_u64(space.base().seed),
+            rng,
             without: without.to_vec(),
             space,
             log,
@@ -201,7 +208,7 @@ impl Planner {
     }
 
     pub(super) fn next(&mut self) -> Plan {
-        if let Some(spec) = self.failures.pop() {
+        if let Some(spec) = self.prepared.pop() {
             return Plan { spec, visits: Vec::new() };
         }
 

@@ -16,8 +16,8 @@ use grudge_testbed::system::{LeaderDiscovery, MEMBER_ACTION, ParameterValue, Pro
 use grudge_workloads::registry;
 use grudge_workloads::workload::Demand;
 use jiff::SignedDuration;
-use rand::RngExt;
 use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
@@ -316,6 +316,19 @@ impl SearchSpace {
     /// Returns true for the fault that holds a call before such a crash.
     pub(super) fn stalls_before_crash(&self, fault: &Fault) -> bool {
         fault.kind() == FaultKind::Stall && !self.crashes_at_calls().is_empty()
+    }
+
+    /// Returns a fault of the search that ends the process of a node, if it has one.
+    pub(super) fn crash(&self) -> Option<Fault> {
+        let targets = if self.has_leader() { Targets::Leader } else { Targets::One };
+
+        let mut rng = ChaCha8Rng::seed_from_u64(self.base().seed);
+        let usual = FaultKind::CRASHES.into_iter().filter_map(|kind| kind.on(&targets.to_string(), &mut rng).ok());
+        let named = self.faults.iter().filter_map(|selector| match selector {
+            FaultSelector::On(fault) if fault.kind().is_crash() => Some(fault.clone()),
+            _ => None,
+        });
+        usual.chain(named).find(|fault| self.allows(fault))
     }
 
     /// Returns a fault of the search that makes the other nodes replace their leader, if it has one.

@@ -1,0 +1,36 @@
+//! The first tests of a search of programs, which look for the calls on files that only another setting brings about.
+//!
+//! Such a search may end before chance has combined a parameter's value with enough undisturbed work.
+
+use std::time::Duration;
+
+use grudge_testbed::nemesis::{Step, Trigger};
+use grudge_testbed::spec::TestSpec;
+use jiff::SignedDuration;
+use rand::seq::IteratorRandom;
+use rand_chacha::ChaCha8Rng;
+
+use super::space::SearchSpace;
+
+/// The most of these tests. Further values are left to chance, and to later searches.
+const MAX_SCOUTS: usize = 6;
+const LENGTH: Duration = Duration::from_secs(12);
+
+/// Returns a plain test for each value of a parameter. Most of it is calm, and then one node is restarted.
+pub(super) fn draw(space: &SearchSpace, rng: &mut ChaCha8Rng) -> Vec<TestSpec> {
+    let Some(crash) = space.crash() else { return Vec::new() };
+
+    let length = space.given_time().unwrap_or(LENGTH);
+    let script = vec![Step::new(Trigger::Calm(length * 3 / 4), crash, length / 20)];
+    let time = SignedDuration::try_from(length).unwrap_or_default();
+    let plain = TestSpec { time, script, record_files: true, ..space.plain_test() };
+
+    let settings = space.parameters.iter().flat_map(|(name, values)| values.iter().map(move |value| (name, value)));
+    let mut tests = Vec::new();
+    for (name, value) in settings.sample(rng, MAX_SCOUTS) {
+        let mut test = plain.clone();
+        test.parameters.insert(name.clone(), value.clone());
+        tests.push(test);
+    }
+    tests
+}
