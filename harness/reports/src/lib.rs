@@ -7,9 +7,10 @@
 #![cfg_attr(not(all(feature = "perfetto", feature = "png")), allow(dead_code))]
 
 use std::collections::BTreeMap;
+use std::fs::File;
 
 use anyhow::{Context, Result};
-use grudge_checkers::history::History;
+use grudge_checkers::history::{History, csv};
 use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::verdict::Verdict;
 use grudge_testbed::console::exit::Failure;
@@ -279,7 +280,8 @@ impl Results {
 pub fn rewrite(folder: &RunFolder) -> Result<Results> {
     let results = Results::read(folder)?;
     let path = folder.history();
-    let (history, damage) = store::history::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
+    let file = File::open(&path).with_context(|| format!("cannot read {}", path.display()))?;
+    let (history, damage) = csv::read(file);
 
     if let Some(damage) = damage {
         tracing::warn!("{}: {damage}; the report shows the events before that", path.display());

@@ -4,7 +4,6 @@ pub mod bundled;
 pub mod compression;
 pub mod exchanges;
 pub mod file_calls;
-pub mod history;
 pub mod json;
 pub mod lanes;
 pub mod messages;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
-use grudge_checkers::history::csv::Writer;
+use grudge_checkers::history::csv::{self, Writer};
 use grudge_checkers::history::{Event, History, Kind, Process};
 use grudge_testbed::store;
 use grudge_testbed::system::SecretMask;
@@ -131,7 +131,8 @@ impl HistoryWriter for HistoryFile {
 /// The file was changed.
 pub(crate) fn read(path: &Path) -> Result<History> {
     let path_text = path.display();
-    match store::history::read(path).with_context(|| format!("cannot read the history {path_text}"))? {
+    let file = File::open(path).with_context(|| format!("cannot read the history {path_text}"))?;
+    match csv::read(file) {
         (history, None) => Ok(history),
         (_, Some(damage)) => Err(anyhow!("the history {path_text} was changed while it was read: {damage}")),
     }
