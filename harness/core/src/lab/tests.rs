@@ -1,8 +1,8 @@
 //! The order in which the simulator runs and absorbs tests. Clusters are tested through the commands that use them.
 
-use grudge_testbed::console::stop;
 use std::time::Duration;
 
+use grudge_testbed::console::stop;
 use jiff::SignedDuration;
 
 use super::*;

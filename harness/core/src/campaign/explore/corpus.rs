@@ -163,15 +163,9 @@ impl Corpus {
     fn merge(&mut self, other: Corpus) {
         self.runs = self.runs.max(other.runs);
         self.turns = self.turns.max(other.turns);
-        for (feature, runs) in other.features {
-            let own = self.features.entry(feature).or_default();
-            *own = runs.max(*own);
-        }
+        keep_higher_counts(&mut self.features, other.features);
+        keep_higher_counts(&mut self.crash_points, other.crash_points);
 
-        for (point, attempts) in other.crash_points {
-            let own = self.crash_points.entry(point).or_default();
-            *own = attempts.max(*own);
-        }
         for (world, kept) in other.measured {
             self.measured.entry(world).or_insert(kept);
         }
@@ -279,6 +273,13 @@ impl Corpus {
         let with_runs = |count: u64| self.features.values().filter(|runs| **runs == count).count() as u64;
         let once = with_runs(1);
         once * once.saturating_sub(1) / (2 * (with_runs(2) + 1))
+    }
+}
+
+fn keep_higher_counts<K: Ord, Count: Copy + Ord>(own: &mut BTreeMap<K, Count>, other: BTreeMap<K, Count>) {
+    for (key, count) in other {
+        let kept = own.entry(key).or_insert(count);
+        *kept = count.max(*kept);
     }
 }
 

@@ -166,8 +166,12 @@ impl Planner {
 
     /// Corrects the system's times by those of a run. Where runs are cheap, enough of them have measured it.
     pub(super) fn correct_times(&mut self, recoveries: &[Recovery]) {
+        if self.space.abilities().is_cheap {
+            return;
+        }
+
         let deposition = self.space.deposition();
-        for recovery in recoveries.iter().filter(|_| !self.space.abilities().is_cheap) {
+        for recovery in recoveries {
             self.log.add(recovery.measurements(deposition.as_ref()));
         }
     }

@@ -97,12 +97,14 @@ fn every_step_of_a_crash_point_is_valid() {
 
 #[test]
 fn a_crash_point_follows_the_restart_that_leads_to_its_call() {
+    let rename = Cue::File(FileCall::Rename, "snapshot".to_owned());
     for seed in 0..100 {
         let steps = crash_at_rename(false, Occasion::Restart, Victim::FirstToCall, seed);
 
         let [restart, crash] = &steps[..] else { panic!("seed {seed}: {steps:?}") };
         assert!(restart.fault.kind().about().keeps_down, "seed {seed}: {restart}");
-        assert!(crash.fault.is_at_trigger() && matches!(crash.when, Trigger::File(_)), "seed {seed}: {crash}");
+        assert!(crash.fault.is_at_trigger() && Cue::of(&crash.when).as_ref() == Some(&rename), "seed {seed}: {crash}");
+        assert_eq!(crash.check(BackendKind::Processes, None, &["n1".to_owned()]), Ok(()), "seed {seed}");
     }
 }
 
