@@ -16,7 +16,7 @@ pub const MAX_ADDRESSES: usize = 8;
 
 /// The id of a member. Unlike the number of a node it is never given out twice, so a member that has replaced another
 /// is not taken for it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MemberId(pub u64);
 
 impl MemberId {
@@ -116,7 +116,8 @@ impl Roster {
 
     /// Iterates over the voters, each with its node.
     pub fn voters(&self) -> impl Iterator<Item = (MemberId, NodeId)> {
-        self.started().filter(|(id, _)| self.is_voter(*id))
+        let voters = self.seats.iter().filter(|(_, seat)| seat.suffrage == Suffrage::Voter);
+        voters.filter_map(|(id, seat)| Some((*id, seat.holder?.node)))
     }
 
     /// Returns true if this member votes.

@@ -95,6 +95,9 @@ impl Raft {
     /// Replies to the reads of the current round, if a majority has sent it back.
     pub(super) fn finish_read_round(&mut self) {
         let RoleState::Leader(leadership) = &self.state else { return };
+        if leadership.reads.in_flight.is_none() {
+            return;
+        }
 
         // A member that sends the round back was still in this term after the reads arrived. If a majority was, no
         // later leader had been elected by then.

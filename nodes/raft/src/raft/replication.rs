@@ -449,6 +449,11 @@ impl Raft {
         let first_index = leadership.first_index;
         let before = self.commit;
 
+        // Most replies answer a heartbeat, or come after those of a majority.
+        if before == self.log.last().index {
+            return;
+        }
+
         // Only durable copies count, the leader's too (dissertation §10.2.1). Planted bug raft-no-fsync: the leader
         // counts itself before its write is durable.
         let own = if self.has_bug(Bug::RaftNoFsync) { self.log.last().index } else { self.disk.durable() };
