@@ -198,6 +198,9 @@ impl Cluster {
         // All are ended before any proof is awaited, since a node may need the others to accept clients.
         let all = self.state.lock().await.faults().ids();
         let mut ends = join_all(all.into_iter().rev().map(|id| self.end_fault(id))).await;
+        if let Some(router) = &self.observer.router {
+            router.deliver_all();
+        }
 
         let decided = Instant::now();
         let restarted = self.restart_exited_nodes(&mut *self.state.lock().await).await;

@@ -9,6 +9,7 @@ use grudge_linux::disk::DiskDefects;
 use grudge_linux::net::{LinkConditions, Links};
 
 use super::ClockChange;
+use crate::cluster::maelstrom::MessageRule;
 
 /// The packet faults of each directed link.
 pub(crate) type Treatments = BTreeMap<(usize, usize), LinkConditions>;
@@ -46,4 +47,6 @@ pub struct WrongClocks {
 pub struct LinkFaults {
     pub cut: Links,
     pub packets: Treatments,
+    /// Of those that fit a message, the first applies.
+    pub messages: Vec<MessageRule>,
 }

@@ -316,9 +316,12 @@ impl FaultExecutor {
             (Ok(_), Phase::Start) => self.report.in_force += 1,
             (Ok(_), Phase::Stop) => {}
             (Err(FaultError::Inapplicable(_)), Phase::Start) if measured.acted.is_none() => {}
-            // A random fault that has waited in vain for a message or a call has done nothing, like a fault without a target.
-            (Err(FaultError::Inapplicable(_)), Phase::Start)
-                if measured.kind.about().may_wait_in_vain && !self.scheduler.is_scripted() => {}
+            // A fault that has waited in vain for a message or a call has done nothing, like a fault without a target.
+            (Err(error @ FaultError::Inapplicable(_)), Phase::Start) if measured.kind.about().may_wait_in_vain => {
+                if self.scheduler.is_scripted() {
+                    self.report.unproven.push(error.to_string());
+                }
+            }
             (Err(error), phase) => {
                 tracing::warn!("{phase}-{}: {error}", measured.kind);
                 self.report.add_unproven(error);

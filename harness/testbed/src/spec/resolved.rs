@@ -7,7 +7,7 @@ use grudge_workloads::workload::Workload;
 
 use super::{TestSpec, to_std};
 use crate::console::exit::Failure;
-use crate::fault::{self, BackendKind};
+use crate::fault::{self, BackendKind, Fault};
 use crate::nemesis::episodes::Outline;
 use crate::nemesis::{FaultGenerator, FaultScheduler, FaultSelector, LeaderDiscovery};
 use crate::system::{Release, System, SystemError, own_fault};
@@ -118,7 +118,7 @@ impl ResolvedTest<'_> {
             _ => {}
         }
 
-        self.check_declared().map_err(Failure::BadArguments)?;
+        self.check_declared(backend).map_err(Failure::BadArguments)?;
 
         for step in &spec.script {
             let unknown = step.fault.client_numbers().iter().find(|client| **client >= spec.concurrency);
@@ -133,7 +133,7 @@ impl ResolvedTest<'_> {
     }
 
     /// Checks that the system declares the roles, actions and releases that its faults need.
-    fn check_declared(&self) -> Result<(), String> {
+    fn check_declared(&self, backend: BackendKind) -> Result<(), String> {
         let ResolvedTest { spec, system } = self;
         let roles = system.named_roles(spec.nodes);
         let names: Vec<&str> =
@@ -141,7 +141,10 @@ impl ResolvedTest<'_> {
 
         let drawn = spec.faults.iter().map(FaultSelector::example);
         for fault in drawn.chain(spec.script.iter().map(|step| step.fault.clone())) {
-            fault.check_system(system)?;
+            // The simulator of state machines knows the types of any system's messages.
+            if !(backend == BackendKind::Simulation && matches!(fault, Fault::Messages(_))) {
+                fault.check_system(system)?;
+            }
 
             if let Some(role) = fault.role().filter(|role| !names.contains(role)) {
                 let known = if names.is_empty() { "no node has one".to_owned() } else { names.join(", ") };

@@ -259,7 +259,7 @@ impl Journal {
 }
 
 /// Reads the messages of a run; there are none if it has no such file.
-pub fn read(run: &Path) -> impl Iterator<Item = MessageRecord> {
+pub fn read(run: &Path) -> impl Iterator<Item = MessageRecord> + use<> {
     let lines = File::open(run.join(FILE_NAME)).into_iter().flat_map(|file| BufReader::new(file).split(b'\n'));
     lines.map_while(Result::ok).filter_map(|line| serde_json::from_slice(&line).ok())
 }

@@ -64,6 +64,22 @@ impl MaelstromRun {
     }
 }
 
+#[test]
+#[ignore = "runs in `make test-long`"]
+fn a_search_finds_the_type_of_messages_that_must_not_be_lost() {
+    let Some(_turn) = turn("a Maelstrom node") else { return };
+    let store = tempfile::tempdir().expect("a temporary folder");
+    let line = "maelstrom explore -w broadcast --node-count 2 --rate 10 --nemesis messages:drop --seed 1 --until-failure \
+                --budget 2m --json";
+
+    let output =
+        command(store.path(), line).args(["--bin", NODE, "gossip", "broadcast"]).output().expect("it was built");
+    assert_eq!(output.status.code(), Some(1), "{}", printed(&output));
+
+    let report: Value = serde_json::from_slice(&output.stdout).expect("it prints its report");
+    assert_eq!(report["message-faults"]["tried"], serde_json::json!(["`gossip` is lost"]));
+}
+
 macro_rules! workloads {
     ($($test:ident: $workload:literal by $check:literal,)*) => {$(
         #[test]
@@ -118,6 +134,23 @@ fn messages_are_dropped_by_their_type() {
     let journal = run.file("messages.jsonl");
     let mut dropped = journal.lines().filter(|line| line.contains(r#""fate":"dropped""#)).peekable();
     assert!(dropped.peek().is_some() && dropped.all(|line| line.contains(r#""type":"gossip""#)));
+}
+
+#[test]
+fn a_message_that_is_still_late_at_the_end_is_not_taken_for_lost() {
+    let Some(_turn) = turn("a Maelstrom node") else { return };
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let system = format!(
+        "name = 'once'\nprotocol = 'maelstrom'\nworkload = 'broadcast'\nclient-port = 7000\n\
+         command = ['{NODE}', 'gossip', 'broadcast']"
+    );
+    let test = "system = 'once.toml'\nnodes = 2\nrate = 20.0\ntime = '2s'\nrecovery = '3s'\nseed = 1\n[[script]]\n\
+                when = { at = '0s' }\nfault.messages = { effect = 'delay', type = 'gossip', by = '50s' }\nhold = '1500ms'";
+    fs::write(folder.path().join("once.toml"), system).expect("it is written");
+    fs::write(folder.path().join("late.toml"), test).expect("it is written");
+
+    let output = command(folder.path(), "test late.toml").output().expect("the binary was built");
+    assert!(output.status.success(), "{}", printed(&output));
 }
 
 #[test]

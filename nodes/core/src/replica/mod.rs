@@ -25,6 +25,7 @@ pub mod history_limit;
 pub mod info;
 mod message_name;
 pub mod owner;
+mod persistent_state;
 pub mod replicated_log;
 pub mod request_id;
 pub mod roster;
@@ -38,6 +39,7 @@ use serde::{Deserialize, Serialize};
 use crate::replica::failpoint::Failpoint;
 pub use durable::{Checkpoint, Pieces, Recovered};
 pub use message_name::variant_name;
+pub use persistent_state::PersistentState;
 
 /// Time since the driver started the replica. Monotonic; in the simulator it may start at any value.
 pub type Time = Duration;
@@ -152,22 +154,32 @@ pub enum ReplicaEvent {
     Reached(Failpoint),
 }
 
+/// The fewest entries between two regular reports of a state.
+const MIN_STATE_INTERVAL: u64 = 16;
+
 impl ReplicaEvent {
     /// Returns the report of a state of about `size` bytes, if one is due at this position.
     ///
     /// A larger state is reported more seldom, so that the cost for each entry stays the same. The intervals are powers
     /// of two, so replicas that estimate different sizes still have positions in common.
     pub fn state_if_due(position: u64, size: usize, digest: impl FnOnce() -> u64) -> Option<ReplicaEvent> {
-        const MIN_INTERVAL: u64 = 16;
         const BYTES_PER_ENTRY: u64 = 256;
-        // Encoding more would delay the heartbeats.
-        const MAX_SIZE: usize = 4 << 20;
 
-        let interval = (size as u64 / BYTES_PER_ENTRY).next_power_of_two().max(MIN_INTERVAL);
-        (size <= MAX_SIZE && position % interval == 1).then(|| ReplicaEvent::State { position, digest: digest() })
+        let interval = (size as u64 / BYTES_PER_ENTRY).next_power_of_two().max(MIN_STATE_INTERVAL);
+        if position % interval == 2 { ReplicaEvent::state(position, size, digest) } else { None }
     }
 
-    /// Does the same for a state that does not know its size. `size` holds that of its last encoding.
+    /// Returns the report of a state of about `size` bytes, unless that is too costly.
+    pub(crate) fn state(position: u64, size: usize, digest: impl FnOnce() -> u64) -> Option<ReplicaEvent> {
+        // Reading more would delay the heartbeats.
+        const MAX_SIZE: usize = 4 << 20;
+
+        // Earlier releases report these positions with another kind of digest, and may be in the same cluster.
+        let is_reserved = position % MIN_STATE_INTERVAL == 1;
+        (size <= MAX_SIZE && !is_reserved).then(|| ReplicaEvent::State { position, digest: digest() })
+    }
+
+    /// Does what [`ReplicaEvent::state_if_due`] does for a state that does not know its size. `size` holds that of its last encoding.
     pub fn encoded_state_if_due(position: u64, size: &mut usize, state: &impl Serialize) -> Option<ReplicaEvent> {
         ReplicaEvent::state_if_due(position, *size, || {
             let bytes = encoding::encode(state);
@@ -259,6 +271,11 @@ pub trait Replica: Sized + Debug + Send + 'static {
 
     /// Returns the latest time for the next [`Input::Tick`].
     fn wake(&self) -> Time;
+
+    /// Returns what a restart must bring back once all writes so far are durable. The simulator checks that.
+    fn persistent_state(&self) -> PersistentState {
+        PersistentState::default()
+    }
 
     /// Checks the invariants that a single replica can check. Drivers call it after each step.
     ///

@@ -183,6 +183,11 @@ pub trait ReplicatedLog: Debug + Send + Sized + 'static {
     /// Appends the effects of all calls since the last drain to `out`, in order.
     fn drain(&mut self, out: &mut Vec<LogEffect<Self::Message, Self::Record>>);
 
+    /// See [`Replica::persistent_state`](crate::replica::Replica::persistent_state).
+    fn persistent_state(&self) -> super::PersistentState {
+        super::PersistentState::default()
+    }
+
     /// Checks the invariants of a single member.
     ///
     /// # Errors

@@ -30,13 +30,13 @@ const WINDOW: usize = 1024;
 
 /// The applied requests. The network may duplicate a proposal on its way to the leader: then the log contains it twice,
 /// and the second one is skipped.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AppliedRequests {
     newest: BTreeMap<NodeId, IncarnationRequests>,
 }
 
 /// The applied requests of the newest incarnation of a replica.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct IncarnationRequests {
     life: u64,
     /// All requests up to this one were applied or never will be.

@@ -13,7 +13,7 @@ use grudge_nodes_core::replica::Time;
 use serde::{Deserialize, Serialize};
 
 /// The replicated data of a lease.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct ReplicatedLease {
     /// Seconds to live.
     pub(crate) ttl: i64,
@@ -21,7 +21,7 @@ pub(crate) struct ReplicatedLease {
 }
 
 /// All leases.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Leases {
     leases: BTreeMap<i64, ReplicatedLease>,
 }

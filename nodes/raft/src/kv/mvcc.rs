@@ -3,6 +3,7 @@
 //! The revision of a change consists of the number of its transaction and its position in it. Compaction and watches
 //! use the index of changes by revision.
 
+use std::hash::{Hash, Hasher};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -25,7 +26,7 @@ pub(super) const VERSION_OVERHEAD: usize = 160;
 const SHORT_KEY: usize = 20;
 
 /// The number of a transaction, and the position of a change in it, from 0.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Revision {
     /// The number of the transaction, which is the revision that clients see.
     pub main: i64,
@@ -33,14 +34,14 @@ pub struct Revision {
     pub sub: i64,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct KeyVersion {
     at: Revision,
     /// The value and its metadata; none for a deletion.
     live: Option<LiveValue>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LiveValue {
     value: Bytes,
     create_revision: i64,
@@ -144,6 +145,24 @@ impl Default for Mvcc {
     /// An empty store at revision 1, as in etcd.
     fn default() -> Self {
         Mvcc { revision: 1, compacted: 0, keys: SharedMap::new(), changes: SharedMap::new(), bytes: 0, purging: false }
+    }
+}
+
+/// Leaves out what depends on how far the purge has come, since replicas differ in that.
+impl Hash for Mvcc {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        let Mvcc { revision, compacted, keys, changes: _, bytes: _, purging: _ } = self;
+        (revision, compacted).hash(hasher);
+
+        for (key, versions) in keys {
+            for version in &versions[superseded(versions, *compacted)..] {
+                (key, version).hash(hasher);
+            }
+        }
+
+        for change in self.changes_from(*compacted) {
+            change.hash(hasher);
+        }
     }
 }
 

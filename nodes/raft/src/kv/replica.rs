@@ -7,13 +7,12 @@ mod leases;
 use std::collections::BTreeMap;
 
 use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::encoding::digest;
 use grudge_nodes_core::replica::replicated_log::{Entry, Index, LogEffect, Position, ReplicatedLog, Term};
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::replica::roster::MemberId;
-use grudge_nodes_core::replica::{self, ClientId, Input, NodeId, ReplicaEvent, Time, variant_name};
+use grudge_nodes_core::replica::{self, ClientId, Input, NodeId, PersistentState, ReplicaEvent, Time, variant_name};
 use grudge_nodes_core::storage::log_growth::LogGrowth;
-use grudge_nodes_core::storage::snapshot::{SnapshotState, Snapshots, encode_head};
+use grudge_nodes_core::storage::snapshot::{Snapshots, report_if_due};
 use grudge_nodes_core::storage::wal::Recovered;
 
 use self::admin::Administration;
@@ -262,7 +261,10 @@ impl<L: ReplicatedLog> KvReplica<L> {
             match effect {
                 LogEffect::Send { to, message } => out.push(KvOutput::Send { to, message: KvMessage::Log(message) }),
                 LogEffect::Persist(records) => out.push(KvOutput::Persist(records)),
-                LogEffect::Rewrite(records) => out.push(KvOutput::Rewrite(self.snapshots.checkpoint(records))),
+                LogEffect::Rewrite(records) => {
+                    out.extend(self.snapshots.report().map(KvOutput::Event));
+                    out.push(KvOutput::Rewrite(self.snapshots.checkpoint(records)));
+                }
                 LogEffect::Event(event) => out.push(KvOutput::Event(event)),
                 LogEffect::Apply(entry) => self.apply(now, &entry, out),
                 LogEffect::Restore(snapshot) => self.restore(snapshot.last, out),
@@ -286,10 +288,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
             self.fail_proposals_before(entry.at.term, Error::LeaderChanged, out);
         }
 
-        let state_digest = || digest(&encode_head(&self.state, usize::MAX).0);
-        out.extend(
-            ReplicaEvent::state_if_due(self.applied.index, self.state.size(), state_digest).map(KvOutput::Event),
-        );
+        out.extend(report_if_due(self.applied.index, &self.state).map(KvOutput::Event));
 
         self.applied = entry.at;
         self.growth.add(&entry.data);
@@ -527,6 +526,7 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Vec<KvOutput<L>>) {
         if let Some(position) = self.restored.take() {
             out.push(KvOutput::Event(ReplicaEvent::Restored { position }));
+            out.extend(self.snapshots.report().map(KvOutput::Event));
         }
 
         match input {
@@ -559,6 +559,10 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
             self.countdown.as_ref().filter(|_| self.is_leader()).and_then(Countdown::next),
         ];
         deadlines.into_iter().flatten().fold(self.log.wake(), Time::min)
+    }
+
+    fn persistent_state(&self) -> PersistentState {
+        self.log.persistent_state()
     }
 
     fn check(&self) -> Result<(), String> {

@@ -33,7 +33,7 @@ pub(crate) enum Audience {
 }
 
 /// The replicated state.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct KvState {
     store: Mvcc,
     leases: Leases,

@@ -51,7 +51,7 @@ use grudge_nodes_core::replica::replicated_log::{
 };
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::replica::roster::{ChangeRefusal, MemberChange, MemberId, Roster};
-use grudge_nodes_core::replica::{NodeId, ReplicaEvent, Time, variant_name};
+use grudge_nodes_core::replica::{NodeId, PersistentState, ReplicaEvent, Time, variant_name};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -334,6 +334,18 @@ impl ReplicatedLog for Raft {
         }
 
         out.append(&mut self.output.after_write);
+    }
+
+    fn persistent_state(&self) -> PersistentState {
+        // The term, the vote and the log (Fig. 2), and the members, which are a part of the log (§6).
+        let last = self.log.last();
+        PersistentState::default()
+            .with("term", self.term)
+            .with("vote", self.vote.map(|node| node.0))
+            .with("last entry", last)
+            .with("log's digest", self.log.chain_at(last.index))
+            .with("id", self.member())
+            .with("list of members", self.log.rosters.latest())
     }
 
     fn check(&self) -> Result<(), String> {

@@ -81,7 +81,7 @@ pub use message::ZabMessage;
 
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::failpoint::Failpoint;
-use grudge_nodes_core::replica::{NodeId, Time};
+use grudge_nodes_core::replica::{NodeId, PersistentState, Time};
 
 use self::core::{PeerCore, StepDown, step_down};
 use self::election::Election;
@@ -492,6 +492,17 @@ impl Zab {
             self.core.rewrite(out);
             out.push(ZabEffect::Reached(Failpoint::ZabSnapshotTaken));
         }
+    }
+
+    /// Returns the epochs and the history, which a peer keeps on stable storage, and the members in that history.
+    pub(crate) fn persistent_state(&self) -> PersistentState {
+        let log = &self.core.log;
+        PersistentState::default()
+            .with("accepted epoch", log.accepted_epoch)
+            .with("current epoch", log.current_epoch)
+            .with("last zxid", format_args!("{}", log.last()))
+            .with("configuration", format_args!("{}", log.latest().version))
+            .with("committed configuration", format_args!("{}", log.settled().version))
     }
 
     /// Checks the invariants of a single peer.

@@ -18,7 +18,7 @@ const NODE_OVERHEAD: usize = 160;
 
 /// The event that ends a node, unless it is deleted before. The first two are encoded as an optional session, which
 /// earlier formats have in this place.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Lifetime {
     Persistent,
     Ephemeral(SessionId),
@@ -33,7 +33,7 @@ impl Lifetime {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Znode {
     pub data: Option<Bytes>,
     pub acl: Arc<[Acl]>,
@@ -104,7 +104,7 @@ impl Znode {
 }
 
 /// All nodes. Each but the root has its parent here.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Znodes {
     /// The nodes of each depth, so that the children of a node are a range. A short path lies in its entry of the map,
     /// so that a search follows no pointers to compare.

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use grudge_nodes_core::replica::encoding::digest;
-use grudge_nodes_core::replica::{Input, NodeId, Output, Replica, ReplicaEvent, Time, variant_name};
-use grudge_nodes_core::storage::snapshot::{PIECE_BYTES, Snapshots, TransferEffect, TransferMessage};
+use grudge_nodes_core::replica::{Input, NodeId, Output, PersistentState, Replica, ReplicaEvent, Time, variant_name};
+use grudge_nodes_core::storage::snapshot::{PIECE_BYTES, Snapshots, TransferEffect, TransferMessage, report_if_due};
 use grudge_nodes_core::storage::wal::Recovered;
 use serde::{Deserialize, Serialize};
 
@@ -244,16 +244,21 @@ impl ZkReplica {
         match effect {
             zab::ZabEffect::Send { to, message } => out.push(Output::Send { to, message: ZkMessage::Zab(message) }),
             zab::ZabEffect::Persist(records) => out.push(Output::Persist(records)),
-            zab::ZabEffect::Rewrite(records) => out.push(Output::Rewrite(self.snapshots.checkpoint(records))),
+
+            zab::ZabEffect::Rewrite(records) => {
+                out.extend(self.snapshots.report().map(Output::Event));
+                out.push(Output::Rewrite(self.snapshots.checkpoint(records)));
+            }
 
             zab::ZabEffect::Deliver { zxid, payload, replayed } => {
                 out.push(Output::Event(ReplicaEvent::Applied { position: zxid.0, digest: digest(&payload) }));
                 self.service.deliver(now, zxid.0 as i64, &payload, replayed, from_service);
-                out.extend(self.service.state_if_due(zxid.0).map(Output::Event));
+                out.extend(report_if_due(zxid.0, self.service.state()).map(Output::Event));
             }
 
             zab::ZabEffect::Restore { zxid, .. } => {
                 out.push(Output::Event(ReplicaEvent::Restored { position: zxid.0 }));
+                out.extend(self.snapshots.report().map(Output::Event));
                 self.service.restore(zxid.0 as i64, self.snapshots.state_at(zxid.0));
             }
 
@@ -367,6 +372,10 @@ impl Replica for ZkReplica {
 
     fn wake(&self) -> Time {
         self.snapshots.wake().unwrap_or_else(|| self.zab.wake().min(self.service.wake()))
+    }
+
+    fn persistent_state(&self) -> PersistentState {
+        self.zab.persistent_state()
     }
 
     fn check(&self) -> Result<(), String> {

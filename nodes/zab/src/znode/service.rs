@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::encoding::encode;
-use grudge_nodes_core::replica::{ClientId, ReplicaEvent, Time};
+use grudge_nodes_core::replica::{ClientId, Time};
 use grudge_nodes_core::storage::log_growth::LogGrowth;
 use grudge_nodes_core::storage::snapshot::SnapshotState;
 use rand::{RngExt, SeedableRng};
@@ -352,11 +352,6 @@ impl ZkService {
         for (client, kind, path) in self.watches.fire(change, may_see) {
             out.push(ServiceEffect::Reply { client, reply: ZkReply::Event { kind, path } });
         }
-    }
-
-    /// Returns the report of the state after the transaction with this zxid, if one is due.
-    pub(crate) fn state_if_due(&self, zxid: u64) -> Option<ReplicaEvent> {
-        ReplicaEvent::state_if_due(zxid, self.state.size(), || self.state.digest())
     }
 
     /// Returns the state for a snapshot, if one is due. Called when all committed transactions are delivered.

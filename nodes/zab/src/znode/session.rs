@@ -26,7 +26,7 @@ impl std::fmt::Display for SessionId {
 pub type Password = [u8; 16];
 
 /// The replicated data of a session.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Session {
     /// Needed to resume it over another connection.
     pub password: Password,

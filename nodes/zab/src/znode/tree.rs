@@ -46,7 +46,7 @@ pub struct Stat {
 }
 
 /// An entry of an access control list.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Acl {
     /// Bits: read 1, write 2, create 4, delete 8, admin 16.
     pub perms: i32,
@@ -84,7 +84,7 @@ pub(super) fn list_of<'a>(path: &str, node: &'a Znode) -> &'a Arc<[Acl]> {
 }
 
 /// The fields of a node before a change. They are moved here, so a multi costs the same below a node of any size.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Undo {
     Node(Option<Znode>),
     Children { creates: i32, pzxid: i64 },
@@ -93,7 +93,7 @@ enum Undo {
 }
 
 /// All znodes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Tree {
     pub(super) nodes: Znodes,
     /// The former values of nodes changed by a multi in progress, newest last.

@@ -86,7 +86,7 @@ pub(crate) struct TreeChange {
 }
 
 /// The replicated state: the tree and the sessions.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ZkState {
     pub(crate) tree: Tree,
     pub(crate) sessions: BTreeMap<SessionId, Session>,

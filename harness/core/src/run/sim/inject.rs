@@ -7,7 +7,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::FutureExt;
 use grudge_testbed::cluster::Crash;
+use grudge_testbed::cluster::maelstrom::MessageRule;
 use grudge_testbed::fault::simulation::{LinkFaults, NodeFaults, Outage};
 use grudge_testbed::fault::targets::{ClientCandidates, ClusterView, Resolved};
 use grudge_testbed::fault::{
@@ -20,7 +22,8 @@ use rand_chacha::ChaCha8Rng;
 use super::member::{Progress, Replacement};
 use super::world::World;
 
-/// A simulated cluster. Its faults take no time but for `member`, whose proofs are pending until the world has run.
+/// A simulated cluster. Its faults take no time but for `member`. Its proofs, and the first one of `messages`, are pending
+/// until the world has run.
 pub(super) struct SimCluster(Mutex<SimInjector>);
 
 impl SimCluster {
@@ -56,15 +59,14 @@ impl Backend for SimCluster {
 
     async fn begin(&self, fault: &Fault, rng: &mut ChaCha8Rng) -> Result<BegunFault, FaultError> {
         let InjectedFault { id, fault, receipt } = self.start(fault, rng).await?;
-        let proof = match self.lock().replacement_of(id) {
-            Some(replacement) => replacement.seek(Standing::Absent, receipt),
-            None => Proof::Complete(receipt),
-        };
+        let proof = self.lock().proof_of_beginning(id, receipt);
         Ok(BegunFault { id, fault, proof })
     }
 
     async fn end(&self, begun: BegunFault) -> Result<Proof, FaultError> {
-        begun.proof.receipt().await?;
+        if !begun.fault.kind().about().may_wait_in_vain {
+            begun.proof.receipt().await?;
+        }
         self.lock().end(begun.id)
     }
 
@@ -117,6 +119,8 @@ struct SimFault {
     /// With exact targets.
     fault: Fault,
     hit: Resolved,
+    /// Present for the fault `messages`.
+    rule: Option<MessageRule>,
 }
 
 impl SimFault {
@@ -187,7 +191,8 @@ impl SimInjector {
         if fault.kind() == FaultKind::Member {
             self.replacement = Some(self.plan_replacement(hit.nodes()[0])?);
         }
-        self.active.push(SimFault { id: self.last_id, fault: exact.clone(), hit: hit.clone() });
+        let rule = if let Fault::Messages(messages) = &exact { Some(messages.rule(&hit)) } else { None };
+        self.active.push(SimFault { id: self.last_id, fault: exact.clone(), hit: hit.clone(), rule });
 
         for node in hit.nodes().iter().copied() {
             self.settle(node);
@@ -195,6 +200,18 @@ impl SimInjector {
 
         self.update_links();
         Ok(InjectedFault { id: self.last_id, fault: exact, receipt })
+    }
+
+    /// Returns the proof that the fault of this number has acted. For most, that is the receipt of their injection.
+    fn proof_of_beginning(&mut self, number: u64, receipt: Receipt) -> Proof {
+        if let Some(rule) = self.active.iter().find(|active| active.id == number).and_then(|it| it.rule.as_ref()) {
+            return Proof::Pending(rule.first_hit(receipt.nodes).boxed().shared());
+        }
+
+        match self.replacement_of(number) {
+            Some(replacement) => replacement.seek(Standing::Absent, receipt),
+            None => Proof::Complete(receipt),
+        }
     }
 
     fn plan_replacement(&mut self, node: usize) -> Result<Replacement, String> {
@@ -257,13 +274,17 @@ impl SimInjector {
     fn stop(&mut self, number: u64) -> Receipt {
         let position = self.active.iter().position(|other| other.id == number);
         let position = position.expect("the scheduler stops only active faults");
-        let SimFault { hit, .. } = self.active.remove(position);
+        let SimFault { hit, rule, .. } = self.active.remove(position);
         for node in hit.nodes().iter().copied() {
             self.settle(node);
         }
 
         self.update_links();
-        self.receipt("healed", &hit)
+        let healed = self.receipt("healed", &hit);
+        match rule {
+            Some(rule) => rule.into_receipt(healed.nodes),
+            None => healed,
+        }
     }
 
     /// Gives a node the state that all active faults together want.
@@ -292,6 +313,7 @@ impl SimInjector {
         let mut wanted = LinkFaults::default();
         for active in &self.active {
             active.fault.affect_links(&active.hit, &self.names, &mut wanted);
+            wanted.messages.extend(active.rule.clone());
         }
         self.world.set_links(wanted);
     }

@@ -22,5 +22,5 @@ mod services;
 pub(super) use loopback::ReservedPorts;
 pub(super) use port::NodePipes;
 pub use router::{NetworkReport, Router};
-pub use rule::MessageEffect;
-pub(crate) use rule::{ANY_TYPE, MessageRule};
+pub(crate) use rule::ANY_TYPE;
+pub use rule::{MessageEffect, MessageRule};

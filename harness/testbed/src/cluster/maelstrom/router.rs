@@ -54,6 +54,12 @@ pub(super) struct Parcel {
     _room: OwnedSemaphorePermit,
 }
 
+/// An order for the task that holds messages back.
+enum LateOrder {
+    Hold { due: Instant, parcel: Parcel },
+    DeliverAll,
+}
+
 pub(super) type Inbox = mpsc::UnboundedSender<Parcel>;
 
 /// The network of one cluster.
@@ -85,9 +91,9 @@ struct Network {
     services: Services,
     cut: Links,
     rules: BTreeMap<u64, MessageRule>,
-    /// The types of the messages of each node, and whether any went to another node and not only to or from services.
+    /// The types of the messages of each node, and whether any went to or came from a service.
     types: Vec<BTreeMap<String, bool>>,
-    late: mpsc::UnboundedSender<(Instant, Parcel)>,
+    late: mpsc::UnboundedSender<LateOrder>,
     room: Arc<Semaphore>,
     rng: ChaCha8Rng,
     next_client: u64,
@@ -118,7 +124,7 @@ impl Router {
             unstarted.insert(node, waiting);
         }
 
-        let (late, parcels) = mpsc::unbounded_channel();
+        let (late, orders) = mpsc::unbounded_channel();
         let network = Arc::new(Mutex::new(Network {
             options,
             ids,
@@ -143,7 +149,7 @@ impl Router {
             stray_reply: None,
         }));
 
-        tasks::spawn(deliver_late(Arc::downgrade(&network), parcels));
+        tasks::spawn(deliver_late(Arc::downgrade(&network), orders));
         Some(Router(network))
     }
 
@@ -178,15 +184,21 @@ impl Router {
         self.lock().rules.remove(&number)
     }
 
+    /// Delivers all messages that are late. The last reads of a run would otherwise take them for lost.
+    pub(crate) fn deliver_all(&self) {
+        // The task that delivers late messages ends only with the run.
+        let _ = self.lock().late.send(LateOrder::DeliverAll);
+    }
+
     /// Draws one of the types of the messages of these nodes. Maelstrom's services lose nothing, so a program need not
     /// expect that, and only a delay may hit their types.
     pub(crate) fn draw_type(&self, nodes: &[usize], effect: MessageEffect, rng: &mut ChaCha8Rng) -> Option<String> {
         let network = self.lock();
-        let types = nodes.iter().flat_map(|node| &network.types[*node]);
-        let types = types.filter(|(_, is_between_nodes)| **is_between_nodes || effect == MessageEffect::Delay);
+        let is_of_services = |kind: &String| network.types.iter().any(|types| types.get(kind) == Some(&true));
+        let may_be_hit = |kind: &&String| !kind.is_empty() && (effect == MessageEffect::Delay || !is_of_services(kind));
 
-        let types: BTreeSet<&String> = types.map(|(kind, _)| kind).filter(|kind| !kind.is_empty()).collect();
-        types.into_iter().choose(rng).cloned()
+        let types: BTreeSet<&String> = nodes.iter().flat_map(|node| network.types[*node].keys()).collect();
+        types.into_iter().filter(may_be_hit).choose(rng).cloned()
     }
 
     /// Completes the journal, and reports on the run with this history.
@@ -311,7 +323,7 @@ impl Network {
             Sender::Node(_) | Sender::Client => None,
         };
         if let Some(types) = node.map(|node| &mut self.types[node]).filter(|types| types.len() < MAX_TYPES) {
-            *types.entry(parcel.kind.clone()).or_default() |= link.is_some();
+            *types.entry(parcel.kind.clone()).or_default() |= link.is_none();
         }
 
         let rule = node.and_then(|node| self.rules.values().find(|rule| rule.hit(node, &parcel.kind, link.is_some())));
@@ -362,7 +374,7 @@ impl Network {
         }
 
         // The task that delivers late messages ends only with the run.
-        let _ = self.late.send((parcel.sent + delay, parcel));
+        let _ = self.late.send(LateOrder::Hold { due: parcel.sent + delay, parcel });
     }
 
     fn deliver(&mut self, parcel: Parcel) {
@@ -418,20 +430,23 @@ impl Network {
 }
 
 /// Delivers messages at their times, and those of the same time in the order in which they were sent.
-async fn deliver_late(network: Weak<Mutex<Network>>, mut parcels: mpsc::UnboundedReceiver<(Instant, Parcel)>) {
+async fn deliver_late(network: Weak<Mutex<Network>>, mut orders: mpsc::UnboundedReceiver<LateOrder>) {
     let mut waiting: BTreeMap<(Instant, u64), Parcel> = BTreeMap::new();
     loop {
         let next = waiting.keys().next().map(|(due, _)| *due);
+        let mut delivers_all = false;
+
         tokio::select! {
-            parcel = parcels.recv() => {
-                let Some((due, parcel)) = parcel else { return };
-                waiting.insert((due, parcel.message.id), parcel);
-            }
+            order = orders.recv() => match order {
+                Some(LateOrder::Hold { due, parcel }) => drop(waiting.insert((due, parcel.message.id), parcel)),
+                Some(LateOrder::DeliverAll) => delivers_all = true,
+                None => return,
+            },
             () = tokio::time::sleep_until(next.unwrap_or_else(Instant::now).into()), if next.is_some() => {}
         }
 
         let Some(router) = network.upgrade().map(Router) else { return };
-        while let Some(entry) = waiting.first_entry().filter(|entry| entry.key().0 <= Instant::now()) {
+        while let Some(entry) = waiting.first_entry().filter(|entry| delivers_all || entry.key().0 <= Instant::now()) {
             router.lock().deliver(entry.remove());
         }
     }

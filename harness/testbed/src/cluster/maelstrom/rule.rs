@@ -1,4 +1,4 @@
-//! Rules by which the router mistreats some messages.
+//! Rules by which the router, or the simulator of state machines, mistreats some messages.
 
 use std::time::Duration;
 
@@ -21,7 +21,8 @@ pub enum MessageEffect {
     Duplicate,
 }
 
-pub(crate) struct MessageRule {
+#[derive(Clone)]
+pub struct MessageRule {
     /// The nodes whose messages it hits, and to which those of services are hit.
     pub nodes: Vec<usize>,
     pub kind: String,
@@ -36,7 +37,7 @@ pub(crate) struct MessageRule {
 
 impl MessageRule {
     /// Returns true if it hits a message of this type and node, and counts that.
-    pub(super) fn hit(&self, node: usize, kind: &str, is_between_nodes: bool) -> bool {
+    pub fn hit(&self, node: usize, kind: &str, is_between_nodes: bool) -> bool {
         let fits = self.nodes.contains(&node) && (self.kind == kind || (self.kind == ANY_TYPE && is_between_nodes));
         fits && self.hits.send_if_modified(|hits| {
             let is_left = *hits < self.limit;

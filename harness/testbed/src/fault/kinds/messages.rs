@@ -1,4 +1,4 @@
-//! Faults of single messages, chosen by their type. Only the messages of Maelstrom's nodes have one that is known.
+//! Faults of single messages, chosen by their type. That is known for Maelstrom's nodes and for state machines.
 
 use std::fmt;
 
@@ -43,6 +43,9 @@ pub struct MessageFault {
     pub by: SignedDuration,
 }
 
+const NO_TYPES: &str =
+    "only the messages of Maelstrom's nodes and of simulated state machines have types; use the fault `packets`";
+
 fn all() -> Targets {
     Targets::All
 }
@@ -53,12 +56,13 @@ fn default_delay() -> SignedDuration {
 
 impl Definition for MessageFault {
     const ABOUT: &'static About = &About {
+        simulated: Some("hit messages of"),
         may_wait_in_vain: true,
         must_be_named: true,
         hits_dead_nodes: true,
         ..About::new(
             "messages",
-            "Drop, delay or duplicate the messages of one type (only of Maelstrom's nodes)",
+            "Drop, delay or duplicate the messages of one type (of Maelstrom's nodes, and of simulated state machines)",
             (150, 110, 40),
         )
     };
@@ -117,7 +121,7 @@ impl Definition for MessageFault {
     fn check_system(&self, system: &System) -> Result<(), String> {
         match system.is_maelstrom() {
             true => Ok(()),
-            false => Err("only the messages of Maelstrom's nodes have types; use the fault `packets`".to_owned()),
+            false => Err(NO_TYPES.to_owned()),
         }
     }
 
@@ -134,32 +138,52 @@ impl Definition for MessageFault {
     }
 
     async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {
-        let Some((router, kind)) = site.cluster.observer.router.clone().zip(self.kind.clone()) else {
+        let Some(router) = site.cluster.observer.router.clone().filter(|_| self.kind.is_some()) else {
             return Injection::refused("these nodes have sent no message to another node yet");
         };
 
-        let (hits, mut counted) = watch::channel(0);
-        let rule = MessageRule {
-            nodes: hit.nodes().to_vec(),
-            kind: kind.clone(),
-            effect: self.effect,
-            delay: self.by.unsigned_abs(),
-            limit: self.count.unwrap_or(u64::MAX),
-            hits,
-        };
-        router.add_rule(site.id, rule);
-
-        // It counts from the first message that it hits.
+        let rule = self.rule(hit);
         let names = site.state.names_of(hit.nodes());
-        Injection::pending(ActiveRule { router, number: site.id, names: names.clone() }, async move {
+        let first_hit = rule.first_hit(names.clone());
+
+        router.add_rule(site.id, rule);
+        Injection::pending(ActiveRule { router, number: site.id, names }, first_hit)
+    }
+}
+
+impl MessageRule {
+    /// Returns the receipt of the first message that it hits. That fails if the rule and its clones are dropped before.
+    pub fn first_hit(&self, names: Vec<String>) -> impl Future<Output = Result<Receipt, FaultError>> + use<> {
+        let kind = self.kind.clone();
+        let mut hits = self.hits.subscribe();
+
+        async move {
             let unused = FaultError::Inapplicable(format!("no message of type `{kind}` was sent meanwhile"));
-            let hit = *counted.wait_for(|hits| *hits > 0).await.map_err(|_| unused)?;
+            let hit = *hits.wait_for(|hits| *hits > 0).await.map_err(|_| unused)?;
             Ok(Receipt::new(names, Evidence::Messages { kind, hit }))
-        })
+        }
+    }
+
+    /// Returns the receipt of all that it has hit.
+    pub fn into_receipt(self, names: Vec<String>) -> Receipt {
+        let hit = *self.hits.borrow();
+        Receipt::new(names, Evidence::Messages { kind: self.kind, hit })
     }
 }
 
 impl MessageFault {
+    /// Returns its rule for these targets. Without a type, that hits all messages between nodes.
+    pub fn rule(&self, hit: &Resolved) -> MessageRule {
+        MessageRule {
+            nodes: hit.nodes().to_vec(),
+            kind: self.kind.clone().unwrap_or_else(|| ANY_TYPE.to_owned()),
+            effect: self.effect,
+            delay: self.by.unsigned_abs(),
+            limit: self.count.unwrap_or(u64::MAX),
+            hits: watch::Sender::new(0),
+        }
+    }
+
     /// Gives it a type if it has none, so that a replay hits the same messages.
     pub(in crate::fault) fn choose_type(&mut self, router: &Router, nodes: &[usize], rng: &mut ChaCha8Rng) {
         if self.kind.is_none() {
@@ -178,9 +202,8 @@ struct ActiveRule {
 #[async_trait]
 impl ActiveFault for ActiveRule {
     async fn recover(self: Box<Self>, _: &Cluster, _: &mut ClusterState) -> Result<Recovery, FaultError> {
-        let MessageRule { kind, hits, .. } = self.router.remove_rule(self.number).expect("a fault ends once");
-        let hit = *hits.borrow();
-        Ok(Receipt::new(self.names, Evidence::Messages { kind, hit }).into())
+        let rule = self.router.remove_rule(self.number).expect("a fault ends once");
+        Ok(rule.into_receipt(self.names).into())
     }
 
     fn may_end_unmeasured(&self) -> bool {

@@ -62,7 +62,7 @@ pub use chaos::{Chaos, Crash};
 pub use client::{Arrival, ConnectionEvent, LocalReply};
 pub use clock::{ClockId, Jump};
 pub use disk::DiskFaults;
-pub use network::DirectedLink;
+pub use network::{DirectedLink, MessageFilter, Mistreatment};
 pub use options::{DurationRange, OnViolation, Packets, ProcessorCost, SimOptions, Transport};
 pub use seeds::{expect_violation, for_each_seed};
 pub use violation::{Violation, ViolationKind};

@@ -22,6 +22,20 @@ pub struct DirectedLink {
     pub to: NodeId,
 }
 
+/// What happens to one message, whatever the state of its link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mistreatment {
+    /// It is lost.
+    Drop,
+    /// It arrives so much later.
+    Delay(Duration),
+    /// It arrives, and so much later a second time.
+    Duplicate(Duration),
+}
+
+/// Chooses the messages to mistreat, by their sender and the name of their kind.
+pub type MessageFilter = Box<dyn FnMut(NodeId, &str) -> Option<Mistreatment> + Send>;
+
 #[derive(Debug)]
 pub(super) struct SimNetwork {
     nodes: usize,
@@ -45,6 +59,17 @@ pub(super) struct Copies {
     pub(super) first: Option<Duration>,
     /// The delay of the second copy, if the message is repeated.
     pub(super) second: Option<Duration>,
+}
+
+impl Copies {
+    pub(super) fn mistreated(self, how: Mistreatment) -> Copies {
+        let later = |copy: Option<Duration>, by| copy.map(|delay| delay + by);
+        match how {
+            Mistreatment::Drop => Copies { first: None, second: None },
+            Mistreatment::Delay(by) => Copies { first: later(self.first, by), second: later(self.second, by) },
+            Mistreatment::Duplicate(by) => Copies { first: self.first, second: later(self.first, by) },
+        }
+    }
 }
 
 impl SimNetwork {

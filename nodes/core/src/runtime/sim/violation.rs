@@ -18,6 +18,8 @@ pub enum ViolationKind {
     PanicInRecovery,
     /// A replica cannot open its log.
     UnreadableLog,
+    /// A restart has changed the [persistent state](crate::replica::PersistentState) of a replica.
+    ForgottenState,
     /// A replica has sent a message to a node that is not its peer.
     StrayMessage,
     /// A property that a test has stated does not hold.
@@ -34,6 +36,7 @@ impl ViolationKind {
             ViolationKind::Panic => "panic",
             ViolationKind::PanicInRecovery => "panic in recovery",
             ViolationKind::UnreadableLog => "unreadable log",
+            ViolationKind::ForgottenState => "forgotten state",
             ViolationKind::StrayMessage => "stray message",
             ViolationKind::Property => "property",
         }

@@ -17,14 +17,14 @@ use super::client::{Arrival, ConnectionTable, LocalReply};
 use super::clock::{BEGINNING, Clock};
 use super::disk::SimDisk;
 use super::event_queue::EventQueue;
-use super::network::SimNetwork;
+use super::network::{MessageFilter, SimNetwork};
 use super::options::SimOptions;
 use super::processor::{ProcessInput, Processor};
 use super::rng_streams::RngStream;
 use super::trace::Trace;
 use super::violation::Violation;
 use crate::replica::agreement::ReplicaInvariants;
-use crate::replica::{ClientId, NodeId, Output, Replica, ReplicaEvent, Time};
+use crate::replica::{ClientId, NodeId, Output, PersistentState, Replica, ReplicaEvent, Time};
 use crate::runtime::outbox::Outbox;
 
 use failpoints::ArmedFailpoint;
@@ -44,6 +44,7 @@ pub struct World<R: Replica> {
     nodes: Vec<SimNode<R>>,
     configure: Configure<R>,
     network: SimNetwork,
+    message_filter: Option<MessageFilter>,
     /// The random number stream of the schedule of faults.
     faults: ChaCha8Rng,
     /// The current schedule.
@@ -53,6 +54,7 @@ pub struct World<R: Replica> {
     leader: Option<NodeId>,
     agreement: ReplicaInvariants,
     invariants: Vec<(String, Invariant<R>)>,
+    tolerates_forgetting: bool,
     clients: ConnectionTable<R>,
     replies: Vec<LocalReply<R>>,
     arrivals: Vec<Arrival<R>>,
@@ -80,6 +82,8 @@ struct SimNode<R: Replica> {
     process: Option<Process<R>>,
     /// The reason for which the node is down.
     death: Option<Death>,
+    /// What its next incarnation must recover. That is unknown if the last one has died during a write.
+    to_recover: Option<PersistentState>,
 }
 
 /// A running replica.
@@ -151,6 +155,7 @@ impl<R: Replica> World<R> {
             crashes: RngStream::Crash(id).stream(seed),
             process: None,
             death: None,
+            to_recover: None,
         };
 
         let mut world = World {
@@ -160,12 +165,14 @@ impl<R: Replica> World<R> {
             nodes: ids.iter().map(node).collect(),
             configure: Box::new(configure),
             network: SimNetwork::new(seed, &ids, options.packets),
+            message_filter: None,
             faults: RngStream::Chaos.stream(seed),
             chaos: None,
             partition: 0,
             leader: None,
             agreement: ReplicaInvariants::default(),
             invariants: Vec::new(),
+            tolerates_forgetting: false,
             clients: ConnectionTable::new(),
             replies: Vec::new(),
             arrivals: Vec::new(),
@@ -191,6 +198,11 @@ impl<R: Replica> World<R> {
         holds: impl Fn(&[(NodeId, &R)]) -> Result<(), String> + Send + 'static,
     ) {
         self.invariants.push((name.into(), Box::new(holds)));
+    }
+
+    /// Lets restarts change the persistent state, for a test of what such a loss leads to.
+    pub fn tolerate_forgetting(&mut self) {
+        self.tolerates_forgetting = true;
     }
 
     /// Returns the seed of all random choices.

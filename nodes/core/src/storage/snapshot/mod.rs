@@ -13,12 +13,14 @@ mod state;
 mod transfer;
 
 use std::fmt::Debug;
+use std::hash::{BuildHasher, Hash};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use rustc_hash::FxBuildHasher;
 
-use crate::replica::Time;
 pub use crate::replica::{Checkpoint, Pieces};
+use crate::replica::{ReplicaEvent, Time};
 pub use shared_map::{SharedMap, entries_from};
 use state::{Cursor, add_piece, encode_piece};
 pub use state::{SnapshotState, decode_head, encode_head};
@@ -126,6 +128,21 @@ impl<S: SnapshotState, M> Snapshots<S, M> {
     }
 }
 
+impl<S: SnapshotState + Hash, M> Snapshots<S, M> {
+    /// Returns the report of the current snapshot's state. A replica makes it when it takes, receives or loads one, so
+    /// that the invariants over all replicas compare each copy with the state that it was taken of.
+    pub fn report(&self) -> Option<ReplicaEvent> {
+        let FrozenState { position, state, .. } = self.current.as_ref()?;
+        ReplicaEvent::state(*position, state.size(), || FxBuildHasher.hash_one(state))
+    }
+}
+
+/// Returns the report of a state at a position of the log, if one is due. Its digest does not come from the encoding of
+/// snapshots, which would hide whatever that leaves out by mistake.
+pub fn report_if_due(position: u64, state: &(impl SnapshotState + Hash)) -> Option<ReplicaEvent> {
+    ReplicaEvent::state_if_due(position, state.size(), || FxBuildHasher.hash_one(state))
+}
+
 /// Writes a state in pieces of one item each, and reads it back.
 #[doc(hidden)]
 pub fn written_and_read<S: SnapshotState>(state: &S) -> S {
@@ -135,4 +152,65 @@ pub fn written_and_read<S: SnapshotState>(state: &S) -> S {
 
     let reader = Snapshots::<S, ()>::recover(1, Some((7, &head)), pieces);
     reader.state_at(7).expect("it was recovered").clone()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A state whose snapshots leave out its alarm.
+    #[derive(Clone, Debug, Hash)]
+    struct Lossy {
+        value: u64,
+        has_alarm: bool,
+    }
+
+    impl SnapshotState for Lossy {
+        type Head = u64;
+        type Key = ();
+        type Value = ();
+
+        fn head(&self) -> u64 {
+            self.value
+        }
+
+        fn from_head(value: u64) -> Option<Lossy> {
+            Some(Lossy { value, has_alarm: false })
+        }
+
+        fn items_after(&self, _: Option<&()>) -> impl Iterator<Item = ((), ())> {
+            std::iter::empty()
+        }
+
+        fn insert(&mut self, (): (), (): ()) -> Option<()> {
+            None
+        }
+
+        fn size(&self) -> usize {
+            1
+        }
+    }
+
+    /// Returns the reports of a snapshot when it is taken at a position, and when it is loaded.
+    fn reports(position: u64, has_alarm: bool) -> [Option<ReplicaEvent>; 2] {
+        let mut writer = Snapshots::<Lossy, ()>::recover(PIECE_BYTES, None, Vec::new());
+        let head = writer.take(position, Lossy { value: 5, has_alarm });
+
+        let reader = Snapshots::<Lossy, ()>::recover(PIECE_BYTES, Some((position, &head)), Vec::new());
+        [writer.report(), reader.report()]
+    }
+
+    #[test]
+    fn the_reports_of_a_snapshot_differ_if_its_encoding_has_lost_something() {
+        let [taken, loaded] = reports(7, false);
+        assert!(taken.is_some() && taken == loaded);
+
+        let [taken, loaded] = reports(7, true);
+        assert_ne!(taken, loaded);
+    }
+
+    #[test]
+    fn no_state_is_reported_where_earlier_releases_report_another_digest() {
+        assert_eq!(reports(17, false), [None, None]);
+    }
 }

@@ -72,7 +72,7 @@ impl KvMember {
 }
 
 /// The description that a member publishes of itself.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct MemberProfile {
     /// Its name.
     pub name: String,
@@ -81,7 +81,7 @@ pub struct MemberProfile {
 }
 
 /// A condition that makes the whole cluster refuse requests until it is cleared.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Alarm {
     /// The condition.
     pub kind: AlarmKind,
@@ -90,7 +90,7 @@ pub struct Alarm {
 }
 
 /// The condition of an alarm.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum AlarmKind {
     /// The store has reached its quota: nothing can be put, and no lease granted.
     NoSpace,

@@ -28,6 +28,7 @@ pub(super) struct Setup {
 
 pub(super) fn world(seed: u64, options: SimOptions, setup: Setup) -> World<KvReplica> {
     let peers: Vec<NodeId> = (1..=options.nodes).map(NodeId).collect();
+    let has_bugs = !setup.bugs.is_empty();
     let configure = move |id, _incarnation| {
         let mut config = KvConfig::new(id, peers.clone(), seed);
         config.bugs.clone_from(&setup.bugs);
@@ -40,6 +41,12 @@ pub(super) fn world(seed: u64, options: SimOptions, setup: Setup) -> World<KvRep
     };
 
     let mut world = World::new(seed, configure, options);
+
+    // The tests of planted bugs show that Raft's own properties can fail.
+    if has_bugs {
+        world.tolerate_forgetting();
+    }
+
     let invariants = RefCell::new(RaftInvariants::default());
     world.invariant("raft", move |live: &[(NodeId, &KvReplica)]| {
         invariants.borrow_mut().observe(live.iter().map(|(_, replica)| replica.log()))

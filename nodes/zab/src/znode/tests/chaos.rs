@@ -31,13 +31,20 @@ const RIGHT: fn(usize) -> String = |pair| format!("/right-{pair}");
 fn world(seed: u64, nodes: u64, bugs: &[Bug]) -> World<ZkReplica> {
     let peers: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
     let bugs = bugs.to_vec();
+    let has_bugs = !bugs.is_empty();
     let configure = move |id: NodeId, incarnation| {
         let zab = zab::ZabConfig { bugs: bugs.clone(), retain: 20, ..zab::ZabConfig::new(id, peers.clone()) };
         let snap_count = if seed.is_multiple_of(2) { 40 } else { 100_000 };
         let piece_bytes = if seed.is_multiple_of(4) { 200 } else { grudge_nodes_core::storage::snapshot::PIECE_BYTES };
         ZkConfig { snap_count, piece_bytes, ..ZkConfig::new(zab, 1_700_000_000_000, seed ^ (id.0 << 32) ^ incarnation) }
     };
-    World::new(seed, configure, SimOptions::nodes(nodes))
+
+    // The tests of planted bugs show what a loss leads to.
+    let mut world = World::new(seed, configure, SimOptions::nodes(nodes));
+    if has_bugs {
+        world.tolerate_forgetting();
+    }
+    world
 }
 
 /// Returns the first two servers that have applied the same log and differ.

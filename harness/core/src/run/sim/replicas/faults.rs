@@ -6,8 +6,10 @@ use grudge_linux::disk::DiskDefects;
 use grudge_linux::net::LinkConditions;
 use grudge_nodes::replica::{NodeId, Replica};
 use grudge_nodes::runtime::sim::{
-    ClockId, Crash, Death, DirectedLink, DiskFaults, DurationRange, Jump, Packets, SimOptions, World,
+    ClockId, Crash, Death, DirectedLink, DiskFaults, DurationRange, Jump, MessageFilter, Mistreatment, Packets,
+    SimOptions, World,
 };
+use grudge_testbed::cluster::maelstrom::{MessageEffect, MessageRule};
 use grudge_testbed::fault::ClockChange;
 use grudge_testbed::fault::simulation::{LinkFaults, NodeFaults, Outage, WrongClocks};
 
@@ -75,6 +77,19 @@ pub(super) fn set_links<R: Replica>(world: &mut World<R>, before: &LinkFaults, w
             world.packets_on([link(*ends)], Some(packets(conditions)));
         }
     }
+
+    world.filter_messages((!wanted.messages.is_empty()).then(|| message_filter(wanted.messages.clone())));
+}
+
+fn message_filter(rules: Vec<MessageRule>) -> MessageFilter {
+    Box::new(move |sender, kind| {
+        let rule = rules.iter().find(|rule| rule.hit(index(sender), kind, true))?;
+        Some(match rule.effect {
+            MessageEffect::Drop => Mistreatment::Drop,
+            MessageEffect::Delay => Mistreatment::Delay(rule.delay),
+            MessageEffect::Duplicate => Mistreatment::Duplicate(rule.delay),
+        })
+    })
 }
 
 /// Converts the defects of a disk. Errors of writes are refused before they begin.

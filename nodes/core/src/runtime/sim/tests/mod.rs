@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::*;
 use crate::replica::agreement::ReplicaInvariants;
 use crate::replica::failpoint::Failpoint;
-use crate::replica::{ClientId, Input, NodeId, Output, Replica, ReplicaEvent, Time};
+use crate::replica::{ClientId, Input, NodeId, Output, PersistentState, Replica, ReplicaEvent, Time};
 use crate::storage::wal::Recovered;
 
 /// On a request for this value the toy writes it, reaches a failpoint, writes the next value and replies.
@@ -30,6 +30,8 @@ enum Flaw {
     AllLead,
     /// The replica panics at the third value.
     Panics,
+    /// A restart drops the last value.
+    Forgets,
 }
 
 #[derive(Clone, Debug)]
@@ -83,7 +85,8 @@ impl Replica for Toy {
     type Request = u64;
     type Reply = u64;
 
-    fn recover(config: Config, now: Time, Recovered { records, .. }: Recovered<u64>) -> Self {
+    fn recover(config: Config, now: Time, Recovered { mut records, .. }: Recovered<u64>) -> Self {
+        records.pop_if(|_| config.flaw == Flaw::Forgets);
         Toy { config, log: records, reported: 0, wake: now, early: BTreeMap::new() }
     }
 
@@ -145,6 +148,10 @@ impl Replica for Toy {
 
     fn wake(&self) -> Time {
         self.wake
+    }
+
+    fn persistent_state(&self) -> PersistentState {
+        PersistentState::default().with("last value", self.log.last())
     }
 }
 
@@ -359,6 +366,29 @@ fn replicas_apply_the_same_entries() {
     agreement.observe(second, &applied(1)).expect("a new life begins again");
     agreement.observe(second, &applied(1)).expect_err("not twice");
     agreement.observe(third, &ReplicaEvent::Applied { position: 6, digest: 0 }).expect_err("left out by n2");
+}
+
+/// Restarts a single node so long after it was given a value.
+fn restart_after(wait: Duration, flaw: Flaw) -> Result<(), Violation> {
+    let mut world = world(1, flaw, SimOptions::calm(1));
+    world.request(NodeId(1), 7);
+    world.run_for(wait)?;
+
+    world.crash(NodeId(1), Crash::PowerLoss);
+    world.restart(NodeId(1));
+    world.run_for(Duration::ZERO)
+}
+
+#[test]
+fn a_restart_that_loses_a_durable_value_is_a_violation() {
+    let violation = restart_after(Duration::from_secs(1), Flaw::Forgets).expect_err("the value was durable");
+    assert_eq!(violation.kind, ViolationKind::ForgottenState);
+    assert!(violation.what.ends_with("its last value was Some(7), and is now None"), "{}", violation.what);
+}
+
+#[test]
+fn a_restart_during_a_write_may_lose_its_value() {
+    restart_after(Duration::ZERO, Flaw::Forgets).expect("the value was not durable");
 }
 
 #[test]

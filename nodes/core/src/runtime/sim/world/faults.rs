@@ -11,7 +11,7 @@ use super::super::activity::ActivityKind;
 use super::super::chaos::Crash;
 use super::super::clock::{BEGINNING, Clock, ClockId, Jump};
 use super::super::disk::DiskFaults;
-use super::super::network::{DirectedLink, between};
+use super::super::network::{DirectedLink, MessageFilter, between};
 use super::super::options::Packets;
 use super::super::trace::TraceLine;
 use super::super::violation::ViolationKind;
@@ -39,6 +39,7 @@ impl<R: Replica> World<R> {
 
         let at = self.index(node);
         self.nodes[at].disk = super::SimDisk::new();
+        self.nodes[at].to_recover = None;
     }
 
     /// Restarts a node from its disk. Has no effect if it is running, or broke an invariant of its own. If its log
@@ -82,6 +83,7 @@ impl<R: Replica> World<R> {
         let config = (self.configure)(node, incarnation, wall);
         match catch_unwind(AssertUnwindSafe(|| R::recover(config, shows, stored))) {
             Ok(replica) => {
+                self.check_recovery(at, &replica);
                 self.nodes[at].process = Some(Process {
                     replica,
                     outbox: Outbox::new(),
@@ -97,6 +99,17 @@ impl<R: Replica> World<R> {
                 self.record_violation(ViolationKind::PanicInRecovery, what);
                 self.nodes[at].death = Some(Death::Broken);
             }
+        }
+    }
+
+    /// Checks that a new incarnation has the persistent state of the last.
+    fn check_recovery(&mut self, at: usize, replica: &R) {
+        let SimNode { to_recover, id, .. } = &mut self.nodes[at];
+        let expected = to_recover.take().filter(|_| !self.tolerates_forgetting);
+
+        if let Some(change) = expected.and_then(|state| state.change_to(&replica.persistent_state())) {
+            let what = format!("{id} has restarted without a write under way, but {change}");
+            self.record_violation(ViolationKind::ForgottenState, what);
         }
     }
 
@@ -122,6 +135,10 @@ impl<R: Replica> World<R> {
 
         node.disk.crash(how, &mut node.crashes);
         let process = node.process.take();
+
+        let settled = process.as_ref().filter(|process| death != Death::Broken && process.outbox.len() == 0);
+        node.to_recover = settled.map(|process| process.replica.persistent_state());
+
         self.rearm(process.and_then(|process| process.pending_failpoint));
         self.close_connections(id);
     }
@@ -196,6 +213,11 @@ impl<R: Replica> World<R> {
         self.trace.note(self.now, None, || TraceLine::Packets(links, packets));
     }
 
+    /// Shows each message between nodes to a filter before it is sent; `None` ends that.
+    pub fn filter_messages(&mut self, filter: Option<MessageFilter>) {
+        self.message_filter = filter;
+    }
+
     /// Changes the rate of a node's clock, as a difference from virtual time in parts per million; 0 is the normal
     /// rate. It persists over restarts.
     ///
@@ -261,6 +283,7 @@ impl<R: Replica> World<R> {
         self.disarm_if(|_| true);
         self.heal();
         self.packets(None);
+        self.filter_messages(None);
 
         for node in self.ids() {
             self.disk(node, DiskFaults::default());

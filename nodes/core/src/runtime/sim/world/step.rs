@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::super::activity::ActivityKind;
 use super::super::disk::FsyncError;
+use super::super::network::Mistreatment;
 use super::super::options::Transport;
 use super::super::trace::TraceLine;
 use super::super::violation::ViolationKind;
@@ -202,7 +203,10 @@ impl<R: Replica> World<R> {
         let sent = self.network.occupy(from, to, self.now, on_wire);
         let Some(sent) = sent else { return self.trace.note(self.now, Some(from), || TraceLine::Lost { to }) };
 
-        let copies = self.network.copies(from, to);
+        let mut copies = self.network.copies(from, to);
+        if let Some(how) = self.mistreatment(from, to, &message) {
+            copies = copies.mistreated(how);
+        }
 
         if let Some(delay) = copies.first {
             self.announce_arrival(from, to, sent + delay, on_wire);
@@ -216,6 +220,13 @@ impl<R: Replica> World<R> {
             Some(delay) => self.schedule(sent + delay, SimEvent::Deliver { from, to, message, bytes }),
             None => self.trace.note(self.now, Some(from), || TraceLine::Lost { to }),
         }
+    }
+
+    /// Asks the filter about a message. One on a link that is cut is lost anyway, and must not count as its work.
+    fn mistreatment(&mut self, from: NodeId, to: NodeId, message: &R::Message) -> Option<Mistreatment> {
+        let sender = self.index(from);
+        let filter = self.message_filter.as_mut().filter(|_| self.network.lets_through(from, to))?;
+        filter(from, &self.nodes[sender].process.as_ref()?.replica.message_name(message))
     }
 
     /// Tells the receiver of a message that is long on the wire that it is arriving, as the driver does.
