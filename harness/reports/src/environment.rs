@@ -53,6 +53,9 @@ pub struct WorldRecord {
     pub processors: u32,
     /// Set if programs could not learn that the processor has instructions for random numbers.
     pub traps_cpuid: bool,
+    /// The first call that the world has refused, although Linux would have made it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<String>,
     /// Whether another run of the test has had the same digest; absent if there was none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_repeated: Option<bool>,

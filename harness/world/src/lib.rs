@@ -39,7 +39,7 @@ mod wait;
 mod world;
 
 pub use halt::{Halt, Place};
-pub use record::{Divergence, Input, Record};
+pub use record::{Divergence, Input, Record, Refusal};
 pub use settings::{Settings, Trace};
 pub use tracee::can_trap_cpuid;
 pub use world::{End, NodeProcess, World};

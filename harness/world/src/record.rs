@@ -12,7 +12,7 @@ use nix::errno::Errno;
 use nix::libc;
 use serde::{Deserialize, Serialize};
 
-use crate::calls::{Call, Outcome};
+use crate::calls::{Call, CallError, Outcome};
 use crate::halt::{Halt, Place};
 use crate::process::ThreadId;
 use crate::settings::Settings;
@@ -38,6 +38,21 @@ pub struct Record {
     pub inputs: BTreeMap<PathBuf, Input>,
     /// The first difference from [`Settings::expected`].
     pub divergence: Option<Divergence>,
+    /// The first call that has failed here, and that any Linux would have made.
+    pub refusal: Option<Refusal>,
+}
+
+/// A call that the world has refused in the hope that its program can do without it.
+#[derive(Clone, Debug)]
+pub struct Refusal {
+    what: String,
+    place: Place,
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the simulation has refused {} to {}", self.what, self.place)
+    }
 }
 
 /// The state of a file that a run depends on.
@@ -78,6 +93,7 @@ pub(crate) struct Recorder {
     digests: Option<BufWriter<File>>,
     expected: Option<BufReader<File>>,
     pub divergence: Option<Divergence>,
+    refusal: Option<Refusal>,
     trace: Option<(Range<Duration>, BufWriter<File>)>,
     /// The first error of a file.
     error: Option<io::Error>,
@@ -94,6 +110,7 @@ impl Recorder {
             digests: settings.digests.take().map(BufWriter::new),
             expected: settings.expected.take().map(BufReader::new),
             divergence: None,
+            refusal: None,
             trace: settings.trace.take().map(|trace| (trace.times, BufWriter::new(trace.file))),
             error: None,
         }
@@ -145,6 +162,7 @@ impl Recorder {
             traps_cpuid,
             inputs: std::mem::take(&mut self.inputs),
             divergence: self.divergence.clone(),
+            refusal: self.refusal.clone(),
         })
     }
 }
@@ -181,6 +199,14 @@ impl World {
             self.recorder.divergence = Some(Divergence { number: self.recorder.calls, call, place: self.place(id) });
             self.recorder.expected = None;
         }
+    }
+
+    /// Lets a call fail that Linux would make, and records that.
+    pub(crate) fn refuse(&mut self, call: &Call, what: String, error: Errno) -> CallError {
+        if self.recorder.refusal.is_none() && !self.is_harness(call.machine) {
+            self.recorder.refusal = Some(Refusal { what, place: self.place(call.thread) });
+        }
+        error.into()
     }
 
     /// Lists a call that has ended or begins to wait, if its time is among those of the trace.

@@ -58,6 +58,11 @@ impl CheckId {
         record.checker == self.name()
     }
 
+    /// Returns true if its violations mean that a node has given up, and not that one has answered wrongly.
+    pub fn means_giving_up(&self) -> bool {
+        matches!(self, CheckId::Processes | CheckId::Logs | CheckId::Liveness)
+    }
+
     /// Returns true if its violations are causes, of which clients see something else in each run.
     pub fn is_cause(&self) -> bool {
         matches!(self, CheckId::Replicas | CheckId::Processes)

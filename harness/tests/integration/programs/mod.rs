@@ -104,6 +104,19 @@ fn a_correct_server_survives_each_fault_and_repeats() {
 }
 
 #[test]
+fn a_server_that_gives_up_after_a_refused_call_is_not_accused() {
+    let Some(checkout) = Checkout::new("spliced") else { return };
+    assert_has(&checkout.run(KILLS, 2), "the simulation has refused `splice` to thread");
+}
+
+#[test]
+fn a_search_in_which_such_a_server_gives_up_does_not_pass() {
+    let Some(checkout) = Checkout::new("spliced") else { return };
+    let line = "explore mine.toml --programs --workload register --faults kill --rate 10 --seed 1 --runs 1 --time 4s";
+    assert_has(&checkout.run(line, 2), "verdict: unknown: a node has given up after the simulation had refused");
+}
+
+#[test]
 fn a_name_that_the_disk_keeps_for_a_loss_of_power_is_no_link() {
     let Some(checkout) = Checkout::new("synced") else { return };
     let check = "import os\nfile = os.open('data/old', os.O_CREAT)\nos.unlink('data/old')\n\

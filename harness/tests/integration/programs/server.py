@@ -4,6 +4,7 @@ synced    each is fsynced before it is answered
 cached    each is written, and never fsynced
 buffered  they wait in the process until its buffer is full
 queued    it uses a message queue of System V, which the simulation does not have
+spliced   as `synced`, but it reads its log at a restart by splice(2), which the simulation refuses
 """
 
 import ctypes
@@ -17,6 +18,9 @@ mode = Path(__file__).with_name("mode").read_text().split()[0]
 path = Path(sys.argv[2], "log")
 log = path.open("a")
 os.fsync(os.open(sys.argv[2], os.O_RDONLY))
+
+if mode == "spliced" and path.stat().st_size:
+    os.splice(os.open(path, os.O_RDONLY), os.pipe()[1], 1)
 
 # A loss of power may have torn the last line.
 values = {line.split()[0]: line.split()[1] for line in path.read_text().splitlines() if line.endswith(" .")}
@@ -37,7 +41,7 @@ class Handler(BaseHTTPRequestHandler):
             log.write(f"{self.path} {value} .\n")
             if mode != "buffered":
                 log.flush()
-            if mode == "synced":
+            if mode in ("synced", "spliced"):
                 os.fsync(log)
             if mode == "queued":
                 ctypes.CDLL(None).msgget(0, 0)

@@ -36,6 +36,12 @@ impl OpenFile {
     fn flags_for_writing(&self) -> Option<i32> {
         fcntl(&self.copy, FcntlArg::F_GETFL).ok().filter(|flags| flags & libc::O_ACCMODE != libc::O_RDONLY)
     }
+
+    /// Returns the number of its bytes from an offset on, or from its position.
+    pub(super) fn bytes_from(&self, offset: Option<i64>) -> Result<u64, Errno> {
+        let offset = offset.map_or_else(|| lseek(&self.copy, 0, Whence::SeekCur), Ok)?;
+        Ok(fstat(&self.copy)?.st_size.saturating_sub(offset).max(0).cast_unsigned())
+    }
 }
 
 impl World {
@@ -96,6 +102,21 @@ impl World {
             world.disk(machine).sync(Some(file), false)?;
             Ok(Outcome::Return(written))
         })
+    }
+
+    /// Handles copy_file_range(2), which the disk sees as a write of the bytes that there are to copy.
+    pub(super) fn copy_range(&mut self, call: &Call) -> CallResult {
+        let [_, from_address, _, to_address, length, _] = call.arguments;
+        let origin = self.description(call, call.int(0))?;
+        let target = self.description(call, call.int(2))?;
+        let (origin, target) = origin.file().zip(target.file()).ok_or(Errno::EINVAL)?;
+        self.read_file(origin)?;
+
+        let length = origin.bytes_from(call.tracee.read_optional(from_address)?)?.min(length);
+        if length == 0 {
+            return Ok(Outcome::Pass);
+        }
+        self.write_file(call, target, call.tracee.read_optional(to_address)?, length)
     }
 
     pub(super) fn seek(&mut self, call: &Call) -> CallResult {

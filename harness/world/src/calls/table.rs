@@ -95,6 +95,7 @@ impl World {
             ftruncate => self.truncate_open(call),
             truncate => self.truncate(call, here(first)),
             fallocate => self.allocate(call),
+            copy_file_range => self.copy_range(call),
             fsync | fdatasync | syncfs | sync | msync => self.sync(call),
             sync_file_range => Ok(Outcome::DONE),
             stat | lstat | fstat => self.stat(call, second),
@@ -145,7 +146,6 @@ impl World {
             | pidfd_send_signal
             | io_uring_setup
             | io_setup
-            | copy_file_range
             | futex_waitv
             | userfaultfd
             | perf_event_open
@@ -166,8 +166,8 @@ impl World {
             | quotactl
             | bpf => Err(Errno::ENOSYS.into()),
 
-            // They know that not every pair of descriptors supports these.
-            splice | tee | vmsplice => Err(Errno::EINVAL.into()),
+            // Most know that not every pair of descriptors supports these.
+            splice | tee | vmsplice => Err(self.refuse(call, format!("`{}`", call.number), Errno::EINVAL)),
 
             // A container may not do these either. They would change the real machine.
             settimeofday | clock_settime | syslog | reboot | swapon | swapoff | init_module | finit_module

@@ -576,6 +576,23 @@ def files():
     show("released", lambda: fcntl.flock(other, fcntl.LOCK_EX))
 
 
+def sendfile_between_files():
+    origin, target = (os.open(name, os.O_CREAT | os.O_RDWR) for name in "ab")
+    os.write(origin, b"abcdef")
+    print(os.sendfile(target, origin, 4, 2**30), os.sendfile(target, origin, None, 9))
+    os.lseek(origin, 1, os.SEEK_SET)
+    print(os.sendfile(target, origin, None, 2), os.read(origin, 9), os.pread(target, 9, 0))
+    show("appending", lambda: os.sendfile(os.open("b", os.O_WRONLY | os.O_APPEND), origin, 0, 1))
+
+
+def copy_of_a_range():
+    origin, target = (os.open(name, os.O_CREAT | os.O_RDWR) for name in "ab")
+    os.write(origin, b"abcdef")
+    print(os.copy_file_range(origin, target, 2**30, 4, 1), os.copy_file_range(origin, target, 9))
+    print(os.copy_file_range(origin, target, 1, 0), os.read(target, 9))
+    show("to a pipe", lambda: os.copy_file_range(origin, os.pipe()[1], 1, 0))
+
+
 def statx_beside_stat():
     statx, current_folder, without_sync, basic = 332, -100, 0x4000, 0x7FF
     os.write(os.open("a", os.O_CREAT | os.O_WRONLY), b"abc")

@@ -16,6 +16,7 @@
 mod environment;
 mod inputs;
 pub(crate) mod order;
+mod refusal;
 #[cfg(all(feature = "programs", target_arch = "x86_64"))]
 pub(crate) mod supervisor;
 
@@ -29,7 +30,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use grudge_checkers::history::{History, csv};
 use grudge_checkers::verdict::Verdict;
-use grudge_reports::{Environment, Results, RowResult, WorldRecord};
+use grudge_reports::{CheckRecord, Environment, Results, RowResult, WorldRecord};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
 use grudge_testbed::console::stop::Stop;
@@ -193,11 +194,14 @@ fn results_of(spec: &TestSpec, folder: &RunFolder, started: Timestamp, report: R
         None => Results::read(folder)?,
         Some(halt) => {
             let history = history_so_far(folder).context("cannot complete the history")?;
-            let unknown =
-                CheckOutcome::Inconclusive(format!("{halt}; `grudge test` runs it on real processes")).record(CHECK);
-            Results::new(spec.clone(), started, &history, vec![unknown])?.in_environment(Environment::here())
+            Results::new(spec.clone(), started, &history, vec![failure_of_world(&halt)])?
+                .in_environment(Environment::here())
         }
     };
+
+    if let Some(refusal) = &report.record.refusal {
+        results = refusal::qualify(results, refusal);
+    }
 
     // The guest's clock and paths mean nothing outside.
     results.started = started;
@@ -205,6 +209,11 @@ fn results_of(spec: &TestSpec, folder: &RunFolder, started: Timestamp, report: R
     results.environment.simulated = true;
     results.environment.world = Some(report.record);
     Ok(results)
+}
+
+/// Returns the result of a run that says nothing about its system, since the world lacks something.
+fn failure_of_world(reason: &str) -> CheckRecord {
+    CheckOutcome::Inconclusive(format!("{reason}; `grudge test` runs it on real processes")).record(CHECK)
 }
 
 /// Returns the whole events of a run that has halted. If that was before its history began, an empty one is written.

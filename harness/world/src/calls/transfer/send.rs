@@ -213,24 +213,26 @@ impl World {
         }
     }
 
-    /// Handles sendfile(2) to a socket or a stream. It moves one piece, which is all that the call promises.
+    /// Handles sendfile(2). To a socket or a stream it moves one piece, which is all that the call promises.
     pub(in crate::calls) fn sendfile(&mut self, call: &Call) -> CallResult {
         let [_, _, offset_address, count, ..] = call.arguments;
         let target = self.description(call, call.int(0))?;
         let origin = self.description(call, call.int(1))?;
-        let file = origin.file().ok_or(Errno::EINVAL)?;
+        let Some(file) = origin.file() else {
+            return Err(self.refuse(call, "a `sendfile` from this kind of descriptor".to_owned(), Errno::EINVAL));
+        };
         self.read_file(file)?;
+        let given: Option<i64> = call.tracee.read_optional(offset_address)?;
 
         let room = match &target.kind {
             Kind::Socket(socket) if self.network.protocol(*socket) == Protocol::Tcp => {
                 self.network.room_to_write(*socket)
             }
             Kind::Stream(_) => Ok(PIECE_BYTES),
-            // Programs copy between files in other ways then, which the disk sees.
-            _ => return Err(Errno::EINVAL.into()),
+            Kind::File(target) => return self.write_file(call, target, None, file.bytes_from(given)?.min(count)),
+            _ => return Err(self.refuse(call, "a `sendfile` to this kind of descriptor".to_owned(), Errno::EINVAL)),
         };
 
-        let given: Option<i64> = call.tracee.read_optional(offset_address)?;
         let offset = given.map_or_else(|| lseek(&file.copy, 0, Whence::SeekCur), Ok)?;
         let written = room.and_then(|room| {
             let mut bytes = vec![0; room.min(count as usize)];

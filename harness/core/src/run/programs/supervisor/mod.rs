@@ -84,7 +84,7 @@ pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
     let errors = fs::read_to_string(files.join(GUEST_ERRORS)).unwrap_or_default();
     fs::remove_file(files.join(GUEST_ERRORS)).context("cannot remove a file of the run")?;
     let halt = match &end {
-        Ok(End::Exited(status)) if !status.success() => return Err(failure_of_guest(status.code(), &errors)),
+        Ok(End::Exited(status)) if !status.success() => return Err(failure_of_guest(status.code(), &errors, &record)),
         Ok(_) => None,
         Err(halt @ Halt::Failed { .. }) => return Err(anyhow!("{halt}").into()),
         Err(halt) => Some(halt.to_string()),
@@ -128,7 +128,7 @@ fn run_to_end(world: &mut World) -> Result<End, Halt> {
     }
 }
 
-fn failure_of_guest(code: Option<i32>, errors: &str) -> Failure {
+fn failure_of_guest(code: Option<i32>, errors: &str, record: &Record) -> Failure {
     // The process that has passed Ctrl-C on has said so already.
     let errors = errors.lines().filter(|line| !line.starts_with("grudge: stopping")).collect::<Vec<_>>().join("\n");
     let message = errors.trim().trim_start_matches("grudge: ").to_owned();
@@ -138,7 +138,10 @@ fn failure_of_guest(code: Option<i32>, errors: &str) -> Failure {
             anyhow!("the harness has died inside the simulation; this is a bug in grudge").into()
         }
         _ if interrupt::requested() => anyhow!(message).into(),
-        _ => anyhow!("{message}\n{DIFFERENCES}").into(),
+        _ => match &record.refusal {
+            Some(refusal) => anyhow!("{message}\n{refusal}; `grudge test` runs it on real processes").into(),
+            None => anyhow!("{message}\n{DIFFERENCES}").into(),
+        },
     }
 }
 
@@ -150,6 +153,7 @@ fn summary(record: &Record) -> WorldRecord {
         processor: processor(),
         processors: record.processors,
         traps_cpuid: record.traps_cpuid,
+        refusal: record.refusal.as_ref().map(ToString::to_string),
         ..WorldRecord::default()
     }
 }
