@@ -6,8 +6,14 @@ use std::path::Path;
 use glob::{MatchOptions, Pattern};
 use serde::{Deserialize, Serialize};
 
+/// The part of a name in which a file differs from its successors.
+const NUMBER: &str = "{number}";
+/// Words of letters and digits count as ids from these lengths on. Shorter ones are names, such as `raft2state`.
+const MIN_HEXADECIMAL_ID: usize = 6;
+const MIN_OTHER_ID: usize = 16;
+
 /// A pattern of the shell, in which `**` stands for any folders. It matches the end of a path, or a whole path if it
-/// begins with `/`, `{data}/` or `{home}/`.
+/// begins with `/`, `{data}/` or `{home}/`. In a name without other wildcards, [`NUMBER`] stands for a counter or an id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct FilePattern {
@@ -27,7 +33,7 @@ impl FilePattern {
         text.to_owned().try_into().expect("the pattern is valid")
     }
 
-    /// Returns a pattern for a file and those like it: its folder and name, with `*` for each word that has a digit.
+    /// Returns a pattern for a file and those like it: its folder and name, with [`NUMBER`] for what has digits.
     pub(super) fn text_for(path: &Path) -> String {
         let names: Vec<_> = path.iter().filter(|name| *name != "/").map(|name| name.to_string_lossy()).collect();
         let last: Vec<String> = names[names.len().saturating_sub(2)..].iter().map(|name| generalized(name)).collect();
@@ -42,21 +48,50 @@ impl FilePattern {
             Some('{') => path.is_relative(),
             _ => true,
         };
-        has_its_root && self.compiled.matches_path_with(path.strip_prefix("/").unwrap_or(path), options)
+
+        // The compiled pattern has `*` for a number, which would also match the other files of its folder.
+        let mut names = self.text.rsplit('/').zip(path.iter().rev()).filter(|(own, _)| own.contains(NUMBER));
+        has_its_root
+            && self.compiled.matches_path_with(path.strip_prefix("/").unwrap_or(path), options)
+            && names.all(|(own, name)| generalized(&name.to_string_lossy()) == generalized(&own.replace(NUMBER, "0")))
     }
 }
 
-/// Replaces the words with digits in a name, and characters that a pattern cannot have.
+/// Replaces the numbers in a name.
 fn generalized(name: &str) -> String {
     const SEPARATORS: [char; 3] = ['.', '-', '_'];
 
     let mut pattern = String::new();
     for part in name.split_inclusive(SEPARATORS) {
         let word = part.trim_end_matches(SEPARATORS);
-        pattern.push_str(if word.chars().all(|c| c.is_ascii_alphabetic()) { word } else { "*" });
+        match stem_before_number(word) {
+            Some(stem) => pattern.extend([stem, NUMBER]),
+            None => pattern.push_str(word),
+        }
         pattern.push_str(&part[word.len()..]);
     }
     pattern
+}
+
+/// Returns what stands before the counter or id with which a word ends, if it does.
+fn stem_before_number(word: &str) -> Option<&str> {
+    // A pattern cannot have these characters, so such a word counts as an id.
+    if word.contains(['*', '?', '[', ']', '{', '}']) {
+        return Some("");
+    }
+
+    let (stem, number) = word.split_at(word.find(|c: char| c.is_ascii_digit())?);
+    let is_hexadecimal = |text: &str| text.chars().all(|c| c.is_ascii_hexdigit());
+    let is_counter = stem.len() > 1 && number.chars().all(|c| c.is_ascii_digit());
+
+    // `db000017` has a counter, but `db3f09a1` is an id as a whole.
+    let min_id_length = if is_hexadecimal(word) { MIN_HEXADECIMAL_ID } else { MIN_OTHER_ID };
+    if stem.is_empty()
+        || (!is_counter && word.len() >= min_id_length && (is_hexadecimal(word) || !is_hexadecimal(number)))
+    {
+        return Some("");
+    }
+    is_hexadecimal(number).then_some(stem)
 }
 
 impl TryFrom<String> for FilePattern {
@@ -76,8 +111,15 @@ impl TryFrom<String> for FilePattern {
         if whole.is_empty() || whole.ends_with('/') {
             return Err(invalid("it has no name of a file"));
         }
+
+        let mut from_first_number = text.split('/').skip_while(|name| !name.contains(NUMBER));
+        if from_first_number.any(|name| name == "**" || name.contains(NUMBER) && name.contains(['*', '?', '['])) {
+            return Err(invalid("a name with `{number}` has no other wildcard, and no `**` follows it"));
+        }
+
+        let whole = whole.replace(NUMBER, "*");
         if whole.contains('{') {
-            return Err(invalid("braces can only be `{data}/` or `{home}/` at its beginning"));
+            return Err(invalid("braces can only be `{number}`, or `{data}/` or `{home}/` at its beginning"));
         }
 
         let compiled = Pattern::new(&whole).map_err(|error| invalid(error.msg))?;
@@ -122,14 +164,32 @@ mod tests {
     #[test]
     fn the_pattern_for_a_file_matches_its_successors() {
         let text = FilePattern::text_for(Path::new("data/member/wal/000a-0001.wal"));
-        assert_eq!(text, "wal/*-*.wal");
+        assert_eq!(text, "wal/{number}-{number}.wal");
         assert!(matches(&text, "data/member/wal/000b-0fff.wal"));
         assert!(matches(&FilePattern::text_for(Path::new("/$G/{a}[1]")), "/$G/{a}[1]"));
     }
 
     #[test]
+    fn the_pattern_for_a_file_matches_no_other_kind_of_file() {
+        let names = ["data/mark7", "data/db1", "data/7", "data/log", "data/log.7", "data/my log", "data/raft2state"];
+        for (own, other) in names.iter().flat_map(|own| names.map(|other| (*own, other))) {
+            assert_eq!(matches(&FilePattern::text_for(Path::new(own)), other), own == other, "{own} and {other}");
+        }
+    }
+
+    #[test]
+    fn a_number_is_a_counter_or_an_id() {
+        for name in ["wal7", "wal0017", "wal3fa0"] {
+            assert!(matches("wal{number}", name), "{name}");
+        }
+        for name in ["0017", "3fa0", "db3f09a1", "01HZX3K9", "tmpk3x9w2hq7zp4v"] {
+            assert!(matches("{number}", name), "{name}");
+        }
+    }
+
+    #[test]
     fn a_pattern_that_can_match_nothing_is_refused() {
-        for text in ["", "wal/", "{id}.log", "a**b", "[a"] {
+        for text in ["", "wal/", "{id}.log", "a**b", "[a", "{number}*", "{number}/**"] {
             FilePattern::try_from(text.to_owned()).expect_err(text);
         }
     }
