@@ -30,7 +30,11 @@ pub(super) const ALL: [Pass; 10] = [
 ];
 
 /// The passes that have few candidates, and matter most to a reader.
-pub(super) const COARSE: [Pass; 4] = [fewer_rounds, omissions::candidates, shorter_time, fewer_nodes];
+pub(super) const COARSE: [Pass; 5] =
+    [fewer_rounds, half_of_the_faults, omissions::candidates, shorter_time, fewer_nodes];
+
+/// Of more faults than these, it takes too long to leave out one at a time.
+const FEW_FAULTS: usize = 4;
 
 /// Round times in milliseconds.
 const ROUND_MILLIS: [u64; 11] = [0, 50, 100, 200, 500, 1_000, 2_000, 3_000, 5_000, 7_000, 10_000];
@@ -52,6 +56,16 @@ pub(super) fn fewer_faults(spec: &TestSpec) -> Vec<TestSpec> {
     }
 
     candidates
+}
+
+/// Keeps the last or the first half of many faults.
+fn half_of_the_faults(spec: &TestSpec) -> Vec<TestSpec> {
+    if spec.script.len() <= FEW_FAULTS {
+        return Vec::new();
+    }
+
+    let (first, last) = spec.script.split_at(spec.script.len() / 2);
+    [last, first].map(|half| TestSpec { script: half.to_vec(), ..spec.clone() }).into()
 }
 
 /// Repeats a step once, half as often, or once less.

@@ -13,6 +13,8 @@ use crate::lab::Abilities;
 const ENOUGH_ONE_IN: u32 = 4;
 /// The further seeds of a candidate in a search, which has to share its time among all its findings.
 const SEEDS_IN_A_SEARCH: u32 = 12;
+/// The same when its last faults are pruned. It is short by then, so its runs cost little.
+const PRUNING_SEEDS: u32 = 60;
 /// The same where each run takes seconds.
 const FEW_SEEDS: u32 = 3;
 /// The runs of each candidate that repeats an episode. With fewer, luck would explain too much to tell what is needed.
@@ -47,6 +49,9 @@ pub(super) struct Policy {
     tolerance: u32,
     /// Set if the first run starts although it cannot end in time.
     pub(super) always_runs_once: bool,
+    /// Set if the smallest candidate then loses each fault without which any of these seeds fails. Until then it has
+    /// kept those that only make its failure more frequent, and a reader would take them for its cause.
+    pub(super) pruning: Option<Seeds>,
     pub(super) confirmation: Confirmation,
 }
 
@@ -68,7 +73,11 @@ impl Policy {
             (Origin::Test { tries }, true) => Policy::by_seeds(bounded(tries)),
             (Origin::Test { tries }, false) => Policy::by_one_failure(bounded(tries)),
             (Origin::Search, true) if !abilities.is_cheap => Policy::by_few_seeds(),
-            (Origin::Search, true) => Policy { trusts_original: true, ..Policy::by_seeds(SEEDS_IN_A_SEARCH) },
+            (Origin::Search, true) => Policy {
+                trusts_original: true,
+                pruning: Some(Seeds::OwnAndLowest { count: PRUNING_SEEDS }),
+                ..Policy::by_seeds(SEEDS_IN_A_SEARCH)
+            },
             (Origin::Search, false) => Policy::by_comparison(),
         }
     }
@@ -86,6 +95,7 @@ impl Policy {
             enough: Some((count / ENOUGH_ONE_IN).max(1)),
             tolerance: 0,
             always_runs_once: false,
+            pruning: None,
             confirmation: Confirmation::OtherSeeds { count: MEASURING_SEEDS },
         }
     }
@@ -116,6 +126,7 @@ impl Policy {
             enough: Some(1),
             tolerance: 0,
             always_runs_once: true,
+            pruning: None,
             confirmation: Confirmation::FurtherRuns,
         }
     }
@@ -133,8 +144,17 @@ impl Policy {
             enough: None,
             tolerance: 1,
             always_runs_once: false,
+            pruning: None,
             confirmation: Confirmation::MoreRounds,
         }
+    }
+
+    /// Changes to the rules of the pruning. Returns false if there is none.
+    pub(super) fn begin_pruning(&mut self) -> bool {
+        let Some(seeds) = self.pruning.take() else { return false };
+        self.seeds = seeds;
+        self.enough = Some(1);
+        true
     }
 
     /// Returns how often a candidate must fail to replace a test that has failed so often.

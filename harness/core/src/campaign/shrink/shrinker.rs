@@ -78,8 +78,15 @@ impl Shrinker {
             failing = Some(original.spec.clone());
         }
 
-        let smallest = failing.map(|failing| search.shrink_by(passes, failing));
-        let tried = search.tried;
+        let mut smallest = failing.map(|failing| search.shrink_by(passes, failing));
+        let mut tried = search.tried;
+
+        if self.policy.begin_pruning() {
+            let mut search = ShrinkSearch::new(self, on_smaller);
+            search.tried = tried;
+            smallest = smallest.map(|smallest| search.isolate(smallest));
+            tried = search.tried;
+        }
 
         // Even the original becomes the result only by a run of its own.
         if trusts_original && self.accepted.is_empty() {
