@@ -135,6 +135,47 @@ fn a_step_can_wait_for_a_message_in_simulation() {
     assert!((1.1..1.9).contains(&start), "{}", results["faults"]);
 }
 
+/// Simulates a cluster whose messages of one type are lost for two seconds, and returns its results.
+fn without_messages(kind: &str, code: i32) -> Value {
+    let folder = folder();
+    let script = format!(
+        "system = 'raft'\nnodes = 3\nrate = 30.0\ntime = '4s'\nseed = 1\n[[script]]\nwhen = {{ at = '1s' }}\n\
+         fault = {{ messages = {{ effect = 'drop', type = '{kind}' }} }}\nhold = '2s'"
+    );
+    fs::write(folder.path().join("lost.toml"), script).expect("it is written");
+    json(folder.path(), "sim lost.toml", code)
+}
+
+#[test]
+fn a_fault_of_messages_hits_only_its_type_in_simulation() {
+    let operations = &without_messages("Propose", 0)["operations"];
+    assert!(operations["write"]["info"] != 0 && operations["read"]["fail"] == 0, "{operations}");
+}
+
+#[test]
+fn a_fault_of_messages_that_hits_none_is_not_proven_in_simulation() {
+    let results = without_messages("Install", 2);
+    assert!(text(&results["reason"]).contains("no message of type `Install`"), "{}", results["reason"]);
+}
+
+#[test]
+fn a_search_loses_delays_and_repeats_each_type_of_messages() {
+    let line = "explore raft --seed 1 --workload register --nodes 3 --rate 10 --runs 8 --time 15s";
+    let report = json(folder().path(), line, 0);
+
+    let tried = report["message-faults"]["tried"].to_string();
+    for fate in ["lost", "late", "repeated"] {
+        assert!(tried.contains(&format!("`Append` is {fate}")), "{}", report["message-faults"]);
+    }
+}
+
+#[test]
+fn a_vote_that_is_not_written_shows_at_the_next_restart() {
+    let line = "sim raft --bug raft-vote-lost --nodes 3 --rate 5 --faults kill:all --time 6s --seed 1";
+    let results = json(folder().path(), line, 1);
+    assert!(text(&results["witness"]["reason"]).contains("its vote was Some("), "{}", results["witness"]);
+}
+
 #[test]
 fn a_search_on_real_processes_learns_cues_from_outside() {
     let Some(_turn) = binary::turn("a_search_on_real_processes_learns_cues_from_outside") else { return };

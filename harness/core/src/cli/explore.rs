@@ -57,7 +57,7 @@ pub(super) struct ExploreArgs {
     /// Simulate programs in any case: also those of a built-in replica, and without falling back on real processes
     #[arg(long, conflicts_with = "real", help_heading = SEARCH)]
     pub(super) programs: bool,
-    /// Search as the I-th of N machines, which draw different tests and divide the crash points among them
+    /// Search as the I-th of N machines, which draw different tests and divide the crash points and messages among them
     #[arg(long, value_name = "I/N", help_heading = SEARCH)]
     pub(super) shard: Option<Shard>,
     /// Also go on from the corpora in these stores, such as those of last night's shards

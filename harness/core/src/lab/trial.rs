@@ -21,6 +21,7 @@ use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store::file_calls::{self, FileCallRow};
 use grudge_testbed::store::lanes::{self, LaneEvent};
+use grudge_testbed::store::messages::{self, MessageRecord};
 use grudge_testbed::store::{self, RunFolder};
 
 use crate::run::runner::history_file;
@@ -52,8 +53,9 @@ struct StoredRecord {
 pub(crate) enum Observations {
     /// All that they did, if the [job](super::Job::study) has asked for that.
     Steps(Vec<Activity>),
-    /// What shows from outside: roles and log lines, and calls on files if the test records those.
-    Signs { lanes: Vec<LaneEvent>, calls: Vec<FileCallRow> },
+    /// What shows from outside: roles and log lines, calls on files if the test records those, and the messages of
+    /// Maelstrom's nodes.
+    Signs { lanes: Vec<LaneEvent>, calls: Vec<FileCallRow>, messages: Box<dyn Iterator<Item = MessageRecord>> },
 }
 
 impl Trial {
@@ -159,6 +161,12 @@ impl Trial {
         self.judgements().iter().find(|record| record.checker == programs::CHECK)?.verdict.reason()
     }
 
+    /// Returns true if a node has given up after its world had refused a call. That may be a defect of either.
+    pub(crate) fn is_excused(&self) -> bool {
+        let Record::InFolder(stored) = &self.record else { return false };
+        self.halt().is_some() && stored.run.results.environment.world.as_ref().is_some_and(|it| it.refusal.is_some())
+    }
+
     /// Returns its faults as its report lists them.
     pub(crate) fn faults(&self) -> Vec<FaultSpan> {
         match &self.record {
@@ -195,7 +203,11 @@ impl Trial {
             Record::InMemory(run) => Observations::Steps(std::mem::take(&mut run.activity)),
             Record::InFolder(stored) => {
                 let folder = &stored.run.folder;
-                Observations::Signs { lanes: lanes::read(&folder.lanes()), calls: file_calls::read(folder.path()) }
+                Observations::Signs {
+                    lanes: lanes::read(&folder.lanes()),
+                    calls: file_calls::read(folder.path()),
+                    messages: Box::new(messages::read(folder.path())),
+                }
             }
         }
     }

@@ -183,7 +183,7 @@ impl NodeView<'_> {
                 self.role = Some(*role);
                 self.has_led = *role == ObservedRole::Leader || (self.has_led && *role == ObservedRole::Looking);
             }
-            What::Cue(_) => {}
+            What::Cue(_) | What::Sent(_) => {}
             What::FaultBegan(kind) => {
                 self.faults.push(*kind);
                 if kind.about().keeps_down {

@@ -17,11 +17,11 @@ use serde::{Deserialize, Serialize};
 
 use super::Mechanism;
 use super::behaviour::{Feature, Moment};
-use super::crash_tour::Attempts;
 use super::drawn_test::DrawnTest;
 use super::measurements::Measurements;
 use super::recording::Essence;
 use super::space::SearchSpace;
+use super::tour::Attempts;
 
 /// The most tests that are kept, since the whole file is written every minute. Those whose feature has become the most
 /// common go first.
@@ -61,11 +61,12 @@ pub(super) struct Corpus {
     /// The number of runs with each feature.
     features: BTreeMap<Feature, u64>,
     /// In the order of their features.
-    entries: Vec<Entry>,
+    // They are large, and are inserted in the middle.
+    entries: Vec<Box<Entry>>,
     /// Tests that have failed, which the next search runs first.
     pub(super) failures: Vec<DrawnTest>,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) crash_points: Attempts,
+    #[serde(default, rename = "crash-points", skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) tour: Attempts,
     /// What the last search has measured, by the command that runs a test in its world.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     measured: BTreeMap<String, KeptMeasurements>,
@@ -164,7 +165,7 @@ impl Corpus {
         self.runs = self.runs.max(other.runs);
         self.turns = self.turns.max(other.turns);
         keep_higher_counts(&mut self.features, other.features);
-        keep_higher_counts(&mut self.crash_points, other.crash_points);
+        keep_higher_counts(&mut self.tour, other.tour);
 
         for (world, kept) in other.measured {
             self.measured.entry(world).or_insert(kept);
@@ -199,7 +200,20 @@ impl Corpus {
         for moment in essence.behaviour.moments.iter().filter(is_in_reach) {
             self.offer(essence, moment);
         }
+
+        self.drop_most_worn();
         self.features.len() > known
+    }
+
+    /// Drops the entries beyond the limit. Their wear takes long to find out, so a tenth more go at once.
+    fn drop_most_worn(&mut self) {
+        if self.entries.len() <= MAX_ENTRIES {
+            return;
+        }
+
+        self.entries.sort_by_cached_key(|entry| entry.wear(&self.features));
+        self.entries.truncate(MAX_ENTRIES - MAX_ENTRIES / 10);
+        self.entries.sort_by_cached_key(|entry| entry.feature);
     }
 
     /// Keeps the way to a moment if it is the first, or cheaper than the known one.
@@ -218,14 +232,8 @@ impl Corpus {
 
         let Some(entry) = Entry::new(essence, moment, cost) else { return };
         match place {
-            Ok(index) => self.entries[index] = Entry { uses: self.entries[index].uses, ..entry },
-            Err(index) => self.entries.insert(index, entry),
-        }
-
-        if self.entries.len() > MAX_ENTRIES
-            && let Some(most_worn) = (0..self.entries.len()).max_by_key(|index| self.wear(*index))
-        {
-            self.entries.remove(most_worn);
+            Ok(index) => *self.entries[index] = Entry { uses: self.entries[index].uses, ..entry },
+            Err(index) => self.entries.insert(index, Box::new(entry)),
         }
     }
 
@@ -244,17 +252,13 @@ impl Corpus {
         }
 
         let drawn = (0..TOURNAMENT).map(|_| rng.random_range(0..self.entries.len()));
-        let index = drawn.filter(|index| fits(&self.entries[*index])).min_by_key(|index| self.wear(*index))?;
+        let fitting = drawn.filter(|index| fits(&self.entries[*index]));
+        let index = fitting.min_by_key(|index| self.entries[*index].wear(&self.features))?;
 
         let entry = &mut self.entries[index];
         entry.uses += 1;
         entry.uses_of_way += 1;
-        Some(entry.clone())
-    }
-
-    fn wear(&self, index: usize) -> u64 {
-        let entry = &self.entries[index];
-        entry.uses + self.features.get(&entry.feature).map_or(0, |runs| runs.isqrt()) + entry.cost / COST_OF_A_USE
+        Some(Entry::clone(entry))
     }
 
     pub(super) fn features(&self) -> usize {
@@ -294,6 +298,11 @@ impl Entry {
             uses: 0,
             uses_of_way: 0,
         })
+    }
+
+    /// Returns how little it promises, given the number of runs with each feature.
+    fn wear(&self, features: &BTreeMap<Feature, u64>) -> u64 {
+        self.uses + features.get(&self.feature).map_or(0, |runs| runs.isqrt()) + self.cost / COST_OF_A_USE
     }
 }
 

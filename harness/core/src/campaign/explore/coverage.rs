@@ -51,6 +51,9 @@ pub(crate) struct Coverage {
     pub(super) errors: BTreeMap<String, Setback>,
     /// Runs that did not recover, in a test that does not count that.
     pub(super) not_recovered: BTreeMap<String, Setback>,
+    /// Set if a node has given up in a run that cannot tell why.
+    #[serde(skip)]
+    pub(super) has_excused_run: bool,
     #[serde(skip)]
     reached: BTreeSet<Cue>,
     /// For each of the last runs, whether it has shown a new feature.
@@ -108,6 +111,8 @@ impl Coverage {
             Setback::count(&mut self.not_recovered, outage);
         }
 
+        self.has_excused_run |= essence.is_excused;
+
         // Faults count only in a run that could have shown their effect.
         if let Some(doubt) = &essence.doubt {
             return Setback::count(&mut self.inconclusive, doubt);
@@ -140,13 +145,14 @@ impl Coverage {
         self.errors.values().map(|setback| setback.runs).sum()
     }
 
-    pub(super) fn outlook(&self, Planner { space, cues, corpus, .. }: &Planner) -> Outlook {
+    pub(super) fn outlook(&self, planner: &Planner) -> Outlook {
+        let Planner { space, cues, corpus, .. } = planner;
         let kinds = space.kinds().into_iter().map(|kind| kind.to_string());
         let failpoints = space.system.replica.map(points).unwrap_or_default().into_iter();
         let not_reached = failpoints.filter(|point| !self.reached.contains(&Cue::Point(*point)));
 
         Outlook {
-            left_out: space.left_out.clone(),
+            left_out: space.left_out.iter().cloned().chain(planner.missing_crash_points()).collect(),
             workloads_not_checked: space
                 .workloads
                 .iter()

@@ -64,6 +64,10 @@ impl DrawnTest {
         DrawnTest { time: SignedDuration::ZERO, seed: 0, faults: Vec::new(), ..DrawnTest::without_script(spec) }
     }
 
+    pub(super) fn with_nodes(self, nodes: usize) -> DrawnTest {
+        DrawnTest { nodes, ..self }
+    }
+
     /// Returns the whole test, with all that the user has fixed for this search.
     pub(super) fn to_spec(&self, space: &SearchSpace) -> TestSpec {
         let mut drawn = self.clone();
@@ -104,6 +108,6 @@ impl DrawnTest {
         space.workloads.contains(&self.workload)
             && space.nodes.iter().any(|(nodes, _)| *nodes == self.nodes)
             && self.faults.iter().all(|selector| space.has(selector.kind()))
-            && self.script.iter().all(|step| space.allows(&step.fault) || space.stalls_before_crash(&step.fault))
+            && self.script.iter().all(|step| space.allows(&step.fault) || space.has_in_tour(&step.fault))
     }
 }

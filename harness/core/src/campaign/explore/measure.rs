@@ -167,6 +167,10 @@ impl<'a> Survey<'a> {
         lab.run(self, Budget::UNLIMITED)
     }
 
+    fn has_finding(&self) -> bool {
+        self.runs.iter().any(|run| !run.recording.symptoms.is_empty())
+    }
+
     fn first_election(&self) -> Option<Probe> {
         Some(Probe::Election { deposition: self.space.deposition()?, attempt: 0 })
     }
@@ -186,9 +190,7 @@ impl<'a> Survey<'a> {
                 self.digest = digest;
 
                 // A program that misses something in this world gives up. It does not answer wrongly.
-                let has_given_up = |symptom: &Symptom| {
-                    matches!(symptom.finding.check(), CheckId::Processes | CheckId::Logs | CheckId::Liveness)
-                };
+                let has_given_up = |symptom: &Symptom| symptom.finding.check().means_giving_up();
                 let symptom = Symptom::of_trial(trial).into_iter().find(has_given_up)?;
                 Some(format!("without any fault, {}", symptom.reason))
             }
@@ -306,7 +308,9 @@ impl<'a> Campaign for Survey<'a> {
 
     fn absorb(&mut self, job: Job, outcome: Result<Trial, Failure>) -> Result<(), Failure> {
         let probe = self.probes[job.label].clone();
-        if self.settings.has_fallback && self.obstacle.is_none() && !interrupt::requested() {
+
+        // A finding that has been announced has to be reported, so the search then stays in its world.
+        if self.settings.has_fallback && self.obstacle.is_none() && !self.has_finding() && !interrupt::requested() {
             self.obstacle = self.obstacle_in(&probe, &outcome);
         }
 
@@ -342,8 +346,7 @@ impl<'a> Campaign for Survey<'a> {
     }
 
     fn is_over(&self) -> bool {
-        let has_finding = self.runs.iter().any(|run| !run.recording.symptoms.is_empty());
-        self.obstacle.is_some() || has_finding && self.settings.until_failure
+        self.obstacle.is_some() || self.has_finding() && self.settings.until_failure
     }
 }
 

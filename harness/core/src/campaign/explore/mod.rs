@@ -2,7 +2,7 @@
 //!
 //! 1. It [measures](measure) the system, for the units in which faults are drawn.
 //! 2. The [planner] draws tests from the [space] of workloads, settings and [episodes](grudge_testbed::nemesis::episodes),
-//!    and those of the [tour](crash_tour) of all crash points.
+//!    and those of the [tour] of all calls on files and types of messages.
 //! 3. The [search] runs them. From the [timeline] of each run it learns the [occasions] on which nodes do what, and
 //!    whether its [behaviour] is new. The ways to its moments join the [corpus], and the planner varies them.
 //! 4. Runs that fail in a new way are [discoveries](discovery), which are grouped into [defects], shrunk and explained.
@@ -14,7 +14,6 @@ mod behaviour;
 mod chance;
 mod corpus;
 mod coverage;
-mod crash_tour;
 mod defects;
 mod discovery;
 mod drawn_test;
@@ -33,6 +32,8 @@ mod search;
 mod space;
 mod summary;
 mod timeline;
+mod tour;
+mod tour_point;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -51,7 +52,7 @@ use super::suite::shard::Shard;
 use super::symptom::{MAX_REASON, Symptom};
 use crate::lab::{Budget, Folders, Lab};
 use corpus::Corpus;
-use measure::Survey;
+use measure::{MissedElection, Survey};
 pub(crate) use planner::Mechanism;
 use planner::Planner;
 pub(crate) use report::SearchReport;
@@ -115,25 +116,30 @@ pub(crate) enum Progress<'a> {
     Shrinking { symptom: &'a Symptom },
 }
 
+/// What a search has found out, before its discoveries are shrunk.
+struct Searched<'a> {
+    search: Search<'a>,
+    /// The time that the measurements have taken.
+    measuring: Duration,
+    missed_election: Option<MissedElection>,
+    /// Set if this machine cannot inject a fault that the user has named.
+    lacks_named_fault: bool,
+}
+
+/// The reason why a system has to be searched in another world.
+struct Obstacle(String);
+
 impl Exploration<'_> {
     /// Searches, and writes the report to a new folder of the store. Ctrl-C ends it early.
-    pub(crate) fn run(&self, mut request: SearchRequest) -> Result<SearchEnd, Failure> {
+    pub(crate) fn run(&self, request: SearchRequest) -> Result<SearchEnd, Failure> {
         let started = Timestamp::now();
         let seed = request.base.seed;
-        let shard = self.shard.unwrap_or(Shard::WHOLE);
-        request.base.seed ^= (shard.index() as u64) << SHARD_SEED_SHIFT;
 
-        let mut space = match SearchSpace::new(request, self.backend) {
+        let space = match SearchSpace::new(self.for_own_shard(request), self.backend) {
             Err(refusal) if self.has_fallback => return Ok(SearchEnd::obstacle(&refusal.to_string(), Duration::ZERO)),
             space => space?,
         };
-        if space.abilities().runs_programs {
-            space.system.install()?;
-            space.system.installed()?;
-        }
-        if let Some(obstacle) = self.obstacle {
-            tracing::warn!("the search uses real processes, since the simulation fails: {obstacle}");
-        }
+        self.prepare(&space)?;
 
         let began = Instant::now();
         let family = self.store.join(self.name(&space));
@@ -143,46 +149,19 @@ impl Exploration<'_> {
         let corpus_file = if self.fresh { None } else { Some(Corpus::path(&family, &space, &without)?) };
         let mut corpus = corpus_file.as_deref().map(Corpus::read).transpose()?.unwrap_or_default();
         let merged_corpora = corpus_file.as_deref().map_or(0, |own| corpus.merge_stores(own, self.merge));
-        let known = corpus.measurements(&space).unwrap_or_default();
 
-        let give_up = |reason: &str| {
-            // The folder stays if it has a run that has failed.
-            drop(fs::remove_dir(&folder));
-            Ok(SearchEnd::obstacle(reason, began.elapsed()))
+        let mut lab = Lab::new(self.backend, self.jobs, Folders::Temporary(family));
+        let searched = match self.search(space, corpus, corpus_file, &mut lab, &folder, began)? {
+            Ok(searched) => searched,
+            Err(Obstacle(reason)) => {
+                // The folder stays if it has a run that has failed.
+                drop(fs::remove_dir(&folder));
+                return Ok(SearchEnd::obstacle(&reason, began.elapsed()));
+            }
         };
 
-        let mut lab = Lab::new(self.backend, self.jobs, Folders::Temporary(family.clone()));
-        let mut survey = Survey::new(&space, &folder, self);
-        survey.take(&mut lab, known)?;
-        if let Some(reason) = &survey.obstacle {
-            return give_up(reason);
-        }
-
-        let measuring = began.elapsed();
-        let mut missed_election = survey.missed_election();
-        let Survey { lacking, runs, announcer, log, .. } = survey;
-        let lacks_named_fault = lacking.iter().any(|kind| space.is_named(*kind));
-        space.remove_faults(
-            &lacking,
-            &format!("this machine cannot inject them; `{} doctor` says why", program::name()),
-        );
-        space.require_faults()?;
-
-        let planner = Planner::new(space, log, corpus, &without, self.budget / LONGEST_RUN_PART, shard);
-        let mut search = Search::new(self, announcer, planner, &folder, corpus_file, began);
-        search.learn_from_survey(runs)?;
-        search.run(&mut lab)?;
-
-        if let Some(reason) = search.obstacle.as_ref().filter(|_| search.discoveries.is_empty()) {
-            return give_up(reason);
-        }
-        if known.election.is_some() {
-            missed_election = search.confirm_failover(&mut lab)?;
-        }
-
-        search.save_corpus()?;
-        let searched = began.elapsed();
-        let Search { planner, coverage, discoveries, budget, .. } = search;
+        let seconds = began.elapsed().as_secs_f64();
+        let Search { planner, coverage, discoveries, budget, .. } = searched.search;
 
         // With a finding near its end, the search takes longer than its budget.
         let time = self.shrink.unwrap_or(budget.left().max(self.time_for_shrinking()));
@@ -194,25 +173,90 @@ impl Exploration<'_> {
             not_simulated: self.obstacle.map(str::to_owned),
             shard: self.shard,
             merged_corpora,
-            measuring_seconds: measuring.as_secs_f64(),
+            measuring_seconds: searched.measuring.as_secs_f64(),
             started,
             seed,
-            seconds: searched.as_secs_f64(),
+            seconds,
             side_by_side: lab.width(),
             without,
             interrupted: interrupt::requested(),
             measurements: planner.log.medians(),
-            crash_points: planner.tour.report(),
-            missed_election,
+            crash_points: planner.tour.crash_points(),
+            message_faults: planner.tour.messages(),
+            missed_election: searched.missed_election,
             outlook: coverage.outlook(&planner),
             coverage,
             defects,
             folder: store::relative(&folder),
             doubt: None,
         };
-        report.doubt = report.find_doubt(lacks_named_fault);
+        report.doubt = report.find_doubt(searched.lacks_named_fault);
         report.save(&folder)?;
         Ok(SearchEnd::Report(Box::new(report)))
+    }
+
+    fn own_shard(&self) -> Shard {
+        self.shard.unwrap_or(Shard::WHOLE)
+    }
+
+    fn for_own_shard(&self, mut request: SearchRequest) -> SearchRequest {
+        request.base.seed ^= (self.own_shard().index() as u64) << SHARD_SEED_SHIFT;
+        request
+    }
+
+    /// Installs the system, and says if this is not the world that was tried first.
+    fn prepare(&self, space: &SearchSpace) -> Result<(), Failure> {
+        if space.abilities().runs_programs {
+            space.system.install()?;
+            space.system.installed()?;
+        }
+        if let Some(obstacle) = self.obstacle {
+            tracing::warn!("the search uses real processes, since the simulation fails: {obstacle}");
+        }
+        Ok(())
+    }
+
+    /// Measures the system, and runs tests until the search is over. Those that fail are kept in `folder`.
+    fn search<'a>(
+        &'a self,
+        mut space: SearchSpace,
+        corpus: Corpus,
+        corpus_file: Option<PathBuf>,
+        lab: &mut Lab,
+        folder: &'a Path,
+        began: Instant,
+    ) -> Result<Result<Searched<'a>, Obstacle>, Failure> {
+        let known = corpus.measurements(&space).unwrap_or_default();
+        let mut survey = Survey::new(&space, folder, self);
+        survey.take(lab, known)?;
+        if let Some(reason) = survey.obstacle {
+            return Ok(Err(Obstacle(reason)));
+        }
+
+        let measuring = began.elapsed();
+        let mut missed_election = survey.missed_election();
+        let Survey { lacking, runs, announcer, log, .. } = survey;
+
+        let lacks_named_fault = lacking.iter().any(|kind| space.is_named(*kind));
+        let why = format!("this machine cannot inject them; `{} doctor` says why", program::name());
+        space.remove_faults(&lacking, &why);
+        space.require_faults()?;
+
+        let without = self.switched_off(&space);
+        let planner = Planner::new(space, log, corpus, &without, self.budget / LONGEST_RUN_PART, self.own_shard());
+        let mut search = Search::new(self, announcer, planner, folder, corpus_file, began);
+        search.learn_from_survey(runs)?;
+        search.run(lab)?;
+
+        if let Some(reason) = search.obstacle.take().filter(|_| search.discoveries.is_empty()) {
+            return Ok(Err(Obstacle(reason)));
+        }
+        if known.election.is_some() {
+            missed_election = search.confirm_failover(lab)?;
+        }
+
+        search.save_corpus()?;
+        Ok(Ok(Searched { search, measuring, missed_election, lacks_named_fault }))
     }
 
     /// Returns the mechanisms that are not used, in their order.

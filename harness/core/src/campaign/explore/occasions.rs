@@ -5,16 +5,20 @@ use std::ops::Range;
 use std::time::Duration;
 
 use grudge_linux::disk::FileCall;
+use grudge_testbed::cluster::Observation;
 use grudge_testbed::fault::FaultKind;
 use grudge_testbed::nemesis::episodes::TimeScale;
 use grudge_testbed::nemesis::episodes::cues::{Cue, Occasion};
 
 use super::timeline::{Happening, What};
+use super::tour_point::Place;
 
 /// Roles that the nodes took before the run are reported at its beginning, so its calm begins only at this time.
 const CALM_BEGINS: Duration = Duration::from_millis(150);
 /// An occasion lasts for so many recoveries, each an election and a restart, since one may take longer than measured.
 const RECOVERIES_PER_OCCASION: u32 = 2;
+/// The calls on a file with a random name mostly come within this time, and then never again.
+const LIFE_OF_TEMPORARY_FILE: Duration = Duration::from_secs(1);
 
 /// An occasion with the different cues that were seen on it.
 pub(super) struct Sample {
@@ -22,41 +26,54 @@ pub(super) struct Sample {
     pub(super) cues: Vec<Cue>,
 }
 
-/// A call on files, as one run has shown it.
-pub(super) struct SeenCall {
-    pub(super) call: FileCall,
-    /// The pattern of its files.
-    pub(super) file: String,
+/// A place, as one run has shown it.
+pub(super) struct Sighting {
+    pub(super) place: Place,
     /// The occasion that most surely leads to it.
     pub(super) occasion: Occasion,
-    /// The number of times that it was seen at all nodes together. Calls in quick succession count once.
-    pub(super) count: u32,
-    /// The mean time between two of these at one node that makes it.
+    /// Set if several nodes have come to it, or one for longer than a temporary file lasts.
+    pub(super) recurs: bool,
+    /// The mean time after which a node that comes to it does so again. Calls in quick succession count once.
     pub(super) interval: Duration,
 }
 
-/// Returns the different calls on files in a run of this length, without those that only its first start has made.
-pub(super) fn calls(timeline: &[Happening], samples: &[Sample], length: Duration) -> Vec<SeenCall> {
-    let mut counts: BTreeMap<(FileCall, &str), BTreeMap<usize, u32>> = BTreeMap::new();
+/// All happenings at one place.
+struct Tally<'a> {
+    first: &'a Happening,
+    last: Duration,
+    count: u32,
+    nodes: Vec<usize>,
+}
+
+/// Returns the different places in a run of this length, without those that only its first start has come to.
+pub(super) fn sightings(timeline: &[Happening], samples: &[Sample], length: Duration) -> Vec<Sighting> {
+    let mut tallies: BTreeMap<(Option<FileCall>, &str), Tally<'_>> = BTreeMap::new();
     for happening in timeline.iter().filter(|happening| happening.at >= CALM_BEGINS) {
-        if let What::Cue(Cue::File(call, file)) = &happening.what {
-            *counts.entry((*call, file)).or_default().entry(happening.node).or_default() += 1;
+        let key = match &happening.what {
+            What::Cue(Cue::File(call, file)) => (Some(*call), file.as_str()),
+            What::Cue(Cue::Observed(Observation::Sent(kind))) | What::Sent(kind) => (None, kind.as_str()),
+            _ => continue,
+        };
+
+        let tally =
+            tallies.entry(key).or_insert(Tally { first: happening, last: happening.at, count: 0, nodes: Vec::new() });
+        tally.last = happening.at;
+        tally.count += 1;
+        if !tally.nodes.contains(&happening.node) {
+            tally.nodes.push(happening.node);
         }
     }
 
-    let mut calls = Vec::new();
-    for ((call, file), by_node) in counts {
-        let occasion = likeliest_occasion(&Cue::File(call, file.to_owned()), samples);
-        let count = by_node.values().sum();
-        calls.push(SeenCall {
-            call,
-            file: file.to_owned(),
-            occasion,
-            count,
-            interval: length * by_node.len() as u32 / count,
+    let mut sightings = Vec::new();
+    for ((call, name), Tally { first, last, count, nodes }) in tallies {
+        sightings.push(Sighting {
+            place: call.map_or_else(|| Place::Message(name.to_owned()), |call| Place::Call(call, name.to_owned())),
+            occasion: if let What::Cue(cue) = &first.what { likeliest_occasion(cue, samples) } else { Occasion::Calm },
+            recurs: nodes.len() > 1 || last - first.at > LIFE_OF_TEMPORARY_FILE,
+            interval: length * nodes.len() as u32 / count,
         });
     }
-    calls
+    sightings
 }
 
 /// Returns the kind of occasion of which the largest share has shown a cue. What a healthy node does needs none.

@@ -17,14 +17,15 @@ use serde::Serialize;
 
 use super::chance::Chance;
 use super::corpus::{Corpus, Entry};
-use super::crash_tour::{CrashTour, Visit};
 use super::drawn_test::DrawnTest;
 use super::measurements::MeasurementLog;
 use super::occasions::Sample;
 use super::recording::Essence;
 use super::recovery::Recovery;
 use super::scouts;
-use super::space::SearchSpace;
+use super::space::{LeftOut, SearchSpace};
+use super::tour::{Tour, Visit};
+use super::tour_point::TourFaults;
 use crate::campaign::suite::shard::Shard;
 use crate::lab::Abilities;
 
@@ -37,9 +38,9 @@ const REAL_LENGTHS: [Duration; 2] = [Duration::from_secs(25), Duration::from_sec
 /// Simulated programs cost by their operations, so a run ends after about so many, but not before so many recoveries.
 const OPERATIONS_OF_PROGRAMS: f64 = 800.0;
 const MIN_RECOVERIES: u32 = 6;
-/// A run for crash points may go on for so many times its estimated length, since calls may come late.
+/// A run of the tour may go on for so many times its estimated length, since calls may come late.
 const MAX_PROLONGATION: i32 = 4;
-/// Every second test is for crash points until all have had their turn. After that, so many others come in between.
+/// Every second test is for the tour until all its points have had their turn. After that, so many others come in between.
 const TESTS_BETWEEN_LATER_LEGS: u32 = 7;
 /// A script is longer than its run by one in so many parts, since cues may come sooner than estimated.
 const SPARE_SCRIPT_PART: u32 = 4;
@@ -84,9 +85,22 @@ pub(crate) enum Mechanism {
     Variations,
     /// A crash at every call on files in turn
     CrashPoints,
+    /// The loss, delay and repetition of every type of messages in turn
+    Messages,
 }
 
-/// A test, with the crash points that it is meant for.
+/// Returns true if a part of the tour is on, and all that it is made of.
+fn has_in_tour(part: Mechanism, without: &[Mechanism]) -> bool {
+    [Mechanism::Episodes, Mechanism::Cues, part].iter().all(|it| !without.contains(it))
+}
+
+/// Returns true for a test of a failure detector. That is judged by long kills that come alone, which only the usual
+/// faults provide.
+fn detects_failures(spec: &TestSpec) -> bool {
+    spec.workload_info().is_some_and(|info| info.detection_time(spec.nodes).is_some())
+}
+
+/// A test, with the points of the tour that it is meant for.
 pub(super) struct Plan {
     pub(super) spec: TestSpec,
     pub(super) visits: Vec<Visit>,
@@ -99,8 +113,8 @@ pub(super) struct Planner {
     pub(super) cues: Cues,
     pub(super) corpus: Corpus,
     without: Vec<Mechanism>,
-    pub(super) tour: CrashTour,
-    /// The number of tests since the last one for crash points.
+    pub(super) tour: Tour,
+    /// The number of tests since the last one of the tour.
     since_tour: u32,
     shard: Shard,
     /// The limit for the length of a run.
@@ -129,9 +143,8 @@ impl Planner {
             cues.learn(Occasion::Restart, [&Cue::Observed(Observation::Connection)]);
         }
 
-        let has_tour =
-            [Mechanism::Episodes, Mechanism::Cues, Mechanism::CrashPoints].iter().all(|it| !without.contains(it));
-        let crashes = if has_tour { space.crashes_at_calls() } else { Vec::new() };
+        let crashes = if has_in_tour(Mechanism::CrashPoints, without) { space.crashes_at_calls() } else { Vec::new() };
+        let effects = if has_in_tour(Mechanism::Messages, without) { space.message_effects() } else { Vec::new() };
         let has_quorums = space.system.roles.is_empty() && space.fewest_nodes() >= 3 && space.fewest_nodes() % 2 == 1;
 
         let mut rng = ChaCha8Rng::seed_from_u64(space.base().seed);
@@ -143,7 +156,7 @@ impl Planner {
 
         Planner {
             prepared,
-            tour: CrashTour::new(crashes, has_quorums, shard, corpus.crash_points.clone()),
+            tour: Tour::new(TourFaults { crashes, has_quorums, effects }, shard, corpus.tour.clone()),
             since_tour: TESTS_BETWEEN_LATER_LEGS,
             shard,
             longest: space.given_time().unwrap_or(longest),
@@ -158,6 +171,20 @@ impl Planner {
 
     fn uses(&self, mechanism: Mechanism) -> bool {
         !self.without.contains(&mechanism)
+    }
+
+    /// Returns the reason why a search of programs has no crash points, unless the user has switched them off.
+    pub(super) fn missing_crash_points(&self) -> Option<LeftOut> {
+        let why = if !self.space.abilities().runs_programs || !has_in_tour(Mechanism::CrashPoints, &self.without) {
+            return None;
+        } else if self.space.crashes_at_calls().is_empty() {
+            "they need the fault `kill` or `power` without a target"
+        } else if !self.tour.has_calls() {
+            "no call on files was seen twice; on real processes, seeing them needs FUSE"
+        } else {
+            return None;
+        };
+        Some(LeftOut { what: vec!["crash points".to_owned()], why: why.to_owned() })
     }
 
     pub(super) fn scale(&self) -> TimeScale {
@@ -180,15 +207,22 @@ impl Planner {
     pub(super) fn learn(&mut self, essence: &mut Essence) {
         self.learn_cues(&essence.samples);
 
+        // One node decides a quorum soonest in the smallest cluster. Some messages are sent only in a larger one.
         let settings = DrawnTest::settings_of(&essence.spec);
-        for seen in std::mem::take(&mut essence.calls) {
-            self.tour.learn(seen, &settings);
+        let smallest = settings.clone().with_nodes(self.space.fewest_nodes());
+
+        for seen in std::mem::take(&mut essence.sightings) {
+            if seen.place.is_call() {
+                self.tour.learn(seen, &smallest);
+            } else if !detects_failures(&essence.spec) {
+                self.tour.learn(seen, &settings);
+            }
         }
     }
 
-    /// Adds the measurements and the crash points to the corpus, for the next search.
+    /// Adds the measurements and the account of the tour to the corpus, for the next search.
     pub(super) fn update_corpus(&mut self) {
-        self.corpus.crash_points.extend(self.tour.attempts());
+        self.corpus.tour.extend(self.tour.attempts());
         if !self.space.abilities().is_cheap {
             self.corpus.keep_measurements(&self.space, self.log.medians());
         }
@@ -228,25 +262,23 @@ impl Planner {
         Plan { spec: self.fresh_or_variation(), visits: Vec::new() }
     }
 
-    /// Draws a test for the most urgent crash points, with the settings under which their calls were seen.
+    /// Draws a test for the most urgent points of the tour, with the settings under which their places were seen.
     fn leg_of_tour(&mut self) -> Option<Plan> {
         let (settings, stations) = self.tour.next_leg()?;
-        let nodes = self.space.fewest_nodes();
-        let mut spec = TestSpec { seed: self.next_seed(), nodes, record_files: true, ..settings.to_spec(&self.space) };
+        let record_files = self.tour.has_calls() || self.space.base().record_files;
+        let mut spec = TestSpec { seed: self.next_seed(), record_files, ..settings.to_spec(&self.space) };
 
         let length = self.length(&spec);
         let palette = self.space.palette(&spec, self.scale(), &self.cues);
         let mut visits = Vec::new();
 
         for station in stations {
-            let (point, way) = self.tour.way_to(station);
-            let episode = palette.crash_at(point, way, &mut self.rng);
+            let episode = self.tour.episode(station, palette, &mut self.rng);
             if !visits.is_empty() && palette.length(&spec.script) + palette.length(&episode) > length {
                 break;
             }
 
-            self.tour.set_out(station);
-            visits.push(Visit { station, steps: spec.script.len()..spec.script.len() + episode.len() });
+            visits.push(self.tour.set_out(station, spec.script.len()..spec.script.len() + episode.len()));
             spec.script.extend(episode);
         }
 
@@ -306,9 +338,7 @@ impl Planner {
         }
         spec.seed = self.next_seed();
 
-        // A failure detector is judged by long kills that come alone, which only the usual faults provide.
-        let detects_failures = spec.workload_info().is_some_and(|info| info.detection_time(spec.nodes).is_some());
-        if is_usual || detects_failures || !self.uses(Mechanism::Episodes) {
+        if is_usual || detects_failures(&spec) || !self.uses(Mechanism::Episodes) {
             let longest = SignedDuration::try_from(self.longest(&spec)).unwrap_or(spec.time);
             return self.with_usual_faults(TestSpec { time: spec.time.min(longest), ..spec });
         }

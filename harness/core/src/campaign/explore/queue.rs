@@ -9,9 +9,9 @@ use std::sync::Arc;
 use grudge_testbed::nemesis::episodes::TimeScale;
 use grudge_testbed::nemesis::episodes::cues::Cues;
 
-use super::crash_tour::Visit;
 use super::planner::{Plan, Planner};
 use super::recording::Recording;
+use super::tour::Visit;
 use crate::lab::{Abilities, Job};
 
 /// The most tests that are drawn ahead, and so the most simulations at a time.
@@ -29,7 +29,7 @@ pub(super) struct Knowledge {
 
 pub(super) struct Queue {
     waiting: VecDeque<(Job, Arc<Knowledge>)>,
-    /// The crash points of each test that has not ended, by its label.
+    /// The points of the tour in each test that has not ended, by its label.
     open: BTreeMap<usize, Vec<Visit>>,
     drawn: usize,
     /// The most tests to draw.
@@ -63,7 +63,7 @@ impl Queue {
         self.waiting.pop_front()
     }
 
-    /// Notes the end of a test, and returns its crash points.
+    /// Notes the end of a test, and returns its points of the tour.
     pub(super) fn end(&mut self, job: &Job) -> Vec<Visit> {
         self.open.remove(&job.label).expect("a test ends once")
     }

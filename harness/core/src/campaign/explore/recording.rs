@@ -11,7 +11,7 @@ use grudge_testbed::spec::TestSpec;
 use grudge_workloads::check::FailureClass;
 
 use super::behaviour::{Behaviour, Outcomes};
-use super::occasions::{self, Sample, SeenCall};
+use super::occasions::{self, Sample, Sighting};
 use super::recovery::{self, Recovery};
 use super::timeline::{self, Happening};
 use crate::campaign::symptom::{self, Symptom};
@@ -37,6 +37,8 @@ pub(super) struct Recording {
     pub(super) recoveries: Vec<Recovery>,
     /// The reason why its world could not run it to its end, if so.
     pub(super) halt: Option<String>,
+    /// Set if that may hide a defect.
+    pub(super) is_excused: bool,
     /// The run itself if it has symptoms, so that it can be kept.
     pub(super) failed: Option<Trial>,
 }
@@ -54,10 +56,12 @@ pub(super) struct Essence {
     pub(super) excused_outage: Option<String>,
     pub(super) behaviour: Behaviour,
     pub(super) samples: Vec<Sample>,
-    pub(super) calls: Vec<SeenCall>,
+    pub(super) sightings: Vec<Sighting>,
     pub(super) recoveries: Vec<Recovery>,
     /// The reason why its world could not run it to its end, if so.
     pub(super) halt: Option<String>,
+    /// Set if that may hide a defect.
+    pub(super) is_excused: bool,
     pub(super) acknowledged: u64,
     /// The number of things that have happened at its nodes, for each second of its main phase.
     pace: f64,
@@ -93,6 +97,7 @@ impl Recording {
             acknowledged: recovery::successes(&history.events).count() as u64,
             recoveries: Recovery::all(&history, &schedule, &timeline),
             halt: trial.halt().map(str::to_owned),
+            is_excused: trial.is_excused(),
             failed: None,
             schedule,
             timeline,
@@ -114,10 +119,11 @@ impl Recording {
             warnings: Warning::all(&self.judgements),
             leader_changes: self.leader_changes,
             behaviour: Behaviour::of(&self.timeline, self.spec.nodes, self.outcomes, cues),
-            calls: occasions::calls(&self.timeline, &samples, self.spec.time.unsigned_abs()),
+            sightings: occasions::sightings(&self.timeline, &samples, self.spec.time.unsigned_abs()),
             samples,
             recoveries: self.recoveries,
             halt: self.halt,
+            is_excused: self.is_excused,
             acknowledged: self.acknowledged,
             pace: self.timeline.len() as f64 / self.spec.time.as_secs_f64().max(1.0),
             spec: self.spec,

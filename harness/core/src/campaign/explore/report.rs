@@ -11,10 +11,10 @@ use serde::Serialize;
 
 use super::Mechanism;
 use super::coverage::{Coverage, Outlook};
-use super::crash_tour::CrashPointReport;
 use super::defects::Defect;
 use super::measure::MissedElection;
 use super::measurements::Measurements;
+use super::tour::{CrashPointReport, MessageReport};
 use crate::campaign::suite::shard::Shard;
 use crate::run::runner::caveats::NO_FAILOVER;
 
@@ -48,6 +48,8 @@ pub(crate) struct SearchReport {
     pub(super) coverage: Coverage,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) crash_points: Option<CrashPointReport>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) message_faults: Option<MessageReport>,
     pub(super) outlook: Outlook,
     pub(super) folder: String,
     /// The reason for the verdict `unknown`.
@@ -65,6 +67,8 @@ impl SearchReport {
             Some("the search was interrupted")
         } else if lacks_named_fault {
             Some("a fault that --faults names cannot be injected here, and was left out")
+        } else if self.coverage.has_excused_run {
+            Some("a node has given up after the simulation had refused one of its calls; search with --real")
         } else if self.lacks_failover() {
             Some("no node replaced a leader that was cut off, so failover was not tested in all runs")
         } else if drawn == 0 {

@@ -122,11 +122,11 @@ impl<'a> Search<'a> {
         Ok(missed)
     }
 
-    fn note_halt(&mut self, reason: &str) {
+    fn note_halt(&mut self, reason: &str, may_hide_defect: bool) {
         self.halts += 1;
 
         let is_frequent = self.halts >= MAX_HALTS && self.halts * MAX_HALTS > self.coverage.drawn_runs();
-        if is_frequent && self.settings.has_fallback && self.discoveries.is_empty() {
+        if (is_frequent || may_hide_defect) && self.settings.has_fallback && self.discoveries.is_empty() {
             self.obstacle = Some(reason.to_owned());
         }
     }
@@ -228,7 +228,7 @@ impl<'a> Campaign for Search<'a> {
         match outcome {
             Ok(essence) => {
                 if let Some(reason) = &essence.halt {
-                    self.note_halt(reason);
+                    self.note_halt(reason, essence.is_excused);
                 }
                 self.planner.correct_times(&essence.recoveries);
                 self.learn(essence, Instant::now())?;

@@ -5,6 +5,8 @@ use std::ops::{Range, RangeInclusive};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::ValueEnum;
+use grudge_testbed::cluster::maelstrom::MessageEffect;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::fault::targets::KnownRoles;
 use grudge_testbed::fault::{BackendKind, Fault, FaultKind, KillFault, PartitionFault, PartitionShape, Targets};
@@ -313,9 +315,30 @@ impl SearchSpace {
         FaultKind::CRASHES.into_iter().filter(is_possible).collect()
     }
 
-    /// Returns true for the fault that holds a call before such a crash.
-    pub(super) fn stalls_before_crash(&self, fault: &Fault) -> bool {
-        fault.kind() == FaultKind::Stall && !self.crashes_at_calls().is_empty()
+    /// Returns what may happen to the messages of any type.
+    pub(super) fn message_effects(&self) -> Vec<MessageEffect> {
+        // The faults of packets do all of this to the messages of state machines, only not by their type.
+        let has_all = !self.abilities().runs_programs && self.faults.contains(&FaultSelector::Any(FaultKind::Packets));
+
+        let is_meant = |effect: MessageEffect, selector: &FaultSelector| match selector {
+            // Maelstrom makes no duplicates, so a program need not expect them.
+            FaultSelector::Any(FaultKind::Messages) => effect != MessageEffect::Duplicate,
+            FaultSelector::On(Fault::Messages(it)) => {
+                it.effect == effect && it.kind.is_none() && it.targets == Targets::All
+            }
+            _ => false,
+        };
+        let effects = MessageEffect::value_variants().iter().copied();
+        effects.filter(|effect| has_all || self.faults.iter().any(|selector| is_meant(*effect, selector))).collect()
+    }
+
+    /// Returns true for a fault that the tour adds to those of the search.
+    pub(super) fn has_in_tour(&self, fault: &Fault) -> bool {
+        match fault {
+            Fault::Stall(_) => !self.crashes_at_calls().is_empty(),
+            Fault::Messages(fault) => self.message_effects().contains(&fault.effect),
+            _ => false,
+        }
     }
 
     /// Returns a fault of the search that ends the process of a node, if it has one.

@@ -10,8 +10,8 @@ use grudge_testbed::nemesis::{Repeat, Step};
 
 use super::LeftOut;
 use super::SearchReport;
-use super::crash_tour::CrashPointReport;
 use super::defects::{Defect, Sign};
+use super::tour::{CrashPointReport, MessageReport, PointReport};
 use crate::campaign::shrink::Reliability;
 use crate::run::runner::caveats::NO_FAILOVER;
 
@@ -89,7 +89,12 @@ impl SearchReport {
         if !coverage.parameters.is_empty() {
             lines.push(format!("  runs by parameter: {}", counts(&coverage.parameters)));
         }
-        lines.extend(self.crash_points.iter().flat_map(CrashPointReport::lines));
+        if let Some(CrashPointReport { calls, points }) = &self.crash_points {
+            lines.extend(points.lines("crash points", &format!("at {} on files", counted(*calls, "call"))));
+        }
+        if let Some(MessageReport { types, points }) = &self.message_faults {
+            lines.extend(points.lines("faults of messages", &format!("of {}", counted(*types, "type"))));
+        }
 
         let gaps = [
             ("workloads never checked", &outlook.workloads_not_checked),
@@ -166,6 +171,7 @@ impl SearchReport {
 
         let reliability = match small.reliability {
             _ if small.difference.is_some() => "has failed once, but does not repeat, as its report says".to_owned(),
+            Reliability::Exact { other_seeds: Tries { runs: 0, .. } } => "always fails with its seed".to_owned(),
             Reliability::Exact { other_seeds } => format!("always fails with its seed, and with {other_seeds} others"),
             _ => format!("has failed in {} runs", small.tries),
         };
@@ -218,14 +224,14 @@ fn counts(counts: &BTreeMap<impl Display, u64>) -> String {
     if all.is_empty() { "none".to_owned() } else { all.join(", ") }
 }
 
-impl CrashPointReport {
-    fn lines(&self) -> Vec<String> {
-        let CrashPointReport { calls, tried, missed, left } = self;
-        let all = tried.len() + missed.len() + left.len();
+impl PointReport {
+    fn lines(&self, title: &str, places: &str) -> Vec<String> {
+        let PointReport { tried, missed, earlier, left } = self;
+        let all = tried.len() + missed.len() + earlier.len() + left.len();
 
-        let mut lines =
-            vec![format!("crash points: {} of {all} tried, at {} on files", tried.len(), counted(*calls, "call"))];
+        let mut lines = vec![format!("{title}: {} of {all} tried, {places}", tried.len())];
         lines.extend(missed.first().map(|first| format!("  {} not reached, such as: {first}", missed.len())));
+        lines.extend((!earlier.is_empty()).then(|| format!("  {} had their turn in earlier searches", earlier.len())));
         lines.extend(left.first().map(|first| format!("  {} left for other searches, such as: {first}", left.len())));
         lines
     }

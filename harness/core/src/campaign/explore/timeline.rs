@@ -1,6 +1,6 @@
 //! The timeline of a run: what happened at each node, in the same terms for every world.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -13,6 +13,7 @@ use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::nemesis::episodes::cues::Cue;
 use grudge_testbed::store::file_calls::FileCallRow;
 use grudge_testbed::store::lanes::{LaneEvent, LaneKind};
+use grudge_testbed::store::messages::MessageRecord;
 
 use super::log_template;
 use crate::campaign::shrink::node_id;
@@ -30,6 +31,8 @@ pub(super) struct Happening {
 /// The kinds of [`Happening`].
 pub(super) enum What {
     Cue(Cue),
+    /// It has sent a message of this type to another node. Unlike a cue, that cannot be waited for.
+    Sent(String),
     FaultBegan(FaultKind),
     FaultEnded(FaultKind),
     /// Its state machine is at this position of the log.
@@ -42,7 +45,11 @@ pub(super) enum What {
 pub(super) fn of(observations: Observations, schedule: &Schedule) -> Vec<Happening> {
     let of_nodes = match observations {
         Observations::Steps(activity) => of_steps(activity),
-        Observations::Signs { lanes, calls } => of_signs(&lanes, calls),
+        Observations::Signs { lanes, calls, messages } => {
+            let mut timeline = of_signs(&lanes, calls);
+            timeline.extend(of_messages(messages));
+            timeline
+        }
     };
     with_faults(of_nodes, schedule)
 }
@@ -80,6 +87,29 @@ fn of_signs(lanes: &[LaneEvent], calls: Vec<FileCallRow>) -> Vec<Happening> {
     let in_lanes = lanes.iter().filter_map(|event| happening(event.time, &event.node, lane_cue(event)?));
     let on_files = calls.into_iter().filter_map(|row| happening(row.time, &row.node, Cue::File(row.call, row.file)));
     in_lanes.chain(on_files).collect()
+}
+
+/// Returns the messages between Maelstrom's nodes, without the types that they also exchange with services. A fault of
+/// such a type would hit the services, which lose nothing.
+fn of_messages(messages: impl Iterator<Item = MessageRecord>) -> Vec<Happening> {
+    let is_client = |name: &str| name.starts_with('c');
+    let mut of_services = BTreeSet::new();
+    let mut sent = Vec::new();
+
+    for message in messages.filter(|it| !it.kind.is_empty() && !is_client(&it.from) && !is_client(&it.to)) {
+        let Some(sender) = node_id(&message.from).filter(|_| node_id(&message.to).is_some()) else {
+            of_services.insert(message.kind);
+            continue;
+        };
+
+        // The journal has the names by which the program knows the nodes, which may count from 0. Only the type matters.
+        if let Ok(at) = Duration::try_from_secs_f64(message.sent) {
+            sent.push(Happening { at, node: (sender.0 as usize).saturating_sub(1), what: What::Sent(message.kind) });
+        }
+    }
+
+    sent.retain(|happening| !matches!(&happening.what, What::Sent(kind) if of_services.contains(kind)));
+    sent
 }
 
 fn lane_cue(event: &LaneEvent) -> Option<Cue> {

@@ -29,6 +29,7 @@ use super::explore::{self, ExploreArgs};
 use super::serve::{self, ServeArgs};
 use super::spec_args::SpecArgs;
 use super::test::{self, TestArgs};
+use crate::campaign::suite::shard::Shard;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -85,6 +86,12 @@ struct MaelstromSearch {
     /// Use real processes, although the program can be simulated
     #[arg(long)]
     real: bool,
+    /// Search as the I-th of N machines, which draw different tests and divide the types of messages among them
+    #[arg(long, value_name = "I/N")]
+    shard: Option<Shard>,
+    /// Also go on from the corpora in these stores, such as those of last night's shards
+    #[arg(long, value_name = "DIR", num_args = 1..)]
+    merge: Vec<PathBuf>,
     /// Number of runs at a time [default: as many as the machine carries]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
@@ -235,7 +242,7 @@ fn run_test(MaelstromTest { program, nemesis_interval, test_count }: &MaelstromT
 }
 
 fn run_search(
-    MaelstromSearch { program, budget, until_failure, real, jobs }: &MaelstromSearch,
+    MaelstromSearch { program, budget, until_failure, real, shard, merge, jobs }: &MaelstromSearch,
 ) -> Result<Exit, Failure> {
     let options = program.options()?;
     explore::run(&ExploreArgs {
@@ -245,8 +252,8 @@ fn run_search(
         shrink: None,
         real: *real,
         programs: false,
-        shard: None,
-        merge: Vec::new(),
+        shard: *shard,
+        merge: merge.clone(),
         jobs: *jobs,
         fresh: false,
         without: Vec::new(),

@@ -8,6 +8,7 @@ mod approach;
 mod crash_points;
 pub mod cues;
 mod forms;
+mod message_faults;
 mod patterns;
 mod relay;
 mod sketch;
@@ -23,7 +24,8 @@ use crate::fault::targets::KnownRoles;
 use crate::fault::{BackendKind, FaultKind};
 pub use approach::Approach;
 pub use crash_points::{CrashPoint, Victim, WayToCall};
-use cues::Cues;
+use cues::{Cues, Occasion};
+pub use message_faults::MessagePoint;
 use sketch::Sketch;
 pub use sketch::is_outage;
 pub(crate) use unmeasured::{Outline, UnmeasuredEpisodes};
@@ -105,6 +107,13 @@ impl Palette<'_> {
     pub fn crash_at(self, point: &CrashPoint, way: WayToCall, rng: &mut ChaCha8Rng) -> Vec<Step> {
         let mut sketch = Sketch::new(self, rng);
         crash_points::draw(&mut sketch, point, way);
+        sketch.into_steps()
+    }
+
+    /// Draws an episode whose first step mistreats messages that nodes send on this occasion.
+    pub fn mistreat(self, point: &MessagePoint, occasion: Occasion, rng: &mut ChaCha8Rng) -> Vec<Step> {
+        let mut sketch = Sketch::new(self, rng);
+        message_faults::draw(&mut sketch, point, occasion);
         sketch.into_steps()
     }
 

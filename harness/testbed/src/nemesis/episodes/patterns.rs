@@ -9,7 +9,7 @@ use super::cues::{Cue, Occasion};
 use super::relay::relay;
 use super::sketch::{Sketch, Wait, named, occasion_after};
 use super::{Weight, forms};
-use crate::fault::{FaultKind, Targets};
+use crate::fault::{Fault, FaultKind, Targets};
 use crate::nemesis::Trigger;
 
 /// A way in which a cluster gets into trouble.
@@ -34,24 +34,39 @@ const PATTERNS: [Pattern; 8] = [
 /// Draws an episode of any pattern. Some take place in a cluster that is slow.
 pub(super) fn draw(sketch: &mut Sketch<'_>) {
     let slowness = if sketch.chance(30) { forms::slowness(sketch) } else { None };
-    let is_slow = slowness.is_some();
-    if let Some(fault) = slowness {
-        let opening = sketch.timed_opening();
-        sketch.push(opening, fault, Duration::ZERO);
+    match slowness {
+        Some(fault) => during(sketch, fault, any_pattern),
+        None => any_pattern(sketch),
     }
+}
 
+/// Draws a pattern that leads to an occasion.
+pub(super) fn draw_for(sketch: &mut Sketch<'_>, occasion: Occasion) {
+    match occasion {
+        Occasion::Restart | Occasion::Rejoin if sketch.palette.nodes > 1 && sketch.chance(50) => laggard(sketch),
+        Occasion::Action if !sketch.procedures().is_empty() => mishap(sketch),
+        _ => any_pattern(sketch),
+    }
+}
+
+/// Opens an episode with a fault that lasts until just after the last of those that `draw` adds.
+pub(super) fn during(sketch: &mut Sketch<'_>, fault: Fault, draw: impl FnOnce(&mut Sketch<'_>)) {
+    let opening = sketch.timed_opening();
+    sketch.push(opening, fault, Duration::ZERO);
+    draw(sketch);
+
+    let length = sketch.palette.length(&sketch.steps[1..]);
+    sketch.steps[0].hold = Some(Duration::from_secs(2 * length.as_secs() + 1));
+
+    let then = sketch.elections(10, 300);
+    sketch.end_with_last_step(0, then);
+}
+
+fn any_pattern(sketch: &mut Sketch<'_>) {
     let tempo = sketch.palette.tempo;
     let patterns: Vec<&Pattern> = PATTERNS.iter().filter(|pattern| (pattern.fits)(sketch)).collect();
     let pattern = patterns.choose_weighted(sketch.rng, |pattern| pattern.weight.at(tempo)).expect("some always fit");
     (pattern.draw)(sketch);
-
-    if is_slow {
-        let length = sketch.palette.length(&sketch.steps[1..]);
-        sketch.steps[0].hold = Some(Duration::from_secs(2 * length.as_secs() + 1));
-
-        let then = sketch.elections(10, 300);
-        sketch.end_with_last_step(0, then);
-    }
 }
 
 /// One fault in any form. Some outlast sessions and leases.

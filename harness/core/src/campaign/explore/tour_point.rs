@@ -1,0 +1,100 @@
+//! The faults that a search tries one by one: a crash at a call on files, and the mistreatment of a type of messages.
+
+use std::fmt;
+
+use grudge_linux::disk::{FileCall, FileEvent, FilePattern, Moment};
+use grudge_testbed::cluster::maelstrom::MessageEffect;
+use grudge_testbed::fault::FaultKind;
+use grudge_testbed::nemesis::episodes::{CrashPoint, MessagePoint};
+
+/// Something that nodes do, of which there are few enough kinds to try all.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Place {
+    /// A call on the files of a pattern.
+    Call(FileCall, String),
+    /// A message of this type to another node.
+    Message(String),
+}
+
+/// One fault at one place.
+#[derive(Clone, Debug)]
+pub(super) enum TourPoint {
+    Crash(CrashPoint),
+    Message(MessagePoint),
+}
+
+/// The faults that a search may inject at each place.
+#[derive(Default)]
+pub(super) struct TourFaults {
+    pub(super) crashes: Vec<FaultKind>,
+    /// Set if one node can decide a quorum.
+    pub(super) has_quorums: bool,
+    pub(super) effects: Vec<MessageEffect>,
+}
+
+impl TourFaults {
+    pub(super) fn points_at(&self, place: &Place) -> Vec<TourPoint> {
+        match place {
+            Place::Call(call, file) => {
+                FilePattern::try_from(file.clone()).map(|file| self.crash_points(*call, &file)).unwrap_or_default()
+            }
+            Place::Message(kind) => {
+                let point = |&effect| TourPoint::Message(MessagePoint { kind: kind.clone(), effect });
+                self.effects.iter().map(point).collect()
+            }
+        }
+    }
+
+    fn crash_points(&self, call: FileCall, file: &FilePattern) -> Vec<TourPoint> {
+        let quorums: &[bool] = if self.has_quorums { &[true, false] } else { &[false] };
+        let mut points = Vec::new();
+
+        for &decides_quorum in quorums {
+            for moment in [Moment::After, Moment::Before] {
+                for &kind in &self.crashes {
+                    let event = FileEvent { moment, call, file: file.clone() };
+                    points.push(TourPoint::Crash(CrashPoint { event, kind, decides_quorum }));
+                }
+            }
+        }
+        points
+    }
+}
+
+impl Place {
+    /// Returns a number that is the same in every shard of a search.
+    pub(super) fn hash(&self) -> u32 {
+        let text = match self {
+            Place::Call(call, file) => format!("{call:?} {file}"),
+            Place::Message(kind) => kind.clone(),
+        };
+        crc32fast::hash(text.as_bytes())
+    }
+
+    pub(super) fn is_call(&self) -> bool {
+        matches!(self, Place::Call(..))
+    }
+}
+
+impl TourPoint {
+    /// Returns a key by which the most promising point comes first.
+    pub(super) fn promise(&self) -> impl Ord + use<> {
+        let TourPoint::Crash(CrashPoint { event, decides_quorum, .. }) = self else { return (false, false, true) };
+
+        // Crashes at random times mostly come between writes, and seldom between the steps that replace a file.
+        let is_common = matches!(event.call, FileCall::Write | FileCall::Fsync);
+
+        // A crash that decides the quorum shows nearly all that one alone does. The moment before a call is much like that
+        // after the last one.
+        (!decides_quorum, event.moment == Moment::Before, is_common)
+    }
+}
+
+impl fmt::Display for TourPoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            TourPoint::Crash(point) => point.fmt(f),
+            TourPoint::Message(point) => point.fmt(f),
+        }
+    }
+}
