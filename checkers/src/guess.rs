@@ -153,6 +153,7 @@ const BY_NAMES: &[(&[&str], &str)] = &[
     (&["write", "watch", "compact"], "watch"),
     (&["create", "add-child", "remove-child", "touch", "exists"], "sweep"),
     (&["write", "count-events"], "persistent-watch"),
+    (crate::recipes::znodes::OPERATIONS, "zookeeper-api"),
 ];
 
 impl Guess {

@@ -9,7 +9,7 @@ use crate::client::http::outcome::meaning;
 use crate::client::http::session::HttpResponse;
 use crate::client::http::value::held;
 use crate::client::http::{Call, HttpBinding};
-use crate::client::zookeeper::{role, wire};
+use crate::client::zookeeper::{role, whole_api, wire};
 
 /// Fuzzes the description of a register over HTTP as a line of JSON, then the body of a response.
 pub fn http_api(bytes: &[u8]) {
@@ -53,6 +53,7 @@ pub fn zookeeper_answer(bytes: &[u8]) {
         let _children = wire::children(body.clone());
         let _multi_result = wire::multi_result(body.clone());
         let _event = wire::event(body.clone());
+        whole_api::decode_as_anything(&body);
         let _stat = wire::stat(body);
     }
 

@@ -41,3 +41,4 @@ mod sweep;
 mod transactions;
 mod watch;
 pub mod workload;
+mod zookeeper_api;

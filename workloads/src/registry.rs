@@ -12,7 +12,7 @@ use crate::client_binding::ClientBinding;
 use crate::workload::{Behaviour, Options, Setup, Workload, WorkloadInfo};
 use crate::{
     bank, churn, collection, integrity, lease, lock, log, maelstrom, members, persistent_watch, recipes, reconfig,
-    register, register_eventual, session, set_eventual, sweep, transactions, watch,
+    register, register_eventual, session, set_eventual, sweep, transactions, watch, zookeeper_api,
 };
 
 /// All workloads, in the order in which they are shown.
@@ -34,6 +34,7 @@ const WORKLOADS: &[WorkloadInfo] = &[
     sweep::CONTAINERS,
     sweep::TIMES_TO_LIVE,
     reconfig::RECONFIG,
+    zookeeper_api::ZOOKEEPER_API,
     log::LOG,
     recipes::naive_lock::NAIVE_LOCK,
     recipes::fair_lock::FAIR_LOCK,

@@ -14,6 +14,8 @@ mod persistent_watch;
 mod registry;
 mod sweep;
 mod watch;
+#[doc(hidden)]
+pub mod znodes;
 
 use crate::diagnosis::Diagnosis;
 use crate::gate::Profile;
@@ -49,6 +51,7 @@ const ALL: &[RecipeEntry] = &[
         profile: persistent_watch::PROFILE,
         check: persistent_watch::check,
     },
+    RecipeEntry { name: "zookeeper-api", title: "znode model", profile: znodes::PROFILE, check: znodes::check },
 ];
 
 impl Recipe {

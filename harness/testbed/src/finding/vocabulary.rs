@@ -75,6 +75,8 @@ pub(super) const FAMILIES: &[Family] = &[
     family(&["watch guarantees"], &["not truthful", "not ordered", "not unique", "not reliable", "not atomic",
         "not resumable", "not bookmarkable", "silent"]),
     family(&["persistent watches"], &["version that went back", "missed event", "extra event"]),
+    family(&["znode model"], &["wrong answer", "missed event", "extra event", "events out of order",
+        "zxid that went back", "wrong session", "early expiry", "malformed answer"]),
     family(&["change counts"], &["extra change", "missing change"]),
     family(&["sweeping"], &["phantom node", "resurrected node", "node that is never swept", "lost child",
         "node swept with a child", "container swept early", "node expired early"]),

@@ -9,8 +9,8 @@
 //!
 //! # Limits
 //!
-//! A session is carried over to another connection only by a [`RoamingSession`], and by recipes with the option
-//! `resume`. Otherwise it expires, as that of a crashed client does.
+//! A session is carried over to another connection only by a [`RoamingSession`], by [`whole_api`], and by recipes with
+//! the option `resume`. Otherwise it expires, as that of a crashed client does.
 
 mod api;
 mod configuration;
@@ -31,6 +31,7 @@ mod set;
 mod sweep;
 mod text;
 mod watch;
+pub(crate) mod whole_api;
 pub(crate) mod wire;
 
 pub use api::{
@@ -38,6 +39,7 @@ pub use api::{
     ZooKeeperApi,
 };
 pub use outcome::{ErrorCode, ZooKeeperError};
+pub use whole_api::FrameApi;
 
 use super::operations::{Clients, Operations};
 use super::protocol_info::ProtocolInfo;
@@ -49,7 +51,9 @@ use session::Session;
 pub(super) const PROTOCOL: ProtocolInfo = ProtocolInfo {
     clients: |workload, program| {
         let roaming = || Clients::of(workload, roaming_operations::<RoamingSession>);
-        Clients::of(workload, move |workload| operations::<Session>(workload, program)).or_else(roaming)
+        let of_frames = || Clients::of(workload, frame_operations::<whole_api::Sockets>);
+        let staying = Clients::of(workload, move |workload| operations::<Session>(workload, program));
+        staying.or_else(roaming).or_else(of_frames)
     },
     command_line: |one, _| format!("zkCli.sh -server {one}"),
     numbers_writes: true,
@@ -83,6 +87,16 @@ pub fn roaming_operations<S: RoamingApi>(workload: &str) -> Option<Box<dyn Opera
     match workload {
         "session" => Some(Box::<roaming::RoamingOperations>::default()),
         "lease" => Some(Box::<lease::SessionLeases<S>>::default()),
+        _ => None,
+    }
+}
+
+/// Returns the operations of a workload whose clients write their own frames, or none if it has none.
+#[doc(hidden)]
+#[must_use]
+pub fn frame_operations<S: FrameApi>(workload: &str) -> Option<Box<dyn Operations<S>>> {
+    match workload {
+        "zookeeper-api" => Some(Box::<whole_api::WholeApi>::default()),
         _ => None,
     }
 }

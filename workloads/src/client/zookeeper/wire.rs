@@ -30,26 +30,37 @@ pub(super) mod op {
     pub(in super::super) const EXISTS: i32 = 3;
     pub(in super::super) const GET_DATA: i32 = 4;
     pub(in super::super) const SET_DATA: i32 = 5;
+    pub(in super::super) const GET_ACL: i32 = 6;
+    pub(in super::super) const SET_ACL: i32 = 7;
     pub(in super::super) const GET_CHILDREN: i32 = 8;
     pub(in super::super) const SYNC: i32 = 9;
     pub(in super::super) const PING: i32 = 11;
+    pub(in super::super) const GET_CHILDREN2: i32 = 12;
     pub(in super::super) const CHECK: i32 = 13;
     pub(in super::super) const MULTI: i32 = 14;
     /// `create` that answers with the new znode's stat, too.
     pub(in super::super) const CREATE: i32 = 15;
     pub(in super::super) const RECONFIG: i32 = 16;
+    pub(in super::super) const CHECK_WATCHES: i32 = 17;
+    pub(in super::super) const REMOVE_WATCHES: i32 = 18;
     pub(in super::super) const CREATE_CONTAINER: i32 = 19;
     pub(in super::super) const CREATE_TTL: i32 = 21;
+    pub(in super::super) const MULTI_READ: i32 = 22;
     pub(in super::super) const AUTH: i32 = 100;
     pub(in super::super) const SET_WATCHES: i32 = 101;
+    pub(in super::super) const GET_EPHEMERALS: i32 = 103;
+    pub(in super::super) const GET_ALL_CHILDREN_NUMBER: i32 = 104;
+    pub(in super::super) const SET_WATCHES2: i32 = 105;
     pub(in super::super) const ADD_WATCH: i32 = 106;
+    pub(in super::super) const WHO_AM_I: i32 = 107;
     pub(in super::super) const CLOSE: i32 = -11;
 }
 
-/// Reserved xids: watch events and pings.
+/// Reserved xids: watch events, pings and logins.
 pub(super) mod xid {
     pub(in super::super) const EVENT: i32 = -1;
     pub(in super::super) const PING: i32 = -2;
+    pub(in super::super) const AUTH: i32 = -4;
 }
 
 /// The error for bytes that are not a valid message.
@@ -270,14 +281,14 @@ pub(super) fn multi(parts: &[MultiPart]) -> BytesMut {
 }
 
 /// Appends the header of a part of a `multi`.
-fn put_part_header(body: &mut BytesMut, op: i32) {
+pub(super) fn put_part_header(body: &mut BytesMut, op: i32) {
     body.put_i32(op);
     body.put_u8(0); // done
     body.put_i32(-1); // error code
 }
 
 /// Appends the header that ends the parts of a `multi`.
-fn put_end_header(body: &mut BytesMut) {
+pub(super) fn put_end_header(body: &mut BytesMut) {
     body.put_i32(op::ERROR);
     body.put_u8(1); // done
     body.put_i32(-1); // error code
@@ -357,12 +368,12 @@ fn take_stat(body: &mut Bytes) -> Result<Stat, Malformed> {
 }
 
 /// Appends a buffer with its length.
-fn put_buffer(into: &mut BytesMut, bytes: &[u8]) {
+pub(super) fn put_buffer(into: &mut BytesMut, bytes: &[u8]) {
     into.put_i32(i32::try_from(bytes.len()).expect("what a workload writes is short"));
     into.put_slice(bytes);
 }
 
-fn take_string(from: &mut Bytes) -> Result<String, Malformed> {
+pub(super) fn take_string(from: &mut Bytes) -> Result<String, Malformed> {
     String::from_utf8(take_buffer(from)?.into()).map_err(|_| Malformed)
 }
 

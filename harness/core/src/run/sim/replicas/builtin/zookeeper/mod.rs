@@ -1,6 +1,7 @@
 //! The tree of znodes with ZooKeeper's API.
 
 mod api;
+mod frames;
 mod members;
 mod roaming;
 
@@ -15,6 +16,7 @@ use crate::run::sim::replicas::clients::{self, TimeLimits};
 use crate::run::sim::replicas::protocol::{Administrator, SUPPORTED, SimReplica, SimWorkload};
 use crate::run::sim::run::Setup;
 use api::ZooKeeperSession;
+use frames::FrameSession;
 use members::ZooKeeperAdministrator;
 use roaming::RoamingSession;
 
@@ -31,6 +33,10 @@ pub(in crate::run::sim::replicas) fn start(test: &ReplicaTest<'_>) -> Result<Set
 
 impl SimReplica for znode::ZkReplica {
     fn client(workload: &SimWorkload, io: ClientIo<Self>, limits: TimeLimits) -> Task {
+        if let Some(operations) = client::zookeeper::frame_operations(workload.name) {
+            return clients::run::<_, FrameSession>(io, limits, workload.options, operations);
+        }
+
         match client::zookeeper::operations(workload.name, workload.program) {
             Some(operations) => clients::run::<_, ZooKeeperSession>(io, limits, workload.options, operations),
             None => {
