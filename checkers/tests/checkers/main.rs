@@ -33,3 +33,4 @@ mod steps;
 mod timestamps;
 mod told;
 mod transactions;
+mod znodes;

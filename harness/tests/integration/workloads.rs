@@ -111,6 +111,46 @@ fn zookeepers_extensions_work_on_apache_zookeeper() {
     }
 }
 
+#[test]
+fn zookeepers_whole_api_holds_under_faults() {
+    let seeds = grudge_testing::scaled(6, 200);
+    for cluster in ["--nodes 3 --faults all", "--set voters=3 --set snapshot-after=20 --faults all,member"] {
+        let line = format!("sim zab --workload zookeeper-api {cluster} --time 12s --seeds 0..{seeds}");
+        expect(&line, 0, &format!("{seeds} valid"));
+    }
+}
+
+#[test]
+fn the_workload_of_zookeepers_whole_api_sends_every_request() {
+    let line = "sim zab --workload zookeeper-api --faults none --time 20s --seed 1";
+    let printed = text(&run("", line, 0).0.stdout);
+    for name in grudge_checkers::recipes::znodes::OPERATIONS {
+        assert!(printed.contains(&format!("\n {name} ")), "no `{name}` in grudge {line}\n{printed}");
+    }
+}
+
+#[test]
+fn the_model_of_znodes_finds_a_container_that_is_swept_early() {
+    let line = "sim zab --workload zookeeper-api --bug zab-container-early --faults none --time 10s --seed 1";
+    expect(line, 1, "znode model: invalid");
+}
+
+#[test]
+fn zookeepers_whole_api_works_over_sockets() {
+    on_cluster("zab", "zookeeper-api --nodes 3", 0, "znode model: valid");
+}
+
+#[test]
+fn zookeepers_whole_api_works_on_apache_zookeeper() {
+    on_cluster("zookeeper", "zookeeper-api --nodes 1", 0, "znode model: valid");
+}
+
+#[test]
+#[ignore = "runs in `make test-long`"]
+fn zookeepers_whole_api_works_on_an_ensemble_of_apache_zookeeper() {
+    on_cluster("zookeeper", "zookeeper-api --nodes 3", 0, "znode model: valid");
+}
+
 /// Replaces the leader by a new member while clients work. Of two, the new quorum needs it.
 fn replace_a_member(system: &str, options: &str) {
     let Some(_turn) = is_installed(system).then(|| turn(system)).flatten() else { return };

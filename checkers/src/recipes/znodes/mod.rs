@@ -19,6 +19,7 @@
 mod answer;
 mod call;
 mod model;
+mod neighbours;
 mod request;
 mod search;
 mod sentence;

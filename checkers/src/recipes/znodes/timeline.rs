@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::answer::Reply;
+use super::answer::{Answer, Reply};
 use super::call::{BAD_REPLY, Batch, Call, Connect, Exchange, Granted, Slot};
 use super::model::Caller;
+use super::neighbours::{Neighbours, Place};
 use super::request::Request;
 use super::{Stop, sentence};
 use crate::history::{Operation, Outcome};
@@ -43,6 +44,7 @@ struct Seen<'h> {
 }
 
 struct Connection<'h> {
+    place: Place<'h>,
     caller: Caller,
     latest: Seen<'h>,
 }
@@ -54,6 +56,7 @@ struct Builder<'c, 'h> {
     /// The greatest zxid of all replies so far.
     latest: Option<Seen<'h>>,
     previous: Option<Operation<'h>>,
+    neighbours: Neighbours<'c, 'h>,
 }
 
 /// Orders the calls on a tree, and checks that their zxids agree with the order in which they were made.
@@ -82,6 +85,12 @@ impl<'c, 'h> Builder<'c, 'h> {
             return Err(sentence::violation("malformed answer", operation, got, "its answer", &[]));
         }
 
+        if let Exchange::Batch(batch, _) = &call.exchange
+            && let Some(connection) = &self.connections[batch.slot as usize]
+        {
+            batch.requests.iter().for_each(|request| self.neighbours.note(connection.place, request));
+        }
+
         match &call.exchange {
             Exchange::Connect(connect, Some(granted)) => self.connect(operation, connect, granted),
             Exchange::Batch(batch, Some(replies)) => {
@@ -107,7 +116,9 @@ impl<'c, 'h> Builder<'c, 'h> {
         self.prove_alive(caller.session, zxid);
 
         self.timeline.steps.push(Step { zxid, operation, slot, caller: caller.clone(), action: Action::Connected });
-        self.connections[slot as usize] = Some(Connection { caller, latest: Seen { zxid, operation } });
+
+        let place = Place { server: operation.node(), connection: operation.call };
+        self.connections[slot as usize] = Some(Connection { place, caller, latest: Seen { zxid, operation } });
         Ok(())
     }
 
@@ -129,6 +140,10 @@ impl<'c, 'h> Builder<'c, 'h> {
             seen.check_after(connection.latest, 0)?;
             connection.latest = seen;
         }
+
+        // Such a success says no more than that of a ping.
+        let is_void = reply.answer == Answer::Done && self.neighbours.may_mislead(connection.place, request);
+        let request = if is_void { &Request::Ping } else { request };
 
         let seen = connection.latest;
         let caller = connection.caller.clone();

@@ -62,6 +62,14 @@ pub(super) const SAMPLES: &[(&str, &str)] = &[
         "persistent-watch",
         r#"1 count-events null [{"key":0,"version":0,"events":null}]; 0 write 1 1; 1 count-events null [{"key":0,"version":1,"events":<1|0|2>}]"#,
     ),
+    (
+        "zookeeper-api",
+        concat!(
+            r#"0 open-session {"slot":"a","server":0,"zxid":0,"timeout-ms":9} {"ticket":{"session":7,"password":""},"timeout-ms":9}; "#,
+            r#"0 create {"slot":"a","requests":[{"create":{"path":"/t","data":null,"acl":[{"to":"anyone","perms":31}],"life":"persistent","sequential":false,"with-stat":false}}]} [{"zxid":2,"answer":{"path":"/t"}}]; "#,
+            r#"0 get-children {"slot":"a","requests":[{"get-children":{"path":"/t","watch":false}}]} [{"zxid":2,"answer":<{"names":[]}|{"error":"no-node"}|{"names":["x"]}>}]"#,
+        ),
+    ),
     ("barrier", "0 raise null null; <0|!0|!0> lower null null; 1 wait null null"),
     ("double-barrier", "0 enter <2|3|4> null; &1 enter <2|3|4> null; 0 leave null null; &1 leave null null"),
     ("registry", "0 register 1 4000; 1 lookup null <[1]|[]|[1,9]>; 0 prove 1 1"),

@@ -150,6 +150,11 @@ const ENTRIES: &[Entry] = &[
         "wrong events of a watch",
         "A watch reports each change once and in order, without a gap.",
     ),
+    entry(
+        &["znode model"],
+        "wrong answer of the API",
+        "Each answer and each event of a watch is the one that ZooKeeper's API prescribes for the znodes at its zxid.",
+    ),
     entry(&["subscribers"], "a watcher misses a change", "A client that watches a value learns of its last change."),
     entry(
         &["providers"],

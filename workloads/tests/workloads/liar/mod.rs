@@ -9,6 +9,7 @@ mod replicas;
 mod run;
 mod session;
 mod store;
+mod whole_api;
 mod witness;
 mod znodes;
 
@@ -67,6 +68,7 @@ async fn run_against_store(info: &'static WorkloadInfo, liar: Liar, seed: u64) -
     match info.name {
         "members" | "churn" => group::run(info.name, liar, seed).await,
         "container" | "ttl" | "persistent-watch" => znodes::run(info, liar, seed).await,
+        "zookeeper-api" => whole_api::run(info, liar, seed).await,
         name if info.protocols().any(|protocol| protocol == Protocol::Maelstrom) => {
             maelstrom::run(name, maelstrom::Nodes::new(name, liar), Vec::new(), seed).await
         }
