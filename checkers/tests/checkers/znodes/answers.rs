@@ -62,8 +62,11 @@ fn every_field_of_a_stat_is_compared() {
 fn a_counterexample_names_the_request_the_answer_and_the_expectation() {
     let read = Request::GetData { path: "/t".to_owned(), watch: false };
     let answer = Answer::Data { data: Some("abc".to_owned()), stat: Stat { cversion: 2, ..ROOT } };
+
+    let mut script = grown();
+    script.ask(A, 14, read, answer);
     assert_eq!(
-        after_growth(&read, answer).diagnose().verdict.reason(),
+        script.diagnose().verdict.reason(),
         Some("process 0 sent `get-data` of /t (events 14 and 15) and got 2 as `cversion`, but the model expected 3")
     );
 }
