@@ -101,6 +101,20 @@ impl Drawing<'_> {
         [Request::CloseSession].into_iter().chain(late).collect()
     }
 
+    /// Draws a change, and a read that watches for the next change of that kind.
+    pub(super) fn change_and_watch(&mut self) -> Vec<Request> {
+        let path = self.parent();
+        let watch = self.watches.admit(&path, Style::OneShot);
+
+        if self.chance(1, 2) {
+            let change = Request::SetData { path: path.clone(), data: self.data(), version: ANY_VERSION };
+            return vec![change, Request::GetData { path, watch }];
+        }
+
+        let child = Create { path: format!("{path}/s"), sequential: true, ..self.create() };
+        vec![Request::Create(child), Request::GetChildren { path, watch }]
+    }
+
     pub(super) fn ephemeral(&mut self) -> Request {
         Request::Create(Create { life: Life::Ephemeral, ..self.create() })
     }

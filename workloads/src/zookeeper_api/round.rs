@@ -24,9 +24,13 @@ const MAX_DOUBTS: usize = 2;
 /// Of a hundred drawn operations, so many end or move their session.
 const CLOSES: u32 = 2;
 const MOVES: u32 = 3;
+/// So many set a watch at the very zxid of a change, after which their session moves at once.
+const BORDER_CASES: u32 = 2;
 /// So many are preceded by the other session falling silent: for some operations, or until it is about to expire.
 const BREAKS: u32 = 6;
-const LAST_MOMENTS: u32 = 4;
+const LAST_MOMENTS: u32 = 3;
+/// The same for a session that has just connected. Only then does the checker know how long it has to last.
+const FIRST_LAST_MOMENTS: u32 = 20;
 
 pub(super) struct Round {
     worker: Worker,
@@ -114,15 +118,21 @@ impl Round {
 
         let other = &mut self.seats[1 - index];
         other.count_operation();
+
+        let last_moments = if other.has_just_connected() { FIRST_LAST_MOMENTS } else { LAST_MOMENTS };
         if other.is_ready() && rng.random_ratio(BREAKS, 100) {
             other.take_break(rng);
-        } else if other.is_ready() && rng.random_ratio(LAST_MOMENTS, 100) {
+        } else if other.is_ready() && rng.random_ratio(last_moments, 100) {
             other.await_last_moment(now, rng);
         }
 
         let seat = &mut self.seats[index];
         let call = if rng.random_ratio(MOVES, 100) {
             Call::Connect(seat.connect(self.zxid, rng))
+        } else if rng.random_ratio(BORDER_CASES, 100) {
+            let requests = Drawing { rng, belief: &mut self.belief, watches: &mut seat.watches }.change_and_watch();
+            seat.move_soon();
+            Call::Batch(seat.batch(requests))
         } else {
             let closes = rng.random_ratio(CLOSES, 100);
             let mut drawing = Drawing { rng, belief: &mut self.belief, watches: &mut seat.watches };

@@ -17,8 +17,10 @@ const LONG_TIMEOUT_MS: i32 = 10_000;
 /// The longest timeout whose last moment is worth waiting for.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// That moment in milliseconds, counted from [`EARLY`] before the timeout. Servers round an expiry up to their tick.
-const LAST_MOMENT_MS: Range<u64> = 0..900;
-const EARLY: Duration = Duration::from_millis(100);
+const LAST_MOMENT_MS: Range<u64> = 0..1_000;
+const EARLY: Duration = Duration::from_millis(300);
+/// The time in which a new connection has usually logged in and set its watches.
+const GREETING_TIME: Duration = Duration::from_millis(50);
 
 /// The operations of the other session for which one takes a break.
 const BREAK_OPERATIONS: RangeInclusive<u32> = 2..=8;
@@ -33,6 +35,7 @@ pub(super) struct Seat {
     session: Option<Granted>,
     phase: Phase,
     server: usize,
+    connected_at: Duration,
     /// The time of its last answer.
     last_contact: Duration,
     /// The requests with which a new connection begins, the last first.
@@ -69,6 +72,7 @@ impl Seat {
             session: None,
             phase: Phase::Disconnected(Duration::ZERO),
             server: slot as usize,
+            connected_at: Duration::ZERO,
             last_contact: Duration::ZERO,
             greetings: Vec::new(),
             watches: Watches::default(),
@@ -79,6 +83,10 @@ impl Seat {
 
     pub(super) fn is_ready(&self) -> bool {
         self.phase == Phase::Connected && self.greetings.is_empty()
+    }
+
+    pub(super) fn has_just_connected(&self) -> bool {
+        self.last_contact < self.connected_at + GREETING_TIME
     }
 
     pub(super) fn is_silent(&self) -> bool {
@@ -154,6 +162,11 @@ impl Seat {
         self.phase = Phase::OnBreak(rng.random_range(BREAK_OPERATIONS));
     }
 
+    /// Makes it move to another server after its present operation.
+    pub(super) fn move_soon(&mut self) {
+        self.phase = Phase::OnBreak(0);
+    }
+
     /// Counts an operation of the other session.
     pub(super) fn count_operation(&mut self) {
         if let Phase::OnBreak(operations) = &mut self.phase {
@@ -178,6 +191,7 @@ impl Seat {
     pub(super) fn connected(&mut self, now: Duration, granted: Granted) {
         self.session = Some(granted);
         self.phase = Phase::Connected;
+        self.connected_at = now;
         self.last_contact = now;
     }
 

@@ -76,9 +76,12 @@ fn admit<'c, 'h>(
         }
 
         (None, Some(session)) => ("the number of an earlier session", "a new one", Some(session.renewal)),
-        (Some(_), session) => {
-            ("a session whose ticket it had not presented", "no other than that", session.map(|it| it.renewal))
+        (Some(presented), Some(session)) if presented.session == session.ticket.session => {
+            let is_right = presented == session.ticket;
+            let got = if is_right { "another password" } else { "its session for a wrong password" };
+            (got, if is_right { "the same" } else { "a refusal" }, Some(session.renewal))
         }
+        (Some(_), _) => ("a session that it had not opened or not asked for", "its own", None),
     };
     Err(sentence::violation("wrong session", operation, got, expected, earlier.as_slice()))
 }
