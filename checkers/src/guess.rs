@@ -151,6 +151,7 @@ const BY_NAMES: &[(&[&str], &str)] = &[
     (&["publish", "cached", "compare"], "config"),
     (&["register", "prove", "deregister", "crash", "lookup", "view", "route"], "registry"),
     (&["write", "watch", "compact"], "watch"),
+    (crate::etcd::Request::NAMES, "etcd-api"),
     (&["create", "add-child", "remove-child", "touch", "exists"], "sweep"),
     (&["write", "count-events"], "persistent-watch"),
 ];

@@ -114,9 +114,9 @@ fn check_each<'h>(
 }
 
 /// An interval in which a clock fault was active, in nanoseconds.
-struct ClockFault {
-    from: u64,
-    to: u64,
+pub(crate) struct ClockFault {
+    pub from: u64,
+    pub to: u64,
 }
 
 /// Returns true if the description of a clock fault says that only the time of day jumps.
@@ -126,7 +126,7 @@ fn changes_only_wall_clocks(start: &Event) -> bool {
 }
 
 /// Returns the intervals in which a monotonic clock was wrong. Faults that overlap give one interval.
-fn clock_faults(events: &[Event]) -> Vec<ClockFault> {
+pub(crate) fn clock_faults(events: &[Event]) -> Vec<ClockFault> {
     let mut faults = Vec::new();
     let mut open = 0;
     let mut since = 0;

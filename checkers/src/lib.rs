@@ -5,6 +5,8 @@ mod by_number;
 pub mod checker;
 pub mod counter;
 pub mod diagnosis;
+#[doc(hidden)]
+pub mod etcd;
 pub mod gate;
 pub mod graph;
 pub mod guess;

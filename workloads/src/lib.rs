@@ -12,6 +12,7 @@ mod churn;
 pub mod client;
 pub mod client_binding;
 mod collection;
+mod etcd_api;
 mod final_reads;
 #[doc(hidden)]
 pub mod fuzzing;

@@ -3,8 +3,19 @@
 use serde_json::Value;
 
 /// The operations that a client can complete without its server: from a cache, or by waiting in vain.
-pub const LOCAL_OPERATIONS: &[&str] =
-    &["work", "reenter", "exit", "crash", "cached", "view", "route", "watch", "assign"];
+pub const LOCAL_OPERATIONS: &[&str] = &[
+    "work",
+    "reenter",
+    "exit",
+    "crash",
+    "cached",
+    "view",
+    "route",
+    "watch",
+    "assign",
+    "watch-cancel",
+    "watch-progress",
+];
 
 /// The error of an operation on a lease that has ended.
 pub(crate) const LEASE_NOT_FOUND: &str = "requested-lease-not-found";

@@ -11,8 +11,8 @@ use crate::client::{ClientOption, Connect, Program, SqlIsolation, http};
 use crate::client_binding::ClientBinding;
 use crate::workload::{Behaviour, Options, Setup, Workload, WorkloadInfo};
 use crate::{
-    bank, churn, collection, integrity, lease, lock, log, maelstrom, members, persistent_watch, recipes, reconfig,
-    register, register_eventual, session, set_eventual, sweep, transactions, watch,
+    bank, churn, collection, etcd_api, integrity, lease, lock, log, maelstrom, members, persistent_watch, recipes,
+    reconfig, register, register_eventual, session, set_eventual, sweep, transactions, watch,
 };
 
 /// All workloads, in the order in which they are shown.
@@ -30,6 +30,7 @@ const WORKLOADS: &[WorkloadInfo] = &[
     session::SESSION,
     lease::LEASES,
     watch::WATCH,
+    etcd_api::ETCD_API,
     persistent_watch::PERSISTENT_WATCH,
     sweep::CONTAINERS,
     sweep::TIMES_TO_LIVE,
@@ -209,7 +210,10 @@ fn check_options(workload: &Workload, options: &Options) -> Result<(), Unsupport
         ("consistency", options.consistency.is_none_or(has_level)),
         ("local-reads", !(options.clients.local_reads && has_rules)),
         ("max-loss", options.max_loss.is_none() || tests(Property::Durability)),
-        ("no-compaction", !options.no_compaction || workload.name == watch::WATCH.name),
+        (
+            "no-compaction",
+            !options.no_compaction || [watch::WATCH.name, etcd_api::ETCD_API.name].contains(&workload.name),
+        ),
     ];
 
     match applies.into_iter().find(|(_, applies)| !applies) {

@@ -16,11 +16,12 @@ mod sweep;
 mod watch;
 
 use crate::diagnosis::Diagnosis;
+use crate::etcd;
 use crate::gate::Profile;
 use crate::history::{History, Operation};
 use crate::paired::PairedHistory;
 use crate::verdict::Verdict;
-use outcome::RecipeResult;
+pub(crate) use outcome::RecipeResult;
 
 /// The check of a recipe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -42,6 +43,7 @@ const ALL: &[RecipeEntry] = &[
     RecipeEntry { name: "config", title: "subscribers", profile: config::PROFILE, check: config::check },
     RecipeEntry { name: "registry", title: "providers", profile: registry::PROFILE, check: registry::check },
     RecipeEntry { name: "watch", title: "watch guarantees", profile: watch::PROFILE, check: watch::check },
+    RecipeEntry { name: "etcd-api", title: "etcd model", profile: etcd::PROFILE, check: etcd::check },
     RecipeEntry { name: "sweep", title: "sweeping", profile: sweep::PROFILE, check: sweep::check },
     RecipeEntry {
         name: "persistent-watch",

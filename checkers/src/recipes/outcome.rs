@@ -6,7 +6,7 @@ use crate::diagnosis::Diagnosis;
 use crate::history::{Event, Operation, Outcome};
 
 #[derive(Default)]
-pub(super) struct RecipeResult {
+pub(crate) struct RecipeResult {
     /// Number of operations that could have shown a violation.
     pub checked: usize,
     pub violation: Option<Diagnosis>,

@@ -150,6 +150,11 @@ const ENTRIES: &[Entry] = &[
         "wrong events of a watch",
         "A watch reports each change once and in order, without a gap.",
     ),
+    entry(
+        &["etcd model"],
+        "an answer contradicts etcd's API",
+        "Each answer and each event of a watch is what etcd's API prescribes for the revision that it names.",
+    ),
     entry(&["subscribers"], "a watcher misses a change", "A client that watches a value learns of its last change."),
     entry(
         &["providers"],

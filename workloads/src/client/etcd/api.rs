@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use grudge_checkers::etcd::{Answer, Notice, Request};
+
 use crate::client::error::RequestError;
 use crate::client::operations::ClientSession;
 use crate::client::{Effect, Reads};
@@ -86,6 +88,24 @@ pub trait EtcdApi: ClientSession<Error = RequestError> {
 
     /// Makes these nodes the voters and all others learners, if the members have this version. etcd cannot do that.
     fn set_voters(&mut self, nodes: Vec<u64>, version: u64) -> impl Future<Output = Result<(), RequestError>> + Send;
+
+    /// Makes any request that has one answer. Only the workload `etcd-api` needs this and the next two methods.
+    fn call(&mut self, _request: &Request) -> impl Future<Output = Result<Answer, RequestError>> + Send {
+        async { Err(RequestError::Rejected("unsupported".to_owned())) }
+    }
+
+    /// Sends a request on the session's stream of watches. [`Request::WatchOpen`] replaces that stream first.
+    fn send_to_stream(&mut self, _request: &Request) -> impl Future<Output = Result<(), RequestError>> + Send {
+        async { Err(RequestError::Rejected("unsupported".to_owned())) }
+    }
+
+    /// Waits for the next response on that stream, as long as [`wait_limit`](crate::client::wait_limit) allows.
+    fn next_notice(
+        &mut self,
+        _max_wait: Duration,
+    ) -> impl Future<Output = Result<Option<Notice>, RequestError>> + Send {
+        async { Ok(None) }
+    }
 
     /// Returns the time to live that leases of this client should have.
     fn ttl(&self) -> Duration;

@@ -29,11 +29,13 @@ mod session;
 mod set;
 mod text;
 mod watch;
+mod whole_api;
 
 use std::sync::Arc;
 
 pub use api::{Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Span, Transaction, WatchUpdate};
 pub use outcome::request_error;
+pub use whole_api::effect_of;
 
 use super::operations::{Clients, Operations};
 use super::protocol_info::ProtocolInfo;
@@ -62,6 +64,7 @@ pub fn operations<S: EtcdApi>(workload: &str, program: Program) -> Option<Box<dy
         "multi" => Box::new(multi::EtcdPairs),
         "lease" => Box::new(lease::LeaseOperations),
         "watch" => Box::<watch::EtcdWatch>::default(),
+        "etcd-api" => Box::<whole_api::WholeApi>::default(),
         "reconfig" => Box::<reconfig::EtcdReconfig>::default(),
         _ => return program.operations::<S, coordinator::EtcdCoordination>(),
     })

@@ -1,10 +1,15 @@
 //! Sessions over sockets: one HTTP/2 connection, and the generated clients on it.
 
+mod calls;
+mod from_wire;
+mod to_wire;
+
 use std::error::Error as _;
 use std::future::Future;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use grudge_checkers::etcd::{self, Answer, Notice};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout, timeout_at};
 use tokio_stream::StreamExt;
@@ -265,6 +270,18 @@ impl EtcdApi for Session {
         self.request(Effect::Write, cluster.member_set_voters(request)).await?;
         transcript::answer("OK");
         Ok(())
+    }
+
+    async fn call(&mut self, request: &etcd::Request) -> Result<Answer, RequestError> {
+        self.unary(request).await
+    }
+
+    async fn send_to_stream(&mut self, request: &etcd::Request) -> Result<(), RequestError> {
+        self.streamed(request).await
+    }
+
+    async fn next_notice(&mut self, max_wait: Duration) -> Result<Option<Notice>, RequestError> {
+        self.received(max_wait).await
     }
 
     fn ttl(&self) -> Duration {

@@ -27,8 +27,19 @@ use crate::lab::Abilities;
 /// Workloads that show most defects of replication, beside the system's own. They get most of the runs.
 const MAIN_WORKLOADS: [&str; 3] = ["set", "set-eventual", "reconfig"];
 /// Workloads that each test another part of a server. The rest mostly use those parts in other ways.
-const BASIC_WORKLOADS: [&str; 10] =
-    ["lease", "watch", "session", "multi", "lock", "log", "list-append", "container", "ttl", "persistent-watch"];
+const BASIC_WORKLOADS: [&str; 11] = [
+    "lease",
+    "watch",
+    "etcd-api",
+    "session",
+    "multi",
+    "lock",
+    "log",
+    "list-append",
+    "container",
+    "ttl",
+    "persistent-watch",
+];
 /// The kinds of faults that a search could use, but does not unless it is told to.
 const NAMED_ONLY: [FaultKind; 3] = [FaultKind::Wipe, FaultKind::File, FaultKind::Member];
 /// The sizes of clusters with their weights. Most defects need only three nodes, and show soonest with them.

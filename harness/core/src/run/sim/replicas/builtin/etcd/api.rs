@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use grudge_checkers::etcd::{Answer, Notice, Request};
 use grudge_nodes::frontends::etcd::status;
 use grudge_nodes::replica::NodeId;
 use grudge_nodes::replica::replicated_log::ReplicatedLog;
@@ -17,12 +18,19 @@ use grudge_nodes::stores::kv::api::{
     StreamResponse, TxnCondition, TxnOp, WatchOptions, WatchSpec,
 };
 use grudge_workloads::client::etcd::{
-    Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Span, Transaction, WatchUpdate, request_error,
+    Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Span, Transaction, WatchUpdate, effect_of, request_error,
 };
 use grudge_workloads::client::{Effect, Reads, RequestError};
 
+use super::{answers, requests};
 use crate::run::sim::replicas::client_io::Received;
 use crate::run::sim::replicas::session::RequestSession;
+
+/// A response on a stream, with the revision in its header.
+struct Pushed {
+    revision: i64,
+    response: StreamResponse,
+}
 
 impl<L: ReplicatedLog> RequestSession<KvReplica<L>> {
     /// Makes one request and waits for its answer.
@@ -36,6 +44,35 @@ impl<L: ReplicatedLog> RequestSession<KvReplica<L>> {
             self.io.end();
         }
         Err(error)
+    }
+
+    /// A client has one stream at a time, and a new connection keeps out events of the former one.
+    fn open_stream(&mut self) {
+        self.send_on_stream(StreamRequest::Close);
+        if let Some(former) = self.stream.replace(self.io.open()) {
+            self.io.close(former);
+        }
+    }
+
+    /// Waits for the next response on the stream, and acknowledges one with events, as the front end does.
+    async fn receive_on_stream(&mut self, timeout: Duration) -> Result<Option<Pushed>, RequestError> {
+        let Some(stream) = self.stream else { return Ok(None) };
+        let deadline = self.limits.end_of_wait(self.deadline, timeout);
+
+        match self.io.receive(stream, deadline).await {
+            Received::Reply(Ok(ResponseWithHeader { header, response: KvResponse::Watch(response) })) => {
+                if matches!(response, StreamResponse::Events { .. }) {
+                    self.send_on_stream(StreamRequest::Acknowledge);
+                }
+                Ok(Some(Pushed { revision: header.revision, response }))
+            }
+            Received::Reply(_) => Err(self.bad_reply(Effect::None)),
+            Received::Refused | Received::Closed => {
+                self.io.end();
+                Err(RequestError::ConnectionLost(Effect::None))
+            }
+            Received::Late => Ok(None),
+        }
     }
 
     fn send_on_stream(&self, request: StreamRequest) {
@@ -67,12 +104,7 @@ impl<L: ReplicatedLog> EtcdApi for RequestSession<KvReplica<L>> {
     }
 
     async fn watch(&mut self, span: Span<'_>, start_revision: i64) -> Result<(), RequestError> {
-        // A client has one watch at a time, and a new connection keeps out events of the former one.
-        self.send_on_stream(StreamRequest::Close);
-        if let Some(former) = self.stream.replace(self.io.open()) {
-            self.io.close(former);
-        }
-
+        self.open_stream();
         self.send_on_stream(StreamRequest::Create(WatchSpec {
             id: 0,
             span: key_span(span),
@@ -87,30 +119,16 @@ impl<L: ReplicatedLog> EtcdApi for RequestSession<KvReplica<L>> {
     }
 
     async fn watched(&mut self, timeout: Duration) -> Result<Option<WatchUpdate>, RequestError> {
-        while let Some(stream) = self.stream {
-            let deadline = self.limits.end_of_wait(self.deadline, timeout);
-            let (header, response) = match self.io.receive(stream, deadline).await {
-                Received::Reply(Ok(ResponseWithHeader { header, response: KvResponse::Watch(response) })) => {
-                    (header, response)
-                }
-                Received::Reply(_) => return Err(self.bad_reply(Effect::None)),
-                Received::Refused | Received::Closed => {
-                    self.io.end();
-                    return Err(RequestError::ConnectionLost(Effect::None));
-                }
-                Received::Late => break,
-            };
-
+        while let Some(Pushed { revision, response }) = self.receive_on_stream(timeout).await? {
             match response {
                 StreamResponse::Created(_) => {}
                 StreamResponse::Events { events, .. } => {
-                    self.send_on_stream(StreamRequest::Acknowledge);
                     if !events.is_empty() {
                         let pairs = events.into_iter().map(|event| key_value(event.kv)).collect();
                         return Ok(Some(WatchUpdate::Events(pairs)));
                     }
                 }
-                StreamResponse::Progress(_) => return Ok(Some(WatchUpdate::Progress(header.revision))),
+                StreamResponse::Progress(_) => return Ok(Some(WatchUpdate::Progress(revision))),
                 StreamResponse::Compacted { .. } => return Ok(Some(WatchUpdate::Compacted)),
                 StreamResponse::Refused(_) | StreamResponse::Canceled(_) => return Err(self.bad_reply(Effect::None)),
             }
@@ -202,6 +220,32 @@ impl<L: ReplicatedLog> EtcdApi for RequestSession<KvReplica<L>> {
     async fn set_voters(&mut self, nodes: Vec<u64>, version: u64) -> Result<(), RequestError> {
         let change = MemberChange::SetVoters { nodes: nodes.into_iter().map(NodeId).collect(), version: Some(version) };
         self.request(Effect::Write, KvRequest::Admin(AdminRequest::Change(change))).await.map(drop)
+    }
+
+    async fn call(&mut self, request: &Request) -> Result<Answer, RequestError> {
+        let effect = effect_of(request);
+        let request = requests::unary(request).ok_or_else(|| RequestError::Rejected("unsupported".to_owned()))?;
+
+        let response = self.request(effect, request).await?;
+        answers::answer(response).ok_or_else(|| self.bad_reply(effect))
+    }
+
+    async fn send_to_stream(&mut self, request: &Request) -> Result<(), RequestError> {
+        if matches!(request, Request::WatchOpen(_)) {
+            self.open_stream();
+        }
+
+        requests::streamed(request).into_iter().for_each(|request| self.send_on_stream(request));
+        Ok(())
+    }
+
+    async fn next_notice(&mut self, max_wait: Duration) -> Result<Option<Notice>, RequestError> {
+        while let Some(Pushed { revision, response }) = self.receive_on_stream(max_wait).await? {
+            if let Some(notice) = answers::notice(revision, response) {
+                return Ok(Some(notice));
+            }
+        }
+        Ok(None)
     }
 
     fn ttl(&self) -> Duration {

@@ -1,7 +1,9 @@
 //! The key-value store with etcd's API.
 
+mod answers;
 mod api;
 mod members;
+mod requests;
 
 use grudge_nodes::replica::replicated_log::ReplicatedLog;
 use grudge_nodes::stores::kv;

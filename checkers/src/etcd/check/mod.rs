@@ -1,0 +1,65 @@
+//! The check of a history against the model.
+//!
+//! Revisions order all changes, so no search is needed. The [`replay`] finds out what has made each revision, and
+//! each answer is then compared with the model at the revision in its header. Leases and compactions have no
+//! revisions; what answers say of them has to agree with the order of real time.
+
+mod call;
+mod compaction;
+mod findings;
+mod kv;
+mod leases;
+mod order;
+mod replay;
+mod timeline;
+mod watches;
+
+use self::call::Call;
+use self::compaction::Compactions;
+use self::findings::Findings;
+use self::leases::Leases;
+use self::order::RealTime;
+use self::timeline::Timeline;
+use super::Request;
+use crate::gate::{OrderUse, Profile};
+use crate::history::{History, Operation};
+use crate::recipes::RecipeResult;
+
+pub(crate) const PROFILE: Profile = Profile::of(Request::NAMES).using(OrderUse::Durations).without_keys();
+
+/// What is known of the store, for the parts of the check that follow the replay.
+#[derive(Clone, Copy)]
+struct Known<'c> {
+    real_time: &'c RealTime<'c>,
+    timeline: &'c Timeline<'c>,
+}
+
+/// What the parts of the check collect.
+#[derive(Default)]
+struct Evidence<'c> {
+    findings: Findings,
+    leases: Leases<'c>,
+    compactions: Compactions<'c>,
+}
+
+pub(crate) fn check<'h>(history: &'h History, operations: &[Operation<'h>]) -> Result<RecipeResult, String> {
+    let calls = Call::all(operations)?;
+    let real_time = RealTime::of(&calls);
+    let mut evidence = Evidence::default();
+
+    let timeline = replay::replay(&calls, &real_time, &mut evidence);
+    let known = Known { real_time: &real_time, timeline: &timeline };
+
+    for call in &calls {
+        real_time.check(call, &mut evidence.findings);
+        kv::check(call, known, &mut evidence);
+        evidence.compactions.note(call, &real_time, &mut evidence.findings);
+    }
+    watches::check(&calls, history, known, &mut evidence);
+
+    let Evidence { mut findings, leases, compactions } = evidence;
+    leases.check(&calls, history, known, &mut findings);
+    compactions.check(&mut findings);
+
+    findings.into_result(calls.iter().filter(|call| call.answer().is_some()).count())
+}
