@@ -257,7 +257,8 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    const ALL: [Refusal; 11] = [
+    /// All refusals.
+    pub const ALL: [Refusal; 11] = [
         Refusal::EmptyKey,
         Refusal::ValueProvided,
         Refusal::LeaseProvided,

@@ -7,6 +7,7 @@ mod common;
 
 mod contended;
 mod csv;
+mod etcd_api;
 mod every_checker;
 mod examples;
 mod foreign;

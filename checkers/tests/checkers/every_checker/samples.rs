@@ -70,6 +70,10 @@ pub(super) const SAMPLES: &[(&str, &str)] = &[
         r#"0 write [[0,1]] null 1; 0 write [[0,2]] null 2; 1 watch {"from":1} {"start":1,"responses":<[[[1,0,1]],[[2,0,2]]]|[[[2,0,2]]]|[[[1,0,1]],[[2,0,9]]]>}"#,
     ),
     (
+        "etcd-api",
+        r#"0 put {"key":"k"} {"revision":2,"reply":{"kv":{"put":null}}}; 1 range {"count-only":true} {"revision":2,"reply":{"kv":{"range":{"count":<1|0|2>}}}}"#,
+    ),
+    (
         "config",
         r#"0 publish 7 7; 1 cached null {"value":7,"version":2,"registrations":1,"events":0}; 1 cached null {<"value":7,"version":2|"value":null,"version":0|"value":9,"version":3>,"registrations":1,"events":0}"#,
     ),

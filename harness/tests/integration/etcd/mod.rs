@@ -1,6 +1,8 @@
 //! `grudge node raft` as a server, with `etcdctl` and the gateway for JSON. The cases are in `servers.py`, and `make
 //! test-long` tries those that are about etcd's behaviour on etcd, too.
 
+mod whole_api;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 

@@ -9,6 +9,7 @@ mod replicas;
 mod run;
 mod session;
 mod store;
+mod whole_api;
 mod witness;
 mod znodes;
 
@@ -65,6 +66,7 @@ const LOCKS: &[&str] =
 /// Runs a workload against the store that has its operations.
 async fn run_against_store(info: &'static WorkloadInfo, liar: Liar, seed: u64) -> RunResult {
     match info.name {
+        "etcd-api" => whole_api::run(liar, seed).await,
         "members" | "churn" => group::run(info.name, liar, seed).await,
         "container" | "ttl" | "persistent-watch" => znodes::run(info, liar, seed).await,
         name if info.protocols().any(|protocol| protocol == Protocol::Maelstrom) => {
