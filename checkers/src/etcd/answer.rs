@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::json::compact;
-use super::{LeaseId, Revision, WatchId};
+use super::{LeaseId, Revision, Turn, WatchId};
 
 /// The answer to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,7 +45,7 @@ impl Answer {
 pub enum Reply {
     /// The reply to a request about keys.
     Kv(KvReply),
-    /// A compaction or a revocation has only its header.
+    /// The answer has only its header.
     Done,
     /// The reply to a grant, a renewal or the question for a lease.
     Lease(LeaseState),
@@ -53,6 +53,10 @@ pub enum Reply {
     Leases(Vec<LeaseId>),
     /// What has arrived on a stream.
     Notices(Vec<Notice>),
+    /// The reply to a lock or a campaign.
+    Turn(Turn),
+    /// The key of a leader.
+    Leader(Pair),
 }
 
 /// The reply to a request about keys.
@@ -254,11 +258,15 @@ pub enum Refusal {
     LeaseExists,
     /// The time to live is too long.
     TtlTooLarge,
+    /// The key of a proclamation is gone.
+    NotLeader,
+    /// Nobody waits in the queue.
+    NoLeader,
 }
 
 impl Refusal {
     /// All refusals.
-    pub const ALL: [Refusal; 11] = [
+    pub const ALL: [Refusal; 13] = [
         Refusal::EmptyKey,
         Refusal::ValueProvided,
         Refusal::LeaseProvided,
@@ -270,6 +278,8 @@ impl Refusal {
         Refusal::LeaseNotFound,
         Refusal::LeaseExists,
         Refusal::TtlTooLarge,
+        Refusal::NotLeader,
+        Refusal::NoLeader,
     ];
 
     /// Returns the refusal that the column `error` names, if it names one.
@@ -293,6 +303,8 @@ impl Refusal {
             Refusal::LeaseNotFound => "requested-lease-not-found",
             Refusal::LeaseExists => "lease-already-exists",
             Refusal::TtlTooLarge => "too-large-lease-ttl",
+            Refusal::NotLeader => "election-not-leader",
+            Refusal::NoLeader => "election-no-leader",
         }
     }
 }

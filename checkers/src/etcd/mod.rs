@@ -10,10 +10,12 @@ mod answer;
 mod check;
 mod json;
 pub mod model;
+mod queue;
 mod request;
 
 pub use answer::{Answer, Change, Deleted, Executed, Found, KvReply, LeaseState, Notice, Pair, Refusal, Reply};
 pub(crate) use check::{PROFILE, check};
+pub use queue::{Candidacy, Proclamation, QueueRequest, Turn};
 pub use request::{
     Compaction, Compare, DeleteRange, Field, Grant, KvRequest, LeaseQuery, Operand, Order, Put, Range, Relation,
     Request, Span, Txn, Watch,

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::json::compact;
-use super::{LeaseId, Revision, WatchId};
+use super::{Candidacy, LeaseId, Proclamation, QueueRequest, Revision, Turn, WatchId};
 
 /// The request of one operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +33,8 @@ pub enum Request {
     WatchProgress,
     /// Sends nothing, and takes what has arrived on the stream.
     WatchPoll,
+    /// Uses a lock or an election.
+    Queue(QueueRequest),
 }
 
 impl Request {
@@ -53,6 +55,12 @@ impl Request {
         "watch-cancel",
         "watch-progress",
         "watch",
+        "lock",
+        "unlock",
+        "campaign",
+        "proclaim",
+        "resign",
+        "leader",
     ];
 
     /// Returns the name of its kind.
@@ -74,6 +82,12 @@ impl Request {
             Request::WatchCancel(_) => "watch-cancel",
             Request::WatchProgress => "watch-progress",
             Request::WatchPoll => "watch",
+            Request::Queue(QueueRequest::Lock(_)) => "lock",
+            Request::Queue(QueueRequest::Unlock(_)) => "unlock",
+            Request::Queue(QueueRequest::Campaign(_)) => "campaign",
+            Request::Queue(QueueRequest::Proclaim(_)) => "proclaim",
+            Request::Queue(QueueRequest::Resign(_)) => "resign",
+            Request::Queue(QueueRequest::Leader(_)) => "leader",
         }
     }
 
@@ -90,6 +104,10 @@ impl Request {
             Request::LeaseTimeToLive(query) => compact(query),
             Request::WatchOpen(watches) => compact(watches),
             Request::WatchCreate(watch) => compact(watch),
+            Request::Queue(QueueRequest::Lock(candidacy) | QueueRequest::Campaign(candidacy)) => compact(candidacy),
+            Request::Queue(QueueRequest::Proclaim(proclamation)) => compact(proclamation),
+            Request::Queue(QueueRequest::Resign(leader)) => compact(leader),
+            Request::Queue(QueueRequest::Unlock(text) | QueueRequest::Leader(text)) => Value::from(text.as_str()),
             Request::LeaseRevoke(id) | Request::LeaseKeepAlive(id) | Request::WatchCancel(id) => Value::from(*id),
             Request::LeaseList | Request::WatchProgress | Request::WatchPoll => Value::Null,
         }
@@ -116,6 +134,12 @@ impl Request {
             "watch-cancel" => Request::WatchCancel(WatchId::deserialize(value)?),
             "watch-progress" => Request::WatchProgress,
             "watch" => Request::WatchPoll,
+            "lock" => Request::Queue(QueueRequest::Lock(Candidacy::deserialize(value)?)),
+            "unlock" => Request::Queue(QueueRequest::Unlock(String::deserialize(value)?)),
+            "campaign" => Request::Queue(QueueRequest::Campaign(Candidacy::deserialize(value)?)),
+            "proclaim" => Request::Queue(QueueRequest::Proclaim(Proclamation::deserialize(value)?)),
+            "resign" => Request::Queue(QueueRequest::Resign(Turn::deserialize(value)?)),
+            "leader" => Request::Queue(QueueRequest::Leader(String::deserialize(value)?)),
             _ => return Ok(None),
         }))
     }

@@ -102,6 +102,7 @@ pub(super) struct KvDraw<'d> {
     pub keys: &'d mut Keys,
     pub leases: &'d Leases,
     pub revisions: &'d Revisions,
+    pub may_compact: bool,
 }
 
 impl KvDraw<'_> {
@@ -257,7 +258,7 @@ impl KvDraw<'_> {
                 1 | 2 if levels > 0 => KvRequest::Txn(self.nested_txn(may_write, levels - 1)),
                 3..=6 if may_write => KvRequest::Put(self.put()),
                 7 if may_write => KvRequest::DeleteRange(self.delete_range()),
-                _ => KvRequest::Range(self.range()),
+                _ => KvRequest::Range(self.range_in_txn()),
             });
 
             // etcd overlooks some kinds of duplicate keys, so none may come about by chance.
@@ -266,6 +267,13 @@ impl KvDraw<'_> {
             }
         }
         steps
+    }
+
+    /// The members of etcd diverge if a read makes a writing transaction fail. A test without compactions spares them
+    /// the other reason for such a failure, too, so that it can look for further defects.
+    fn range_in_txn(&mut self) -> Range {
+        let range = self.range();
+        if self.may_compact { range } else { Range { revision: range.revision.min(self.revisions.latest), ..range } }
     }
 
     fn compare(&mut self) -> Compare {
@@ -295,7 +303,7 @@ impl KvDraw<'_> {
     }
 
     /// The letter keeps the order of values from being that of their revisions.
-    fn new_value(&mut self) -> String {
+    pub(super) fn new_value(&mut self) -> String {
         self.keys.values += 1;
         format!("{}{}", self.dice.pick(b"pqrstuvw") as char, self.keys.values)
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use grudge_checkers::etcd::{Grant, KvRequest, LeaseId, LeaseQuery, Range, Request};
+use grudge_checkers::etcd::{Grant, KvRequest, LeaseId, LeaseQuery, QueueRequest, Range, Request};
 use grudge_checkers::history::Event;
 
 use super::planner::{FollowUp, Planner, SharedPlanner};
@@ -20,6 +20,7 @@ enum Action {
     Mistake,
     Compact,
     Lease,
+    Queue,
     Stream,
     CloseGap,
 }
@@ -35,6 +36,7 @@ const USUAL: &[(Action, u32)] = &[
     (Action::Mistake, 10),
     (Action::Compact, 8),
     (Action::Lease, 45),
+    (Action::Queue, 20),
     (Action::Stream, 15),
     (Action::CloseGap, 8),
 ];
@@ -63,7 +65,7 @@ fn draw(planner: &mut Planner, worker: Worker) -> Request {
     let is_watcher = worker.0 < planner.watchers;
     if !is_watcher && let Some(follow_up) = planner.follow_ups.pop_front() {
         return match follow_up {
-            FollowUp::Kv(request) => Request::Kv(request),
+            FollowUp::Request(request) => request,
             FollowUp::Watch(watch) => planner.streams.add(worker, watch),
         };
     }
@@ -75,11 +77,12 @@ fn draw(planner: &mut Planner, worker: Worker) -> Request {
         Action::DeleteRange => Request::Kv(KvRequest::DeleteRange(planner.kv().delete_range())),
         Action::Txn => Request::Kv(KvRequest::Txn(planner.kv().txn())),
         Action::Mistake => Request::Kv(planner.kv().mistake()),
-        Action::Lease => planner.leases.draw(&mut planner.dice),
+        Action::Queue if !planner.queues.are_unsupported => Request::Queue(draw_for_queue(planner)),
+        Action::Lease | Action::Queue => planner.leases.draw(&mut planner.dice),
 
         Action::Bulk => {
             let (txn, deletion) = planner.kv().bulk();
-            planner.follow_up(FollowUp::Kv(KvRequest::DeleteRange(deletion)));
+            planner.follow_up(FollowUp::Request(Request::Kv(KvRequest::DeleteRange(deletion))));
             Request::Kv(KvRequest::Txn(txn))
         }
 
@@ -91,6 +94,19 @@ fn draw(planner: &mut Planner, worker: Worker) -> Request {
             planner.streams.draw(worker, &planner.keys, &planner.revisions, &mut planner.dice)
         }
     }
+}
+
+fn draw_for_queue(planner: &mut Planner) -> QueueRequest {
+    let lease = planner.leases.draw_number(&mut planner.dice);
+    let value = planner.kv().new_value();
+    let request = planner.queues.draw(lease, value, &mut planner.dice);
+
+    if matches!(request, QueueRequest::Lock(_) | QueueRequest::Campaign(_))
+        && let Some(release) = planner.queues.release(&mut planner.dice)
+    {
+        planner.follow_up(FollowUp::Request(Request::Queue(release)));
+    }
+    request
 }
 
 /// Adds the requests that race with the expiry of a lease. They cannot wait for their turn in the rate.

@@ -10,6 +10,7 @@ mod last_phase;
 mod leases;
 mod main_phase;
 mod planner;
+mod queues;
 mod revisions;
 mod streams;
 

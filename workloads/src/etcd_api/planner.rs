@@ -11,6 +11,7 @@ use serde::Deserialize;
 use super::dice::Dice;
 use super::keys::{Keys, KvDraw};
 use super::leases::Leases;
+use super::queues::Queues;
 use super::revisions::Revisions;
 use super::streams::{Streams, draw_watch};
 use crate::generator::Worker;
@@ -31,7 +32,8 @@ impl SharedPlanner {
 
 /// A request that an earlier one makes worth sending.
 pub(super) enum FollowUp {
-    Kv(KvRequest),
+    Request(Request),
+    /// A watch, for which a stream may have to be opened.
     Watch(Watch),
 }
 
@@ -47,6 +49,7 @@ pub(super) struct Planner {
     pub leases: Leases,
     pub revisions: Revisions,
     pub streams: Streams,
+    pub queues: Queues,
     pub follow_ups: VecDeque<FollowUp>,
     /// The first workers only watch and read at their own node, so that their streams outlive the timeouts of writes.
     pub watchers: usize,
@@ -62,6 +65,7 @@ impl Planner {
             leases: Leases::default(),
             revisions: Revisions::new(),
             streams: Streams::default(),
+            queues: Queues::default(),
             follow_ups: VecDeque::new(),
             watchers: options.workers / 3,
             may_compact: !options.no_compaction,
@@ -70,7 +74,13 @@ impl Planner {
     }
 
     pub(super) fn kv(&mut self) -> KvDraw<'_> {
-        KvDraw { dice: &mut self.dice, keys: &mut self.keys, leases: &self.leases, revisions: &self.revisions }
+        KvDraw {
+            dice: &mut self.dice,
+            keys: &mut self.keys,
+            leases: &self.leases,
+            revisions: &self.revisions,
+            may_compact: self.may_compact,
+        }
     }
 
     /// Notes that a worker sends a request, and returns its invocation.
@@ -114,6 +124,8 @@ impl Planner {
             && event.error.as_deref().and_then(Refusal::of).is_some()
         {
             self.leases.note_ended(lease);
+        } else if matches!(sent.request, Request::Queue(_)) && event.error.as_deref() == Some("unsupported") {
+            self.queues.are_unsupported = true;
         }
     }
 
@@ -131,6 +143,7 @@ impl Planner {
                 }
             }
 
+            (Request::Queue(_), reply) => self.queues.note(reply),
             (Request::Compact(compaction), _) => self.probe_compaction(compaction.revision),
             (Request::LeaseRevoke(lease), _) => self.leases.note_ended(*lease),
             (Request::LeaseKeepAlive(_), Reply::Lease(state)) => {
@@ -142,7 +155,7 @@ impl Planner {
                 self.leases.note_granted(state, sent.at, &mut self.dice);
                 for _ in 0..self.dice.within(0..=2) {
                     let put = self.kv().put_with(state.lease);
-                    self.follow_up(FollowUp::Kv(KvRequest::Put(put)));
+                    self.follow_up(FollowUp::Request(Request::Kv(KvRequest::Put(put))));
                 }
             }
 
@@ -162,7 +175,7 @@ impl Planner {
         let edge = [revision, revision, revision.saturating_sub(1).max(1)];
 
         let range = Range { revision: self.dice.pick(&edge), ..Range::default() };
-        self.follow_up(FollowUp::Kv(KvRequest::Range(range)));
+        self.follow_up(FollowUp::Request(Request::Kv(KvRequest::Range(range))));
 
         let watch = draw_watch(&self.keys, &self.revisions, &mut self.dice);
         let start = self.dice.pick(&edge);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::etcd::{Answer, KvReply, KvRequest, Notice, Refusal, Reply, Request};
+use crate::etcd::{Answer, KvReply, KvRequest, Notice, QueueRequest, Refusal, Reply, Request};
 use crate::history::{Kind, Operation};
 
 /// The position of an event in the history.
@@ -90,6 +90,16 @@ impl<'h> Call<'h> {
         self.answer().map_or(&[], Answer::notices)
     }
 
+    /// Lists the writes that it may have made without naming their revisions.
+    pub(super) fn unplaced_writes(&self) -> Vec<KvRequest> {
+        match (&self.request, &self.ending) {
+            (Request::Kv(request), Ending::Indeterminate) if request.may_write() => vec![request.clone()],
+            (Request::Queue(request), Ending::Indeterminate) => request.writes(false),
+            (Request::Queue(request), Ending::Answered(_)) => request.writes(true),
+            _ => Vec::new(),
+        }
+    }
+
     /// Returns true if its answer says that it has made the revision in its header.
     pub(super) fn has_written(&self) -> bool {
         self.kv_reply().is_some_and(KvReply::has_written)
@@ -110,7 +120,14 @@ impl Ending {
 fn fits(request: &Request, reply: &Reply) -> bool {
     match reply {
         Reply::Kv(_) => matches!(request, Request::Kv(_)),
-        Reply::Done => matches!(request, Request::Compact(_) | Request::LeaseRevoke(_)),
+        Reply::Done => matches!(
+            request,
+            Request::Compact(_)
+                | Request::LeaseRevoke(_)
+                | Request::Queue(QueueRequest::Unlock(_) | QueueRequest::Proclaim(_) | QueueRequest::Resign(_))
+        ),
+        Reply::Turn(_) => matches!(request, Request::Queue(QueueRequest::Lock(_) | QueueRequest::Campaign(_))),
+        Reply::Leader(_) => matches!(request, Request::Queue(QueueRequest::Leader(_))),
         Reply::Lease(_) => {
             matches!(request, Request::LeaseGrant(_) | Request::LeaseKeepAlive(_) | Request::LeaseTimeToLive(_))
         }

@@ -10,6 +10,7 @@ mod findings;
 mod kv;
 mod leases;
 mod order;
+mod queues;
 mod replay;
 mod timeline;
 mod watches;
@@ -53,6 +54,7 @@ pub(crate) fn check<'h>(history: &'h History, operations: &[Operation<'h>]) -> R
     for call in &calls {
         real_time.check(call, &mut evidence.findings);
         kv::check(call, known, &mut evidence);
+        queues::check(call, known, &mut evidence);
         evidence.compactions.note(call, &real_time, &mut evidence.findings);
     }
     watches::check(&calls, history, known, &mut evidence);

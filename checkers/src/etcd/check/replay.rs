@@ -1,8 +1,8 @@
 //! Finds out what has made each revision, and applies it to the model.
 //!
-//! An acknowledged write names its revision. Any other revision was made by a request without an answer, or by the end
-//! of a lease. A watch of all keys shows its changes, and these must be exactly what one of the two makes in the model.
-//! If no watch has shown them, the model begins anew with the next read of all keys.
+//! An acknowledged write names its revision. Any other revision was made by a request without an answer, by a lock or
+//! an election, or by the end of a lease. A watch of all keys shows its changes, and these must be exactly what one of
+//! those makes in the model. If no watch has shown them, the model begins anew with the next read of all keys.
 
 use std::collections::BTreeMap;
 
@@ -31,8 +31,10 @@ struct Replay<'c, 'e> {
     real_time: &'e RealTime<'c>,
     evidence: &'e mut Evidence<'c>,
     timeline: Timeline<'c>,
-    /// The writes without an answer that may still take effect, by the position of their calls.
-    pending: BTreeMap<Position, &'c KvRequest>,
+    /// The writes that may still make a revision, by the position of their calls.
+    pending: BTreeMap<Position, Vec<KvRequest>>,
+    /// The calls among them that were answered, by the last revision that they may have made.
+    answered: BTreeMap<Revision, Vec<Position>>,
 }
 
 pub(super) fn replay<'c>(calls: &'c [Call<'c>], real_time: &RealTime<'c>, evidence: &mut Evidence<'c>) -> Timeline<'c> {
@@ -41,10 +43,9 @@ pub(super) fn replay<'c>(calls: &'c [Call<'c>], real_time: &RealTime<'c>, eviden
     let full_reads: BTreeMap<Revision, &Call<'_>> =
         calls.iter().filter(|call| reads_everything(call)).filter_map(|it| Some((it.answer()?.revision, it))).collect();
 
-    let indeterminate = calls.iter().filter(|call| call.is_indeterminate());
-    let pending =
-        indeterminate.filter_map(|call| Some((call.called(), call.kv_request().filter(|it| it.may_write())?)));
-    let mut replay = Replay { real_time, evidence, timeline: Timeline::new(), pending: pending.collect() };
+    let mut replay =
+        Replay { real_time, evidence, timeline: Timeline::new(), pending: BTreeMap::new(), answered: BTreeMap::new() };
+    calls.iter().for_each(|call| replay.note_unplaced_writes(call));
 
     let mut revision = 1;
     while revision < real_time.last_revision() {
@@ -93,6 +94,27 @@ fn state_of_read<'c>(read: &'c Call<'c>) -> Option<State<'c>> {
 }
 
 impl<'c> Replay<'c, '_> {
+    fn note_unplaced_writes(&mut self, call: &Call<'_>) {
+        let writes = call.unplaced_writes();
+        if writes.is_empty() {
+            return;
+        }
+
+        self.pending.insert(call.called(), writes);
+        if let Some(window) = self.real_time.window(call) {
+            self.answered.entry(*window.end()).or_default().push(call.called());
+        }
+    }
+
+    /// Forgets the calls that were over before a revision.
+    fn forget_answered(&mut self, revision: Revision) {
+        while let Some(calls) = self.answered.first_entry().filter(|calls| *calls.key() < revision) {
+            for called in calls.remove() {
+                self.pending.remove(&called);
+            }
+        }
+    }
+
     /// Applies an acknowledged write. Its answer is judged later, with all others.
     fn acknowledged(&self, revision: Revision, write: &'c Call<'c>) -> Option<State<'c>> {
         let effect = self.timeline.predict(revision - 1, write.kv_request()?, None)?.effect;
@@ -102,6 +124,8 @@ impl<'c> Replay<'c, '_> {
 
     /// Applies a revision that only a watch has shown, if something explains it.
     fn reported(&mut self, revision: Revision, report: Report<'c>) -> Option<State<'c>> {
+        self.forget_answered(revision);
+
         let mut keys = self.timeline.at(revision - 1)?.keys.clone();
         let first_showing = self.real_time.first_showing(revision)?;
         let deadline = first_showing.returned();
@@ -113,8 +137,11 @@ impl<'c> Replay<'c, '_> {
             }
         } else if let Some(cause) = self.pending_cause(revision, report, deadline) {
             // A value is put only once, so no other request can be the cause, and this one cannot be the cause again.
-            if puts_new_value(&keys, report.changes) {
-                self.pending.remove(&cause);
+            // Only the first write of a call puts anything.
+            if puts_new_value(&keys, report.changes)
+                && let Some(writes) = self.pending.get_mut(&cause)
+            {
+                writes.remove(0);
             }
         } else {
             let expected = "no request that may have taken effect by then makes exactly these changes in the model, nor \
@@ -133,7 +160,7 @@ impl<'c> Replay<'c, '_> {
         Some(State { keys, changes: Some(changes), source: Some(report.call) })
     }
 
-    /// Finds a request without an answer that was called before the deadline, and makes the reported changes.
+    /// Finds a pending write that was called before the deadline, and makes the reported changes.
     fn pending_cause(&self, revision: Revision, report: Report<'c>, deadline: Position) -> Option<Position> {
         let is_cause = |request: &KvRequest| {
             let prediction = self.timeline.predict(revision - 1, request, None);
@@ -141,7 +168,7 @@ impl<'c> Replay<'c, '_> {
         };
 
         // Most requests take effect soon or never, so the latest are tried first.
-        self.pending.range(..deadline).rev().find(|(_, request)| is_cause(request)).map(|(called, _)| *called)
+        self.pending.range(..deadline).rev().find(|(_, writes)| writes.iter().any(is_cause)).map(|(called, _)| *called)
     }
 }
 

@@ -21,7 +21,7 @@ impl Keys {
         self.position(key).ok().map(|index| &*self.0[index])
     }
 
-    pub(super) fn within<'k>(&'k self, span: &'k Span) -> impl Iterator<Item = &'k Pair> {
+    pub(crate) fn within<'k>(&'k self, span: &Span) -> impl Iterator<Item = &'k Pair> {
         self.0.iter().map(Arc::as_ref).filter(|pair| span.contains(&pair.key))
     }
 

@@ -62,6 +62,12 @@ fn a_renewal_at_the_last_moment_counts() {
 }
 
 #[test]
+fn a_renewal_beside_a_second_grant_may_be_about_that() {
+    let again = grant(grant(Story::default(), 1).wait(2.0), 1);
+    again.ok("lease-keep-alive", json!(LEASE), 1, state(2)).overlapping().is("valid");
+}
+
+#[test]
 fn a_request_without_an_answer_or_a_wrong_clock_explains_an_early_end() {
     let revoked = with_two_keys().unanswered("lease-revoke", json!(LEASE));
     let removed = with_two_keys().unanswered("delete-range", json!({ "span": { "from": "a" } }));

@@ -2,5 +2,6 @@
 
 mod keys;
 mod leases;
+mod queues;
 mod story;
 mod watches;

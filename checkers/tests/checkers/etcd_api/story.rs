@@ -48,8 +48,9 @@ impl Story {
 
     /// Opens a stream with one watch, which gets the number 0 and these notices.
     pub(super) fn watch(self, watch: Value, notices: &[Value]) -> Story {
-        let notices = [&[json!({ "created": { "watch": 0, "at": 1 } })], notices].concat();
-        self.stream("watch-open", json!([watch]), &notices)
+        let mut all = vec![json!({ "created": { "watch": 0, "at": 1 } })];
+        all.extend_from_slice(notices);
+        self.stream("watch-open", json!([watch]), &all)
     }
 
     pub(super) fn refused(self, f: &str, request: Value, refusal: Refusal) -> Story {
@@ -62,6 +63,19 @@ impl Story {
     pub(super) fn unanswered(self, f: &str, request: Value) -> Story {
         let process = Process::Client(self.events.len() as u64 + 1);
         self.event(process, Kind::Invoke, f, request.clone()).event(process, Kind::Info, f, request)
+    }
+
+    /// Moves the call of the last operation before the answer to the one before it, and gives it another process.
+    pub(super) fn overlapping(mut self) -> Story {
+        let process = Process::Client(self.events.len() as u64);
+        let [.., answer, call, end] = &mut self.events[..] else { panic!("there are two operations") };
+        call.process = process;
+        end.process = process;
+
+        std::mem::swap(&mut answer.index, &mut call.index);
+        std::mem::swap(&mut answer.time, &mut call.time);
+        std::mem::swap(answer, call);
+        self
     }
 
     pub(super) fn fault(self, f: &str) -> Story {

@@ -94,6 +94,13 @@ fn a_watch_ends_if_and_only_if_it_is_canceled() {
 }
 
 #[test]
+fn the_cancellation_of_a_compacted_watch_needs_no_response() {
+    let open = three_revisions().watch(json!({}), &[]).compact(3, 4);
+    let ended = open.stream("watch-cancel", json!(0), &[json!({ "compacted": { "oldest": 3 } })]);
+    ended.stream("watch-create", json!({}), &[json!({ "created": { "watch": 0, "at": 4 } })]).is("valid");
+}
+
+#[test]
 fn only_an_empty_range_or_a_taken_number_is_refused() {
     let refused = |watch| three_revisions().stream("watch-open", json!([watch]), &[json!("refused")]);
     refused(json!({ "span": { "between": ["b", "a"] } })).is("valid");

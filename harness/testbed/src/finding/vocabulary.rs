@@ -77,7 +77,7 @@ pub(super) const FAMILIES: &[Family] = &[
     family(&["etcd model"], &["wrong answer", "wrong refusal", "duplicate revision", "stale revision",
         "unexplained revision", "undone compaction", "early expiry", "late expiry", "phantom lease", "orphaned key",
         "wrong event", "missing event", "compacted deletion", "repeated event", "early progress", "wrong notice",
-        "silent"]),
+        "silent", "out of turn"]),
     family(&["persistent watches"], &["version that went back", "missed event", "extra event"]),
     family(&["change counts"], &["extra change", "missing change"]),
     family(&["sweeping"], &["phantom node", "resurrected node", "node that is never swept", "lost child",

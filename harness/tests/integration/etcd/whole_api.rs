@@ -6,6 +6,9 @@ use grudge_checkers::etcd::{Refusal, Request};
 
 use crate::binary::{is_installed, run, text, turn};
 
+/// The requests and refusals of the services that only the front end has.
+const ONLY_OVER_GRPC: [&str; 7] = ["lock", "campaign", "proclaim", "resign", "leader", "unlock", "election"];
+
 /// Runs the workload, and expects an exit code and words in the output.
 #[track_caller]
 fn expect(command: &str, code: i32, words: &str) {
@@ -31,7 +34,10 @@ fn one_run_sends_every_request_and_meets_every_refusal() {
 
     let answers = Request::NAMES.iter().map(|name| format!(",ok,{name},"));
     let refusals = Refusal::ALL.map(|refusal| refusal.token().to_owned());
-    let missing: Vec<String> = answers.chain(refusals).filter(|words| !history.contains(words)).collect();
+    let is_simulated = |words: &String| !ONLY_OVER_GRPC.iter().any(|name| words.contains(name));
+
+    let missing: Vec<String> =
+        answers.chain(refusals).filter(is_simulated).filter(|words| !history.contains(words)).collect();
     assert!(missing.is_empty(), "seed 1: {missing:?}");
 }
 

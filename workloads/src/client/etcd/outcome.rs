@@ -28,6 +28,9 @@ const SERVER: &str = "etcdserver: ";
 /// Message of a member with a full database, before it applies a request or afterwards.
 const NO_SPACE: &str = "mvcc: database space exceeded";
 
+/// The refusals of the service Election, which have neither that prefix nor a code of their own.
+const OF_ELECTIONS: [&str; 2] = ["election: not leader", "election: no leader"];
+
 /// Classifies a gRPC status for a request with that effect.
 #[must_use]
 pub fn request_error(effect: Effect, status: Status) -> RequestError {
@@ -42,6 +45,7 @@ pub fn request_error(effect: Effect, status: Status) -> RequestError {
     match status.message().strip_prefix(SERVER) {
         Some(message) if refuses(status.code(), message) => RequestError::Rejected(token(message)),
         Some(message) => RequestError::Ambiguous(effect, token(message)),
+        None if OF_ELECTIONS.contains(&status.message()) => RequestError::Rejected(token(status.message())),
         None => RequestError::Ambiguous(effect, token(&format!("{:?}", status.code()))),
     }
 }

@@ -2,6 +2,7 @@
 
 mod calls;
 mod from_wire;
+mod queues;
 mod to_wire;
 
 use std::error::Error as _;

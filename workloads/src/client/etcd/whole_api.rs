@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use grudge_checkers::etcd::{Answer, KvRequest, Notice, Range, Reply, Request, Span};
+use grudge_checkers::etcd::{Answer, KvRequest, Notice, QueueRequest, Range, Reply, Request, Span};
 
 use super::api::EtcdApi;
 use crate::client::watch::WAIT;
@@ -21,6 +21,7 @@ pub fn effect_of(request: &Request) -> Effect {
         Request::Compact(_) | Request::LeaseGrant(_) | Request::LeaseRevoke(_) | Request::LeaseKeepAlive(_) => {
             Effect::Write
         }
+        Request::Queue(request) if !matches!(request, QueueRequest::Leader(_)) => Effect::Write,
         _ => Effect::None,
     }
 }

@@ -135,8 +135,10 @@ impl<'c> Life<'c> {
             return None;
         }
 
-        // No renewal succeeds after the end, so one that only overlaps the sighting has come before it, too.
-        let counts = |renewal: &Call<'_>| match sighting.is_final() {
+        // No renewal succeeds after the end, so one that only overlaps the sighting has come before it, too. That does
+        // not hold if the sighting is a new grant of the number, which the renewal may be about.
+        let is_end_for_good = sighting.is_final() && !matches!(call.request, Request::LeaseGrant(_));
+        let counts = |renewal: &Call<'_>| match is_end_for_good {
             true => renewal.called() < call.returned(),
             false => renewal.precedes(call),
         };
@@ -167,8 +169,9 @@ impl<'c> Life<'c> {
     fn late_expiry(&self, call: &'c Call<'c>, circumstances: &Circumstances<'c>) -> Option<Finding<'c>> {
         let grant = self.only_grant(call).filter(|_| call.request.is_linearizable())?;
         let renewals = self.renewals.iter().copied().filter(|renewal| renewal.called() < call.returned());
-        let last = renewals.chain([grant]).max_by_key(|renewal| renewal.returned())?;
-        let ttl = ttl_in(last)?;
+        let last =
+            renewals.chain([grant]).max_by_key(|renewal| renewal.returned()).filter(|last| last.precedes(call))?;
+        let ttl = ttl_in(grant)?;
 
         // Writes show that the leader was in office, was running after the expiry, and could commit after that.
         let elected = circumstances.write_after(last, Duration::ZERO)?;

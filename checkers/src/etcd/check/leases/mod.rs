@@ -69,6 +69,9 @@ impl<'c> Leases<'c> {
 
         match (&call.request, &call.ending) {
             (Request::Kv(_) | Request::Compact(_), _) | (_, Ending::Failed) => {}
+            (Request::Queue(request), _) => {
+                request.lease().into_iter().for_each(|lease| self.life(lease).renewals.push(call))
+            }
             (Request::LeaseGrant(grant), _) => self.note_grant(*grant, state, call, findings),
 
             (Request::LeaseRevoke(lease), Ending::Refused(Refusal::LeaseNotFound)) => self.note_absence(*lease, call),

@@ -77,10 +77,10 @@ impl<'c> Cursor<'c> {
         &mut self,
         revision_of_node: Revision,
         call: &'c Call<'c>,
-        known: Known<'c>,
+        circumstances: &Circumstances<'c>,
         findings: &mut Findings,
     ) {
-        let Some(revision) = self.first_owed(revision_of_node, known) else { return };
+        let Some(revision) = self.first_owed(revision_of_node, circumstances.known) else { return };
 
         self.waiting.take_if(|waiting| waiting.revision != revision);
         let waiting = self.waiting.get_or_insert(Waiting { revision, since: call.return_time(), looks: 0 });
@@ -88,7 +88,7 @@ impl<'c> Cursor<'c> {
 
         let waited = call.call_time().saturating_sub(waiting.since);
         if waiting.looks >= MIN_LOOKS && waited >= MAX_SILENCE {
-            let finding = self.lacking(Anomaly::Silent, revision, call, known);
+            let finding = self.overdue(Anomaly::Silent, revision, call, circumstances);
             findings.add(finding.got(format!("no event of a change that its node has had for {} s", waited.as_secs())));
         }
     }

@@ -45,7 +45,7 @@ pub(super) fn check<'c>(calls: &'c [Call<'c>], history: &History, known: Known<'
             stream.follow(call, &circumstances, evidence);
 
             if last_fault.is_none_or(|fault| fault < call.called()) {
-                stream.check_silence(call, known, &mut evidence.findings);
+                stream.check_silence(call, &circumstances, &mut evidence.findings);
             }
         }
     }

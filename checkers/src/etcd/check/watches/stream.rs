@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Circumstances;
 use super::cursor::Cursor;
+use crate::etcd::check::Evidence;
 use crate::etcd::check::call::Call;
 use crate::etcd::check::findings::{Anomaly, Finding, Findings, shown};
-use crate::etcd::check::{Evidence, Known};
 use crate::etcd::json::compact;
 use crate::etcd::{Notice, Request, Revision, Span, Watch, WatchId};
 
@@ -67,9 +67,14 @@ impl<'c> Stream<'c> {
         }
     }
 
-    pub(super) fn check_silence(&mut self, call: &'c Call<'c>, known: Known<'c>, findings: &mut Findings) {
+    pub(super) fn check_silence(
+        &mut self,
+        call: &'c Call<'c>,
+        circumstances: &Circumstances<'c>,
+        findings: &mut Findings,
+    ) {
         for cursor in self.watches.values_mut() {
-            cursor.check_silence(self.revision_of_node, call, known, findings);
+            cursor.check_silence(self.revision_of_node, call, circumstances, findings);
         }
     }
 
@@ -86,6 +91,9 @@ impl<'c> Stream<'c> {
     ) -> Result<(), String> {
         let request = request.ok_or("no watch was asked for")?;
         let former = self.watches.insert(watch, Cursor::new(request, watch, at, call));
+
+        // A former watch with this number may have been compacted before its cancellation arrived.
+        self.cancellations.remove(&watch);
 
         if former.is_some() {
             return Err("the stream has a watch with that number".to_owned());

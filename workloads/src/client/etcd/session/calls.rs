@@ -28,6 +28,7 @@ impl Session {
         let effect = effect_of(request);
         let answer = match request {
             Request::Kv(request) => self.about_keys(effect, request).await?,
+            Request::Queue(request) => self.about_queues(effect, request).await?,
             Request::Compact(compaction) => {
                 let mut kv = self.kv()?;
                 let request = wire::CompactionRequest { revision: compaction.revision, physical: compaction.physical };
@@ -154,7 +155,7 @@ impl Session {
     }
 }
 
-fn answer(header: Option<ResponseHeader>, reply: Reply) -> Answer {
+pub(super) fn answer(header: Option<ResponseHeader>, reply: Reply) -> Answer {
     let header = header.unwrap_or_default();
     Answer { revision: header.revision, term: header.raft_term, reply }
 }
