@@ -155,6 +155,11 @@ const ENTRIES: &[Entry] = &[
         "wrong answer of the API",
         "Each answer and each event of a watch is the one that ZooKeeper's API prescribes for the znodes at its zxid.",
     ),
+    entry(
+        &["etcd model"],
+        "an answer contradicts etcd's API",
+        "Each answer and each event of a watch is what etcd's API prescribes for the revision that it names.",
+    ),
     entry(&["subscribers"], "a watcher misses a change", "A client that watches a value learns of its last change."),
     entry(
         &["providers"],

@@ -1,5 +1,6 @@
 //! Every workload against a store that lies, and against an honest one. The manual shows the results.
 
+mod etcd_api;
 mod group;
 mod lie;
 mod maelstrom;
@@ -9,9 +10,9 @@ mod replicas;
 mod run;
 mod session;
 mod store;
-mod whole_api;
 mod witness;
 mod znodes;
+mod zookeeper_api;
 
 use std::sync::{Arc, Mutex};
 
@@ -66,9 +67,10 @@ const LOCKS: &[&str] =
 /// Runs a workload against the store that has its operations.
 async fn run_against_store(info: &'static WorkloadInfo, liar: Liar, seed: u64) -> RunResult {
     match info.name {
+        "etcd-api" => etcd_api::run(liar, seed).await,
         "members" | "churn" => group::run(info.name, liar, seed).await,
         "container" | "ttl" | "persistent-watch" => znodes::run(info, liar, seed).await,
-        "zookeeper-api" => whole_api::run(info, liar, seed).await,
+        "zookeeper-api" => zookeeper_api::run(info, liar, seed).await,
         name if info.protocols().any(|protocol| protocol == Protocol::Maelstrom) => {
             maelstrom::run(name, maelstrom::Nodes::new(name, liar), Vec::new(), seed).await
         }
