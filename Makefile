@@ -20,6 +20,7 @@
 # make bench-locks ZooKeeper's lock beside that of Redis
 # make bench-logs  a million rows from ten hosts whose clocks differ
 # make bench-maelstrom the rate of Maelstrom's `echo`, and the time to its first operation; NODE=PATH for another program
+# make bench-mutants   how many mutants of the replicas `grudge explore` finds; UNSEEN=1 for the half that it is not tuned on
 # make bench-network   how long a partition takes until it is proven, and what the packets' switch costs
 # make bench-replicas  the built-in replicas beside ZooKeeper and etcd: most of an hour, as root; ONLY=rates for one scenario,
 #                      and GRUDGE_BEFORE=PATH for another binary beside this one
@@ -42,7 +43,7 @@ GRUDGE := target/release/grudge
 DEMO_GRUDGE := target/demo/grudge-core
 DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
 
-.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-build bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-maelstrom bench-network bench-programs bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
+.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-build bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-maelstrom bench-mutants bench-network bench-programs bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
 	cargo build --profile demo --locked -p grudge-core --features zab
@@ -78,6 +79,12 @@ bench-logs: build
 
 bench-maelstrom: build
 	python3 harness/benches/maelstrom.py $(GRUDGE) $(NODE)
+
+MUTANTS := target/python/bin/python -B harness/benches/mutants
+bench-mutants: cargo python
+	target/python/bin/pip install --quiet --disable-pip-version-check -r harness/benches/mutants/requirements.txt
+	$(MUTANTS) build
+	$(MUTANTS) search $(if $(UNSEEN),--unseen)
 
 bench-programs: build
 	python3 -B harness/benches/programs.py $(GRUDGE) $(or $(filter-out sim,$(MODE)),speed)
@@ -223,7 +230,7 @@ ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/build.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
-	  harness/benches/programs.py harness/world/tests harness/tests/integration/programs \
+	  harness/benches/mutants harness/benches/programs.py harness/world/tests harness/tests/integration/programs \
 	  harness/pins harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 
 # The programs that are part of the binary.

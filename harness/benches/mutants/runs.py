@@ -1,0 +1,137 @@
+"""Runs a binary with one of its mutants switched on."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import struct
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from enum import Enum
+from pathlib import Path
+
+# These are in `switch.rs`, too.
+MARKER = b"grudge-mutant-is"
+NONE = 0xFFFF_FFFE
+SURVEY = 0xFFFF_FFFF
+
+# A mutant may loop for ever, and take memory while it does.
+CALM_SECONDS = 10
+MAX_MEMORY = 4 << 30
+
+
+@dataclass(frozen=True)
+class Ended:
+    """A command that has ended."""
+
+    code: int
+    output: str
+    seconds: float
+    # The numbers of the mutants that have acted.
+    acted: set[int]
+
+
+@dataclass(frozen=True)
+class CalmRun:
+    """A run without faults."""
+
+    system: str
+    workload: str
+    # Set to run the replicas as programs, with their front ends.
+    as_programs: bool
+
+    def arguments(self) -> list[str]:
+        # A sweep writes no report, but only a single run keeps the logs of its nodes.
+        programs = ["--programs", "--nodes", "3", "--time", "5s", "--seed", "1"]
+        world = programs if self.as_programs else ["--time", "10s", "--seeds", "1..2", "--jobs", "1"]
+        return ["sim", self.system, "--workload", self.workload, "--faults", "none", *world]
+
+
+class Result(Enum):
+    FOUND = "found"
+    NOT_SEEN = "not seen"
+    NOT_REACHED = "never reached"
+
+
+@dataclass(frozen=True)
+class Search:
+    """The outcome of a search for one mutant."""
+
+    result: Result
+    seconds: float
+    finding: str
+
+
+class Mutated:
+    """A copy of the binary, in which one mutant at a time is switched on."""
+
+    def __init__(self, binary: Path, folder: Path) -> None:
+        content = binary.read_bytes()
+        assert content.count(MARKER) == 1, f"{binary} has no switch"
+
+        self.offset = content.index(MARKER) + len(MARKER)
+        self.path = folder / "grudge"
+        self.path.write_bytes(content)
+        self.path.chmod(0o755)
+
+    def choose(self, number: int) -> None:
+        with self.path.open("r+b") as file:
+            file.seek(self.offset)
+            file.write(struct.pack("=I", number))
+
+    def run(self, arguments: list[str], seconds: int) -> Ended:
+        """Runs a command for at most so many seconds of processor time in each of its processes."""
+        limits = ["prlimit", "--core=0", f"--cpu={seconds}:{seconds + 1}", f"--data={MAX_MEMORY}"]
+
+        with tempfile.TemporaryDirectory(dir=self.path.parent) as name:
+            folder = Path(name)
+            with (folder / "output").open("w") as output, (folder / "log").open("w") as log:
+                process = subprocess.Popen([*limits, self.path, *arguments], cwd=folder, stdout=output, stderr=log)
+                _, status, usage = os.wait4(process.pid, 0)
+
+            # The nodes of a simulation of programs have logs of their own.
+            logs = b"".join(path.read_bytes() for path in folder.rglob("log") if path.is_file())
+            acted = {int(number) for number in re.findall(rb"mutant (\d+) acts", logs)}
+
+            code = os.waitstatus_to_exitcode(status)
+            return Ended(code, (folder / "output").read_text(), usage.ru_utime + usage.ru_stime, acted)
+
+    def workloads(self, system: str) -> list[str]:
+        """Returns the workloads that a search of a system has."""
+        self.choose(NONE)
+        report = json.loads(self.run(["explore", system, "--runs", "1", "--fresh", "--json"], CALM_SECONDS).output)
+        return [*report["coverage"]["workloads"], *report["outlook"]["workloads-not-checked"]]
+
+    def survey(self, run: CalmRun) -> set[int]:
+        """Returns the mutants that would act in a run. The run says nothing if the correct replicas do not pass it."""
+        self.choose(SURVEY)
+        ended = self.run(run.arguments(), CALM_SECONDS)
+        return ended.acted if ended.code == 0 else set()
+
+    def shows(self, number: int, run: CalmRun) -> bool:
+        self.choose(number)
+        return self.run(run.arguments(), CALM_SECONDS).code != 0
+
+    def search(self, number: int, arguments: list[str], seconds: int) -> Search:
+        """Searches with the default options. Only the processor time limits it, so the machine may be busy."""
+        self.choose(number)
+        options = ["--budget", "24h", "--jobs", "1", "--until-failure", "--shrink", "0s", "--fresh", "--json"]
+        ended = self.run(["explore", *arguments, *options], seconds)
+
+        if ended.code != 1:
+            return Search(Result.NOT_SEEN if number in ended.acted else Result.NOT_REACHED, ended.seconds, "")
+
+        sign = json.loads(ended.output)["defects"][0]["signs"][0]
+        assert number in ended.acted, f"the search of {arguments} fails without a mutant: {sign}"
+        symptom = ": ".join(filter(None, map(sign["symptoms"][0].get, ["check", "anomaly"])))
+        return Search(Result.FOUND, ended.seconds, f"{sign['workload']}: {symptom}")
+
+
+@contextmanager
+def mutated(binary: Path) -> Iterator[Mutated]:
+    with tempfile.TemporaryDirectory() as folder:
+        yield Mutated(binary, Path(folder))
