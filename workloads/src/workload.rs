@@ -11,7 +11,10 @@ use crate::client::{ClientOptions, Connect, Program, Protocol, Reads};
 use crate::generator::{Boxed, Build, Bursts, Generator, Length, Overtime, Rhythm, SharedReads, TimeLimit};
 pub use crate::integrity::MaxLoss;
 use crate::operation::Invocation;
-use crate::{churn, lock, maelstrom, members, persistent_watch, reconfig, register, register_eventual, sweep};
+use crate::{
+    churn, etcd_api, lock, maelstrom, members, persistent_watch, reconfig, register, register_eventual, sweep,
+    zookeeper_api,
+};
 
 /// Choices of a user about a workload.
 #[derive(Clone, Debug, Default)]
@@ -143,6 +146,17 @@ impl WorkloadInfo {
         let extensions =
             [sweep::CONTAINERS, sweep::TIMES_TO_LIVE, persistent_watch::PERSISTENT_WATCH, reconfig::RECONFIG];
         extensions.iter().any(|workload| workload.name == self.name)
+    }
+
+    /// Returns all requests of a protocol, if the workload draws from its whole API. It may not send all of them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn whole_api(&self) -> Option<Vec<&'static str>> {
+        match self.name {
+            name if name == etcd_api::ETCD_API.name => Some(etcd_api::requests()),
+            name if name == zookeeper_api::ZOOKEEPER_API.name => Some(zookeeper_api::requests()),
+            _ => None,
+        }
     }
 
     /// Returns the time for which a kill must last to be checked, if the workload checks what nodes know of each other.

@@ -33,6 +33,14 @@ pub(crate) const ETCD_API: WorkloadInfo = WorkloadInfo {
     build,
 };
 
+/// The requests of etcd's API that no workload or fault sends.
+const UNSENT: [&str; 9] =
+    ["observe", "member-update", "alarm", "defragment", "hash", "hash-kv", "snapshot", "move-leader", "member-promote"];
+
+pub(crate) fn requests() -> Vec<&'static str> {
+    [grudge_checkers::etcd::Request::NAMES, &UNSENT].concat()
+}
+
 fn build(Setup { options, .. }: &Setup<'_>) -> Behaviour {
     let planner = SharedPlanner(Arc::new(Mutex::new(Planner::new(options))));
 

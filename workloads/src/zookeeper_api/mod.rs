@@ -38,6 +38,13 @@ pub(crate) const ZOOKEEPER_API: WorkloadInfo = WorkloadInfo {
 /// The usual number of trees at a time. With more, each would get too few operations to grow.
 const TREES: usize = 3;
 
+/// The requests of ZooKeeper's API that no workload has.
+const UNSENT: [&str; 1] = ["sasl"];
+
+pub(crate) fn requests() -> Vec<&'static str> {
+    [grudge_checkers::recipes::znodes::OPERATIONS, &UNSENT].concat()
+}
+
 fn build(Setup { options, .. }: &Setup<'_>) -> Behaviour {
     let rounds = Rounds::default();
     let main = MainPhase {

@@ -54,6 +54,9 @@ pub(crate) struct Coverage {
     /// Set if a node has given up in a run that cannot tell why.
     #[serde(skip)]
     pub(super) has_excused_run: bool,
+    /// The requests of a whole API that have succeeded.
+    #[serde(skip)]
+    requests: BTreeSet<&'static str>,
     #[serde(skip)]
     reached: BTreeSet<Cue>,
     /// For each of the last runs, whether it has shown a new feature.
@@ -75,6 +78,8 @@ pub(super) struct Setback {
 pub(crate) struct Outlook {
     pub(super) left_out: Vec<LeftOut>,
     pub(super) workloads_not_checked: Vec<String>,
+    /// The requests of the system's API that no client has sent with success, if a workload draws from all of them.
+    pub(super) requests_not_sent: Vec<String>,
     pub(super) faults_not_injected: Vec<String>,
     pub(super) failpoints_not_reached: Vec<String>,
     /// Cues that nodes have shown, but at which no fault began.
@@ -119,6 +124,7 @@ impl Coverage {
         }
 
         *self.workloads.entry(essence.spec.workload.clone()).or_default() += 1;
+        self.requests.extend(&essence.requests);
         *self.nodes.entry(essence.spec.nodes).or_default() += 1;
         for (name, value) in &essence.spec.parameters {
             *self.parameters.entry(format!("{name}={value}")).or_default() += 1;
@@ -150,6 +156,7 @@ impl Coverage {
         let kinds = space.kinds().into_iter().map(|kind| kind.to_string());
         let failpoints = space.system.replica.map(points).unwrap_or_default().into_iter();
         let not_reached = failpoints.filter(|point| !self.reached.contains(&Cue::Point(*point)));
+        let requests = space.api_workload().and_then(|info| info.whole_api()).unwrap_or_default().into_iter();
 
         Outlook {
             left_out: space.left_out.iter().cloned().chain(planner.missing_crash_points()).collect(),
@@ -159,6 +166,7 @@ impl Coverage {
                 .filter(|it| !self.workloads.contains_key(*it))
                 .cloned()
                 .collect(),
+            requests_not_sent: requests.filter(|name| !self.requests.contains(name)).map(str::to_owned).collect(),
             faults_not_injected: kinds.filter(|kind| !self.faults.contains_key(kind)).collect(),
             failpoints_not_reached: not_reached.map(|point| value_name(&point)).collect(),
             cues_not_hit: cues.all().map(Cue::to_string).filter(|cue| !self.cues.contains_key(cue)).collect(),

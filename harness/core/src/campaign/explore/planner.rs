@@ -69,6 +69,9 @@ const CHEAP_MAIN_WORKLOAD: Chance = Chance::new(50, 100);
 /// The same for costly runs, of which a search has only a few dozen.
 const COSTLY_MAIN_WORKLOAD: Chance = Chance::new(65, 100);
 
+/// Those of the other runs that draw from the whole API. Few requests of a server are sent by any other workload.
+const API_WORKLOAD: Chance = Chance::new(2, 5);
+
 /// A part of the search that can be switched off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -418,11 +421,13 @@ impl Planner {
         if fast.draw(&mut self.rng) { Tempo::Fast } else { Tempo::Slow }
     }
 
-    /// Returns one of the main workloads, one of the basic ones, or the next of all in turn.
+    /// Returns one of the main workloads, that of the whole API, one of the basic ones, or the next of all in turn.
     fn next_workload(&mut self) -> String {
         let main = if self.space.abilities().is_cheap { CHEAP_MAIN_WORKLOAD } else { COSTLY_MAIN_WORKLOAD };
         let favourites = if main.draw(&mut self.rng) {
             self.space.main_workloads()
+        } else if let Some(api) = self.space.api_workload().filter(|_| API_WORKLOAD.draw(&mut self.rng)) {
+            vec![api.name.to_owned()]
         } else if self.rng.random() {
             self.space.basic_workloads()
         } else {

@@ -1,7 +1,9 @@
 //! What the search keeps of one run.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use grudge_checkers::history::{History, Kind};
 use grudge_reports::CheckRecord;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::nemesis::Schedule;
@@ -32,6 +34,7 @@ pub(super) struct Recording {
     leader_changes: u64,
     pub(super) symptoms: Vec<Symptom>,
     outcomes: Outcomes,
+    requests: BTreeSet<&'static str>,
     /// The number of operations that have succeeded.
     pub(super) acknowledged: u64,
     pub(super) recoveries: Vec<Recovery>,
@@ -55,6 +58,8 @@ pub(super) struct Essence {
     /// The reason why it did not recover, if its test does not count that.
     pub(super) excused_outage: Option<String>,
     pub(super) behaviour: Behaviour,
+    /// The requests of its protocol's API that have succeeded, if its workload draws from all of them.
+    pub(super) requests: BTreeSet<&'static str>,
     pub(super) samples: Vec<Sample>,
     pub(super) sightings: Vec<Sighting>,
     pub(super) recoveries: Vec<Recovery>,
@@ -76,6 +81,12 @@ impl Essence {
     }
 }
 
+/// Returns the requests of a whole API that a server has answered with a success at least once.
+fn answered_requests(spec: &TestSpec, history: &History) -> BTreeSet<&'static str> {
+    let all = spec.workload_info().and_then(|info| info.whole_api()).unwrap_or_default();
+    all.into_iter().filter(|name| history.events.iter().any(|it| it.kind == Kind::Ok && it.f == *name)).collect()
+}
+
 impl Recording {
     /// Returns the job of a test whose run is to be recorded.
     pub(super) fn job(spec: TestSpec) -> Job {
@@ -94,6 +105,7 @@ impl Recording {
             leader_changes: trial.leader_changes(),
             symptoms: Symptom::of_trial(&trial),
             outcomes: Outcomes::of(&trial.spec.workload, &history),
+            requests: answered_requests(&trial.spec, &history),
             acknowledged: recovery::successes(&history.events).count() as u64,
             recoveries: Recovery::all(&history, &schedule, &timeline),
             halt: trial.halt().map(str::to_owned),
@@ -121,6 +133,7 @@ impl Recording {
             behaviour: Behaviour::of(&self.timeline, self.spec.nodes, self.outcomes, cues),
             sightings: occasions::sightings(&self.timeline, &samples, self.spec.time.unsigned_abs()),
             samples,
+            requests: self.requests,
             recoveries: self.recoveries,
             halt: self.halt,
             is_excused: self.is_excused,

@@ -16,7 +16,7 @@ use grudge_testbed::nemesis::{FaultSelector, FaultSet};
 use grudge_testbed::spec::{Overrides, TestSpec};
 use grudge_testbed::system::{LeaderDiscovery, MEMBER_ACTION, ParameterValue, Promise, System};
 use grudge_workloads::registry;
-use grudge_workloads::workload::Demand;
+use grudge_workloads::workload::{Demand, WorkloadInfo};
 use jiff::SignedDuration;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -44,6 +44,8 @@ const FOUR_WITH_CHANGES: u32 = 24;
 const CHEAP_RATES: &[(Range<u64>, u32)] = &[(5..15, 16), (15..45, 18), (45..135, 6), (135..400, 1)];
 /// The same for costly runs, which a low rate would not make any cheaper.
 const COSTLY_RATES: &[(Range<u64>, u32)] = &[(15..45, 12), (45..135, 4), (135..400, 1)];
+/// The same for cheap runs of a whole API, which has far more kinds of requests to combine.
+const API_RATES: &[(Range<u64>, u32)] = &[(45..135, 2), (135..400, 1)];
 /// The rate of simulated programs whose test has no limit. They compute in no time, so nothing else would slow them.
 const RATE_WITHOUT_LIMIT: f64 = 200.0;
 /// A system whose elections take longer gets lower rates in simulation, so that a fault costs as many operations.
@@ -257,6 +259,8 @@ impl SearchSpace {
             (FaultKind::Action, true),
             (FaultKind::Upgrade, system.upgrade.is_some()),
             (FaultKind::Downgrade, system.downgrade.is_some()),
+            // A program may not survive it, but a state machine that can change its members must.
+            (FaultKind::Member, system.membership.is_some() && !self.abilities().runs_programs),
         ];
         let further = further.into_iter().filter(|(kind, is_declared)| *is_declared && kind.supports(self.backend));
         let all = FaultSet::All.choices_of(self.backend, &self.request.base.system).into_iter();
@@ -409,6 +413,13 @@ impl SearchSpace {
         [usual.clone(), usual].into_iter().chain(others.cloned()).collect()
     }
 
+    /// Returns its workload that draws from the whole API of its protocol, if it has one.
+    pub(super) fn api_workload(&self) -> Option<&'static WorkloadInfo> {
+        registry::list()
+            .iter()
+            .find(|info| info.whole_api().is_some() && self.workloads.iter().any(|it| it == info.name))
+    }
+
     /// Returns the workloads that get most of the other runs.
     pub(super) fn basic_workloads(&self) -> Vec<String> {
         self.workloads.iter().filter(|name| BASIC_WORKLOADS.contains(&name.as_str())).cloned().collect()
@@ -427,7 +438,7 @@ impl SearchSpace {
 
         spec.nodes = self.nodes.choose_weighted(rng, weight).map_or(spec.nodes, |(nodes, _)| *nodes);
         spec.concurrency = (spec.nodes * draw(WORKERS_PER_NODE, 1, rng) as usize).max(MIN_WORKERS);
-        spec.rate = Some(self.draw_rate(scale, rng));
+        spec.rate = Some(self.draw_rate(&spec.workload, scale, rng));
 
         spec.keys = match KEYS[rng.random_range(0..KEYS.len() as u32) as usize] {
             Keys::One => Some(1),
@@ -466,9 +477,13 @@ impl SearchSpace {
         self.with_overrides(spec)
     }
 
-    fn draw_rate(&self, scale: TimeScale, rng: &mut ChaCha8Rng) -> f64 {
+    fn draw_rate(&self, workload: &str, scale: TimeScale, rng: &mut ChaCha8Rng) -> f64 {
         let is_cheap = self.abilities().is_cheap;
-        let ranges = if is_cheap { CHEAP_RATES } else { COSTLY_RATES };
+        let ranges = match is_cheap {
+            true if self.api_workload().is_some_and(|info| info.name == workload) => API_RATES,
+            true => CHEAP_RATES,
+            false => COSTLY_RATES,
+        };
         let (range, _) = ranges.choose_weighted(rng, |(_, weight)| *weight).expect("there are rates");
         let rate = log_uniform(rng, range.start, range.end) as f64;
 
