@@ -71,7 +71,7 @@ pub(super) const SAMPLES: &[(&str, &str)] = &[
     ),
     (
         "etcd-api",
-        r#"0 put {"key":"k"} {"revision":2,"reply":{"kv":{"put":null}}}; 1 range {"count-only":true} {"revision":2,"reply":{"kv":{"range":{"count":<1|0|2>}}}}"#,
+        r#"0 txn {"success":[{"put":{"key":"k"}}]} {"revision":2,"reply":{"kv":{"txn":{"succeeded":true,"replies":[{"put":null}]}}}}; 1 range {"count-only":true} {"revision":2,"reply":{"kv":{"range":{"count":<1|0|2>}}}}"#,
     ),
     (
         "config",

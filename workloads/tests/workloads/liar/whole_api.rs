@@ -13,8 +13,12 @@ use grudge_workloads::client::{ClientSession, Operations, Protocol, RequestError
 use grudge_workloads::operation::{Invocation, Outcome};
 use tokio::time::{Instant, sleep};
 
-use super::lie::{DELAY, INVENTED, LAGGING_NODE, LATENCY, Liar, Lie};
+use super::lie::{DELAY, INVENTED, LAGGING_NODE, Liar, Lie};
 use super::run::{self, Client, Place, RunResult};
+
+/// The time of a request, and of its answer. The runner prefers the first free worker, and those only watch, so the others
+/// get work only if the store is slow.
+const LATENCY: Duration = Duration::from_millis(40);
 
 pub async fn run(liar: Liar, seed: u64) -> RunResult {
     let empty = State { since: Instant::now(), keys: Keys::default(), changes: Vec::new() };
