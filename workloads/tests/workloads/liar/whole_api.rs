@@ -141,8 +141,10 @@ impl Server {
             watches.extend(lists.data.iter().map(|path| (path.clone(), lists.zxid)));
         }
 
-        let changed = |path: &String, since: &mut i64| tree.znodes.get(path).is_some_and(|it| it.stat.mzxid > *since);
-        let mut fired: Vec<String> = watches.extract_if(.., changed).map(|(path, _)| path).collect();
+        let has_changed = |path: &String| tree.znodes.get(path).is_some_and(|it| it.stat.mzxid > watches[path]);
+        let mut fired: Vec<String> = watches.keys().filter(|path| has_changed(path)).cloned().collect();
+        watches.retain(|path, _| !fired.contains(path));
+
         fired.sort_by_key(|path| tree.znodes[path].stat.mzxid);
         fired.retain(|_| !is_silent);
         let events = fired.into_iter().map(|path| WatchEvent { change: Change::DataChanged, path }).collect();
