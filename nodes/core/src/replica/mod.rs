@@ -179,7 +179,9 @@ impl ReplicaEvent {
         (size <= MAX_SIZE && !is_reserved).then(|| ReplicaEvent::State { position, digest: digest() })
     }
 
-    /// Does what [`ReplicaEvent::state_if_due`] does for a state that does not know its size. `size` holds that of its last encoding.
+    /// Does what [`ReplicaEvent::state_if_due`] does for a state that does not know its size.
+    ///
+    /// `size` holds that of its last encoding.
     pub fn encoded_state_if_due(position: u64, size: &mut usize, state: &impl Serialize) -> Option<ReplicaEvent> {
         ReplicaEvent::state_if_due(position, *size, || {
             let bytes = encoding::encode(state);
