@@ -8,9 +8,13 @@ use serde::{Deserialize, Serialize};
 
 /// The part of a name in which a file differs from its successors.
 const NUMBER: &str = "{number}";
-/// Words of letters and digits count as ids from these lengths on. Shorter ones are names, such as `raft2state`.
-const MIN_HEXADECIMAL_ID: usize = 6;
-const MIN_OTHER_ID: usize = 16;
+/// The beginning of the random names that libraries give to temporary files.
+const TEMPORARY: &str = "tmp";
+/// The fewest characters of a random id, and of a later group of a UUID.
+const MIN_ID: usize = 6;
+const UUID_GROUP: usize = 4;
+/// A longer word with a digit in it counts as an id.
+const MAX_NAME: usize = 15;
 
 /// A pattern of the shell, in which `**` stands for any folders. It matches the end of a path, or a whole path if it
 /// begins with `/`, `{data}/` or `{home}/`. In a name without other wildcards, [`NUMBER`] stands for a counter or an id.
@@ -53,22 +57,51 @@ impl FilePattern {
         let mut names = self.text.rsplit('/').zip(path.iter().rev()).filter(|(own, _)| own.contains(NUMBER));
         has_its_root
             && self.compiled.matches_path_with(path.strip_prefix("/").unwrap_or(path), options)
-            && names.all(|(own, name)| generalized(&name.to_string_lossy()) == generalized(&own.replace(NUMBER, "0")))
+            && names.all(|(own, name)| has_numbers_of(own, &name.to_string_lossy()))
     }
+}
+
+/// Returns true if a name that fits the wildcards of `pattern` has a counter or an id for each [`NUMBER`].
+fn has_numbers_of(pattern: &str, name: &str) -> bool {
+    let example = pattern.replace(NUMBER, "0");
+    generalized(name) == generalized(&example) || with_zero_counters(name) == with_zero_counters(&example)
+}
+
+/// Replaces each run of digits with one zero.
+fn with_zero_counters(name: &str) -> Vec<u8> {
+    let mut bytes: Vec<u8> = name.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte }).collect();
+    bytes.dedup_by(|next, byte| *byte == b'0' && *next == b'0');
+    bytes
 }
 
 /// Replaces the numbers in a name.
 fn generalized(name: &str) -> String {
-    const SEPARATORS: [char; 3] = ['.', '-', '_'];
+    let parts: Vec<String> = name.split('.').map(generalized_part).collect();
+    parts.join(".")
+}
+
+/// Replaces the numbers in a part of a name that has no dot.
+fn generalized_part(part: &str) -> String {
+    const SEPARATORS: [char; 2] = ['-', '_'];
+
+    // Python's and Rust's temporary files have such names, often without any digit.
+    if part.strip_prefix(TEMPORARY).is_some_and(|random| random.len() >= MIN_ID && !random.contains('-')) {
+        return format!("{TEMPORARY}{NUMBER}");
+    }
 
     let mut pattern = String::new();
-    for part in name.split_inclusive(SEPARATORS) {
-        let word = part.trim_end_matches(SEPARATORS);
-        match stem_before_number(word) {
+    let mut follows_id = false;
+    for piece in part.split_inclusive(SEPARATORS) {
+        let word = piece.trim_end_matches(SEPARATORS);
+        let continues_id = follows_id && word.len() >= UUID_GROUP && is_hexadecimal(word);
+        let stem = if continues_id { Some("") } else { stem_before_number(word) };
+        follows_id = stem == Some("");
+
+        match stem {
             Some(stem) => pattern.extend([stem, NUMBER]),
             None => pattern.push_str(word),
         }
-        pattern.push_str(&part[word.len()..]);
+        pattern.push_str(&piece[word.len()..]);
     }
     pattern
 }
@@ -81,17 +114,28 @@ fn stem_before_number(word: &str) -> Option<&str> {
     }
 
     let (stem, number) = word.split_at(word.find(|c: char| c.is_ascii_digit())?);
-    let is_hexadecimal = |text: &str| text.chars().all(|c| c.is_ascii_hexdigit());
-    let is_counter = stem.len() > 1 && number.chars().all(|c| c.is_ascii_digit());
-
-    // `db000017` has a counter, but `db3f09a1` is an id as a whole.
-    let min_id_length = if is_hexadecimal(word) { MIN_HEXADECIMAL_ID } else { MIN_OTHER_ID };
-    if stem.is_empty()
-        || (!is_counter && word.len() >= min_id_length && (is_hexadecimal(word) || !is_hexadecimal(number)))
-    {
+    if stem.is_empty() {
         return Some("");
     }
-    is_hexadecimal(number).then_some(stem)
+    if !is_hexadecimal(number) {
+        return looks_random(word).then_some("");
+    }
+
+    // `db000017` has a counter, but `db3f09a1` is an id as a whole.
+    let is_counter = stem.len() > 1 && number.chars().all(|c| c.is_ascii_digit());
+    let is_id = !is_counter && word.len() >= MIN_ID && is_hexadecimal(word);
+    Some(if is_id { "" } else { stem })
+}
+
+/// Returns true for a word with digits that is unlike a name such as `raft2state`.
+fn looks_random(word: &str) -> bool {
+    let runs_of_digits = with_zero_counters(word).iter().filter(|byte| **byte == b'0').count();
+    let has_both_cases = word.contains(char::is_uppercase) && word.contains(char::is_lowercase);
+    runs_of_digits > 1 || has_both_cases || word.len() > MAX_NAME
+}
+
+fn is_hexadecimal(text: &str) -> bool {
+    text.chars().all(|c| c.is_ascii_hexdigit())
 }
 
 impl TryFrom<String> for FilePattern {
@@ -182,8 +226,25 @@ mod tests {
         for name in ["wal7", "wal0017", "wal3fa0"] {
             assert!(matches("wal{number}", name), "{name}");
         }
-        for name in ["0017", "3fa0", "db3f09a1", "01HZX3K9", "tmpk3x9w2hq7zp4v"] {
+        for name in ["0017", "3fa0", "db3f09a1", "01HZX3K9", "k3x9w2hq7zp4v"] {
             assert!(matches("{number}", name), "{name}");
+        }
+        assert!(matches("f{number}", "f000004") && matches("s3log{number}", "s3log4"));
+        assert!(matches("tmp_a_{number}", "tmp_a_0017") && !matches("s3log{number}", "s4log4"));
+    }
+
+    #[test]
+    fn files_with_random_names_have_one_pattern() {
+        let pairs = [
+            ["tmp03c2k6d6", "tmpab_cdefg"],
+            [".tmpA9xQ2z", ".tmpQwErTy"],
+            ["db.k3Xq9z", "db.Zp4vxq"],
+            ["3f2a9c1e-ab12-4def-bcde-fa3456789abc.part", "c0ffee12-0000-4abc-9d1e-0123456789ab.part"],
+        ];
+        for [one, other] in pairs {
+            let text = FilePattern::text_for(Path::new(one));
+            assert_eq!(text, FilePattern::text_for(Path::new(other)));
+            assert!(matches(&text, one) && matches(&text, other), "{text}");
         }
     }
 
