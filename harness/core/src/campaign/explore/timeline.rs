@@ -1,6 +1,6 @@
 //! The timeline of a run: what happened at each node, in the same terms for every world.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -47,7 +47,7 @@ pub(super) fn of(observations: Observations, schedule: &Schedule) -> Vec<Happeni
         Observations::Steps(activity) => of_steps(activity),
         Observations::Signs { lanes, calls, messages } => {
             let mut timeline = of_signs(&lanes, calls);
-            timeline.extend(of_messages(messages));
+            timeline.extend(messages.filter_map(of_message));
             timeline
         }
     };
@@ -89,27 +89,13 @@ fn of_signs(lanes: &[LaneEvent], calls: Vec<FileCallRow>) -> Vec<Happening> {
     in_lanes.chain(on_files).collect()
 }
 
-/// Returns the messages between Maelstrom's nodes, without the types that they also exchange with services. A fault of
-/// such a type would hit the services, which lose nothing.
-fn of_messages(messages: impl Iterator<Item = MessageRecord>) -> Vec<Happening> {
-    let is_client = |name: &str| name.starts_with('c');
-    let mut of_services = BTreeSet::new();
-    let mut sent = Vec::new();
+/// Returns a message between two of Maelstrom's nodes as a happening of its sender.
+fn of_message(message: MessageRecord) -> Option<Happening> {
+    let sender = node_id(&message.from).filter(|_| node_id(&message.to).is_some() && !message.kind.is_empty())?;
+    let at = Duration::try_from_secs_f64(message.sent).ok()?;
 
-    for message in messages.filter(|it| !it.kind.is_empty() && !is_client(&it.from) && !is_client(&it.to)) {
-        let Some(sender) = node_id(&message.from).filter(|_| node_id(&message.to).is_some()) else {
-            of_services.insert(message.kind);
-            continue;
-        };
-
-        // The journal has the names by which the program knows the nodes, which may count from 0. Only the type matters.
-        if let Ok(at) = Duration::try_from_secs_f64(message.sent) {
-            sent.push(Happening { at, node: (sender.0 as usize).saturating_sub(1), what: What::Sent(message.kind) });
-        }
-    }
-
-    sent.retain(|happening| !matches!(&happening.what, What::Sent(kind) if of_services.contains(kind)));
-    sent
+    // The journal has the names by which the program knows the nodes, which may count from 0. Only the type matters.
+    Some(Happening { at, node: (sender.0 as usize).saturating_sub(1), what: What::Sent(message.kind) })
 }
 
 fn lane_cue(event: &LaneEvent) -> Option<Cue> {

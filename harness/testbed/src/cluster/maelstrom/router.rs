@@ -91,7 +91,7 @@ struct Network {
     services: Services,
     cut: Links,
     rules: BTreeMap<u64, MessageRule>,
-    /// The types of the messages of each node, and whether any went to or came from a service.
+    /// The types of the messages of each node, and whether any went to another node and not only to or from services.
     types: Vec<BTreeMap<String, bool>>,
     late: mpsc::UnboundedSender<LateOrder>,
     room: Arc<Semaphore>,
@@ -190,15 +190,14 @@ impl Router {
         let _ = self.lock().late.send(LateOrder::DeliverAll);
     }
 
-    /// Draws one of the types of the messages of these nodes. Maelstrom's services lose nothing, so a program need not
-    /// expect that, and only a delay may hit their types.
-    pub(crate) fn draw_type(&self, nodes: &[usize], effect: MessageEffect, rng: &mut ChaCha8Rng) -> Option<String> {
+    /// Draws one of the types of the messages of these nodes, or only of those that they have sent to each other.
+    pub(crate) fn draw_type(&self, nodes: &[usize], spares_services: bool, rng: &mut ChaCha8Rng) -> Option<String> {
         let network = self.lock();
-        let is_of_services = |kind: &String| network.types.iter().any(|types| types.get(kind) == Some(&true));
-        let may_be_hit = |kind: &&String| !kind.is_empty() && (effect == MessageEffect::Delay || !is_of_services(kind));
+        let types = nodes.iter().flat_map(|node| &network.types[*node]);
+        let types = types.filter(|(_, is_between_nodes)| **is_between_nodes || !spares_services);
 
-        let types: BTreeSet<&String> = nodes.iter().flat_map(|node| network.types[*node].keys()).collect();
-        types.into_iter().filter(may_be_hit).choose(rng).cloned()
+        let types: BTreeSet<&String> = types.map(|(kind, _)| kind).filter(|kind| !kind.is_empty()).collect();
+        types.into_iter().choose(rng).cloned()
     }
 
     /// Completes the journal, and reports on the run with this history.
@@ -323,7 +322,7 @@ impl Network {
             Sender::Node(_) | Sender::Client => None,
         };
         if let Some(types) = node.map(|node| &mut self.types[node]).filter(|types| types.len() < MAX_TYPES) {
-            *types.entry(parcel.kind.clone()).or_default() |= link.is_none();
+            *types.entry(parcel.kind.clone()).or_default() |= link.is_some();
         }
 
         let rule = node.and_then(|node| self.rules.values().find(|rule| rule.hit(node, &parcel.kind, link.is_some())));

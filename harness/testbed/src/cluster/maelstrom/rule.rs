@@ -26,6 +26,8 @@ pub struct MessageRule {
     /// The nodes whose messages it hits, and to which those of services are hit.
     pub nodes: Vec<usize>,
     pub kind: String,
+    /// Set if it hits only messages between nodes.
+    pub spares_services: bool,
     pub effect: MessageEffect,
     /// The delay of a late or second message.
     pub delay: Duration,
@@ -38,7 +40,8 @@ pub struct MessageRule {
 impl MessageRule {
     /// Returns true if it hits a message of this type and node, and counts that.
     pub fn hit(&self, node: usize, kind: &str, is_between_nodes: bool) -> bool {
-        let fits = self.nodes.contains(&node) && (self.kind == kind || (self.kind == ANY_TYPE && is_between_nodes));
+        let has_type = self.kind == kind || self.kind == ANY_TYPE;
+        let fits = has_type && self.nodes.contains(&node) && (is_between_nodes || !self.spares_services);
         fits && self.hits.send_if_modified(|hits| {
             let is_left = *hits < self.limit;
             *hits += u64::from(is_left);

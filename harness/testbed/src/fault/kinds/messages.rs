@@ -35,6 +35,9 @@ pub struct MessageFault {
     /// Their type, or `*` for all between nodes; if absent, a random one that these nodes have sent to others.
     #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
+    /// Set if the messages to and from Maelstrom's services pass, although they have that type.
+    #[serde(default, rename = "spare-services", skip_serializing_if = "std::ops::Not::not")]
+    pub spares_services: bool,
     /// The number of messages after which the others pass; all are hit if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
@@ -80,7 +83,8 @@ impl Definition for MessageFault {
     /// Draws no duplicates, since Maelstrom makes none, and a program need not expect them.
     fn draw(targets: Targets, rng: &mut ChaCha8Rng) -> MessageFault {
         let effect = if rng.random() { MessageEffect::Drop } else { MessageEffect::Delay };
-        MessageFault { targets, effect, kind: None, count: None, by: default_delay() }.redraw(rng)
+        MessageFault { targets, effect, kind: None, spares_services: false, count: None, by: default_delay() }
+            .redraw(rng)
     }
 
     /// Reads an effect, and after further colons a type and targets: `drop:gossip:n1`.
@@ -91,7 +95,7 @@ impl Definition for MessageFault {
 
         let kind = parts.next().filter(|kind| !kind.is_empty()).map(str::to_owned);
         let targets = parts.next().map_or(Ok(all()), Selector::parse)?;
-        Ok(MessageFault { targets, effect, kind, count: None, by: default_delay() }.redraw(rng))
+        Ok(MessageFault { targets, effect, kind, spares_services: false, count: None, by: default_delay() }.redraw(rng))
     }
 
     fn selection(&self) -> String {
@@ -177,6 +181,7 @@ impl MessageFault {
         MessageRule {
             nodes: hit.nodes().to_vec(),
             kind: self.kind.clone().unwrap_or_else(|| ANY_TYPE.to_owned()),
+            spares_services: self.spares_services || self.kind.as_deref().is_none_or(|kind| kind == ANY_TYPE),
             effect: self.effect,
             delay: self.by.unsigned_abs(),
             limit: self.count.unwrap_or(u64::MAX),
@@ -187,7 +192,10 @@ impl MessageFault {
     /// Gives it a type if it has none, so that a replay hits the same messages.
     pub(in crate::fault) fn choose_type(&mut self, router: &Router, nodes: &[usize], rng: &mut ChaCha8Rng) {
         if self.kind.is_none() {
-            let drawn = router.draw_type(nodes, self.effect, rng);
+            // Maelstrom's services lose nothing, so a program need not expect more than a delay of them.
+            self.spares_services |= self.effect != MessageEffect::Delay;
+
+            let drawn = router.draw_type(nodes, self.spares_services, rng);
             self.kind = drawn.map(|kind| if rng.random_ratio(1, 5) { ANY_TYPE.to_owned() } else { kind });
         }
     }
@@ -208,5 +216,24 @@ impl ActiveFault for ActiveRule {
 
     fn may_end_unmeasured(&self) -> bool {
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns whether a fault hits a `write` of the first node to a peer, and one to a service.
+    fn hits_of(keys: &str) -> [bool; 2] {
+        let fault: MessageFault = toml::from_str(&format!("effect = 'drop'\n{keys}")).expect("a fault");
+        let rule = fault.rule(&Resolved::Nodes(vec![0]));
+        [true, false].map(|is_between_nodes| rule.hit(0, "write", is_between_nodes))
+    }
+
+    #[test]
+    fn services_are_hit_only_by_a_named_type_that_does_not_spare_them() {
+        assert_eq!(hits_of("type = 'write'"), [true, true]);
+        assert_eq!(hits_of("type = 'write'\nspare-services = true"), [true, false]);
+        assert_eq!(hits_of("type = '*'"), [true, false]);
     }
 }
