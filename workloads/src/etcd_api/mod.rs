@@ -33,9 +33,9 @@ pub(crate) const ETCD_API: WorkloadInfo = WorkloadInfo {
     build,
 };
 
-/// The requests of etcd's API that no workload or fault sends.
-const UNSENT: [&str; 9] =
-    ["observe", "member-update", "alarm", "defragment", "hash", "hash-kv", "snapshot", "move-leader", "member-promote"];
+/// The requests of etcd's API that no workload sends, apart from those of the fault `member`.
+const UNSENT: [&str; 8] =
+    ["observe", "member-update", "alarm", "defragment", "hash", "hash-kv", "snapshot", "move-leader"];
 
 pub(crate) fn requests() -> Vec<&'static str> {
     [grudge_checkers::etcd::Request::NAMES, &UNSENT].concat()

@@ -98,7 +98,7 @@ impl SearchReport {
 
         let gaps = [
             ("workloads never checked", &outlook.workloads_not_checked),
-            ("requests never sent with success", &outlook.requests_not_sent),
+            ("requests that no worker has sent with success", &outlook.requests_not_sent),
             ("faults never injected", &outlook.faults_not_injected),
             ("failpoints never reached", &outlook.failpoints_not_reached),
             ("cues never hit", &outlook.cues_not_hit),
