@@ -199,7 +199,7 @@ impl Cluster {
         let all = self.state.lock().await.faults().ids();
         let mut ends = join_all(all.into_iter().rev().map(|id| self.end_fault(id))).await;
         if let Some(router) = &self.observer.router {
-            router.deliver_all();
+            router.end_delays();
         }
 
         let decided = Instant::now();

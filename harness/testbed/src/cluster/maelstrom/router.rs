@@ -56,8 +56,23 @@ pub(super) struct Parcel {
 
 /// An order for the task that holds messages back.
 enum LateOrder {
-    Hold { due: Instant, parcel: Parcel },
-    DeliverAll,
+    Hold(HeldParcel),
+    EndDelays,
+}
+
+/// A message that is still under way.
+struct HeldParcel {
+    parcel: Parcel,
+    latency: Duration,
+    /// What a fault has added to its latency.
+    delay: Duration,
+}
+
+impl HeldParcel {
+    /// Returns its time of delivery, and its place among the messages of that time.
+    fn turn(&self) -> (Instant, u64) {
+        (self.parcel.sent + self.latency + self.delay, self.parcel.message.id)
+    }
 }
 
 pub(super) type Inbox = mpsc::UnboundedSender<Parcel>;
@@ -184,10 +199,10 @@ impl Router {
         self.lock().rules.remove(&number)
     }
 
-    /// Delivers all messages that are late. The last reads of a run would otherwise take them for lost.
-    pub(crate) fn deliver_all(&self) {
+    /// Ends the delays of all messages that faults have hit. The last reads of a run would otherwise take them for lost.
+    pub(crate) fn end_delays(&self) {
         // The task that delivers late messages ends only with the run.
-        let _ = self.lock().late.send(LateOrder::DeliverAll);
+        let _ = self.lock().late.send(LateOrder::EndDelays);
     }
 
     /// Draws one of the types of the messages of these nodes, or only of those that they have sent to each other.
@@ -330,14 +345,14 @@ impl Network {
 
         let latency = if parcel.message.involves_client() { Duration::ZERO } else { self.draw_latency() };
         match effect {
-            None => self.deliver_after(latency, parcel),
+            None => self.deliver_after(latency, Duration::ZERO, parcel),
             Some((MessageEffect::Drop, _)) => self.record(&parcel, Fate::Dropped),
-            Some((MessageEffect::Delay, delay)) => self.deliver_after(latency + delay, parcel),
+            Some((MessageEffect::Delay, delay)) => self.deliver_after(latency, delay, parcel),
             Some((MessageEffect::Duplicate, delay)) => {
                 let copy = self.pack(sender, parcel.message.clone());
-                self.deliver_after(latency, parcel);
+                self.deliver_after(latency, Duration::ZERO, parcel);
                 if let Some(copy) = copy {
-                    self.deliver_after(latency + delay, copy);
+                    self.deliver_after(latency, delay, copy);
                 }
             }
         }
@@ -367,13 +382,13 @@ impl Network {
         Duration::from_millis(self.options.latency.into()).mul_f64(factor)
     }
 
-    fn deliver_after(&mut self, delay: Duration, parcel: Parcel) {
-        if delay.is_zero() {
+    fn deliver_after(&mut self, latency: Duration, delay: Duration, parcel: Parcel) {
+        if (latency + delay).is_zero() {
             return self.deliver(parcel);
         }
 
         // The task that delivers late messages ends only with the run.
-        let _ = self.late.send(LateOrder::Hold { due: parcel.sent + delay, parcel });
+        let _ = self.late.send(LateOrder::Hold(HeldParcel { parcel, latency, delay }));
     }
 
     fn deliver(&mut self, parcel: Parcel) {
@@ -430,23 +445,25 @@ impl Network {
 
 /// Delivers messages at their times, and those of the same time in the order in which they were sent.
 async fn deliver_late(network: Weak<Mutex<Network>>, mut orders: mpsc::UnboundedReceiver<LateOrder>) {
-    let mut waiting: BTreeMap<(Instant, u64), Parcel> = BTreeMap::new();
+    let mut waiting: BTreeMap<(Instant, u64), HeldParcel> = BTreeMap::new();
     loop {
         let next = waiting.keys().next().map(|(due, _)| *due);
-        let mut delivers_all = false;
 
         tokio::select! {
             order = orders.recv() => match order {
-                Some(LateOrder::Hold { due, parcel }) => drop(waiting.insert((due, parcel.message.id), parcel)),
-                Some(LateOrder::DeliverAll) => delivers_all = true,
+                Some(LateOrder::Hold(held)) => drop(waiting.insert(held.turn(), held)),
+                Some(LateOrder::EndDelays) => {
+                    let undelayed = waiting.into_values().map(|held| HeldParcel { delay: Duration::ZERO, ..held });
+                    waiting = undelayed.map(|held| (held.turn(), held)).collect();
+                }
                 None => return,
             },
             () = tokio::time::sleep_until(next.unwrap_or_else(Instant::now).into()), if next.is_some() => {}
         }
 
         let Some(router) = network.upgrade().map(Router) else { return };
-        while let Some(entry) = waiting.first_entry().filter(|entry| delivers_all || entry.key().0 <= Instant::now()) {
-            router.lock().deliver(entry.remove());
+        while let Some(entry) = waiting.first_entry().filter(|entry| entry.key().0 <= Instant::now()) {
+            router.lock().deliver(entry.remove().parcel);
         }
     }
 }
