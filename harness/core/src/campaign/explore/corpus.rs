@@ -60,7 +60,8 @@ pub(super) struct Corpus {
     pub(super) turns: usize,
     /// The number of runs with each feature.
     features: BTreeMap<Feature, u64>,
-    /// In the order of their features. They are boxed, since they are large and are inserted in the middle.
+    /// In the order of their features.
+    #[expect(clippy::vec_box, reason = "they are large, and are inserted in the middle")]
     entries: Vec<Box<Entry>>,
     /// Tests that have failed, which the next search runs first.
     pub(super) failures: Vec<DrawnTest>,
