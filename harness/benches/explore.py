@@ -30,11 +30,12 @@ HARNESS = Path(__file__).resolve().parent.parent
 
 # Each column adds a mechanism to the one before it.
 COLUMNS = {
-    "usual faults": "settings,episodes,cues,variations",
-    "+ settings": "episodes,cues,variations",
-    "+ episodes": "cues,variations",
-    "+ cues": "variations",
-    "+ variations": "",
+    "usual faults": "settings,episodes,cues,variations,feedback",
+    "+ settings": "episodes,cues,variations,feedback",
+    "+ episodes": "cues,variations,feedback",
+    "+ cues": "variations,feedback",
+    "+ variations": "feedback",
+    "+ feedback": "",
 }
 
 REAL_BUGS = [

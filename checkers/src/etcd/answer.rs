@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::json::compact;
-use super::{LeaseId, Revision, Turn, WatchId};
+use super::{KvHash, LeaseId, Member, Revision, Turn, WatchId};
 
 /// The answer to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +57,10 @@ pub enum Reply {
     Turn(Turn),
     /// The key of a leader.
     Leader(Pair),
+    /// All members, after the change if one was asked for.
+    Members(Vec<Member>),
+    /// The hash of the keys.
+    Hash(KvHash),
 }
 
 /// The reply to a request about keys.

@@ -6,6 +6,7 @@
 //! The check assumes that the store begins empty, that the history has all its clients, and that no value but the
 //! empty one is put twice. It needs the whole history.
 
+mod admin;
 mod answer;
 mod check;
 mod json;
@@ -13,6 +14,7 @@ pub mod model;
 mod queue;
 mod request;
 
+pub use admin::{AdminRequest, KvHash, Member, MemberId};
 pub use answer::{Answer, Change, Deleted, Executed, Found, KvReply, LeaseState, Notice, Pair, Refusal, Reply};
 pub(crate) use check::{PROFILE, check};
 pub use queue::{Candidacy, Proclamation, QueueRequest, Turn};

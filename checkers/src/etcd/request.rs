@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::json::compact;
-use super::{Candidacy, LeaseId, Proclamation, QueueRequest, Revision, Turn, WatchId};
+use super::{AdminRequest, Candidacy, LeaseId, Proclamation, QueueRequest, Revision, Turn, WatchId};
 
 /// The request of one operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +35,8 @@ pub enum Request {
     WatchPoll,
     /// Uses a lock or an election.
     Queue(QueueRequest),
+    /// Administers the cluster.
+    Admin(AdminRequest),
 }
 
 impl Request {
@@ -61,6 +63,13 @@ impl Request {
         "proclaim",
         "resign",
         "leader",
+        "member-list",
+        "member-add",
+        "member-promote",
+        "member-remove",
+        "move-leader",
+        "defragment",
+        "hash-kv",
     ];
 
     /// Returns the name of its kind.
@@ -88,6 +97,7 @@ impl Request {
             Request::Queue(QueueRequest::Proclaim(_)) => "proclaim",
             Request::Queue(QueueRequest::Resign(_)) => "resign",
             Request::Queue(QueueRequest::Leader(_)) => "leader",
+            Request::Admin(request) => request.name(),
         }
     }
 
@@ -110,6 +120,7 @@ impl Request {
             Request::Queue(QueueRequest::Unlock(text) | QueueRequest::Leader(text)) => Value::from(text.as_str()),
             Request::LeaseRevoke(id) | Request::LeaseKeepAlive(id) | Request::WatchCancel(id) => Value::from(*id),
             Request::LeaseList | Request::WatchProgress | Request::WatchPoll => Value::Null,
+            Request::Admin(request) => request.to_value(),
         }
     }
 
@@ -140,7 +151,7 @@ impl Request {
             "proclaim" => Request::Queue(QueueRequest::Proclaim(Proclamation::deserialize(value)?)),
             "resign" => Request::Queue(QueueRequest::Resign(Turn::deserialize(value)?)),
             "leader" => Request::Queue(QueueRequest::Leader(String::deserialize(value)?)),
-            _ => return Ok(None),
+            _ => return Ok(AdminRequest::parse(name, value)?.map(Request::Admin)),
         }))
     }
 

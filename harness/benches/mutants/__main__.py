@@ -12,9 +12,11 @@ published, and its table names no mutant.
 from __future__ import annotations
 
 import argparse
+import os
 import statistics
 import sys
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import labels
@@ -62,17 +64,20 @@ def print_table(searches: dict[Mutant, Search]) -> None:
     row("**all**", list(searches.values()))
 
 
-def search(grudge: Mutated, mutants: dict[Mutant, int], options: argparse.Namespace) -> None:
+def search(binary: Path, mutants: dict[Mutant, int], options: argparse.Namespace) -> None:
     arguments = ["--seed", str(options.seed), *(["--without", options.without] if options.without else [])]
-    searches = {}
 
-    for mutant, number in mutants.items():
-        outcome = searches[mutant] = grudge.search(number, [mutant.area.system, *arguments], options.budget)
+    def search_for(mutant: Mutant) -> Search:
+        with mutated(binary) as grudge:
+            outcome = grudge.search(mutants[mutant], [mutant.area.system, *arguments], options.budget)
+
         if not options.unseen:
             line = f"{mutant.id} {outcome.result.value} {outcome.seconds:.1f} s [{outcome.finding}] {mutant}"
             print(line, file=sys.stderr, flush=True)
+        return outcome
 
-    print_table(searches)
+    with ThreadPoolExecutor(options.jobs) as pool:
+        print_table(dict(zip(mutants, pool.map(search_for, mutants), strict=True)))
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -84,6 +89,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--unseen", action="store_true", help="search for the other half")
     parser.add_argument("--only", nargs="+", help="the mutants with these ids")
     parser.add_argument("--budget", type=int, default=120, help="seconds of processor time for each search")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="searches at a time")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--without", help="parts of the search to switch off")
     return parser.parse_args()
@@ -109,11 +115,11 @@ def main() -> None:
 
     numbers = build.numbers()
     chosen = {mutant: numbers[mutant.id] for mutant in mutants if mutant.id in (options.only or numbers)}
-    with mutated(build.binary) as grudge:
-        if options.step == "screen":
-            screen(grudge, chosen)
-        else:
-            search(grudge, {it: number for it, number in chosen.items() if it.is_unseen == options.unseen}, options)
+    if options.step == "screen":
+        with mutated(build.binary) as grudge:
+            return screen(grudge, chosen)
+
+    search(build.binary, {it: number for it, number in chosen.items() if it.is_unseen == options.unseen}, options)
 
 
 main()

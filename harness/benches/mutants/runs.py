@@ -122,7 +122,8 @@ class Mutated:
         options = ["--budget", "24h", "--jobs", "1", "--until-failure", "--shrink", "0s", "--fresh", "--json"]
         ended = self.run(["explore", *arguments, *options], seconds)
 
-        if ended.code != 1:
+        # The simulations of programs are processes of their own, whose time counts, too.
+        if ended.code != 1 or ended.seconds > seconds:
             return Search(Result.NOT_SEEN if number in ended.acted else Result.NOT_REACHED, ended.seconds, "")
 
         sign = json.loads(ended.output)["defects"][0]["signs"][0]

@@ -68,6 +68,11 @@ pub enum Request {
     /// Lets the stalled thread of a node go on.
     Release(usize),
 
+    /// Schedules the threads of a node by priorities that are drawn from this seed, or as usual again.
+    Preempt(usize, Option<u64>),
+    /// Asks how often a thread of a node has been preempted since.
+    Preemptions(usize),
+
     /// Puts the model of a disk under a node's folder.
     AttachDisk {
         /// The node.

@@ -15,9 +15,22 @@ const FILE_NAME: &str = "explanation.json";
 #[serde(rename_all = "kebab-case", tag = "method")]
 pub enum Explanation {
     /// In simulation: its probability over time under each remedy, the more telling curve first.
-    Odds { curves: Vec<Curve> },
+    Odds {
+        curves: Vec<Curve>,
+        /// The first step after which an invariant of the replicas was broken, if any was.
+        #[serde(default, rename = "wrong-step", skip_serializing_if = "Option::is_none")]
+        wrong_step: Option<WrongStep>,
+    },
     /// On real processes: how often the whole test fails, and how often without each part.
     Needs { whole: Tries, parts: Vec<Need> },
+}
+
+/// A step of a node that has broken an invariant.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct WrongStep {
+    pub seconds: f64,
+    pub event: String,
+    pub violation: String,
 }
 
 /// Runs, and those of them that have shown the violation.
@@ -87,7 +100,9 @@ impl Explanation {
     /// Returns it as lines of text.
     pub fn lines(&self) -> Vec<String> {
         match self {
-            Explanation::Odds { curves } => curves.iter().flat_map(Curve::lines).collect(),
+            Explanation::Odds { curves, wrong_step } => {
+                wrong_step.iter().flat_map(WrongStep::lines).chain(curves.iter().flat_map(Curve::lines)).collect()
+            }
             Explanation::Needs { whole, parts } => {
                 let lines = parts.iter().map(|need| {
                     format!("{}: `{}`; without it {} fail", need.conclusion(*whole), need.part, need.without)
@@ -95,6 +110,13 @@ impl Explanation {
                 [format!("with all parts, {whole} runs fail")].into_iter().chain(lines).collect()
             }
         }
+    }
+}
+
+impl WrongStep {
+    pub(super) fn lines(&self) -> [String; 2] {
+        let WrongStep { seconds, event, violation } = self;
+        [format!("at {seconds:.3} s {event}"), format!("that is the first step to break an invariant: {violation}")]
     }
 }
 

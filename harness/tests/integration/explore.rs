@@ -64,6 +64,40 @@ fn the_explanation_of_a_stale_read_names_a_step_during_the_partition() {
 }
 
 #[test]
+fn a_fault_begins_at_the_very_operation_that_its_step_waits_for() {
+    let folder = folder();
+    let script = "system = 'raft'\nnodes = 3\ntime = '3s'\nseed = 1\n\
+                  [[script]]\nwhen = { ok = 'write', node = 'n2', nth = 3 }\nfault.kill = 'here'\nhold = '1s'";
+    fs::write(folder.path().join("test.toml"), script).expect("it is written");
+    json(folder.path(), "sim test.toml", 0);
+
+    let history = fs::read_to_string(folder.path().join("store/sim-raft-register/latest/history.csv")).expect("a history");
+    let write = history.lines().filter(|row| row.contains(",ok,write,") && row.contains(",n2")).nth(2);
+    let kill = history.lines().find(|row| row.contains("start-kill"));
+
+    let [written, killed] = [write, kill].map(|row| row.expect("it has happened").split(',').nth(1));
+    assert_eq!(written, killed, "{history}");
+}
+
+#[test]
+fn the_explanation_names_the_step_that_has_broken_an_invariant() {
+    let folder = folder();
+    json(folder.path(), "sim raft --bug raft-no-fsync --faults power:all --nodes 3 --time 6s --rate 10 --seed 1", 1);
+
+    let explanation = json(folder.path(), "explain store/sim-raft-register/latest", 0);
+    assert!(text(&explanation["wrong-step"]["event"]).starts_with('n'), "{explanation}");
+}
+
+#[test]
+#[ignore = "runs in `make test-long`"]
+#[cfg(target_arch = "x86_64")]
+fn a_long_search_of_a_replica_also_runs_it_as_a_program() {
+    let Some(_turn) = binary::turn("simulated programs") else { return };
+    let report = json(folder().path(), "explore raft --workload register --seed 1 --runs 800 --time 2s --rate 10", 0);
+    assert_eq!(report["front-ends"]["runs"], 16, "{}", report["front-ends"]);
+}
+
+#[test]
 fn a_search_in_simulation_is_the_same_with_any_number_of_jobs() {
     let folder = folder();
     let search = |jobs| {

@@ -23,10 +23,12 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
 mod calls;
+mod coverage;
 mod descriptor;
 mod halt;
 mod machine;
 mod net;
+mod priorities;
 mod process;
 mod record;
 mod requests;
@@ -38,6 +40,7 @@ mod tracee;
 mod wait;
 mod world;
 
+pub use coverage::FunctionRecord;
 pub use halt::{Halt, Place};
 pub use record::{Divergence, Input, Record, Refusal};
 pub use settings::{Settings, Trace};

@@ -15,6 +15,7 @@ use crate::descriptor::{Description, Kind};
 use crate::machine::inodes::Inode;
 use crate::machine::{MachineId, Stall};
 use crate::net::{Host, SocketId};
+use crate::priorities::Priorities;
 use crate::process::ThreadState;
 use crate::wait::Source;
 use crate::world::World;
@@ -106,6 +107,14 @@ impl World {
             Request::Stall(node, point) => self.set_stall(self.node(node)?, Some(Stall::Awaited(point))),
             Request::Stalled(node) => return answer(self.stalled(self.node(node)?)),
             Request::Release(node) => self.set_stall(self.node(node)?, None),
+
+            Request::Preempt(node, seed) => {
+                let machine = self.node(node)?;
+                self.machines[machine.0].priorities = seed.map(Priorities::new);
+            }
+            Request::Preemptions(node) => {
+                return answer(self.machines[self.node(node)?.0].priorities.as_ref().map_or(0, |it| it.preemptions));
+            }
 
             Request::AttachDisk { node, home, place } => {
                 let machine = self.node(node)?;

@@ -78,13 +78,14 @@ impl World {
             match self.await_watched(id, &mut watchdog)? {
                 Some(Stop::Edge) => quick_poll::reveal(tracee)?,
                 Some(Stop::Signal(libc::SIGSTOP)) if std::mem::take(&mut self.thread_mut(id).is_to_be_stopped) => {}
+                Some(stop) if self.pass_breakpoint(id, stop)? => {}
                 Some(stop) => return Ok(Arrival::At(stop)),
                 None if !can_be_interrupted || !spin::can_examine(tracee)? => continue,
-                None => {
-                    if let Some(arrival) = self.look_for_cycle(id)? {
-                        return Ok(arrival);
-                    }
-                }
+                None => match self.look_for_cycle(id)? {
+                    Some(Arrival::At(stop)) if self.pass_breakpoint(id, stop)? => {}
+                    Some(arrival) => return Ok(arrival),
+                    None => {}
+                },
             }
             resume(tracee, 0)?;
         }

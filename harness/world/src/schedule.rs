@@ -111,12 +111,32 @@ impl World {
                 return None;
             }
 
+            let is_drawn = self.scheduler.preferred.is_empty();
             let turn = self.scheduler.next()?;
+            let turn = if is_drawn { self.by_priority(turn) } else { turn };
+
             if !self.process(self.thread(turn.thread).process).stands_still() {
                 return Some(turn);
             }
             self.thread_mut(turn.thread).state = ThreadState::Stopped;
         }
+    }
+
+    /// Passes a turn on to the thread with the highest priority on its machine, if that has priorities.
+    fn by_priority(&mut self, turn: Turn) -> Turn {
+        let machine = self.machine_of(turn.thread);
+        let Some(priorities) = &mut self.machines[machine.0].priorities else { return turn };
+
+        let mut thread = turn.thread;
+        for other in &mut self.scheduler.others {
+            let is_neighbour = self.processes[&self.threads[other].process].machine == machine;
+            if is_neighbour && priorities.of(*other) > priorities.of(thread) {
+                std::mem::swap(other, &mut thread);
+            }
+        }
+
+        // Any call may wake a thread with a higher priority.
+        Turn { thread, calls: 1 }
     }
 
     /// Runs a thread until it waits, its slice is over, or the harness has something to do.
@@ -165,6 +185,9 @@ impl World {
             let call = self.call_of(id)?;
             if self.stalls(&call) {
                 self.thread_mut(id).state = ThreadState::Held;
+                return Ok(());
+            }
+            if self.preempt(id) {
                 return Ok(());
             }
             self.conclude(&call)?;

@@ -24,6 +24,8 @@ pub struct Settings {
     pub expected: Option<File>,
     /// The calls that are to be listed.
     pub trace: Option<Trace>,
+    /// Set to record the [functions](crate::World::functions) that nodes enter.
+    pub records_functions: bool,
     /// The time of the history at which the world stands still, so that it can be looked into.
     pub stop_at: Option<Duration>,
 }
@@ -52,6 +54,7 @@ impl Settings {
             digests: None,
             expected: None,
             trace: None,
+            records_functions: false,
             stop_at: None,
         }
     }

@@ -15,6 +15,7 @@ use rustc_hash::FxHashMap;
 
 use crate::calls::Call;
 use crate::calls::futex::Futexes;
+use crate::coverage::Coverage;
 use crate::descriptor::{Closed, Streams};
 use crate::halt::{Halt, Place};
 use crate::machine::inodes::{Inode, Inodes};
@@ -65,6 +66,7 @@ pub struct World {
     pub(crate) status: Option<ExitStatus>,
 
     pub(crate) recorder: Recorder,
+    pub(crate) coverage: Option<Coverage>,
     pub(crate) traps_cpuid: bool,
     pub(crate) spin_limit: Duration,
     stop_at: Option<Duration>,
@@ -76,6 +78,8 @@ pub struct World {
 /// Something that is to happen later.
 pub(crate) enum Event {
     Wake(ThreadId),
+    /// A preempted thread may run again.
+    Release(ThreadId),
     Timer(TimerId),
 }
 
@@ -130,6 +134,7 @@ impl World {
             own_program: PathBuf::new(),
             status: None,
             recorder: Recorder::new(&mut settings),
+            coverage: settings.records_functions.then(Coverage::default),
             traps_cpuid: can_trap_cpuid(),
             spin_limit: settings.spin_limit,
             stop_at: settings.stop_at,
@@ -193,6 +198,7 @@ impl World {
             while let Some(event) = self.agenda.take_due(self.now) {
                 match event {
                     Event::Wake(thread) => self.wake(thread),
+                    Event::Release(thread) => self.make_ready(thread),
                     Event::Timer(timer) => self.look_at_timer(timer)?,
                 }
             }

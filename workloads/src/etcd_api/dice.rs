@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -39,13 +40,7 @@ impl Dice {
     }
 
     pub(super) fn weighted<T: Copy>(&mut self, choices: &[(T, u32)]) -> T {
-        let mut ticket = self.0.random_range(0..choices.iter().map(|(_, weight)| weight).sum::<u32>());
-        for (choice, weight) in choices {
-            match ticket.checked_sub(*weight) {
-                Some(rest) => ticket = rest,
-                None => return *choice,
-            }
-        }
-        unreachable!("the ticket is below the sum of the weights")
+        let (choice, _) = choices.choose_weighted(&mut self.0, |(_, weight)| *weight).expect("a choice has weight");
+        *choice
     }
 }

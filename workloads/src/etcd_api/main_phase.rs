@@ -1,48 +1,14 @@
-//! The mix of requests in the main phase.
+//! The requests of the main phase.
 
 use std::time::Duration;
 
-use grudge_checkers::etcd::{Grant, KvRequest, LeaseId, LeaseQuery, QueueRequest, Range, Request};
+use grudge_checkers::etcd::{AdminRequest, Grant, KvRequest, LeaseId, LeaseQuery, QueueRequest, Range, Request};
 use grudge_checkers::history::Event;
 
+use super::mix::{Action, OF_WATCHERS};
 use super::planner::{FollowUp, Planner, SharedPlanner};
 use crate::generator::{Boxed, Generator, Next, Worker};
 use crate::operation::Invocation;
-
-#[derive(Clone, Copy)]
-enum Action {
-    Range,
-    LocalRange,
-    Put,
-    DeleteRange,
-    Txn,
-    Bulk,
-    Mistake,
-    Compact,
-    Lease,
-    Queue,
-    Stream,
-    CloseGap,
-}
-
-/// What most workers do, with its weights.
-const USUAL: &[(Action, u32)] = &[
-    (Action::Range, 45),
-    (Action::LocalRange, 3),
-    (Action::Put, 55),
-    (Action::DeleteRange, 12),
-    (Action::Txn, 65),
-    (Action::Bulk, 1),
-    (Action::Mistake, 10),
-    (Action::Compact, 8),
-    (Action::Lease, 45),
-    (Action::Queue, 20),
-    (Action::Stream, 15),
-    (Action::CloseGap, 8),
-];
-
-/// What the watchers do.
-const OF_WATCHERS: &[(Action, u32)] = &[(Action::LocalRange, 3), (Action::Stream, 6), (Action::CloseGap, 1)];
 
 /// Draws the requests that follow the rate.
 pub(super) struct MainPhase(pub SharedPlanner);
@@ -70,7 +36,8 @@ fn draw(planner: &mut Planner, worker: Worker) -> Request {
         };
     }
 
-    match planner.dice.weighted(if is_watcher { OF_WATCHERS } else { USUAL }) {
+    let action = if is_watcher { planner.dice.weighted(OF_WATCHERS) } else { planner.mix.draw(&mut planner.dice) };
+    match action {
         Action::Range => Request::Kv(KvRequest::Range(planner.kv().range())),
         Action::LocalRange => Request::Kv(KvRequest::Range(Range { serializable: true, ..planner.kv().range() })),
         Action::Put => Request::Kv(KvRequest::Put(planner.kv().put())),
@@ -79,6 +46,16 @@ fn draw(planner: &mut Planner, worker: Worker) -> Request {
         Action::Mistake => Request::Kv(planner.kv().mistake()),
         Action::Queue if !planner.queues.are_unsupported => Request::Queue(draw_for_queue(planner)),
         Action::Lease | Action::Queue => planner.leases.draw(&mut planner.dice),
+
+        Action::Admin => {
+            let request = planner.admin.draw(&planner.revisions, &mut planner.dice);
+
+            // A hash says something only beside that of another node.
+            if matches!(request, AdminRequest::HashKv(_)) {
+                planner.follow_up(FollowUp::Request(Request::Admin(request.clone())));
+            }
+            Request::Admin(request)
+        }
 
         Action::Bulk => {
             let (txn, deletion) = planner.kv().bulk();

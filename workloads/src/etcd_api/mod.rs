@@ -4,11 +4,13 @@
 //! revisions, reads and watches at the edge of the compaction, and some requests at the moment when a lease expires.
 //! Nothing here decides what is right. That is up to the check `etcd-api`, which has only the history.
 
+mod admin;
 mod dice;
 mod keys;
 mod last_phase;
 mod leases;
 mod main_phase;
+mod mix;
 mod planner;
 mod queues;
 mod revisions;
@@ -33,9 +35,8 @@ pub(crate) const ETCD_API: WorkloadInfo = WorkloadInfo {
     build,
 };
 
-/// The requests of etcd's API that no workload sends, apart from those of the fault `member`.
-const UNSENT: [&str; 8] =
-    ["observe", "member-update", "alarm", "defragment", "hash", "hash-kv", "snapshot", "move-leader"];
+/// The requests of etcd's API that no workload sends.
+const UNSENT: [&str; 5] = ["observe", "member-update", "alarm", "hash", "snapshot"];
 
 pub(crate) fn requests() -> Vec<&'static str> {
     [grudge_checkers::etcd::Request::NAMES, &UNSENT].concat()

@@ -8,9 +8,11 @@ use grudge_checkers::etcd::{Answer, KvRequest, Notice, Range, Refusal, Reply, Re
 use grudge_checkers::history::{Event, Kind};
 use serde::Deserialize;
 
+use super::admin::Admin;
 use super::dice::Dice;
 use super::keys::{Keys, KvDraw};
 use super::leases::Leases;
+use super::mix::Mix;
 use super::queues::Queues;
 use super::revisions::Revisions;
 use super::streams::{Streams, draw_watch};
@@ -50,6 +52,8 @@ pub(super) struct Planner {
     pub revisions: Revisions,
     pub streams: Streams,
     pub queues: Queues,
+    pub admin: Admin,
+    pub mix: Mix,
     pub follow_ups: VecDeque<FollowUp>,
     /// The first workers only watch and read at their own node, so that their streams outlive the timeouts of writes.
     pub watchers: usize,
@@ -66,6 +70,8 @@ impl Planner {
             revisions: Revisions::new(),
             streams: Streams::default(),
             queues: Queues::default(),
+            admin: Admin::default(),
+            mix: Mix::new(),
             follow_ups: VecDeque::new(),
             watchers: options.workers / 3,
             may_compact: !options.no_compaction,
@@ -120,6 +126,9 @@ impl Planner {
             }
         } else if event.kind == Kind::Info || sent.request.is_on_stream() {
             self.streams.note_lost(worker);
+            if let Request::Admin(request) = &sent.request {
+                self.admin.note_unanswered(request);
+            }
         } else if let Request::LeaseRevoke(lease) = sent.request
             && event.error.as_deref().and_then(Refusal::of).is_some()
         {
@@ -143,6 +152,7 @@ impl Planner {
                 }
             }
 
+            (Request::Admin(request), reply) => self.admin.note_reply(request, reply),
             (Request::Queue(_), reply) => self.queues.note(reply),
             (Request::Compact(compaction), _) => self.probe_compaction(compaction.revision),
             (Request::LeaseRevoke(lease), _) => self.leases.note_ended(*lease),

@@ -118,6 +118,10 @@ impl Ending {
 }
 
 fn fits(request: &Request, reply: &Reply) -> bool {
+    if let Request::Admin(request) = request {
+        return request.is_answered_by(reply);
+    }
+
     match reply {
         Reply::Kv(_) => matches!(request, Request::Kv(_)),
         Reply::Done => matches!(
@@ -133,5 +137,6 @@ fn fits(request: &Request, reply: &Reply) -> bool {
         }
         Reply::Leases(_) => *request == Request::LeaseList,
         Reply::Notices(_) => request.is_on_stream(),
+        Reply::Members(_) | Reply::Hash(_) => false,
     }
 }

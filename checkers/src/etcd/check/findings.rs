@@ -33,6 +33,8 @@ pub(super) enum Anomaly {
     EarlyProgress,
     WrongNotice,
     Silent,
+    WrongMembers,
+    DifferentHashes,
 }
 
 impl Anomaly {
@@ -56,6 +58,8 @@ impl Anomaly {
             Anomaly::EarlyProgress => "early progress",
             Anomaly::WrongNotice => "wrong notice",
             Anomaly::Silent => "silent",
+            Anomaly::WrongMembers => "wrong members",
+            Anomaly::DifferentHashes => "different hashes",
         }
     }
 }

@@ -7,8 +7,10 @@
 mod call;
 mod compaction;
 mod findings;
+mod hashes;
 mod kv;
 mod leases;
+mod members;
 mod order;
 mod queues;
 mod replay;
@@ -44,7 +46,10 @@ struct Evidence<'c> {
 }
 
 pub(crate) fn check<'h>(history: &'h History, operations: &[Operation<'h>]) -> Result<RecipeResult, String> {
-    let calls = Call::all(operations)?;
+    // The answers to administrators have no revision that could be relied on.
+    let is_of_admin = |call: &Call<'_>| matches!(call.request, Request::Admin(_));
+    let (of_admins, calls): (Vec<_>, Vec<_>) = Call::all(operations)?.into_iter().partition(is_of_admin);
+
     let real_time = RealTime::of(&calls);
     let mut evidence = Evidence::default();
 
@@ -62,6 +67,8 @@ pub(crate) fn check<'h>(history: &'h History, operations: &[Operation<'h>]) -> R
     let Evidence { mut findings, leases, compactions } = evidence;
     leases.check(&calls, history, known, &mut findings);
     compactions.check(&mut findings);
+    members::check(&of_admins, &mut findings);
+    hashes::check(&of_admins, &mut findings);
 
     findings.into_result(calls.iter().filter(|call| call.answer().is_some()).count())
 }

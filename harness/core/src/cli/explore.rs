@@ -100,6 +100,7 @@ pub(super) fn parse_budget(text: &str) -> Result<SignedDuration, String> {
 
 pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
     let on_processes = args.spec.search_request(BackendKind::Processes)?;
+    let as_programs = on_processes.clone();
     let (backend, request) = if args.programs {
         programs::check_built()?;
         (BackendKind::Programs, on_processes)
@@ -111,12 +112,16 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
         (BackendKind::Processes, on_processes)
     };
 
+    let is_built_in = request.base.system.known().is_some_and(|system| system.replica.is_some());
+    let has_programs = backend == BackendKind::Simulation && is_built_in && programs::check_built().is_ok();
+
     interrupt::install_handlers().context("cannot install signal handlers")?;
     let status = StatusLine::new("measuring the system");
     let exploration = Exploration {
         backend,
         has_fallback: backend == BackendKind::Programs && !args.programs,
         obstacle: None,
+        as_programs: has_programs.then_some(&as_programs),
         shard: args.shard,
         merge: &args.merge,
         budget: args.budget.unsigned_abs(),
@@ -157,10 +162,10 @@ fn search(exploration: &Exploration<'_>, request: SearchRequest) -> Result<Searc
 
 fn show(status: &StatusLine, progress: &Progress<'_>) {
     match progress {
-        Progress::Searching { runs, features, findings } => status.set_step(format!(
+        Progress::Searching { runs, sites, findings } => status.set_step(format!(
             "{}, {}, {}",
             counted(*runs, "run"),
-            counted(*features, "feature"),
+            counted(*sites, "site"),
             counted(*findings, "finding")
         )),
         Progress::Found { symptom, workload } => {

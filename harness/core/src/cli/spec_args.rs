@@ -125,6 +125,7 @@ impl SpecArgs {
         Ok(SearchRequest {
             base,
             is_fixed,
+            is_of_front_ends: false,
             file: Some(file.into()).filter(|_| is_fixed && self.another.is_none()),
             workload: self.workload.clone(),
             faults: self.faults.clone(),

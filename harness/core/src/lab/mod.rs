@@ -68,7 +68,7 @@ pub(crate) struct Job {
     pub(crate) spec: TestSpec,
     /// Further arguments of `grudge test`, in a world that [runs programs](Abilities::runs_programs).
     pub(crate) arguments: Vec<String>,
-    /// Additions to the run, in a world that [can branch](Abilities::can_branch).
+    /// Additions to the run, in a world that [repeats exactly](Abilities::repeats_exactly).
     pub(crate) study: Study,
     /// A number by which its campaign knows it.
     pub(crate) label: usize,

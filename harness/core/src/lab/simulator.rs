@@ -14,7 +14,6 @@ use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::logging;
 use grudge_testbed::console::stop::{self, Stop, Stopper};
 use grudge_testbed::fault::BackendKind;
-use grudge_testbed::spec::TestSpec;
 use grudge_testbed::spec::exhibit::ExhibitFiles;
 
 use super::stores::Stores;
@@ -98,7 +97,7 @@ impl Simulator {
 
     pub(super) fn run_one(&self, job: &Job, stop: &Stop) -> Result<Trial, Failure> {
         if let Some(stores) = &self.stores {
-            return run_programs(&job.spec, stores, stop);
+            return run_programs(job, stores, stop);
         }
 
         let simulate = || sim::study(&job.spec, job.study);
@@ -188,13 +187,15 @@ impl Simulator {
     }
 }
 
-fn run_programs(spec: &TestSpec, stores: &Mutex<Stores>, stop: &Stop) -> Result<Trial, Failure> {
+fn run_programs(Job { spec, study, .. }: &Job, stores: &Mutex<Stores>, stop: &Stop) -> Result<Trial, Failure> {
     let began = Instant::now();
     let (store, temporary) = stores.lock().expect("no holder panics").next()?;
-    let row = ExhibitFiles::with_test(spec);
+    let run = match study.records_functions {
+        true => programs::run_with_functions(stop, spec, &store)?,
+        false => programs::run_until(stop, spec, ExhibitFiles::with_test(spec), &store)?,
+    };
 
     // A temporary run gets its report if it is kept.
-    let run = programs::run_until(stop, spec, row, &store)?;
     let run = if temporary.is_some() { run } else { programs::conclude(run)? };
     Ok(Trial::stored(spec.clone(), run, began.elapsed(), temporary, false))
 }

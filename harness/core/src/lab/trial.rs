@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Context;
 use grudge_checkers::history::History;
 use grudge_checkers::verdict::Verdict;
-use grudge_nodes::runtime::sim::Activity;
+use grudge_nodes::runtime::sim::{Activity, Violation};
 use jiff::Timestamp;
 
 use super::crowding;
@@ -20,6 +20,7 @@ use grudge_testbed::fault::FaultKind;
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store::file_calls::{self, FileCallRow};
+use grudge_testbed::store::functions::{self, FunctionRow};
 use grudge_testbed::store::lanes::{self, LaneEvent};
 use grudge_testbed::store::messages::{self, MessageRecord};
 use grudge_testbed::store::{self, RunFolder};
@@ -209,6 +210,23 @@ impl Trial {
                     messages: Box::new(messages::read(folder.path())),
                 }
             }
+        }
+    }
+
+    /// Returns the invariants that its state machines have broken since its history began, with the times of that.
+    pub(crate) fn violations(&self) -> Vec<Violation> {
+        let Record::InMemory(run) = &self.record else { return Vec::new() };
+        run.violations
+            .iter()
+            .filter_map(|it| Some(Violation { at: it.at.checked_sub(run.start)?, ..it.clone() }))
+            .collect()
+    }
+
+    /// Returns the functions of its nodes' programs, if the [job](super::Job::study) has asked for them.
+    pub(crate) fn functions(&self) -> Vec<FunctionRow> {
+        match &self.record {
+            Record::InMemory(_) => Vec::new(),
+            Record::InFolder(stored) => functions::read(stored.run.folder.path()),
         }
     }
 

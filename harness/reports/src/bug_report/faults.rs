@@ -53,6 +53,9 @@ fn words(kind: FaultKind) -> Words {
             ("a bad network", "packets between nodes were lost, delayed, reordered, repeated or damaged")
         }
         FaultKind::Stall => ("a stalled call on a file", "one call on a file did not return, while other threads ran"),
+        FaultKind::Preempt => {
+            ("preempted threads", "threads lost the processor for up to 256 ms at a time, while others ran")
+        }
         FaultKind::Thread => ("a stalled thread", "one thread of the process was frozen, while its others ran"),
         FaultKind::Restart => ("a restart", "the process got SIGKILL, and was started again at once on the same data"),
         FaultKind::Reset => ("a reset of connections", "open TCP connections were reset; new ones were possible"),

@@ -7,7 +7,7 @@ use super::layout::table;
 use super::plots::figure;
 use super::text::sentence;
 use super::view::RunView;
-use crate::explanation::{Curve, Explanation, Need, Tries};
+use crate::explanation::{Curve, Explanation, Need, Tries, WrongStep};
 use crate::plot::{self, TimeAxis};
 
 pub(super) fn section(run: &RunView<'_>) -> Markup {
@@ -16,7 +16,8 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
         section {
             h2 { "What had to happen" }
             @match &explanation {
-                Explanation::Odds { curves } => {
+                Explanation::Odds { curves, wrong_step } => {
+                    @for line in wrong_step.iter().flat_map(WrongStep::lines) { p { (sentence(&capitalized(&line))) "." } }
                     @for curve in curves { (odds(run, curve)) }
                     p.quiet { "Each continuation has other delays, losses and effects of crashes." }
                 }

@@ -1,8 +1,9 @@
-//! Events at a node that can be waited for: a line in its log, a new role, a message, or a failpoint.
+//! Events at a node that can be waited for: a line in its log, a new role, a message, an operation, or a failpoint.
 
 use std::fmt;
 
 use clap::ValueEnum;
+use grudge_checkers::history::Kind;
 use grudge_linux::disk::FileEvent;
 use grudge_nodes::replica::failpoint::Failpoint;
 use serde::{Deserialize, Serialize};
@@ -34,6 +35,8 @@ pub enum Observation {
     Sent(String),
     /// A simulated node has handled a message of this kind.
     Received(String),
+    /// The history has got a row of this type for an operation with this `f` at the node.
+    Operation(Kind, String),
 }
 
 /// The role that a node reports.
@@ -93,6 +96,8 @@ impl fmt::Display for Observation {
             Observation::Connection => f.write_str("connects with a peer"),
             Observation::Sent(name) => write!(f, "sends `{name}`"),
             Observation::Received(name) => write!(f, "receives `{name}`"),
+            Observation::Operation(Kind::Invoke, name) => write!(f, "is sent the operation `{name}`"),
+            Observation::Operation(kind, name) => write!(f, "ends the operation `{name}` as `{kind}`"),
         }
     }
 }

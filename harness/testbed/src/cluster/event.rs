@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use grudge_checkers::history::{Event, Process};
 use grudge_nodes::replica::ReplicaEvent;
 use grudge_nodes::replica::failpoint::Failpoint;
 use grudge_workloads::client::Role;
@@ -133,7 +134,18 @@ impl Countdown {
 
     /// Counts an event of a node, and returns true if the condition is met with it.
     pub fn count(&mut self, node: &str, event: &NodeEventKind) -> bool {
-        if !self.concerns(node) || !event.shows(&self.condition.what) {
+        event.shows(&self.condition.what) && self.count_at(node)
+    }
+
+    /// Counts a row of the history. Returns its node if the condition is met with it.
+    pub fn count_row<'a>(&mut self, row: &'a Event) -> Option<&'a str> {
+        let Observation::Operation(kind, name) = &self.condition.what else { return None };
+        let is_meant = row.kind == *kind && row.f == *name && row.process != Process::Nemesis;
+        row.node.as_deref().filter(|node| is_meant && self.count_at(node))
+    }
+
+    fn count_at(&mut self, node: &str) -> bool {
+        if !self.concerns(node) {
             return false;
         }
 

@@ -42,6 +42,8 @@ pub(crate) fn wait_for_condition(
         }
         // Their backends wait for these, and the others refuse them before the run.
         Observation::Connection | Observation::Sent(_) | Observation::Received(_) => Box::pin(std::future::pending()),
+        // Only the writer of the history sees these.
+        Observation::Operation(..) => Box::pin(std::future::pending()),
     }
 }
 

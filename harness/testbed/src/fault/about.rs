@@ -57,6 +57,8 @@ pub struct About {
     pub help: &'static str,
     /// Its colour in plots, as red, green and blue.
     pub colour: (u8, u8, u8),
+    /// Set if it can be injected into real processes of this machine.
+    pub on_processes: bool,
     /// Set if it can be injected on remote hosts.
     pub on_hosts: bool,
     /// Set if it can be injected into programs in simulated time.
@@ -90,6 +92,7 @@ impl About {
             name,
             help,
             colour,
+            on_processes: true,
             on_hosts: false,
             on_simulated_programs: true,
             simulated: None,
@@ -104,10 +107,18 @@ impl About {
         }
     }
 
+    /// Returns the end of a sentence which says that a backend cannot inject it.
+    pub(crate) fn lack_in(&self, backend: BackendKind) -> &'static str {
+        match self.on_processes || self.simulated.is_some() {
+            true => backend.lacks_it(),
+            false => "is supported only in the simulation of programs: `grudge sim --programs`",
+        }
+    }
+
     /// Returns true if a backend can inject it.
     pub(crate) fn supports(&self, backend: BackendKind) -> bool {
         match backend {
-            BackendKind::Processes => true,
+            BackendKind::Processes => self.on_processes,
             BackendKind::Hosts => self.on_hosts,
             BackendKind::Simulation => self.simulated.is_some(),
             BackendKind::Programs => self.on_simulated_programs,

@@ -213,7 +213,7 @@ macro_rules! faults {
             /// A sentence that names the part that it cannot.
             pub fn check_backend(&self, backend: BackendKind) -> Result<(), String> {
                 if !self.kind().supports(backend) {
-                    return Err(format!("fault `{}` {}", self.kind(), backend.lacks_it()));
+                    return Err(format!("fault `{}` {}", self.kind(), self.kind().about().lack_in(backend)));
                 }
                 match self {
                     $(Fault::$Kind(fault) => fault.check_backend(backend),)*

@@ -52,7 +52,7 @@ pub(super) fn inject(fault: &Fault, hit: &Resolved, site: &mut Site<'_>) -> Opti
 }
 
 /// Creates the receipt of an exact effect, which needs no measurement.
-fn receipt(verb: &str, nodes: Vec<String>) -> Receipt {
+pub(super) fn receipt(verb: &str, nodes: Vec<String>) -> Receipt {
     Receipt::new(nodes, Evidence::Simulated(SimulatedEffect { verb: verb.to_owned(), links: None }))
 }
 

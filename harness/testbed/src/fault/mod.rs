@@ -66,6 +66,7 @@ pub use kinds::partition::PartitionFault;
 pub(crate) use kinds::partition::{LinkControl, Partitions};
 pub use kinds::pause::PauseFault;
 pub use kinds::power::PowerFault;
+pub use kinds::preempt::PreemptFault;
 pub use kinds::release::{DowngradeFault, UpgradeFault};
 pub use kinds::reset::ResetFault;
 pub use kinds::restart::{RestartFault, RestartPattern};
@@ -108,6 +109,7 @@ faults! {
     Downgrade(DowngradeFault),
     Messages(MessageFault),
     Stall(StallFault),
+    Preempt(PreemptFault),
 }
 
 impl Fault {

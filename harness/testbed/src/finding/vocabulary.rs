@@ -77,7 +77,7 @@ pub(super) const FAMILIES: &[Family] = &[
     family(&["etcd model"], &["wrong answer", "wrong refusal", "duplicate revision", "stale revision",
         "unexplained revision", "undone compaction", "early expiry", "late expiry", "phantom lease", "orphaned key",
         "wrong event", "missing event", "compacted deletion", "repeated event", "early progress", "wrong notice",
-        "silent", "out of turn"]),
+        "silent", "out of turn", "wrong members", "different hashes"]),
     family(&["persistent watches"], &["version that went back", "missed event", "extra event"]),
     family(&["znode model"], &["wrong answer", "missed event", "extra event", "events out of order",
         "zxid that went back", "wrong session", "early expiry", "malformed answer"]),

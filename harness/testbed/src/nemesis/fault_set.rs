@@ -115,7 +115,7 @@ impl FaultSelector {
     /// A sentence that names the entry.
     pub fn check(&self, backend: BackendKind, protocol: Option<ReplicaKind>) -> Result<(), String> {
         if !self.kind().supports(backend) {
-            return Err(format!("fault `{self}` {}", backend.lacks_it()));
+            return Err(format!("fault `{self}` {}", self.kind().about().lack_in(backend)));
         }
 
         match self {

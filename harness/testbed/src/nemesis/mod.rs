@@ -31,6 +31,7 @@ mod executor;
 mod fault_set;
 mod fault_times;
 mod generator;
+mod operations;
 mod repeat;
 pub mod row;
 pub mod schedule;
@@ -41,6 +42,7 @@ mod tests;
 mod time_range;
 mod watches;
 
+use crate::cluster::Observation;
 pub use crate::cluster::{FailpointStop, NodeCondition};
 pub use crate::system::LeaderDiscovery;
 pub use backend::Backend;
@@ -51,6 +53,7 @@ pub use fault_set::points;
 pub use fault_set::{FaultSelector, FaultSet};
 pub use fault_times::FaultTimes;
 pub use generator::FaultGenerator;
+pub use operations::OperationTriggers;
 pub use repeat::Repeat;
 pub use repeat::unrolled;
 pub use row::{NemesisEvent, NemesisRow};
@@ -122,6 +125,7 @@ pub struct Nemesis {
     pub rows: mpsc::UnboundedSender<NemesisRow>,
     /// Number of operations acknowledged so far.
     pub acknowledged: watch::Receiver<u64>,
+    pub operations: OperationTriggers,
     /// The beginning of the run.
     pub start: Instant,
     /// The planned end of the run.
@@ -229,7 +233,12 @@ impl Nemesis {
             _ => None,
         };
         state.is_unsaved |= matches!(action, Action::GiveUp { .. });
-        let task = state.executor.act(action, self).await?;
+        let task = match action {
+            Action::Observe { step, condition: condition @ NodeCondition { what: Observation::Operation(..), .. } } => {
+                Some(self.operations.wait_for(step, condition))
+            }
+            action => state.executor.act(action, self).await?,
+        };
 
         let Some(mut task) = task else { return Ok(()) };
         if let Some(step) = watcher {

@@ -180,7 +180,7 @@ impl FaultScheduler {
     }
 
     /// Returns true if the trigger of a step is set, and has neither fired nor been given up.
-    pub(super) fn watches_for(&self, step: StepId) -> bool {
+    pub fn watches_for(&self, step: StepId) -> bool {
         matches!(self.entries[step.0].state, StepState::Armed { .. } | StepState::Observing { .. })
     }
 

@@ -7,6 +7,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use grudge_checkers::history::Kind;
 use grudge_linux::disk::{FileCall, FileEvent, FilePattern, Moment};
 use grudge_nodes::kind::ReplicaKind;
 use grudge_nodes::replica::failpoint::Failpoint;
@@ -137,6 +138,14 @@ struct Written {
     #[serde(skip_serializing_if = "Option::is_none")]
     received: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    invoke: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ok: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fail: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    info: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<schema::Words<FileCall>>"))]
     before: Option<FileCall>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -179,6 +188,10 @@ impl TryFrom<Written> for Trigger {
             connection,
             sent,
             received,
+            invoke,
+            ok,
+            fail,
+            info,
             before,
             after,
             file,
@@ -206,6 +219,10 @@ impl TryFrom<Written> for Trigger {
             connection.map(|ConnectionKind::Peer| condition(Observation::Connection)),
             sent.map(|name| condition(Observation::Sent(name))),
             received.map(|name| condition(Observation::Received(name))),
+            invoke.map(|name| condition(Observation::Operation(Kind::Invoke, name))),
+            ok.map(|name| condition(Observation::Operation(Kind::Ok, name))),
+            fail.map(|name| condition(Observation::Operation(Kind::Fail, name))),
+            info.map(|name| condition(Observation::Operation(Kind::Info, name))),
             before.map(|call| at_call(Moment::Before, call)),
             after.map(|call| at_call(Moment::After, call)),
         ];
@@ -213,7 +230,8 @@ impl TryFrom<Written> for Trigger {
         let mut kinds = kinds.into_iter().flatten();
         let Some(trigger) = kinds.next().filter(|_| kinds.next().is_none()) else {
             return Err("`when` needs exactly one of `at`, `previous`, `calm`, `leader`, `acknowledged`, `point`, \
-                        `log`, `role`, `connection`, `sent`, `received`, `before` and `after`"
+                        `log`, `role`, `connection`, `sent`, `received`, `invoke`, `ok`, `fail`, `info`, `before` and \
+                        `after`"
                 .to_owned());
         };
 
@@ -240,7 +258,7 @@ impl TryFrom<Written> for Trigger {
             Trigger::Point(_) | Trigger::Observed(_) => Ok(trigger),
             _ if has_node_or_nth => {
                 Err("`node` and `nth` can only be used with `point`, `log`, `role`, `connection`, `sent`, `received`, \
-                     `before` and `after`"
+                     `invoke`, `ok`, `fail`, `info`, `before` and `after`"
                     .to_owned())
             }
             _ => Ok(trigger),
@@ -278,6 +296,10 @@ impl From<Trigger> for Written {
                     Observation::Connection => Written { connection: Some(ConnectionKind::Peer), ..at_node },
                     Observation::Sent(name) => Written { sent: Some(name), ..at_node },
                     Observation::Received(name) => Written { received: Some(name), ..at_node },
+                    Observation::Operation(Kind::Invoke, name) => Written { invoke: Some(name), ..at_node },
+                    Observation::Operation(Kind::Ok, name) => Written { ok: Some(name), ..at_node },
+                    Observation::Operation(Kind::Fail, name) => Written { fail: Some(name), ..at_node },
+                    Observation::Operation(Kind::Info, name) => Written { info: Some(name), ..at_node },
                 }
             }
         }

@@ -85,6 +85,7 @@ async fn play(script: &str) -> (NemesisReport, Vec<NemesisEvent>) {
         seed: 1,
         rows,
         acknowledged,
+        operations: super::OperationTriggers::default(),
         start,
         end: start + Duration::from_millis(500),
         overtime: Overtime::default(),

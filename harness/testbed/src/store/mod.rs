@@ -4,6 +4,7 @@ pub mod bundled;
 pub mod compression;
 pub mod exchanges;
 pub mod file_calls;
+pub mod functions;
 pub mod json;
 pub mod lanes;
 pub mod messages;

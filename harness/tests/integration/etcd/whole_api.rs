@@ -32,7 +32,9 @@ fn one_run_sends_every_request_and_meets_every_refusal() {
     let history =
         fs::read_to_string(folder.path().join("store/sim-raft-etcd-api/latest/history.csv")).expect("a history");
 
-    let answers = Request::NAMES.iter().map(|name| format!(",ok,{name},"));
+    // The learners are never started, so none may be promoted.
+    let outcome = |name: &str| if name == "member-promote" { "fail" } else { "ok" };
+    let answers = Request::NAMES.iter().map(|name| format!(",{},{name},", outcome(name)));
     let refusals = Refusal::ALL.map(|refusal| refusal.token().to_owned());
     let is_simulated = |words: &String| !ONLY_OVER_GRPC.iter().any(|name| words.contains(name));
 

@@ -88,6 +88,7 @@ fn a_correct_server_survives_each_fault_and_repeats() {
         ("stop", "'all'"),
         ("thread", "'all'"),
         ("stall", "'all'"),
+        ("preempt", "'all'"),
         ("cpu", "{ targets = 'all', percent = 30 }"),
         ("clock", "{ targets = 'all', change = { jump = '-1h' } }"),
         ("disk", "{ targets = 'all', trouble = { slow = '100ms' } }"),
@@ -95,11 +96,34 @@ fn a_correct_server_survives_each_fault_and_repeats() {
     let step =
         |(kind, fault)| format!("[[script]]\nwhen = {{ previous = '3s' }}\nfault.{kind} = {fault}\nhold = '1s'\n");
     let script = faults.map(step).concat();
-    checkout.write("test.toml", &format!("system = 'mine.toml'\ntime = '34s'\nrate = 10.0\nconcurrency = 2\n{script}"));
+    checkout.write("test.toml", &format!("system = 'mine.toml'\ntime = '37s'\nrate = 10.0\nconcurrency = 2\n{script}"));
 
     let history = checkout.run_twice("mine-register", "sim test.toml --seed 1");
     for (kind, _) in faults {
         assert_has(&history, &format!("nemesis,ok,start-{kind}"));
+    }
+}
+
+#[test]
+fn a_race_between_two_threads_shows_when_they_are_preempted() {
+    let Some(checkout) = Checkout::new("racy") else { return };
+    let line = "sim mine.toml --time 30s --rate 20 --keys 1 --concurrency 3 --fault-gap 100ms --seed 1";
+
+    assert_has(&checkout.run(&format!("{line} --faults preempt"), 1), "the same in a second run");
+}
+
+#[test]
+fn a_step_can_wait_for_an_operation_in_both_worlds() {
+    let Some(checkout) = Checkout::new("synced") else { return };
+    let step = "[[script]]\nwhen = { ok = 'write', nth = 5 }\nfault.pause = 'here'\nhold = '200ms'\n";
+    checkout.write("test.toml", &format!("system = 'mine.toml'\ntime = '3s'\nrate = 20.0\nconcurrency = 2\n{step}"));
+
+    for (command, folder) in [("sim", "sim-mine-register"), ("test", "mine-register")] {
+        checkout.run(&format!("{command} test.toml --seed 1"), 0);
+
+        let history = checkout.read(&format!("store/{folder}/latest/history.csv"));
+        let (before, _) = history.split_once("start-pause").expect("the fault has begun");
+        assert!(before.matches(",ok,write,").count() >= 5, "{history}");
     }
 }
 

@@ -113,3 +113,14 @@ fn a_small_test_is_confirmed_on_real_processes() {
     let Some(checkout) = Checkout::with_replacing_server("removes first") else { return };
     assert_has(&checkout.run(&format!("{SEARCH} --until-failure --shrink 5m"), 1), "\n  confirmed on real processes");
 }
+
+#[test]
+fn a_search_lists_the_functions_that_a_stripped_program_has_never_entered() {
+    let Some(checkout) = Checkout::new("").filter(|_| is_installed("etcd")) else { return };
+    let line = "explore etcd --programs --nodes 1 --workload register --faults pause --rate 10 --seed 1";
+    assert_has(&checkout.run(&format!("{line} --runs 1 --time 8s"), 0), "functions entered: ");
+
+    let never = checkout.read("store/explore-etcd/latest/never-entered.txt");
+    let is_listed = |method: &str| never.contains(&format!("etcdserver.(*EtcdServer).{method}\n"));
+    assert_eq!(["Range", "UserAdd"].map(is_listed), [false, true]);
+}

@@ -3,6 +3,7 @@
 synced    each is fsynced before it is answered
 cached    each is written, and never fsynced
 buffered  they wait in the process until its buffer is full
+racy      as `synced`, but a read puts its value back after a system call that it makes without the lock
 queued    it uses a message queue of System V, which the simulation does not have
 spliced   as `synced`, but it reads its log at a restart by splice(2), which the simulation refuses
 """
@@ -32,6 +33,9 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         with lock:
             value = values.get(self.path)
+        if mode == "racy":
+            path.read_bytes()
+            values[self.path] = value
         self.answer(404) if value is None else self.answer(200, value.encode())
 
     def do_PUT(self):
@@ -41,7 +45,7 @@ class Handler(BaseHTTPRequestHandler):
             log.write(f"{self.path} {value} .\n")
             if mode != "buffered":
                 log.flush()
-            if mode in ("synced", "spliced"):
+            if mode in ("synced", "spliced", "racy"):
                 os.fsync(log)
             if mode == "queued":
                 ctypes.CDLL(None).msgget(0, 0)

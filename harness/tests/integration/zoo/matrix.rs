@@ -106,8 +106,8 @@ fn assert_right_under_every_fault(habit: &str) {
 fn the_matrix_has_every_kind_of_fault() {
     let tried: BTreeSet<&str> = FAULTS.iter().flat_map(|fault| fault.split(' ').next()).collect();
 
-    // Only the nodes of Maelstrom have messages.
-    let of_servers = FaultKind::ALL.iter().filter(|kind| **kind != FaultKind::Messages);
+    // Only the nodes of Maelstrom have messages, and only simulated programs can be preempted.
+    let of_servers = FaultKind::ALL.iter().filter(|kind| !matches!(kind, FaultKind::Messages | FaultKind::Preempt));
     assert_eq!(tried, of_servers.map(|kind| kind.name()).collect());
 }
 

@@ -13,6 +13,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::net::Host;
+use crate::priorities::Priorities;
 use crate::process::ThreadId;
 use crate::settings::Settings;
 use crate::time::Clocks;
@@ -86,6 +87,8 @@ pub(crate) struct Machine {
     /// The model of its disk, if faults can hit that.
     pub disk: Option<SimulatedDisk>,
     pub stall: Option<Stall>,
+    /// Present while a fault schedules its threads.
+    pub priorities: Option<Priorities>,
     /// The numbers of the threads and of the files that it has had.
     pub threads: u64,
     pub inodes: u64,
@@ -114,6 +117,7 @@ impl Machine {
             disk_rng: Stream::Disk(id).of(settings.seed),
             disk: None,
             stall: None,
+            priorities: None,
             threads: 0,
             inodes: 0,
         }

@@ -134,11 +134,12 @@ impl World {
         }
 
         self.process_mut(parent).has_forked = true;
-        let Process { machine, namespaces, descriptors, epolls, image, fault_action, .. } = self.process(parent);
+        let Process { machine, namespaces, descriptors, epolls, image, code, fault_action, .. } = self.process(parent);
         let mut process =
             Process::new(child.0, open_pidfd(child.0)?, *machine, namespaces.clone(), Rc::clone(image), self.now)?;
         process.descriptors = descriptors.clone();
         process.epolls = epolls.clone();
+        process.code = *code;
         process.fault_action = *fault_action;
         process.creator = Some(creator);
         process.vfork_parent = is_vfork.then_some(creator);
@@ -212,6 +213,7 @@ impl World {
         let random = self.machines[machine.0].random.random();
         let image = Image::install(tracee, &self.process(process).pidfd, random, false, self.traps_cpuid)?;
         self.process_mut(process).image = Rc::new(image);
+        self.process_mut(process).code = self.set_breakpoints(process);
         self.process_mut(process).is_starting = false;
         self.process_mut(process).fault_action.take_if(|action| !action.ignores());
 
@@ -394,6 +396,7 @@ impl Process {
             descriptors: Table::new(),
             epolls: Vec::new(),
             image,
+            code: None,
             fault_action: None,
             is_stopped: false,
             unreported_signal: None,

@@ -12,6 +12,7 @@ use std::time::Duration;
 use nix::unistd::Pid;
 
 use crate::calls::CallState;
+use crate::coverage::LoadedCode;
 use crate::descriptor::{Description, Table};
 use crate::halt::Halt;
 use crate::machine::MachineId;
@@ -48,6 +49,8 @@ pub(crate) struct Process {
     /// The instances of epoll that it or an ancestor has created.
     pub epolls: Vec<Weak<Description>>,
     pub image: Rc<Image>,
+    /// Present if the functions of its program have breakpoints.
+    pub code: Option<LoadedCode>,
     /// Its action for SIGSEGV.
     pub fault_action: Option<FaultAction>,
     /// Set from a SIGSTOP to a SIGCONT.

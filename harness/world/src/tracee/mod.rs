@@ -169,6 +169,12 @@ impl Tracee {
         }
     }
 
+    /// Writes a word, also where the thread may not write itself.
+    pub(crate) fn write_code(self, address: u64, word: usize) -> Result<(), Halt> {
+        // SAFETY: the data of this request is the word itself.
+        unsafe { self.request(libc::PTRACE_POKETEXT as _, address as usize, word) }.map(drop)
+    }
+
     pub(crate) fn registers(self) -> Result<Registers, Halt> {
         // SAFETY: this request writes that structure.
         unsafe { self.fetch(libc::PTRACE_GETREGS as _, 0) }

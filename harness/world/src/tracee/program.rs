@@ -169,12 +169,9 @@ impl Injector {
         let signal_mask = tracee.signal_mask()?;
         tracee.set_signal_mask(u64::MAX)?;
 
-        // SAFETY: these requests read and write one word of the tracee, also where it may not write itself.
-        let instruction = unsafe {
-            let instruction = tracee.fetch(libc::PTRACE_PEEKTEXT as _, registers.rip as usize)?;
-            tracee.request(libc::PTRACE_POKETEXT as _, registers.rip as usize, CALL)?;
-            instruction
-        };
+        // SAFETY: the request reads one word.
+        let instruction = unsafe { tracee.fetch(libc::PTRACE_PEEKTEXT as _, registers.rip as usize) }?;
+        tracee.write_code(registers.rip, CALL)?;
         Ok(Injector { tracee, registers, instruction, signal_mask })
     }
 
@@ -227,8 +224,7 @@ impl Injector {
     }
 
     fn end(self) -> Result<(), Halt> {
-        // SAFETY: as in `begin`.
-        unsafe { self.tracee.request(libc::PTRACE_POKETEXT as _, self.registers.rip as usize, self.instruction) }?;
+        self.tracee.write_code(self.registers.rip, self.instruction)?;
         self.tracee.set_signal_mask(self.signal_mask)?;
         self.tracee.set_registers(&Registers { orig_rax: u64::MAX, ..self.registers })
     }

@@ -16,6 +16,7 @@
 
 pub mod address;
 pub mod agreement;
+pub mod audit;
 pub mod bugs;
 mod durable;
 pub mod encoding;
@@ -36,6 +37,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::replica::audit::Audit;
 use crate::replica::failpoint::Failpoint;
 pub use durable::{Checkpoint, Pieces, Recovered};
 pub use message_name::variant_name;
@@ -277,6 +279,22 @@ pub trait Replica: Sized + Debug + Send + 'static {
     /// Returns what a restart must bring back once all writes so far are durable. The simulator checks that.
     fn persistent_state(&self) -> PersistentState {
         PersistentState::default()
+    }
+
+    /// Checks the invariants of all running replicas. The simulator does that from time to time.
+    ///
+    /// # Errors
+    /// The first that does not hold.
+    fn audit(_cluster: &[&Self]) -> Audit {
+        Ok(())
+    }
+
+    /// Checks what a cluster must come to when it has neither faults nor requests.
+    ///
+    /// # Errors
+    /// The first rule that does not hold yet.
+    fn audit_at_rest(_cluster: &[&Self]) -> Audit {
+        Ok(())
     }
 
     /// Checks the invariants that a single replica can check. Drivers call it after each step.

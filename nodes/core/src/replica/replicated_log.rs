@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::replica::address::HostPort;
+use crate::replica::audit::Audit;
 use crate::replica::bugs::Bug;
 use crate::replica::request_id::RequestId;
 use crate::replica::roster::{ChangeRefusal, MemberChange, MemberId, Roster};
@@ -193,6 +194,22 @@ pub trait ReplicatedLog: Debug + Send + Sized + 'static {
     /// # Errors
     /// A sentence that names the broken invariant and its cause.
     fn check(&self) -> Result<(), String>;
+
+    /// Checks the invariants of all running members, as [`Replica::audit`](super::Replica::audit) does.
+    ///
+    /// # Errors
+    /// The first that does not hold.
+    fn audit(_members: &[&Self]) -> Audit {
+        Ok(())
+    }
+
+    /// Checks that this member has nothing left to do.
+    ///
+    /// # Errors
+    /// The first rule that does not hold yet.
+    fn audit_at_rest(&self) -> Audit {
+        Ok(())
+    }
 }
 
 /// The configuration of a member.

@@ -102,6 +102,10 @@ impl Countdown {
         self.order.insert((end, id));
     }
 
+    pub(crate) fn ids(&self) -> impl Iterator<Item = i64> {
+        self.ends.keys().copied()
+    }
+
     /// Removes a lease.
     pub(crate) fn remove(&mut self, id: i64) {
         if let Some(end) = self.ends.remove(&id) {

@@ -112,6 +112,15 @@ impl PendingReads {
         Some(read)
     }
 
+    /// Counts the reads for which clients of this replica wait.
+    pub(crate) fn of_clients(&self) -> usize {
+        self.reads.values().filter(|read| matches!(read.requester, Requester::Client(_))).count()
+    }
+
+    pub(crate) fn is_index_whole(&self) -> bool {
+        self.ready == self.reads.iter().filter_map(|(seq, read)| Some((read.index?, *seq))).collect()
+    }
+
     /// Returns the earliest deadline of any read.
     pub(crate) fn deadline(&self) -> Option<Time> {
         self.reads.first_key_value().map(|(_, read)| read.deadline)

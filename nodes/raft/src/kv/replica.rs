@@ -1,11 +1,13 @@
 //! A replica: the consensus and the state machine joined.
 
 mod admin;
+mod audit;
 mod compaction;
 mod leases;
 
 use std::collections::BTreeMap;
 
+use grudge_nodes_core::replica::audit::Audit;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::replicated_log::{Entry, Index, LogEffect, Position, ReplicatedLog, Term};
 use grudge_nodes_core::replica::request_id::RequestId;
@@ -45,6 +47,9 @@ pub struct KvReplica<L: ReplicatedLog = Raft> {
     effects: Vec<LogEffect<L::Message, L::Record>>,
     /// The number of requests numbered in this incarnation.
     requests: u64,
+    /// The numbers of requests that need one answer, and of those answers, for the audit.
+    calls: usize,
+    answers: usize,
     /// The unanswered proposals by their number, which is also the order of their deadlines.
     proposals: BTreeMap<u64, Proposal>,
     reads: PendingReads,
@@ -491,6 +496,8 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
             log,
             state: KvState::default(),
             requests: 0,
+            calls: 0,
+            answers: 0,
             proposals: BTreeMap::new(),
             reads: PendingReads::default(),
             forwarded: BTreeMap::new(),
@@ -524,6 +531,9 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
     }
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Vec<KvOutput<L>>) {
+        let first_output = out.len();
+        self.calls += usize::from(audit::is_call(&input));
+
         if let Some(position) = self.restored.take() {
             out.push(KvOutput::Event(ReplicaEvent::Restored { position }));
             out.extend(self.snapshots.report().map(KvOutput::Event));
@@ -545,6 +555,8 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
         if (wants_snapshot && self.take_snapshot(now)) || self.compact(now) {
             self.perform(now, out);
         }
+
+        self.answers += out[first_output..].iter().filter(|output| audit::is_answer(output)).count();
     }
 
     fn wake(&self) -> Time {
@@ -563,6 +575,15 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
 
     fn persistent_state(&self) -> PersistentState {
         self.log.persistent_state()
+    }
+
+    fn audit(cluster: &[&Self]) -> Audit {
+        L::audit(&cluster.iter().map(|replica| &replica.log).collect::<Vec<_>>())?;
+        cluster.iter().try_for_each(|replica| replica.audit_alone())
+    }
+
+    fn audit_at_rest(cluster: &[&Self]) -> Audit {
+        cluster.iter().try_for_each(|replica| replica.audit_idleness(cluster))
     }
 
     fn check(&self) -> Result<(), String> {

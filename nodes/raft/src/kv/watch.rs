@@ -68,6 +68,11 @@ impl Watchers {
         self.streams.values().map(|stream| stream.watches.len()).sum()
     }
 
+    pub(super) fn is_index_whole(&self) -> bool {
+        let behind: usize = self.streams.values().map(|stream| stream.backlog.len()).sum();
+        self.synced.all().len() + behind == self.count()
+    }
+
     /// Handles a request. [`Watchers::responses`] must have been called since the store last changed.
     pub(super) fn request(&mut self, store: &Mvcc, client: ClientId, request: StreamRequest) {
         self.revision = store.revision();

@@ -44,6 +44,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use grudge_nodes_core::replica::address::HostPort;
+use grudge_nodes_core::replica::audit::Audit;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::failpoint::Failpoint;
 use grudge_nodes_core::replica::replicated_log::{
@@ -56,6 +57,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 mod admission;
+mod audit;
 mod disk;
 mod election;
 mod handover;
@@ -346,6 +348,14 @@ impl ReplicatedLog for Raft {
             .with("log's digest", self.log.chain_at(last.index))
             .with("id", self.member())
             .with("list of members", self.log.rosters.latest())
+    }
+
+    fn audit(members: &[&Raft]) -> Audit {
+        audit::of_cluster(members)
+    }
+
+    fn audit_at_rest(&self) -> Audit {
+        self.audit_idleness()
     }
 
     fn check(&self) -> Result<(), String> {

@@ -148,6 +148,10 @@ impl PeerCore {
         self.writes += 1;
     }
 
+    pub(super) fn writes(&self) -> u64 {
+        self.writes
+    }
+
     pub(super) fn status(&self) -> ZabStatus {
         self.status
     }

@@ -47,6 +47,10 @@ impl Follower {
         Follower { vote, endpoint, phase: FollowerPhase::Discovery, last_progress: now, deferred: Vec::new() }
     }
 
+    pub(super) fn is_in_sync(&self) -> bool {
+        matches!(self.phase, FollowerPhase::Broadcast(_))
+    }
+
     /// Returns true if the frame belongs to this link.
     pub(super) fn accepts(&self, from: NodeId, frame: &Frame) -> bool {
         from == self.vote.leader && self.endpoint.accepts(frame)

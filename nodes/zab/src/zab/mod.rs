@@ -51,6 +51,7 @@
 
 mod address_book;
 mod api;
+mod audit;
 mod broadcast;
 mod configuration;
 mod core;

@@ -128,6 +128,11 @@ impl LeaderState {
         }
     }
 
+    /// Returns true if a session has a deadline, or its end has been proposed.
+    pub(super) fn will_end(&self, session: SessionId) -> bool {
+        self.tracker.has(session) || self.ending.contains(&session)
+    }
+
     /// Returns the first barrier token that no leadership of this server has used.
     pub(crate) fn next_barrier(&self) -> u64 {
         self.next_barrier

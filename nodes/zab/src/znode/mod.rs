@@ -24,6 +24,7 @@
 
 mod access;
 mod admission;
+mod audit;
 mod authentication;
 mod connection;
 mod error;

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use grudge_nodes_core::replica::audit::Audit;
 use grudge_nodes_core::replica::encoding::digest;
 use grudge_nodes_core::replica::{Input, NodeId, Output, PersistentState, Replica, ReplicaEvent, Time, variant_name};
 use grudge_nodes_core::storage::snapshot::{PIECE_BYTES, Snapshots, TransferEffect, TransferMessage, report_if_due};
@@ -278,6 +279,11 @@ impl ZkReplica {
     }
 }
 
+/// Returns the peer that has delivered most.
+fn foremost<'a>(cluster: &[&'a ZkReplica]) -> Option<&'a Zab> {
+    cluster.iter().map(|replica| &replica.zab).max_by_key(|zab| zab.delivered())
+}
+
 impl Replica for ZkReplica {
     type Config = ZkConfig;
     type Record = zab::ZabRecord;
@@ -376,6 +382,16 @@ impl Replica for ZkReplica {
 
     fn persistent_state(&self) -> PersistentState {
         self.zab.persistent_state()
+    }
+
+    fn audit(cluster: &[&ZkReplica]) -> Audit {
+        let Some(foremost) = foremost(cluster) else { return Ok(()) };
+        cluster.iter().try_for_each(|replica| replica.zab.audit(foremost).and_then(|()| replica.service.audit()))
+    }
+
+    fn audit_at_rest(cluster: &[&ZkReplica]) -> Audit {
+        let Some(foremost) = foremost(cluster) else { return Ok(()) };
+        cluster.iter().try_for_each(|it| it.zab.audit_at_rest(foremost).and_then(|()| it.service.audit_at_rest()))
     }
 
     fn check(&self) -> Result<(), String> {

@@ -88,6 +88,10 @@ impl SessionTracker {
         }
     }
 
+    pub(super) fn has(&self, session: SessionId) -> bool {
+        self.sessions.contains_key(&session)
+    }
+
     /// Removes a session that has ended.
     pub fn remove(&mut self, session: SessionId) {
         let Some(TrackedSession { deadline, .. }) = self.sessions.remove(&session) else { return };

@@ -40,6 +40,10 @@ impl Watches {
         self.by_client.entry(client).or_default().insert((path.to_owned(), target));
     }
 
+    pub(crate) fn clients(&self) -> impl Iterator<Item = ClientId> {
+        self.by_client.keys().copied()
+    }
+
     /// Checks whether one of these watches is armed.
     pub(crate) fn is_armed(&self, client: ClientId, path: &str, kind: WatchKind) -> bool {
         let armed = self.by_client.get(&client);

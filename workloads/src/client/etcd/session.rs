@@ -1,5 +1,6 @@
 //! Sessions over sockets: one HTTP/2 connection, and the generated clients on it.
 
+mod admin;
 mod calls;
 mod from_wire;
 mod queues;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use grudge_checkers::etcd::{Answer, KvRequest, Notice, QueueRequest, Range, Reply, Request, Span};
+use grudge_checkers::etcd::{AdminRequest, Answer, KvRequest, Notice, QueueRequest, Range, Reply, Request, Span};
 
 use super::api::EtcdApi;
 use crate::client::watch::WAIT;
@@ -22,6 +22,7 @@ pub fn effect_of(request: &Request) -> Effect {
             Effect::Write
         }
         Request::Queue(request) if !matches!(request, QueueRequest::Leader(_)) => Effect::Write,
+        Request::Admin(request) if request.changes_cluster() => Effect::Write,
         _ => Effect::None,
     }
 }
@@ -46,7 +47,7 @@ impl<S: EtcdApi> Operations<S> for WholeApi {
             Request::LeaseKeepAlive(_) => session.call(&request).await.map_err(RequestError::forwarded)?,
 
             // etcd answers these from the memory of one node, so that node has to catch up first.
-            Request::LeaseList | Request::LeaseTimeToLive(_) => {
+            Request::LeaseList | Request::LeaseTimeToLive(_) | Request::Admin(AdminRequest::MemberList) => {
                 session.call(&linearizable_read()).await?;
                 session.call(&request).await?
             }

@@ -17,6 +17,17 @@ pub(super) struct Course {
     pub(super) schedule: Schedule,
 }
 
+impl Course {
+    fn until(&self, at: Duration) -> &[Activity] {
+        &self.activity[..self.activity.partition_point(|activity| activity.at <= at)]
+    }
+
+    /// Returns the faults that were in force, each with its exact targets.
+    fn injected(&self) -> impl Iterator<Item = (&RecordedFault, &Fault)> {
+        self.schedule.faults.iter().filter_map(|recorded| Some((recorded, recorded.done.as_ref()?)))
+    }
+}
+
 /// Converts a time of the schedule to the nanosecond at which it was recorded.
 pub(super) fn time(seconds: f64) -> Duration {
     Duration::from_nanos((seconds * 1e9).round() as u64)
@@ -24,30 +35,31 @@ pub(super) fn time(seconds: f64) -> Duration {
 
 /// Says what happened at this time: faults began or ended, or a node took a step.
 pub(super) fn describe(run: &Course, at: Duration) -> String {
-    let past = &run.activity[..run.activity.partition_point(|activity| activity.at <= at)];
-    let injected = || run.schedule.faults.iter().filter_map(|recorded| Some((recorded, recorded.done.as_ref()?)));
+    let past = run.until(at);
 
     // A node that is killed may start again at once, which is not what it had done before.
     let death = past.iter().position(|activity| activity.at == at && activity.kind == ActivityKind::Died);
     let before_faults = &past[..death.unwrap_or(past.len())];
 
-    let begun = injected().filter(|(recorded, _)| time(recorded.start) == at);
-    let ended = injected().filter(|(recorded, _)| time(recorded.start) < at && recorded.stop.map(time) == Some(at));
+    let begun = run.injected().filter(|(recorded, _)| time(recorded.start) == at);
+    let ended = run.injected().filter(|(recorded, _)| time(recorded.start) < at && recorded.stop.map(time) == Some(at));
     let faults: Vec<String> = begun
         .map(|(recorded, fault)| beginning(recorded, fault, before_faults))
         .chain(ended.map(|(recorded, _)| format!("the fault `{}` ended", recorded.drawn)))
         .collect();
-    if !faults.is_empty() {
-        return faults.join(", and ");
-    }
+    if faults.is_empty() { describe_step(run, at) } else { faults.join(", and ") }
+}
 
+/// Says which step a node has taken at this time.
+pub(super) fn describe_step(run: &Course, at: Duration) -> String {
+    let past = run.until(at);
     let Some(Activity { node, .. }) = past.last() else { return "the run began".to_owned() };
     let step = format!("{node}{} {}", role(*node, past, at), listed(last_step(*node, past)));
 
     let is_active =
         |recorded: &RecordedFault| time(recorded.start) < at && recorded.stop.is_none_or(|stop| at < time(stop));
     let active: Vec<String> =
-        injected().filter(|(it, _)| is_active(it)).map(|(it, _)| format!("`{}`", it.drawn)).collect();
+        run.injected().filter(|(it, _)| is_active(it)).map(|(it, _)| format!("`{}`", it.drawn)).collect();
     if active.is_empty() { step } else { format!("{step}, during {}", listed(active)) }
 }
 

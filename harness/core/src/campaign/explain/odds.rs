@@ -11,7 +11,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use grudge_reports::explanation::{Curve, Explanation, Jump, Odds, Remedy, Tries};
+use grudge_nodes::runtime::sim::ViolationKind;
+use grudge_reports::explanation::{Curve, Explanation, Jump, Odds, Remedy, Tries, WrongStep};
+use grudge_reports::first_line;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::nemesis::schedule::RecordedFault;
 use grudge_testbed::spec::{self, TestSpec};
@@ -47,7 +49,7 @@ pub(crate) fn of_test(
     lab: &mut Lab,
     budget: Budget,
 ) -> Result<Option<Explanation>, Failure> {
-    let study = Study { keeps_activity: true, branch: None };
+    let study = Study { keeps_activity: true, ..Study::default() };
     let mut trial = lab.run_one(Job { study, ..Job::from(spec.clone()) })?;
     if !symptom.is_among(&Symptom::of_trial(&trial)) {
         return Ok(None);
@@ -71,7 +73,22 @@ pub(crate) fn of_test(
     }
 
     curves.sort_by_key(|curve| Reverse(Significance::of(curve, spec, &run)));
-    Ok(if curves.is_empty() { None } else { Some(Explanation::Odds { curves }) })
+
+    let wrong_step = wrong_step(spec, &run, lab)?;
+    Ok((wrong_step.is_some() || !curves.is_empty()).then_some(Explanation::Odds { curves, wrong_step }))
+}
+
+/// Repeats a run with all invariants checked after each step, and returns the first step that breaks one.
+fn wrong_step(spec: &TestSpec, run: &Course, lab: &mut Lab) -> Result<Option<WrongStep>, Failure> {
+    let study = Study { audits_each_step: true, ..Study::default() };
+    let trial = lab.run_one(Job { study, ..Job::from(spec.clone()) })?;
+
+    // Work that is never finished shows only at a deadline.
+    let of_steps = trial.violations().into_iter().filter(|violation| violation.kind != ViolationKind::Unfinished);
+    let Some(first) = of_steps.min_by_key(|violation| violation.at) else { return Ok(None) };
+
+    let violation = first_line(&first.what).to_owned();
+    Ok(Some(WrongStep { seconds: first.at.as_secs_f64(), event: event::describe_step(run, first.at), violation }))
 }
 
 /// How much the jump of a curve tells, the least first.
@@ -163,7 +180,7 @@ impl Sampler<'_> {
         // Every moment has the same seeds, which steadies the curve.
         let continuations = (0..CONTINUATIONS).map(|seed| {
             let branch = Some(Branch { at: self.times[index], seed, restarts: self.remedy == Remedy::Restart });
-            Job { study: Study { keeps_activity: false, branch }, ..Job::from(self.spec.clone()) }
+            Job { study: Study { branch, ..Study::default() }, ..Job::from(self.spec.clone()) }
         });
 
         let symptom = self.symptom;

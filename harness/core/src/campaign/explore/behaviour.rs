@@ -15,17 +15,25 @@ use grudge_testbed::finding::first_words;
 use grudge_testbed::nemesis::episodes::cues::{Cue, Cues};
 use serde::{Deserialize, Serialize};
 
+use super::feedback::Sites;
 use super::timeline::{Happening, What};
 
 /// A node that has applied so many entries fewer than another is behind, and not just about to apply them.
 const BEHIND: u64 = 2;
 
-/// The hash of a feature.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// The hash of a feature, or of a [site](super::feedback).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(super) struct Feature(u32);
 
-/// The features of a run's history: each outcome of an operation with the kind of the latest fault.
-pub(super) struct Outcomes(BTreeSet<Feature>);
+/// What the history of a run has shown.
+#[derive(Default)]
+pub(super) struct Outcomes {
+    /// Each outcome of an operation with the kind of the latest fault.
+    features: BTreeSet<Feature>,
+    sites: Sites,
+    /// The names of the operations that have succeeded.
+    succeeded: BTreeSet<String>,
+}
 
 /// A telling cue, with the state of the cluster that it was first seen in.
 pub(super) struct Moment {
@@ -41,6 +49,9 @@ pub(super) struct Moment {
 #[derive(Default)]
 pub(super) struct Behaviour {
     pub(super) features: BTreeSet<Feature>,
+    pub(super) sites: Sites,
+    /// The names of the operations that have succeeded.
+    pub(super) succeeded: BTreeSet<String>,
     /// The features from which another run can go on.
     pub(super) moments: Vec<Moment>,
     /// The times at which each telling cue was shown.
@@ -73,7 +84,7 @@ struct NodeView<'a> {
 }
 
 impl Feature {
-    fn of(parts: impl Hash) -> Feature {
+    pub(super) fn of(parts: impl Hash) -> Feature {
         let mut hasher = crc32fast::Hasher::new();
         parts.hash(&mut hasher);
         Feature(hasher.finalize())
@@ -82,7 +93,7 @@ impl Feature {
 
 impl Outcomes {
     pub(super) fn of(workload: &str, history: &History) -> Outcomes {
-        let mut features = BTreeSet::new();
+        let mut outcomes = Outcomes::default();
         let mut fault = "";
         let mut seen = Vec::new();
 
@@ -90,23 +101,31 @@ impl Outcomes {
             if event.process == Process::Nemesis {
                 fault = event.f.strip_prefix("start-").filter(|_| event.kind == Kind::Ok).unwrap_or(fault);
                 seen.clear();
-            } else if !seen.contains(&(&event.f, &event.error)) {
-                seen.push((&event.f, &event.error));
+            } else if !seen.contains(&(event.kind, &event.f, &event.error)) {
+                seen.push((event.kind, &event.f, &event.error));
 
                 let outcome = (event.kind == Kind::Info, event.error.as_deref().map(first_words));
-                features.insert(Feature::of(("outcome", workload, &event.f, outcome, fault)));
+                outcomes.features.insert(Feature::of(("outcome", workload, &event.f, &outcome, fault)));
+
+                // Any operation may time out, whatever its server does.
+                if event.kind != Kind::Info {
+                    outcomes.sites.add((workload, &event.f, outcome), Duration::from_nanos(event.time));
+                }
+                if event.kind == Kind::Ok {
+                    outcomes.succeeded.insert(event.f.to_string());
+                }
             }
         }
-        Outcomes(features)
+        outcomes
     }
 }
 
 impl Behaviour {
     /// Returns the behaviour of a run with so many nodes. `cues` says which of its cues are telling.
     pub(super) fn of(timeline: &[Happening], nodes: usize, outcomes: Outcomes, cues: &Cues) -> Behaviour {
-        let mut behaviour = Behaviour::default();
+        let Outcomes { features, sites, succeeded } = outcomes;
+        let mut behaviour = Behaviour { features, sites, succeeded, ..Behaviour::default() };
         behaviour.add_timeline(timeline, nodes, cues);
-        behaviour.features.extend(outcomes.0);
         behaviour
     }
 
@@ -141,7 +160,11 @@ impl Behaviour {
 
                     if is_first {
                         views[node].cues.push(cue);
-                        self.add(("cue", cue, state(&views, node)));
+
+                        let own = state(&views, node);
+                        self.add(("cue", cue, own));
+                        self.sites.add((cue, own.role, own.is_behind, own.has_old_epoch), at);
+
                         if let Some((other, before)) = last.replace((node, cue)) {
                             self.add(("pair", before, cue, other == node));
                         }

@@ -9,6 +9,8 @@ use grudge_testbed::nemesis::episodes::cues::Cue;
 use grudge_testbed::nemesis::points;
 use serde::Serialize;
 
+use super::feedback::CurvePoint;
+use super::functions::ProgramReport;
 use super::planner::Planner;
 use super::recording::Essence;
 use super::space::LeftOut;
@@ -56,7 +58,7 @@ pub(crate) struct Coverage {
     pub(super) has_excused_run: bool,
     /// The requests of a whole API that have succeeded.
     #[serde(skip)]
-    requests: BTreeSet<&'static str>,
+    requests: BTreeSet<String>,
     #[serde(skip)]
     reached: BTreeSet<Cue>,
     /// For each of the last runs, whether it has shown a new feature.
@@ -84,6 +86,9 @@ pub(crate) struct Outlook {
     pub(super) failpoints_not_reached: Vec<String>,
     /// Cues that nodes have shown, but at which no fault began.
     pub(super) cues_not_hit: Vec<String>,
+    /// The number of sites that the runs without a finding have reached, over these runs.
+    pub(super) curve: Vec<CurvePoint>,
+    pub(super) programs: Vec<ProgramReport>,
     /// The runs of all searches with this corpus.
     pub(super) corpus_runs: u64,
     pub(super) corpus_tests: usize,
@@ -124,7 +129,9 @@ impl Coverage {
         }
 
         *self.workloads.entry(essence.spec.workload.clone()).or_default() += 1;
-        self.requests.extend(&essence.requests);
+        if essence.spec.workload_info().is_some_and(|info| info.whole_api().is_some()) {
+            self.requests.extend(essence.behaviour.succeeded.iter().cloned());
+        }
         *self.nodes.entry(essence.spec.nodes).or_default() += 1;
         for (name, value) in &essence.spec.parameters {
             *self.parameters.entry(format!("{name}={value}")).or_default() += 1;
@@ -166,10 +173,12 @@ impl Coverage {
                 .filter(|it| !self.workloads.contains_key(*it))
                 .cloned()
                 .collect(),
-            requests_not_sent: requests.filter(|name| !self.requests.contains(name)).map(str::to_owned).collect(),
+            requests_not_sent: requests.filter(|name| !self.requests.contains(*name)).map(str::to_owned).collect(),
             faults_not_injected: kinds.filter(|kind| !self.faults.contains_key(kind)).collect(),
             failpoints_not_reached: not_reached.map(|point| value_name(&point)).collect(),
             cues_not_hit: cues.all().map(Cue::to_string).filter(|cue| !self.cues.contains_key(cue)).collect(),
+            curve: planner.feedback.curve(),
+            programs: planner.functions.report(),
             corpus_runs: corpus.runs,
             corpus_tests: corpus.tests(),
             features: corpus.features(),

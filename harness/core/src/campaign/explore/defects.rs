@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use grudge_reports::explanation::{Explanation, Tries};
 use grudge_testbed::console::exit::Failure;
+use grudge_testbed::fault::BackendKind;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::spec::require::Require;
 use grudge_testbed::store;
@@ -181,8 +182,7 @@ impl SmallTest {
 
         // Where runs can branch, the explanation needs runs of its own. Elsewhere those of the shrinking give it.
         let can_branch = lab.abilities().can_branch;
-        let has_real_counterpart = lab.abilities().simulates_programs();
-        let time = if can_branch || has_real_counterpart { larger_part(time) } else { time };
+        let time = if can_branch || lab.abilities().simulates_programs() { larger_part(time) } else { time };
         let mut shrinker = Shrinker::new(lab.another(), Goal::Symptom(symptom.clone()), Origin::Search, time);
 
         // The defect is reported with or without a small test.
@@ -205,7 +205,10 @@ impl SmallTest {
 
         let FinishedRun { folder, results } = small.keep_run(store)?;
         let difference = results.environment.world.and_then(|world| world.difference);
-        let real_tries = real_runs::of(&spec, symptom, lab, budget);
+
+        let has_real_faults = spec.script.iter().all(|step| step.fault.kind().supports(BackendKind::Processes));
+        let has_real_counterpart = lab.abilities().simulates_programs() && has_real_faults;
+        let real_tries = if has_real_counterpart { real_runs::of(&spec, symptom, lab, budget) } else { None };
 
         let explanation = if can_branch { odds::of_test(&spec, symptom, lab, budget)? } else { needs };
         if let Some(explanation) = &explanation {

@@ -17,12 +17,12 @@ use grudge_testbed::spec::{self, TestSpec};
 use jiff::SignedDuration;
 use serde::Serialize;
 
-use super::Exploration;
 use super::announcer::Announcer;
 use super::measurements::{MeasurementLog, Measurements};
 use super::recording::Recording;
 use super::space::SearchSpace;
 use super::timeline::What;
+use super::{Exploration, Mechanism};
 use crate::campaign::symptom::Symptom;
 use crate::lab::{Budget, Campaign, Job, Lab, Trial};
 use crate::run::runner::caveats::{NO_FAILOVER, Warning};
@@ -284,7 +284,12 @@ impl<'a> Campaign for Survey<'a> {
 
     fn next(&mut self) -> Option<Job> {
         let probe = self.probes.get(self.begun)?.clone();
-        let job = Job { label: self.begun, ..Recording::job(self.test(&probe)) };
+
+        // The two runs that show whether the system repeats have no breakpoints, which might be the reason if it does not.
+        let is_compared = self.settings.has_fallback && matches!(probe, Probe::Healthy | Probe::Repetition);
+        let records_functions = !is_compared && !self.settings.without.contains(&Mechanism::Feedback);
+
+        let job = Job { label: self.begun, ..Recording::job(self.test(&probe), records_functions) };
         self.begun += 1;
 
         if self.space.abilities().repeats_exactly {

@@ -5,6 +5,7 @@
 //!    and those of the [tour] of all calls on files and types of messages.
 //! 3. The [search] runs them. From the [timeline] of each run it learns the [occasions] on which nodes do what, and
 //!    whether its [behaviour] is new. The ways to its moments join the [corpus], and the planner varies them.
+//!    [Feedback](feedback) gives more runs to what the code has seldom reached.
 //! 4. Runs that fail in a new way are [discoveries](discovery), which are grouped into [defects], shrunk and explained.
 //!
 //! Nothing here knows a particular system or bug.
@@ -17,6 +18,9 @@ mod coverage;
 mod defects;
 mod discovery;
 mod drawn_test;
+mod feedback;
+mod front_ends;
+mod functions;
 mod log_template;
 mod measure;
 mod measurements;
@@ -52,6 +56,7 @@ use super::suite::shard::Shard;
 use super::symptom::{MAX_REASON, Symptom};
 use crate::lab::{Budget, Folders, Lab};
 use corpus::Corpus;
+use front_ends::FrontEnds;
 use measure::{MissedElection, Survey};
 pub(crate) use planner::Mechanism;
 use planner::Planner;
@@ -75,6 +80,8 @@ pub(crate) struct Exploration<'a> {
     pub(crate) has_fallback: bool,
     /// The reason why another world was given up for this one.
     pub(crate) obstacle: Option<&'a str>,
+    /// The request for the [programs](front_ends) of a system that is searched as state machines.
+    pub(crate) as_programs: Option<&'a SearchRequest>,
     pub(crate) shard: Option<Shard>,
     /// Further stores, whose corpora it begins with.
     pub(crate) merge: &'a [PathBuf],
@@ -111,7 +118,7 @@ impl SearchEnd {
 
 /// News of a search.
 pub(crate) enum Progress<'a> {
-    Searching { runs: u64, features: usize, findings: usize },
+    Searching { runs: u64, sites: usize, findings: usize },
     Found { symptom: &'a Symptom, workload: &'a str },
     Shrinking { symptom: &'a Symptom },
 }
@@ -119,6 +126,7 @@ pub(crate) enum Progress<'a> {
 /// What a search has found out, before its discoveries are shrunk.
 struct Searched<'a> {
     search: Search<'a>,
+    front_ends: Option<FrontEnds>,
     /// The time that the measurements have taken.
     measuring: Duration,
     missed_election: Option<MissedElection>,
@@ -165,7 +173,11 @@ impl Exploration<'_> {
 
         // With a finding near its end, the search takes longer than its budget.
         let time = self.shrink.unwrap_or(budget.left().max(self.time_for_shrinking()));
-        let defects = defects::of(discoveries, self, &mut lab, &folder, Budget::of(time))?;
+        let mut defects = defects::of(discoveries, self, &mut lab, &folder, Budget::of(time))?;
+
+        let mut front_ends = searched.front_ends;
+        defects.extend(front_ends.iter_mut().flat_map(|it| std::mem::take(&mut it.defects)));
+        planner.functions.save(&folder)?;
 
         let mut report = SearchReport {
             system: planner.space.base().system.to_string(),
@@ -187,6 +199,7 @@ impl Exploration<'_> {
             outlook: coverage.outlook(&planner),
             coverage,
             defects,
+            front_ends,
             folder: store::relative(&folder),
             doubt: None,
         };
@@ -246,7 +259,7 @@ impl Exploration<'_> {
         let planner = Planner::new(space, log, corpus, &without, self.budget / LONGEST_RUN_PART, self.own_shard());
         let mut search = Search::new(self, announcer, planner, folder, corpus_file, began);
         search.learn_from_survey(runs)?;
-        search.run(lab)?;
+        let front_ends = FrontEnds::interleave(self, &mut search, lab, folder)?;
 
         if let Some(reason) = search.obstacle.take().filter(|_| search.discoveries.is_empty()) {
             return Ok(Err(Obstacle(reason)));
@@ -256,7 +269,7 @@ impl Exploration<'_> {
         }
 
         search.save_corpus()?;
-        Ok(Ok(Searched { search, measuring, missed_election, lacks_named_fault }))
+        Ok(Ok(Searched { search, front_ends, measuring, missed_election, lacks_named_fault }))
     }
 
     /// Returns the mechanisms that are not used, in their order.

@@ -1,8 +1,10 @@
 //! Draws the next test of a search: a new one, or a variation of a test of the corpus.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::ValueEnum;
+use grudge_checkers::history::Kind;
 use grudge_testbed::cluster::Observation;
 use grudge_testbed::fault::FaultKind;
 use grudge_testbed::nemesis::episodes::cues::{Cue, Cues, Occasion};
@@ -18,6 +20,8 @@ use serde::Serialize;
 use super::chance::Chance;
 use super::corpus::{Corpus, Entry};
 use super::drawn_test::DrawnTest;
+use super::feedback::{Feedback, Lead};
+use super::functions::Functions;
 use super::measurements::MeasurementLog;
 use super::occasions::Sample;
 use super::recording::Essence;
@@ -49,6 +53,12 @@ const MAX_STEPS: usize = 1_000;
 
 /// Tests that are variations. Most are new, since a variation only goes on from a moment that is known.
 const VARIATION: Chance = Chance::new(1, 4);
+/// Tests that follow a lead, as long as there is one to a rare site.
+const LEAD: Chance = Chance::new(1, 4);
+/// Episodes of such a test that repeat the one of its lead. The others bring the cluster into new states.
+const EPISODE_OF_LEAD: Chance = Chance::new(1, 2);
+/// So many runs have to show no function before no more are looked for. The first ones have no breakpoints.
+const RUNS_WITHOUT_FUNCTIONS: u64 = 3;
 /// New tests that have the faults of `grudge test`, so that the search misses nothing that those find soon.
 const USUAL_FAULTS: Chance = Chance::new(1, 12);
 
@@ -90,6 +100,10 @@ pub(crate) enum Mechanism {
     CrashPoints,
     /// The loss, delay and repetition of every type of messages in turn
     Messages,
+    /// More runs for what the code has seldom reached, and faults at the cues that have had none
+    Feedback,
+    /// The runs of a built-in replica as a program, between those of its state machine
+    FrontEnds,
 }
 
 /// Returns true if a part of the tour is on, and all that it is made of.
@@ -114,7 +128,11 @@ pub(super) struct Planner {
     pub(super) space: SearchSpace,
     pub(super) log: MeasurementLog,
     pub(super) cues: Cues,
+    /// The cues that the clients of each workload have given.
+    operations: BTreeMap<String, Vec<Cue>>,
     pub(super) corpus: Corpus,
+    pub(super) feedback: Feedback,
+    pub(super) functions: Functions,
     without: Vec<Mechanism>,
     pub(super) tour: Tour,
     /// The number of tests since the last one of the tour.
@@ -159,6 +177,9 @@ impl Planner {
 
         Planner {
             prepared,
+            operations: BTreeMap::new(),
+            feedback: Feedback::default(),
+            functions: Functions::default(),
             tour: Tour::new(TourFaults { crashes, has_quorums, effects }, shard, corpus.tour.clone()),
             since_tour: TESTS_BETWEEN_LATER_LEGS,
             shard,
@@ -190,6 +211,12 @@ impl Planner {
         Some(LeftOut { what: vec!["crash points".to_owned()], why: why.to_owned() })
     }
 
+    /// Returns false once the programs have turned out to be interpreters, or to fail with breakpoints.
+    pub(super) fn records_functions(&self) -> bool {
+        let is_early = self.feedback.latest_point().runs < RUNS_WITHOUT_FUNCTIONS;
+        self.uses(Mechanism::Feedback) && (is_early || !self.functions.is_empty())
+    }
+
     pub(super) fn scale(&self) -> TimeScale {
         self.log.medians().scale(self.space.base())
     }
@@ -209,6 +236,8 @@ impl Planner {
     /// Learns what the nodes of a run have done.
     pub(super) fn learn(&mut self, essence: &mut Essence) {
         self.learn_cues(&essence.samples);
+        self.learn_operations(essence);
+        self.learn_sites(essence);
 
         // One node decides a quorum soonest in the smallest cluster. Some messages are sent only in a larger one.
         let settings = DrawnTest::settings_of(&essence.spec);
@@ -220,6 +249,35 @@ impl Planner {
             } else if !detects_failures(&essence.spec) {
                 self.tour.learn(seen, &settings);
             }
+        }
+    }
+
+    /// Makes cues of the invocation and the success of each operation that a run has had.
+    fn learn_operations(&mut self, essence: &Essence) {
+        if !self.uses(Mechanism::Cues) {
+            return;
+        }
+
+        let known = self.operations.entry(essence.spec.workload.clone()).or_default();
+        for name in &essence.behaviour.succeeded {
+            known
+                .extend([Kind::Invoke, Kind::Ok].map(|kind| Cue::Observed(Observation::Operation(kind, name.clone()))));
+        }
+        known.sort();
+        known.dedup();
+    }
+
+    fn learn_sites(&mut self, essence: &mut Essence) {
+        self.functions.add(std::mem::take(&mut essence.functions));
+
+        // The leads of a failing test would mostly fail again, and crowd out the search for other defects.
+        if essence.symptoms.is_empty() {
+            self.feedback.absorb(&essence.behaviour.sites, &essence.spec, &essence.schedule);
+        }
+
+        if self.uses(Mechanism::Feedback) {
+            let injected = essence.schedule.faults.iter().filter(|fault| fault.done.is_some());
+            self.cues.note_hits(injected.filter_map(|fault| Cue::of(&fault.when)));
         }
     }
 
@@ -262,7 +320,8 @@ impl Planner {
         }
 
         self.since_tour = self.since_tour.saturating_add(1);
-        Plan { spec: self.fresh_or_variation(), visits: Vec::new() }
+        let spec = self.follow_lead().unwrap_or_else(|| self.fresh_or_variation());
+        Plan { spec, visits: Vec::new() }
     }
 
     /// Draws a test for the most urgent points of the tour, with the settings under which their places were seen.
@@ -312,6 +371,27 @@ impl Planner {
         Duration::from_secs(affordable.max((MIN_RECOVERIES * self.scale().recovery()).as_secs_f64()).ceil() as u64)
     }
 
+    /// Draws a test with the settings of a lead, in which its episode recurs among new ones.
+    fn follow_lead(&mut self) -> Option<TestSpec> {
+        if !self.uses(Mechanism::Feedback) || !self.uses(Mechanism::Episodes) || !LEAD.draw(&mut self.rng) {
+            return None;
+        }
+
+        let Lead { settings, episode, .. } = self.feedback.choose(|lead| lead.settings.fits(&self.space))?;
+        let spec = Some(self.test_with(&settings)).filter(|spec| !detects_failures(spec))?;
+
+        Some(self.fill(spec, |palette, rng| match !episode.is_empty() && EPISODE_OF_LEAD.draw(rng) {
+            true => episode.clone(),
+            false => palette.episode(rng),
+        }))
+    }
+
+    /// Returns a test with these settings and a new seed, which is ready for episodes.
+    fn test_with(&mut self, settings: &DrawnTest) -> TestSpec {
+        let spec = TestSpec { seed: self.next_seed(), ..settings.to_spec(&self.space) };
+        TestSpec { time: SignedDuration::try_from(self.length(&spec)).unwrap_or_default(), ..spec }
+    }
+
     fn fresh_or_variation(&mut self) -> TestSpec {
         if !self.uses(Mechanism::Variations) || !VARIATION.draw(&mut self.rng) {
             return self.fresh();
@@ -319,7 +399,8 @@ impl Planner {
 
         let fits = |Entry { test, approach, .. }: &Entry| {
             let mut cues = approach.steps.iter().flat_map(Step::triggers).filter_map(Cue::of);
-            let can_wait = self.cues.has(&approach.cue) && cues.all(|cue| self.cues.has(&cue));
+            let is_known = |cue: Cue| self.cues.has(&cue) || matches!(cue, Cue::Observed(Observation::Operation(..)));
+            let can_wait = self.cues.has(&approach.cue) && cues.all(is_known);
             let can_inject = approach.steps.iter().all(|step| self.space.allows(&step.fault));
             approach.is_whole() && can_wait && can_inject && test.fits(&self.space)
         };
@@ -371,8 +452,7 @@ impl Planner {
 
     /// Repeats the episode that has led to a moment, each time with other faults from there on.
     fn variation(&mut self, entry: &Entry) -> TestSpec {
-        let mut spec = TestSpec { seed: self.next_seed(), ..entry.test.to_spec(&self.space) };
-        spec.time = SignedDuration::try_from(self.length(&spec)).unwrap_or_default();
+        let spec = self.test_with(&entry.test);
         self.fill(spec, |palette, rng| palette.sequel(&entry.approach, rng))
     }
 
@@ -380,7 +460,9 @@ impl Planner {
     fn fill(&mut self, spec: TestSpec, draw: impl Fn(Palette<'_>, &mut ChaCha8Rng) -> Vec<Step>) -> TestSpec {
         let faults = self.swarm();
         let tempo = self.tempo(&spec);
-        let palette = Palette { faults: &faults, tempo, ..self.space.palette(&spec, self.scale(), &self.cues) };
+        let operations = self.operations.get(&spec.workload).map_or(&[][..], Vec::as_slice);
+        let palette =
+            Palette { faults: &faults, tempo, operations, ..self.space.palette(&spec, self.scale(), &self.cues) };
 
         let time = spec.time.unsigned_abs();
         let mut script = Vec::new();
@@ -399,7 +481,8 @@ impl Planner {
     fn swarm(&mut self) -> Vec<FaultSelector> {
         let mut faults = Vec::new();
         for selector in &self.space.faults {
-            let is_basic = episodes::is_outage(selector.kind()) || episodes::is_procedure(selector.kind());
+            let kind = selector.kind();
+            let is_basic = episodes::is_outage(kind) || episodes::is_procedure(kind) || kind == FaultKind::Preempt;
             let chance = if is_basic { BASIC_FAULT } else { FURTHER_FAULT };
             if chance.draw(&mut self.rng) {
                 faults.push(selector.clone());
@@ -424,11 +507,11 @@ impl Planner {
     /// Returns one of the main workloads, that of the whole API, one of the basic ones, or the next of all in turn.
     fn next_workload(&mut self) -> String {
         let main = if self.space.abilities().is_cheap { CHEAP_MAIN_WORKLOAD } else { COSTLY_MAIN_WORKLOAD };
-        let favourites = if main.draw(&mut self.rng) {
+        let favourites = if !self.space.is_of_front_ends() && main.draw(&mut self.rng) {
             self.space.main_workloads()
         } else if let Some(api) = self.space.api_workload().filter(|_| API_WORKLOAD.draw(&mut self.rng)) {
             vec![api.name.to_owned()]
-        } else if self.rng.random() {
+        } else if !self.space.is_of_front_ends() && self.rng.random() {
             self.space.basic_workloads()
         } else {
             Vec::new()
@@ -443,7 +526,7 @@ impl Planner {
         self.space.workloads[turn % self.space.workloads.len()].clone()
     }
 
-    fn next_seed(&mut self) -> u64 {
+    pub(super) fn next_seed(&mut self) -> u64 {
         u64::from(self.rng.random::<u32>())
     }
 }

@@ -27,6 +27,7 @@ pub(super) struct Knowledge {
     pub(super) cues: Cues,
 }
 
+#[derive(Default)]
 pub(super) struct Queue {
     waiting: VecDeque<(Job, Arc<Knowledge>)>,
     /// The points of the tour in each test that has not ended, by its label.
@@ -37,9 +38,8 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    pub(super) fn new(limit: Option<u64>) -> Queue {
-        let limit = limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
-        Queue { waiting: VecDeque::new(), open: BTreeMap::new(), drawn: 0, limit }
+    pub(super) fn set_limit(&mut self, limit: u64) {
+        self.limit = usize::try_from(limit).unwrap_or(usize::MAX);
     }
 
     /// Draws the tests that are due at the beginning, or after a run has been learned from.
@@ -78,7 +78,10 @@ impl Queue {
         for label in self.drawn..self.drawn + count {
             let Plan { spec, visits } = planner.next();
             self.open.insert(label, visits);
-            self.waiting.push_back((Job { label, ..Recording::job(spec) }, Arc::clone(&knowledge)));
+            self.waiting.push_back((
+                Job { label, ..Recording::job(spec, planner.records_functions()) },
+                Arc::clone(&knowledge),
+            ));
         }
         self.drawn += count;
     }

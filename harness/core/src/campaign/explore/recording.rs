@@ -1,15 +1,14 @@
 //! What the search keeps of one run.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use grudge_checkers::history::{History, Kind};
 use grudge_reports::CheckRecord;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::nemesis::episodes::TimeScale;
 use grudge_testbed::nemesis::episodes::cues::Cues;
 use grudge_testbed::spec::TestSpec;
+use grudge_testbed::store::functions::FunctionRow;
 use grudge_workloads::check::FailureClass;
 
 use super::behaviour::{Behaviour, Outcomes};
@@ -34,7 +33,7 @@ pub(super) struct Recording {
     leader_changes: u64,
     pub(super) symptoms: Vec<Symptom>,
     outcomes: Outcomes,
-    requests: BTreeSet<&'static str>,
+    functions: Vec<FunctionRow>,
     /// The number of operations that have succeeded.
     pub(super) acknowledged: u64,
     pub(super) recoveries: Vec<Recovery>,
@@ -58,8 +57,7 @@ pub(super) struct Essence {
     /// The reason why it did not recover, if its test does not count that.
     pub(super) excused_outage: Option<String>,
     pub(super) behaviour: Behaviour,
-    /// The requests of its protocol's API that have succeeded, if its workload draws from all of them.
-    pub(super) requests: BTreeSet<&'static str>,
+    pub(super) functions: Vec<FunctionRow>,
     pub(super) samples: Vec<Sample>,
     pub(super) sightings: Vec<Sighting>,
     pub(super) recoveries: Vec<Recovery>,
@@ -81,16 +79,10 @@ impl Essence {
     }
 }
 
-/// Returns the requests of a whole API that a server has answered with a success at least once.
-fn answered_requests(spec: &TestSpec, history: &History) -> BTreeSet<&'static str> {
-    let all = spec.workload_info().and_then(|info| info.whole_api()).unwrap_or_default();
-    all.into_iter().filter(|name| history.events.iter().any(|it| it.kind == Kind::Ok && it.f == *name)).collect()
-}
-
 impl Recording {
     /// Returns the job of a test whose run is to be recorded.
-    pub(super) fn job(spec: TestSpec) -> Job {
-        Job { study: Study { keeps_activity: true, branch: None }, ..Job::from(spec) }
+    pub(super) fn job(spec: TestSpec, records_functions: bool) -> Job {
+        Job { study: Study { keeps_activity: true, records_functions, ..Study::default() }, ..Job::from(spec) }
     }
 
     pub(super) fn of(mut trial: Trial) -> Result<Recording, Failure> {
@@ -105,7 +97,7 @@ impl Recording {
             leader_changes: trial.leader_changes(),
             symptoms: Symptom::of_trial(&trial),
             outcomes: Outcomes::of(&trial.spec.workload, &history),
-            requests: answered_requests(&trial.spec, &history),
+            functions: trial.functions(),
             acknowledged: recovery::successes(&history.events).count() as u64,
             recoveries: Recovery::all(&history, &schedule, &timeline),
             halt: trial.halt().map(str::to_owned),
@@ -125,15 +117,22 @@ impl Recording {
         let outage = self.judgements.iter().find(|it| it.finding && it.class == Some(FailureClass::Liveness));
         let samples = occasions::samples(&self.timeline, scale);
 
+        let mut behaviour = Behaviour::of(&self.timeline, self.spec.nodes, self.outcomes, cues);
+        for FunctionRow { time, program, name } in &self.functions {
+            if let Some(time) = time {
+                behaviour.sites.add((program, name), Duration::from_nanos(*time));
+            }
+        }
+
         Essence {
             excused_outage: outage.and_then(|record| record.verdict.reason()).map(str::to_owned),
             doubt: symptom::doubt(&self.judgements, &self.symptoms),
             warnings: Warning::all(&self.judgements),
             leader_changes: self.leader_changes,
-            behaviour: Behaviour::of(&self.timeline, self.spec.nodes, self.outcomes, cues),
+            behaviour,
             sightings: occasions::sightings(&self.timeline, &samples, self.spec.time.unsigned_abs()),
             samples,
-            requests: self.requests,
+            functions: self.functions,
             recoveries: self.recoveries,
             halt: self.halt,
             is_excused: self.is_excused,

@@ -12,6 +12,7 @@ use serde::Serialize;
 use super::Mechanism;
 use super::coverage::{Coverage, Outlook};
 use super::defects::Defect;
+use super::front_ends::FrontEnds;
 use super::measure::MissedElection;
 use super::measurements::Measurements;
 use super::tour::{CrashPointReport, MessageReport};
@@ -51,6 +52,8 @@ pub(crate) struct SearchReport {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) message_faults: Option<MessageReport>,
     pub(super) outlook: Outlook,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) front_ends: Option<FrontEnds>,
     pub(super) folder: String,
     /// The reason for the verdict `unknown`.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -80,14 +80,16 @@ impl<'a> Search<'a> {
             with_discoveries: Budget::of(with_discoveries.saturating_sub(began.elapsed())),
             budget: Budget::of(settings.budget.saturating_sub(began.elapsed())),
             failed_starts: BTreeMap::new(),
-            queue: Queue::new(settings.runs),
+            queue: Queue::default(),
             knowledge: None,
             halts: 0,
             obstacle: None,
         }
     }
 
-    pub(super) fn run(&mut self, lab: &mut Lab) -> Result<(), Failure> {
+    /// Goes on until the search is over, or has drawn so many tests in all.
+    pub(super) fn run(&mut self, lab: &mut Lab, runs: u64) -> Result<(), Failure> {
+        self.queue.set_limit(self.settings.runs.map_or(runs, |limit| limit.min(runs)));
         self.queue.refill(&mut self.planner);
         let budget = self.budget;
         lab.run(self, budget)
@@ -160,10 +162,9 @@ impl<'a> Search<'a> {
             self.save_corpus()?;
         }
 
-        let features = self.planner.corpus.features();
         (self.settings.on_progress)(Progress::Searching {
             runs: self.coverage.runs,
-            features,
+            sites: self.planner.feedback.latest_point().sites,
             findings: self.discoveries.len(),
         });
         Ok(())

@@ -35,9 +35,6 @@ const BASIC_WORKLOADS: [&str; 10] =
 const NAMED_ONLY: [FaultKind; 3] = [FaultKind::Wipe, FaultKind::File, FaultKind::Member];
 /// The sizes of clusters with their weights. Most defects need only three nodes, and show soonest with them.
 const NODES: [(usize, u32); 3] = [(3, 16), (4, 1), (5, 3)];
-/// The weight of four nodes if the voters change. Only an even number of voters can fall into two halves that are each a
-/// majority after a single change.
-const FOUR_WITH_CHANGES: u32 = 24;
 
 /// Operations a second, with their weights. A simulation costs by its operations, so each of its ranges gets about
 /// the same processor time.
@@ -75,8 +72,8 @@ const BURST_ELECTIONS: RangeInclusive<u64> = 1..=6;
 
 /// Tests with large values. They make each operation more costly, so few tests have them.
 const LARGE_VALUES: Chance = Chance::new(1, 10);
-/// The bytes of such a value: from a fraction of a disk's block to several.
-const LARGE_VALUE_BYTES: RangeInclusive<u64> = 100..=20_000;
+/// The bytes of such a value: from a fraction of a disk's block to more than the usual buffer of 64 KiB.
+const LARGE_VALUE_BYTES: RangeInclusive<u64> = 100..=80_000;
 
 /// Tests whose clients resume their sessions. Most keep the usual clients, as `grudge test` has them.
 const RESUMING_CLIENTS: Chance = Chance::new(1, 4);
@@ -97,6 +94,8 @@ pub(crate) struct SearchRequest {
     pub(crate) base: TestSpec,
     /// Set if only the faults of that test may vary.
     pub(crate) is_fixed: bool,
+    /// Set if replication has been searched already, so that no workload is preferred for it.
+    pub(crate) is_of_front_ends: bool,
     /// The file of the test, if that chooses the system.
     pub(crate) file: Option<PathBuf>,
     /// The only workload, if one is named.
@@ -252,11 +251,12 @@ impl SearchSpace {
         self.require_faults()
     }
 
-    /// Returns all faults that destroy no data: those of `all`, the system's actions, and its other releases.
+    /// Returns all faults that destroy no data: those of `all`, preemptions, the system's actions, and its other releases.
     fn all_faults(&self) -> Vec<FaultSelector> {
         let system = &self.system;
         let further = [
             (FaultKind::Action, true),
+            (FaultKind::Preempt, true),
             (FaultKind::Upgrade, system.upgrade.is_some()),
             (FaultKind::Downgrade, system.downgrade.is_some()),
             // A program may not survive it, but a state machine that can change its members must.
@@ -378,6 +378,7 @@ impl SearchSpace {
             scale,
             tempo: Tempo::Slow,
             cues,
+            operations: &[],
         }
     }
 
@@ -432,9 +433,9 @@ impl SearchSpace {
             return spec;
         }
 
+        // A cluster whose voters change has no usual size.
         let changes_voters = spec.workload == "reconfig";
-        let weight =
-            |&(nodes, usual): &(usize, u32)| if changes_voters && nodes == 4 { FOUR_WITH_CHANGES } else { usual };
+        let weight = |&(_, usual): &(usize, u32)| if changes_voters { 1 } else { usual };
 
         spec.nodes = self.nodes.choose_weighted(rng, weight).map_or(spec.nodes, |(nodes, _)| *nodes);
         spec.concurrency = (spec.nodes * draw(WORKERS_PER_NODE, 1, rng) as usize).max(MIN_WORKERS);
@@ -511,6 +512,10 @@ impl SearchSpace {
     pub(super) fn has_given_fault_times(&self) -> bool {
         let given = self.with_overrides(TestSpec { fault_gap: None, fault_hold: None, ..self.base().clone() });
         given.fault_gap.is_some() || given.fault_hold.is_some()
+    }
+
+    pub(super) fn is_of_front_ends(&self) -> bool {
+        self.request.is_of_front_ends
     }
 
     /// Returns true if only the faults vary.

@@ -10,7 +10,9 @@ use grudge_testbed::nemesis::{Repeat, Step};
 
 use super::LeftOut;
 use super::SearchReport;
+use super::coverage::Outlook;
 use super::defects::{Defect, Sign};
+use super::functions::NEVER_ENTERED;
 use super::tour::{CrashPointReport, MessageReport, PointReport};
 use crate::campaign::shrink::Reliability;
 use crate::run::runner::caveats::NO_FAILOVER;
@@ -19,6 +21,8 @@ use crate::run::runner::caveats::NO_FAILOVER;
 const MAX_NAMES: usize = 8;
 /// The most reasons of each kind for runs without a result. The JSON has all.
 const MAX_SETBACKS: usize = 4;
+/// The last points of the curve that the summary shows. The JSON has all.
+const MAX_POINTS: usize = 7;
 
 impl SearchReport {
     pub(crate) fn summary(&self) -> String {
@@ -26,6 +30,7 @@ impl SearchReport {
         lines.extend(self.not_simulated.iter().map(|reason| format!("not simulated: {reason}")));
         lines.extend([self.measured(), String::new()]);
         lines.extend(self.covered());
+        lines.extend(self.front_ends.iter().map(ToString::to_string));
         lines.extend(self.warnings());
 
         for (index, defect) in self.defects.iter().enumerate() {
@@ -120,14 +125,23 @@ impl SearchReport {
             }
         }
 
-        lines.push(format!(
-            "still new: {} of the last {} showed a new feature; {} were seen in {}, and at least about {} are unseen",
-            outlook.recent_runs_with_news,
-            counted(outlook.recent_runs, "run"),
-            outlook.features,
-            counted(outlook.corpus_runs, "run"),
-            outlook.unseen_features,
-        ));
+        lines.extend(self.reached());
+        lines
+    }
+
+    /// Says how much of the code the runs have reached, and whether further runs would add to it.
+    fn reached(&self) -> Vec<String> {
+        let Outlook { curve, programs, .. } = &self.outlook;
+
+        let points = curve[curve.len().saturating_sub(MAX_POINTS)..].iter();
+        let points: Vec<String> = points.map(|point| format!("{} after {}", point.sites, point.runs)).collect();
+        let mut lines = vec![format!("sites reached, by runs: {}", points.join(", "))];
+
+        if !programs.is_empty() {
+            let shares = programs.iter().map(|it| format!("{} of {} in {}", it.entered, it.functions, it.program));
+            lines.push(format!("functions entered: {}", names(&shares.collect::<Vec<_>>())));
+            lines.push(format!("  the others: {}/{NEVER_ENTERED}", self.folder));
+        }
         lines
     }
 

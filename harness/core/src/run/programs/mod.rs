@@ -105,11 +105,40 @@ pub(crate) fn run_until(
     row: Option<ExhibitFiles>,
     store: &Path,
 ) -> Result<FinishedRun, Failure> {
+    run_order(stop, spec, row, store, |order| order)
+}
+
+/// Does the same, and lists the functions that the nodes enter.
+///
+/// That takes breakpoints, which a program may notice. So a run that fails in any way is made again without them, and
+/// has no list.
+pub(crate) fn run_with_functions(stop: &Stop, spec: &TestSpec, store: &Path) -> Result<FinishedRun, Failure> {
+    let has_failed =
+        |record: &CheckRecord| record.checker == CHECK || matches!(record.verdict, Verdict::Invalid { .. });
+
+    match run_order(stop, spec, ExhibitFiles::with_test(spec), store, |order| Order {
+        records_functions: true,
+        ..order
+    }) {
+        Ok(run) if !run.results.judgements.iter().any(has_failed) => Ok(run),
+        // Interpreters get no breakpoints.
+        Ok(run) if store::functions::read(run.folder.path()).is_empty() => Ok(run),
+        _ => run_until(stop, spec, ExhibitFiles::with_test(spec), store),
+    }
+}
+
+fn run_order(
+    stop: &Stop,
+    spec: &TestSpec,
+    row: Option<ExhibitFiles>,
+    store: &Path,
+    change: impl FnOnce(Order) -> Order,
+) -> Result<FinishedRun, Failure> {
     let system = prepare(spec)?;
     let started = Timestamp::now();
     let folder = folder::create(store, BackendKind::Programs, spec, started)?;
 
-    let report = supervise(&Order::of(&folder, spec, &system), &system, stop)?;
+    let report = supervise(&change(Order::of(&folder, spec, &system)), &system, stop)?;
     let mut results = results_of(spec, &folder, started, report)?;
     results.museum = row.map(|row| RowResult::of(row, &results, &folder, &system.log_mask()));
 

@@ -26,6 +26,8 @@ pub(crate) struct Order {
     /// The times of the history whose calls are listed.
     pub traced: Option<Range<Duration>>,
     pub inspection: Option<Inspection>,
+    /// Set to list the functions that the nodes enter.
+    pub records_functions: bool,
 }
 
 /// A look at a node in the middle of a run, which ends there.
@@ -74,6 +76,7 @@ impl Order {
             expected: None,
             traced: None,
             inspection: None,
+            records_functions: false,
         }
     }
 }

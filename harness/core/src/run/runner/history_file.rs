@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use grudge_checkers::history::csv::{self, Writer};
 use grudge_checkers::history::{Event, History, Kind, Process};
+use grudge_testbed::nemesis::OperationTriggers;
 use grudge_testbed::store;
 use grudge_testbed::system::SecretMask;
 use grudge_workloads::client::Exchange;
@@ -27,6 +28,7 @@ pub(crate) struct HistoryFile {
     start: Instant,
     path_text: String,
     acknowledged: watch::Sender<u64>,
+    pub(crate) triggers: OperationTriggers,
 }
 
 impl HistoryFile {
@@ -49,6 +51,7 @@ impl HistoryFile {
             start: Instant::now(),
             path_text,
             acknowledged,
+            triggers: OperationTriggers::default(),
         })
     }
 
@@ -121,6 +124,7 @@ impl HistoryWriter for HistoryFile {
         if self.last.kind == Kind::Ok && self.last.process != Process::Nemesis {
             self.acknowledged.send_modify(|count| *count += 1);
         }
+        self.triggers.show(&self.last);
         Ok(&self.last)
     }
 }

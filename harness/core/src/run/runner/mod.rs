@@ -221,6 +221,7 @@ impl Run {
             seed: self.seed,
             rows,
             acknowledged: history_file.acknowledged(),
+            operations: history_file.triggers.clone(),
             start: history_file.moment(Duration::ZERO),
             end: history_file.moment(self.time),
             overtime: self.workload.overtime.clone(),

@@ -253,9 +253,19 @@ impl SimInjector {
         }
     }
 
-    /// Gives up a change of members that is under way, so that its proof fails.
-    pub(super) fn abandon_change(&mut self) {
-        self.replacement = None;
+    pub(super) fn is_changing_members(&self) -> bool {
+        self.replacement.is_some()
+    }
+
+    /// Gives up a change of members that is under way, so that its proof fails. That is a violation if the members have
+    /// had their time, and no other fault.
+    pub(super) fn abandon_change(&mut self, has_had_time: bool) {
+        let Some(replacement) = self.replacement.take() else { return };
+
+        let is_stuck = has_had_time && self.active.len() == 1 && !self.world.has_broken_node();
+        if let Some((standing, members)) = replacement.sought().zip(self.world.membership()).filter(|_| is_stuck) {
+            members.note_stuck(replacement.node, standing);
+        }
     }
 
     /// Ends the fault of this number, or begins to.

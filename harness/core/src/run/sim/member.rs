@@ -61,6 +61,11 @@ impl Replacement {
         Proof::Pending(reached.map(|receipt| receipt.map_err(given_up)).boxed().shared())
     }
 
+    /// Returns the standing that it waits for.
+    pub(super) fn sought(&self) -> Option<Standing> {
+        self.goal.as_ref().map(|goal| goal.standing)
+    }
+
     /// Returns the latest time for the next call of [`Replacement::advance`].
     pub(super) fn wake(&self, now: Duration) -> Option<Duration> {
         self.goal.as_ref().map(|_| now + POLL_INTERVAL)

@@ -20,6 +20,10 @@ impl MemoryHistory {
         self.now = now;
     }
 
+    pub(super) fn rows(&self) -> &[Event] {
+        &self.history.events
+    }
+
     pub(super) fn into_history(self) -> History {
         self.history
     }

@@ -64,6 +64,8 @@ pub struct SimulatedRun {
     pub violations: Vec<Violation>,
     /// All that the nodes did, with the times of the run, if that was asked for.
     pub(crate) activity: Vec<Activity>,
+    /// The time of its world at which its history begins.
+    pub(crate) start: Duration,
     /// Duration in simulated time.
     pub simulated: Duration,
     /// Duration in real time, checks included.
@@ -75,6 +77,10 @@ pub struct SimulatedRun {
 pub(crate) struct Study {
     /// Keeps all that the nodes do.
     pub(crate) keeps_activity: bool,
+    /// Checks the invariants of state machines after each step, so that a violation has the time of its step.
+    pub(crate) audits_each_step: bool,
+    /// Records the functions that simulated programs enter.
+    pub(crate) records_functions: bool,
     pub(crate) branch: Option<Branch>,
 }
 

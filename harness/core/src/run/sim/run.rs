@@ -25,7 +25,7 @@ use grudge_testbed::store::lanes::LaneEvent;
 use grudge_workloads::check::Check;
 use grudge_workloads::generator::Generator;
 use grudge_workloads::operation::Invocation;
-use grudge_workloads::workload::Workload;
+use grudge_workloads::workload::{DEFAULT_RECOVERY, Workload};
 
 use super::inject::SimCluster;
 use super::memory_history::MemoryHistory;
@@ -72,8 +72,11 @@ pub(super) fn play(spec: &TestSpec, setup: Setup, study: Study) -> Result<Simula
     if study.keeps_activity {
         run.cluster.lock().world.keep_activity();
     }
+    if study.audits_each_step {
+        run.cluster.lock().world.audit_each_step();
+    }
 
-    run.main_phase(&mut *workload.main, spec::to_std(spec.time))?;
+    run.main_phase(&mut *workload.main, spec::to_std(spec.time), spec::to_std(spec.recovery))?;
     let recovery = run.recovery_phase(&mut *workload.liveness, spec::to_std(spec.recovery))?;
     run.judge(spec, recovery, workload.checks)
 }
@@ -88,6 +91,8 @@ struct SimRun {
     crashes: Vec<Crash>,
     /// The steps that wait for events of the nodes.
     triggers: Vec<(StepId, Countdown)>,
+    /// The number of the history's rows that they have seen.
+    rows_shown: usize,
     /// The events that the triggers have seen, and that are still to be handled. No time passes until they are.
     unhandled: Vec<NodeEvent>,
     /// The branch that is still to be taken.
@@ -128,6 +133,7 @@ impl SimRun {
             lanes: Vec::new(),
             crashes: Vec::new(),
             triggers: Vec::new(),
+            rows_shown: 0,
             unhandled: Vec::new(),
             branch,
             heal_at: branch.map_or(Duration::MAX, Branch::departure),
@@ -192,7 +198,12 @@ impl SimRun {
     }
 
     /// Runs clients and faults until the generator has no more operations and all faults have ended.
-    fn main_phase(&mut self, generator: &mut dyn Generator<Invocation>, time: Duration) -> Result<()> {
+    fn main_phase(
+        &mut self,
+        generator: &mut dyn Generator<Invocation>,
+        time: Duration,
+        recovery: Duration,
+    ) -> Result<()> {
         let end = time + WIND_DOWN;
         let mut ending = false;
         self.core.begin();
@@ -215,15 +226,27 @@ impl SimRun {
 
             // The world must not run past the moment at which the faults are to end.
             let until = if ending { wake } else { wake.min(time).min(self.heal_at) };
-            self.advance(until, generator)?;
+            if !self.show_rows() {
+                self.advance(until, generator)?;
+                self.show_rows();
+            }
         }
 
-        self.cluster.lock().abandon_change();
-        self.poll_fault_tasks(generator)?;
-
+        self.await_members(time + recovery, generator)?;
         self.await_calls(end, generator)?;
         expect_ready(self.faults.heal_all());
         Ok(())
+    }
+
+    /// Waits until that time for a change of members that is under way.
+    fn await_members(&mut self, deadline: Duration, generator: &mut dyn Generator<Invocation>) -> Result<()> {
+        while self.now() < deadline && !self.is_cut_short() && self.cluster.lock().is_changing_members() {
+            self.run_nemesis(generator)?;
+            self.advance(deadline, generator)?;
+        }
+
+        self.cluster.lock().abandon_change(!self.is_cut_short());
+        self.poll_fault_tasks(generator)
     }
 
     /// Lets every worker complete its operations after the final heal. Returns none if a node has failed for good or
@@ -249,8 +272,11 @@ impl SimRun {
             }
         }
 
-        let recovery = self.core.end_recovery(generator);
-        Ok(Some(recovery).filter(|_| self.core.violation().is_none()))
+        let ended = Some(self.core.end_recovery(generator)).filter(|_| self.core.violation().is_none());
+        if ended.as_ref().is_some_and(|ended| ended.unrecovered.is_empty()) {
+            self.cluster.lock().world.await_rest(self.time + recovery.max(DEFAULT_RECOVERY));
+        }
+        Ok(ended)
     }
 
     /// Waits for pending operations.
@@ -363,6 +389,22 @@ impl SimRun {
         }
     }
 
+    /// Shows the new rows of the history to the steps that wait for an operation. Returns true if one has fired.
+    fn show_rows(&mut self) -> bool {
+        let rows = self.core.history().rows();
+        let new = &rows[replace(&mut self.rows_shown, rows.len())..];
+        let waiting = self.triggers.len();
+
+        self.triggers.retain_mut(|(step, countdown)| {
+            let node = new.iter().find_map(|row| countdown.count_row(row));
+            node.inspect(|node| self.faults.scheduler.reached(*step, node)).is_none()
+        });
+
+        let has_fired = self.triggers.len() < waiting;
+        self.has_event |= has_fired;
+        has_fired
+    }
+
     /// Tells the world what the steps wait for.
     fn announce_triggers(&self) {
         let observations: Vec<&Observation> =
@@ -442,6 +484,7 @@ impl SimRun {
         if let Action::Observe { step, condition } = action {
             // What has happened before does not count for it.
             self.collect_events();
+            self.triggers.retain(|(step, _)| self.faults.scheduler.watches_for(*step));
             self.triggers.push((step, Countdown::new(condition)));
             self.announce_triggers();
             return Ok(());
@@ -489,6 +532,7 @@ impl SimRun {
             schedule,
             violations,
             activity,
+            start: self.start,
             simulated: self.time,
             wall: Duration::ZERO,
         })

@@ -76,6 +76,12 @@ pub(super) trait World: Send {
     /// Keeps all that the nodes do from now on, with times that count from now.
     fn keep_activity(&mut self) {}
 
+    /// Checks the invariants of the nodes after each step from now on, and not only from time to time.
+    fn audit_each_step(&mut self) {}
+
+    /// Lets the nodes finish their work without clients. It is a violation if they have not by that time.
+    fn await_rest(&mut self, _deadline: Duration) {}
+
     /// Returns true if a node has broken an invariant, and will never run again.
     fn has_broken_node(&self) -> bool {
         false
@@ -94,6 +100,9 @@ pub(super) trait Membership {
 
     /// Asks another node for a change towards that standing, a different one with each attempt.
     fn ask(&mut self, node: usize, standing: Standing, attempt: usize);
+
+    /// Records the violation that a cluster without faults has not given a node this standing.
+    fn note_stuck(&mut self, node: usize, standing: Standing);
 
     /// Closes the connection of the last attempt.
     fn disconnect(&mut self);

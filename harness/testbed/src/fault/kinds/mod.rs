@@ -14,6 +14,7 @@ pub mod packets;
 pub(super) mod partition;
 pub(super) mod pause;
 pub(super) mod power;
+pub(super) mod preempt;
 pub(super) mod release;
 pub(super) mod reset;
 pub(super) mod restart;

@@ -1,6 +1,6 @@
 //! Cues: things that nodes were seen to do, at which a fault can begin or end.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use grudge_linux::disk::{FileCall, FileEvent, FilePattern, Moment};
@@ -17,6 +17,8 @@ use crate::nemesis::Trigger;
 
 /// The most cues that are kept. A log whose lines all differ must not fill the memory.
 const MAX_CUES: usize = 2_000;
+/// A cue at which no fault has begun weighs so many times more.
+const URGENCY_WITHOUT_HIT: u64 = 4;
 
 /// Something that a node does.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -49,6 +51,8 @@ pub enum Occasion {
 pub struct Cues {
     occasions: BTreeMap<Occasion, u64>,
     seen: BTreeMap<Cue, BTreeMap<Occasion, u64>>,
+    /// The cues at which a fault has begun.
+    hit: BTreeSet<Cue>,
 }
 
 impl Cues {
@@ -63,6 +67,11 @@ impl Cues {
                 *counts.entry(occasion).or_default() += 1;
             }
         }
+    }
+
+    /// Notes that faults have begun at these cues. The others are then drawn more often.
+    pub fn note_hits(&mut self, cues: impl IntoIterator<Item = Cue>) {
+        self.hit.extend(cues);
     }
 
     /// Returns all cues that were seen.
@@ -81,9 +90,11 @@ impl Cues {
         self.has(cue) && (!self.is_routine(cue) || cue.source() == Source::File)
     }
 
-    /// Draws a trigger that is likely to fire on an occasion, at that node or at any.
+    /// Draws a trigger that is likely to fire on an occasion, at that node or at any. `operations` are those of the
+    /// test's workload.
     pub(super) fn draw(
         &self,
+        operations: &[Cue],
         occasion: Occasion,
         node: Option<String>,
         tempo: Tempo,
@@ -95,9 +106,14 @@ impl Cues {
             sources.entry(cue.source()).or_default().push((cue, self.weight(cue, occasion, tempo)));
         }
 
+        // Clients are seldom answered while a cluster recovers. A rare operation gets as many faults as a common one.
+        if occasion == Occasion::Calm && !operations.is_empty() {
+            sources.insert(Source::Operation, operations.iter().map(|cue| (cue, 1)).collect());
+        }
+
         let sources: Vec<_> = sources.into_iter().collect();
         let (_, cues) = sources.choose_weighted(rng, |(source, _)| source.weight()).ok()?;
-        let (cue, _) = cues.choose_weighted(rng, |(_, weight)| *weight).ok()?;
+        let (cue, _) = cues.choose_weighted(rng, |(cue, weight)| weight * self.urgency(cue)).ok()?;
 
         // A recovery takes several steps that look alike from outside, such as writes to one file.
         let nth = match self.is_routine(cue) {
@@ -105,6 +121,10 @@ impl Cues {
             false => 1 + u64::from(rng.random_ratio(1, 8)),
         };
         cue.trigger(node, nth, rng)
+    }
+
+    fn urgency(&self, cue: &Cue) -> u64 {
+        if self.hit.contains(cue) { 1 } else { URGENCY_WITHOUT_HIT }
     }
 
     /// Weighs a cue by the share of the occasions that have shown it.
@@ -118,7 +138,8 @@ impl Cues {
 
     /// Returns true for a cue that a healthy cluster often shows.
     fn is_routine(&self, cue: &Cue) -> bool {
-        self.seen[cue].get(&Occasion::Calm).is_some_and(|count| 10 * count > self.occasions[&Occasion::Calm])
+        let in_calms = self.seen.get(cue).and_then(|counts| counts.get(&Occasion::Calm));
+        in_calms.is_some_and(|count| 10 * count > self.occasions[&Occasion::Calm])
     }
 }
 
@@ -131,6 +152,7 @@ enum Source {
     Log,
     Role,
     Connection,
+    Operation,
 }
 
 impl Source {
@@ -138,7 +160,7 @@ impl Source {
     fn weight(self) -> u32 {
         match self {
             Source::Failpoint | Source::Message | Source::File => 6,
-            Source::Log => 4,
+            Source::Log | Source::Operation => 4,
             Source::Role => 2,
             Source::Connection => 1,
         }
@@ -172,6 +194,7 @@ impl Cue {
             Cue::Observed(Observation::Log(_)) => Source::Log,
             Cue::Observed(Observation::Role(_)) => Source::Role,
             Cue::Observed(Observation::Connection) => Source::Connection,
+            Cue::Observed(Observation::Operation(..)) => Source::Operation,
         }
     }
 

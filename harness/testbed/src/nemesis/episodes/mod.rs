@@ -24,7 +24,7 @@ use crate::fault::targets::KnownRoles;
 use crate::fault::{BackendKind, FaultKind};
 pub use approach::Approach;
 pub use crash_points::{CrashPoint, Victim, WayToCall};
-use cues::{Cues, Occasion};
+use cues::{Cue, Cues, Occasion};
 pub use message_faults::MessagePoint;
 use sketch::Sketch;
 pub use sketch::is_outage;
@@ -86,6 +86,8 @@ pub struct Palette<'a> {
     pub scale: TimeScale,
     pub tempo: Tempo,
     pub cues: &'a Cues,
+    /// The cues that the clients of the test's workload give.
+    pub operations: &'a [Cue],
 }
 
 impl Palette<'_> {

@@ -20,7 +20,7 @@ struct Pattern {
     fits: fn(&Sketch<'_>) -> bool,
 }
 
-const PATTERNS: [Pattern; 8] = [
+const PATTERNS: [Pattern; 9] = [
     Pattern { draw: single, weight: Weight { fast: 1, slow: 10 }, fits: |_| true },
     Pattern { draw: burst, weight: Weight { fast: 3, slow: 3 }, fits: |_| true },
     Pattern { draw: relay, weight: Weight { fast: 20, slow: 3 }, fits: |sketch| sketch.palette.nodes > 2 },
@@ -29,6 +29,7 @@ const PATTERNS: [Pattern; 8] = [
     Pattern { draw: blackout, weight: Weight { fast: 1, slow: 2 }, fits: |_| true },
     Pattern { draw: ambush, weight: Weight { fast: 1, slow: 3 }, fits: |_| true },
     Pattern { draw: mishap, weight: Weight { fast: 4, slow: 8 }, fits: |sketch| !sketch.procedures().is_empty() },
+    Pattern { draw: scramble, weight: Weight { fast: 6, slow: 8 }, fits: |sketch| sketch.has(FaultKind::Preempt) },
 ];
 
 /// Draws an episode of any pattern. Some take place in a cluster that is slow.
@@ -202,6 +203,18 @@ fn mishap(sketch: &mut Sketch<'_>) {
     strike(sketch, moment);
     if sketch.chance(40) {
         follow_up(sketch);
+    }
+}
+
+/// The threads of all nodes overtake each other in their ordinary work, or in a recovery.
+fn scramble(sketch: &mut Sketch<'_>) {
+    let opening = sketch.timed_opening();
+    let fault = sketch.fault_on(FaultKind::Preempt, &Targets::All);
+    let hold = sketch.long().max(sketch.palette.scale.ttl);
+    sketch.push(opening, fault, hold);
+
+    if sketch.chance(40) {
+        burst(sketch);
     }
 }
 

@@ -170,7 +170,7 @@ impl<'a> Sketch<'a> {
     }
 
     fn cue(&mut self, occasion: Occasion, node: Option<&str>) -> Option<Trigger> {
-        self.palette.cues.draw(occasion, node.map(str::to_owned), self.palette.tempo, self.rng)
+        self.palette.cues.draw(self.palette.operations, occasion, node.map(str::to_owned), self.palette.tempo, self.rng)
     }
 
     /// Draws a trigger for the moment at which a few more operations have succeeded.

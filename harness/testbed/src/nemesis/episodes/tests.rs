@@ -17,6 +17,7 @@ const SCALE: TimeScale = TimeScale {
 
 fn palette<'a>(faults: &'a [FaultSelector], nodes: usize, backend: BackendKind, cues: &'a Cues) -> Palette<'a> {
     Palette {
+        operations: &[],
         faults,
         nodes,
         roles: KnownRoles { leader: true, lock_holder: false, nodes: 5 },

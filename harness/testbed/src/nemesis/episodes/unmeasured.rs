@@ -56,6 +56,7 @@ impl UnmeasuredEpisodes {
         let election = Duration::from_millis(log_uniform(&mut self.rng, low, high));
 
         let palette = Palette {
+            operations: &[],
             faults: &self.faults,
             nodes,
             roles,

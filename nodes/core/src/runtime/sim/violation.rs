@@ -12,6 +12,10 @@ pub enum ViolationKind {
     Replicas(ReplicaInvariant),
     /// A replica has found one of its own invariants broken.
     OwnInvariant,
+    /// An [audit](crate::replica::Replica::audit) has found an invariant broken.
+    Audit,
+    /// The cluster has not finished its work, although it has no faults.
+    Unfinished,
     /// A replica has panicked in a step.
     Panic,
     /// A replica has panicked while it recovered from its log.
@@ -33,6 +37,8 @@ impl ViolationKind {
         match self {
             ViolationKind::Replicas(invariant) => invariant.name(),
             ViolationKind::OwnInvariant => "own invariant",
+            ViolationKind::Audit => "invariant",
+            ViolationKind::Unfinished => "unfinished work",
             ViolationKind::Panic => "panic",
             ViolationKind::PanicInRecovery => "panic in recovery",
             ViolationKind::UnreadableLog => "unreadable log",

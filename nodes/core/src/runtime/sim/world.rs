@@ -1,5 +1,6 @@
 //! The simulated world: its nodes, its queue of events, and the results of the run.
 
+mod audits;
 mod clients;
 mod failpoints;
 mod faults;
@@ -27,6 +28,7 @@ use crate::replica::agreement::ReplicaInvariants;
 use crate::replica::{ClientId, NodeId, Output, PersistentState, Replica, ReplicaEvent, Time};
 use crate::runtime::outbox::Outbox;
 
+use audits::Audits;
 use failpoints::ArmedFailpoint;
 
 /// Maximum number of violations that are kept; later ones are mostly consequences.
@@ -54,6 +56,7 @@ pub struct World<R: Replica> {
     leader: Option<NodeId>,
     agreement: ReplicaInvariants,
     invariants: Vec<(String, Invariant<R>)>,
+    audits: Audits,
     tolerates_forgetting: bool,
     clients: ConnectionTable<R>,
     replies: Vec<LocalReply<R>>,
@@ -172,6 +175,7 @@ impl<R: Replica> World<R> {
             leader: None,
             agreement: ReplicaInvariants::default(),
             invariants: Vec::new(),
+            audits: Audits::default(),
             tolerates_forgetting: false,
             clients: ConnectionTable::new(),
             replies: Vec::new(),

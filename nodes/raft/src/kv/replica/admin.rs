@@ -71,6 +71,10 @@ impl Administration {
         }
     }
 
+    pub(super) fn waiting_calls(&self) -> usize {
+        self.waiting.len()
+    }
+
     /// Returns the latest time for the next tick.
     pub(super) fn wake(&self) -> Option<Time> {
         let deadlines = self.waiting.values().map(|waiting| waiting.deadline);

@@ -29,6 +29,7 @@ impl Session {
         let answer = match request {
             Request::Kv(request) => self.about_keys(effect, request).await?,
             Request::Queue(request) => self.about_queues(effect, request).await?,
+            Request::Admin(request) => self.administer(effect, request).await?,
             Request::Compact(compaction) => {
                 let mut kv = self.kv()?;
                 let request = wire::CompactionRequest { revision: compaction.revision, physical: compaction.physical };

@@ -17,7 +17,8 @@ use grudge_testbed::cluster::doctor::CapabilityState;
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::interrupt;
 use grudge_testbed::store;
-use grudge_world::{End, Halt, Record, Settings, Trace, World};
+use grudge_testbed::store::functions::{self, FunctionRow};
+use grudge_world::{End, FunctionRecord, Halt, Record, Settings, Trace, World};
 use nix::mount::{MsFlags, mount};
 use nix::sys::stat::{Mode, umask};
 
@@ -60,6 +61,7 @@ pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
             .map(|times| create(store::SYSTEM_CALLS).map(|file| Trace { times, file }))
             .transpose()?,
         stop_at: order.inspection.as_ref().map(|inspection| inspection.at),
+        records_functions: order.records_functions,
         ..Settings::new(order.seed, order.nodes, folder.into())
     };
 
@@ -79,6 +81,9 @@ pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
         }
         _ => None,
     };
+    if order.records_functions {
+        functions::write(folder, world.functions().map(function_row)).context("cannot write the list of functions")?;
+    }
     drop(world);
 
     let errors = fs::read_to_string(files.join(GUEST_ERRORS)).unwrap_or_default();
@@ -143,6 +148,10 @@ fn failure_of_guest(code: Option<i32>, errors: &str, record: &Record) -> Failure
             None => anyhow!("{message}\n{DIFFERENCES}").into(),
         },
     }
+}
+
+fn function_row(FunctionRecord { program, name, entered }: FunctionRecord<'_>) -> FunctionRow {
+    FunctionRow { time: entered.map(|at| at.as_nanos() as u64), program: program.to_owned(), name: name.to_owned() }
 }
 
 fn summary(record: &Record) -> WorldRecord {

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use anyhow::Result;
 use grudge_nodes::command::NodeArgs;
 use grudge_nodes::replica::{ClientId, NodeId, Time};
-use grudge_nodes::runtime::sim::{self, Activity, ActivityKind, Death, SimOptions};
+use grudge_nodes::runtime::sim::{self, Activity, ActivityKind, Death, SimOptions, ViolationKind};
 use grudge_testbed::cluster::{FailpointStop, NodeEvent, NodeEventKind, Observation};
 use grudge_testbed::console::simulated::contain;
 use grudge_testbed::fault::Standing;
@@ -88,7 +88,8 @@ impl<P: SimReplica> ReplicaWorld<P> {
         };
 
         let options = SimOptions::fast(spec.nodes as u64);
-        let simulator = contain(|| sim::World::with_wall_clocks(spec.seed, configure, options));
+        let mut simulator = contain(|| sim::World::with_wall_clocks(spec.seed, configure, options));
+        simulator.begin_audits(false);
         let names: Vec<String> = simulator.ids().iter().map(NodeId::to_string).collect();
 
         let limits = TimeLimits { operation: spec::to_std(spec.timeout), ttl: spec::to_std(spec.ttl) };
@@ -216,12 +217,26 @@ impl<P: SimReplica> World for ReplicaWorld<P> {
         self.recorder.since = Some(self.simulator.now());
     }
 
+    fn audit_each_step(&mut self) {
+        self.simulator.begin_audits(true);
+    }
+
+    fn await_rest(&mut self, deadline: Time) {
+        // A cluster need not get over a violation.
+        if self.simulator.violations().is_empty() {
+            let _recorded = contain(|| self.simulator.await_rest(deadline));
+        }
+    }
+
     fn has_broken_node(&self) -> bool {
         self.simulator.ids().into_iter().any(|node| self.simulator.death(node) == Some(Death::Broken))
     }
 
     fn inspect(&mut self) -> Inspection {
-        let violations = self.simulator.violations().to_vec();
+        // A failure is named after the harm that a broken invariant has done, if it has done any.
+        let mut violations = self.simulator.violations().to_vec();
+        violations.sort_by_key(|violation| violation.kind == ViolationKind::Audit);
+
         Inspection { judgements: vec![replicas(&violations)], violations, activity: take(&mut self.recorder.kept) }
     }
 }
@@ -252,6 +267,15 @@ impl<P: SimReplica> Membership for ReplicaWorld<P> {
                 None => self.connection = Some(contain(|| simulator.request(asked, request))),
             }
         }
+    }
+
+    fn note_stuck(&mut self, node: usize, standing: Standing) {
+        let change = match standing {
+            Standing::Absent => "remove",
+            Standing::Listed => "add",
+            Standing::Joined => "admit",
+        };
+        self.simulator.note_unfinished(format!("the members do not {change} {} after all other faults", id(node)));
     }
 
     fn disconnect(&mut self) {

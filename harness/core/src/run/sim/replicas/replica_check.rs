@@ -7,6 +7,10 @@ use grudge_workloads::check::CheckRecord;
 use crate::run::runner::check_outcome::CheckOutcome;
 use crate::run::runner::log_signature;
 
+/// The kinds of violations that are told apart by their words. The others name an invariant, which says enough.
+const WORDED: [ViolationKind; 4] =
+    [ViolationKind::Panic, ViolationKind::OwnInvariant, ViolationKind::Audit, ViolationKind::Unfinished];
+
 /// The result for the invariants over all replicas, and each replica's own.
 pub(super) fn replicas(violations: &[Violation]) -> CheckRecord {
     let outcome = match violations {
@@ -17,9 +21,7 @@ pub(super) fn replicas(violations: &[Violation]) -> CheckRecord {
         }
     };
 
-    // The other kinds name an invariant, which says enough.
-    let worded =
-        violations.first().filter(|first| matches!(first.kind, ViolationKind::Panic | ViolationKind::OwnInvariant));
+    let worded = violations.first().filter(|first| WORDED.contains(&first.kind));
     let record = outcome.record_with(CheckId::Replicas, worded.and_then(|first| log_signature::of(&first.what)));
     CheckRecord { moment: violations.first().map(|first| first.at.as_secs_f64()), ..record }
 }

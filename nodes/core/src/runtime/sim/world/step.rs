@@ -142,6 +142,7 @@ impl<R: Replica> World<R> {
         self.sync(at);
         self.schedule_tick(at);
         self.assert_invariants();
+        self.audit_if_due();
     }
 
     /// Queues the outputs of a replica. Writes go to the disk, and outputs that wait for nothing take effect.

@@ -22,7 +22,7 @@ use grudge_workloads::client::etcd::{
 };
 use grudge_workloads::client::{Effect, Reads, RequestError};
 
-use super::{answers, requests};
+use super::{admin, answers, requests};
 use crate::run::sim::replicas::client_io::Received;
 use crate::run::sim::replicas::session::RequestSession;
 
@@ -224,10 +224,22 @@ impl<L: ReplicatedLog> EtcdApi for RequestSession<KvReplica<L>> {
 
     async fn call(&mut self, request: &Request) -> Result<Answer, RequestError> {
         let effect = effect_of(request);
-        let request = requests::unary(request).ok_or_else(|| RequestError::Rejected("unsupported".to_owned()))?;
+        let converted = requests::unary(request).ok_or_else(|| RequestError::Rejected("unsupported".to_owned()))?;
 
-        let response = self.request(effect, request).await?;
-        answers::answer(response).ok_or_else(|| self.bad_reply(effect))
+        let ResponseWithHeader { header, response } = self.request(effect, converted).await?;
+        if matches!(request, Request::Compact(compaction) if compaction.physical) {
+            self.request(effect, KvRequest::Admin(AdminRequest::Purge)).await?;
+        }
+
+        match (request, response) {
+            (Request::Admin(request), KvResponse::Admin(response)) => {
+                let reply = admin::reply(request, response).map_err(|error| request_error(effect, status(error)))?;
+                Ok(Answer { revision: 0, term: 0, reply })
+            }
+            (_, response) => {
+                answers::answer(ResponseWithHeader { header, response }).ok_or_else(|| self.bad_reply(effect))
+            }
+        }
     }
 
     async fn send_to_stream(&mut self, request: &Request) -> Result<(), RequestError> {

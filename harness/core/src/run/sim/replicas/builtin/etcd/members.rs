@@ -36,7 +36,9 @@ impl<L: ReplicatedLog> Administrator<KvReplica<L>> for EtcdAdministrator {
 
         match standing {
             Standing::Absent => member.is_none(),
-            Standing::Listed => known.seats.values().any(|seat| seat.addresses == self.addresses),
+            Standing::Listed => {
+                known.seats.values().any(|seat| seat.addresses == self.addresses && seat.suffrage != Suffrage::Learner)
+            }
             Standing::Joined => {
                 // The leader gives it its vote, which a workload may take away again at once.
                 let is_promoted = member.is_some_and(|id| known.seats[&id].suffrage != Suffrage::Staging);

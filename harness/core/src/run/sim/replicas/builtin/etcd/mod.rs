@@ -1,5 +1,6 @@
 //! The key-value store with etcd's API.
 
+mod admin;
 mod answers;
 mod api;
 mod members;

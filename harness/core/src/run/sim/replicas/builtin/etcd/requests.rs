@@ -28,6 +28,7 @@ pub(super) fn unary(request: &Request) -> Option<replica::KvRequest> {
         Request::LeaseKeepAlive(id) => replica::KvRequest::LeaseKeepAlive { id: *id },
         Request::LeaseTimeToLive(query) => replica::KvRequest::LeaseTimeToLive { id: query.lease, keys: query.keys },
         Request::LeaseList => replica::KvRequest::Leases,
+        Request::Admin(request) => replica::KvRequest::Admin(super::admin::request(request)),
         _ => return None,
     })
 }

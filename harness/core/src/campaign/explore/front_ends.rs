@@ -1,0 +1,113 @@
+//! The rounds in which the search of a built-in replica runs it as a program.
+//!
+//! Its state machine is far cheaper to run, but has neither the code that speaks to clients nor the services that are
+//! built there. Each round is a search of its own, in the folder of the main one.
+
+use std::fmt;
+use std::path::Path;
+use std::time::Duration;
+
+use grudge_reports::first_line;
+use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::names::counted;
+use grudge_testbed::fault::BackendKind;
+use serde::Serialize;
+
+use super::defects::Defect;
+use super::search::Search;
+use super::{Exploration, Mechanism, SearchEnd, SearchRequest};
+use crate::lab::Lab;
+
+/// The first round follows so many runs of the state machines, which find most of their defects in fewer.
+const FIRST_ROUND: u64 = 768;
+/// Each further round follows so many times as many runs, so that few rounds have to measure the programs.
+const GROWTH: u64 = 4;
+/// A round has one run for so many of the state machines.
+const RUNS_PER_RUN: u64 = 48;
+/// No round begins with less time than this, since most of it would go to measurements.
+const MIN_TIME: Duration = Duration::from_secs(15);
+
+/// What has come of all rounds.
+#[derive(Default, Serialize)]
+pub(super) struct FrontEnds {
+    runs: u64,
+    /// The folders of their reports.
+    rounds: Vec<String>,
+    /// The reason why the last one could not be made.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    obstacle: Option<String>,
+    #[serde(skip)]
+    pub(super) defects: Vec<Defect>,
+}
+
+impl FrontEnds {
+    /// Runs a search to its end, and interrupts it for rounds if it has any.
+    pub(super) fn interleave(
+        settings: &Exploration<'_>,
+        search: &mut Search<'_>,
+        lab: &mut Lab,
+        folder: &Path,
+    ) -> Result<Option<FrontEnds>, Failure> {
+        let Some(request) = settings.as_programs.filter(|_| !settings.without.contains(&Mechanism::FrontEnds)) else {
+            return search.run(lab, u64::MAX).map(|()| None);
+        };
+
+        let mut all = FrontEnds::default();
+        let mut runs = FIRST_ROUND;
+
+        // The programs would show a defect of the state machines once more, and at a far higher cost.
+        while all.defects.is_empty() && all.obstacle.is_none() && settings.runs.is_none_or(|limit| runs < limit) {
+            search.run(lab, runs)?;
+            if !search.discoveries.is_empty() || !search.budget.fits(MIN_TIME) {
+                break;
+            }
+
+            let mut request = SearchRequest { is_of_front_ends: true, ..request.clone() };
+            request.base.seed = search.planner.next_seed();
+
+            let round = Exploration {
+                backend: BackendKind::Programs,
+                as_programs: None,
+                merge: &[],
+                budget: search.budget.left(),
+                runs: Some(runs / RUNS_PER_RUN),
+                // The state machines crash at every step, and few runs would be left for leads.
+                without: &[settings.without, &[Mechanism::CrashPoints, Mechanism::Variations, Mechanism::Feedback]]
+                    .concat(),
+                fresh: false,
+                store: folder,
+                ..*settings
+            };
+            all.add(round.run(request));
+            runs *= GROWTH;
+        }
+
+        if all.defects.is_empty() || !settings.until_failure {
+            search.run(lab, u64::MAX)?;
+        }
+        Ok(Some(all))
+    }
+
+    /// Adds a round. A machine that cannot simulate programs still gets the result of the state machines.
+    fn add(&mut self, round: Result<SearchEnd, Failure>) {
+        match round {
+            Ok(SearchEnd::Report(report)) => {
+                self.runs += report.coverage.drawn_runs();
+                self.rounds.push(report.folder);
+                self.defects.extend(report.defects);
+            }
+            Ok(SearchEnd::Obstacle { reason, .. }) => self.obstacle = Some(reason),
+            Err(failure) => self.obstacle = Some(first_line(&failure.to_string()).to_owned()),
+        }
+    }
+}
+
+impl fmt::Display for FrontEnds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "front ends: {} as programs", counted(self.runs, "run"))?;
+        match &self.obstacle {
+            Some(reason) => write!(f, "; no more could be made: {reason}"),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! Records which functions the programs of nodes enter, without a rebuild.
+//!
+//! Each function begins with a breakpoint, which is removed from all processes once any has reached it. So a function
+//! costs one stop in a whole run: Nagy and Hicks, "Full-speed Fuzzing", 2019. That stop takes no simulated time and draws
+//! no random choice. Only a program that reads its own code, or that blocks SIGTRAP and relies on it, can tell.
+
+mod functions;
+
+use std::fs::{self, File};
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::Path;
+use std::time::Duration;
+
+use nix::libc;
+use object::{Object, ObjectSection};
+
+use crate::halt::Halt;
+use crate::process::{ProcessId, Thread, ThreadId};
+use crate::tracee::{Registers, Stop};
+use crate::world::World;
+use functions::Elf;
+
+/// The instruction `int3`.
+const BREAKPOINT: u8 = 0xcc;
+/// The bytes that a tracer writes at once.
+const WORD: usize = size_of::<usize>();
+/// A larger file is not read, and has no breakpoints.
+const MAX_PROGRAM_BYTES: u64 = 512 << 20;
+
+/// Programs whose functions say nothing about the system that they run or start. A version may follow the name.
+const INTERPRETERS: [&str; 17] = [
+    "python", "pypy", "java", "node", "deno", "bun", "ruby", "perl", "php", "lua", "beam.smp", "dotnet", "bb", "sh",
+    "dash", "bash", "env",
+];
+
+/// The programs that nodes have executed.
+#[derive(Default)]
+pub(crate) struct Coverage {
+    programs: Vec<Program>,
+}
+
+struct Program {
+    file: ProgramFile,
+    /// The addresses that the file gives to its first instruction and to its code.
+    entry: u64,
+    start: u64,
+    /// Its code, with the breakpoints that are left.
+    code: Vec<u8>,
+    /// In the order of their offsets.
+    functions: Vec<Function>,
+}
+
+/// The identity of a program. Each node sees its files on a device of its own.
+#[derive(PartialEq)]
+struct ProgramFile {
+    name: String,
+    length: u64,
+    modified: i64,
+}
+
+struct Function {
+    /// Its place in the code.
+    offset: usize,
+    first_byte: u8,
+    name: String,
+    entered: Option<Duration>,
+}
+
+/// The code of a program in the memory of a process.
+#[derive(Clone, Copy)]
+pub(crate) struct LoadedCode {
+    program: usize,
+    address: u64,
+}
+
+/// What a run has recorded of a function.
+#[derive(Clone, Copy, Debug)]
+pub struct FunctionRecord<'a> {
+    /// The name of its program's file.
+    pub program: &'a str,
+    /// Its symbol, or else its address in that file.
+    pub name: &'a str,
+    /// The time of the history at which a node has first entered it, or zero if that was earlier.
+    pub entered: Option<Duration>,
+}
+
+impl Coverage {
+    /// Returns the index of the program at a path of `/proc`, unless its functions cannot be found.
+    fn program_at(&mut self, link: &Path) -> Option<usize> {
+        let metadata = fs::metadata(link).ok().filter(|metadata| metadata.len() <= MAX_PROGRAM_BYTES)?;
+        let name = fs::read_link(link).ok()?.file_name()?.to_string_lossy().into_owned();
+        if INTERPRETERS.contains(&name.trim_end_matches(|it: char| it.is_ascii_digit() || it == '.')) {
+            return None;
+        }
+
+        let file = ProgramFile { name, length: metadata.len(), modified: metadata.mtime() };
+        if let Some(known) = self.programs.iter().position(|program| program.file == file) {
+            return Some(known);
+        }
+
+        self.programs.push(Program::parse(file, &fs::read(link).ok()?)?);
+        Some(self.programs.len() - 1)
+    }
+}
+
+impl Program {
+    fn parse(file: ProgramFile, bytes: &[u8]) -> Option<Program> {
+        let elf = Elf::parse(bytes).ok()?;
+        let text = elf.section_by_name(".text")?;
+        let start = text.address();
+
+        let mut code = text.data().ok().filter(|code| code.len() >= WORD)?.to_vec();
+        let mut functions = Vec::new();
+        for (address, name) in functions::of(&elf).range(start..start.checked_add(code.len() as u64)?) {
+            let offset = (address - start) as usize;
+            let first_byte = std::mem::replace(&mut code[offset], BREAKPOINT);
+
+            // The program's own breakpoints have to reach it.
+            if first_byte != BREAKPOINT {
+                let name = if name.is_empty() { format!("{address:#x}") } else { String::from_utf8_lossy(name).into() };
+                functions.push(Function { offset, first_byte, name, entered: None });
+            }
+        }
+        Some(Program { file, entry: elf.entry(), start, code, functions })
+    }
+}
+
+impl World {
+    /// Returns the functions of all programs of nodes, if [`Settings::records_functions`](crate::Settings) is set.
+    pub fn functions(&self) -> impl Iterator<Item = FunctionRecord<'_>> {
+        self.coverage.iter().flat_map(|coverage| &coverage.programs).flat_map(|program| {
+            let name = &program.file.name;
+            program.functions.iter().map(|it| FunctionRecord { program: name, name: &it.name, entered: it.entered })
+        })
+    }
+
+    /// Sets the breakpoints in a process that has just executed its program. Returns none if it gets none.
+    pub(crate) fn set_breakpoints(&mut self, id: ProcessId) -> Option<LoadedCode> {
+        let process = &self.processes[&id];
+        let is_node = process.machine.0 < self.clients().0;
+        let coverage = self.coverage.as_mut().filter(|_| is_node)?;
+
+        let folder = Path::new("/proc").join(process.pid.to_string());
+        let index = coverage.program_at(&folder.join("exe"))?;
+        let program = &coverage.programs[index];
+
+        let [_, entry] = process.image.auxiliary.iter().find(|[key, _]| *key == libc::AT_ENTRY)?;
+        let address = program.start.wrapping_add(entry.wrapping_sub(program.entry));
+
+        // Unlike process_vm_writev(2), this file lets a tracer write to memory that is read-only.
+        let memory = File::options().write(true).open(folder.join("mem")).ok()?;
+        memory.write_all_at(&program.code, address).ok()?;
+        Some(LoadedCode { program: index, address })
+    }
+
+    /// Returns true if the running thread has stopped at a breakpoint. It then stands before its function again.
+    pub(crate) fn pass_breakpoint(&mut self, id: ThreadId, stop: Stop) -> Result<bool, Halt> {
+        if stop != Stop::Signal(libc::SIGTRAP) {
+            return Ok(false);
+        }
+
+        let Thread { tracee, process, .. } = *self.thread(id);
+        let now = self.history_time().unwrap_or_default();
+        let Some((loaded, coverage)) = self.process(process).code.zip(self.coverage.as_mut()) else { return Ok(false) };
+
+        let registers = tracee.registers()?;
+        let rip = registers.rip.wrapping_sub(1);
+        let offset = rip.wrapping_sub(loaded.address) as usize;
+
+        let Program { code, functions, .. } = &mut coverage.programs[loaded.program];
+        let Ok(index) = functions.binary_search_by_key(&offset, |function| function.offset) else { return Ok(false) };
+        functions[index].entered.get_or_insert(now);
+        code[offset] = functions[index].first_byte;
+
+        let offset = offset.min(code.len() - WORD);
+        let word = usize::from_ne_bytes(*code[offset..].first_chunk().expect("the code has a word"));
+        tracee.write_code(loaded.address + offset as u64, word)?;
+        tracee.set_registers(&Registers { rip, ..registers })?;
+
+        // A process that cannot be written to now comes to the breakpoint itself.
+        for (_, other) in self.processes.iter().filter(|(other, _)| **other != process) {
+            if let Some(code) = other.code.filter(|code| code.program == loaded.program) {
+                let _ = self.thread(other.threads[0]).tracee.write_code(code.address + offset as u64, word);
+            }
+        }
+        Ok(true)
+    }
+}
