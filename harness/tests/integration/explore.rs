@@ -71,7 +71,8 @@ fn a_fault_begins_at_the_very_operation_that_its_step_waits_for() {
     fs::write(folder.path().join("test.toml"), script).expect("it is written");
     json(folder.path(), "sim test.toml", 0);
 
-    let history = fs::read_to_string(folder.path().join("store/sim-raft-register/latest/history.csv")).expect("a history");
+    let history =
+        fs::read_to_string(folder.path().join("store/sim-raft-register/latest/history.csv")).expect("a history");
     let write = history.lines().filter(|row| row.contains(",ok,write,") && row.contains(",n2")).nth(2);
     let kill = history.lines().find(|row| row.contains("start-kill"));
 
@@ -94,7 +95,7 @@ fn the_explanation_names_the_step_that_has_broken_an_invariant() {
 fn a_long_search_of_a_replica_also_runs_it_as_a_program() {
     let Some(_turn) = binary::turn("simulated programs") else { return };
     let report = json(folder().path(), "explore raft --workload register --seed 1 --runs 800 --time 2s --rate 10", 0);
-    assert_eq!(report["front-ends"]["runs"], 16, "{}", report["front-ends"]);
+    assert_eq!(report["front-ends"]["runs"], 20, "{}", report["front-ends"]);
 }
 
 #[test]

@@ -12,14 +12,13 @@ use super::revisions::Revisions;
 const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 128, 0, 1);
 /// Their port, which is reserved for a service that discards all that it gets.
 const PORT: u16 = 9;
-/// A kind of requests is given up once so many in a row have had no definite answer. The system may well lack it.
-const MAX_UNANSWERED: u32 = 3;
 
 #[derive(Default)]
 pub(super) struct Admin {
     /// The members of the last answer, unless a learner may have been added since.
     members: Vec<Member>,
     additions: u32,
+    /// The requests of each kind that have had no definite answer since its last success.
     unanswered: BTreeMap<&'static str, u32>,
 }
 
@@ -51,8 +50,9 @@ impl Admin {
             (_, None) => self.addition(),
         };
 
-        let is_given_up = self.unanswered.get(request.name()).is_some_and(|count| *count >= MAX_UNANSWERED);
-        if is_given_up { AdminRequest::MemberList } else { request }
+        // The system may lack a kind of requests, and each that fails so costs its client the connection.
+        let unanswered = self.unanswered.get(request.name()).copied().unwrap_or_default();
+        if dice.one_in(2_u32.saturating_pow(unanswered)) { request } else { AdminRequest::MemberList }
     }
 
     fn addition(&mut self) -> AdminRequest {

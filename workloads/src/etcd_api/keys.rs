@@ -27,6 +27,10 @@ const BULK: &str = "~a/bulk/";
 /// The most levels of transactions within a transaction.
 const MAX_NESTING: u32 = 2;
 
+/// One value in so many is large, up to two frames of HTTP/2. Each read of it makes the history longer.
+const LARGE_ONE_IN: u32 = 200;
+const MAX_PADDING: i64 = 32 << 10;
+
 /// What the answers have shown of the keys.
 pub(super) struct Keys {
     names: &'static [&'static str],
@@ -305,7 +309,9 @@ impl KvDraw<'_> {
     /// The letter keeps the order of values from being that of their revisions.
     pub(super) fn new_value(&mut self) -> String {
         self.keys.values += 1;
-        format!("{}{}", self.dice.pick(b"pqrstuvw") as char, self.keys.values)
+
+        let padding = if self.dice.one_in(LARGE_ONE_IN) { self.dice.within(0..=MAX_PADDING) } else { 0 };
+        format!("{}{}{}", self.dice.pick(b"pqrstuvw") as char, self.keys.values, ".".repeat(padding as usize))
     }
 }
 

@@ -21,6 +21,8 @@ struct Stream {
     watches: BTreeMap<WatchId, Watch>,
     /// The highest number that was used. None is used twice, since etcd may still have events for the former watch.
     highest_number: WatchId,
+    /// Set once a watch with a chosen number is canceled. The server would give that number out again.
+    must_choose: bool,
     /// The revision of the last notice of progress.
     progress: Revision,
 }
@@ -46,6 +48,10 @@ impl Streams {
         }
 
         let stream = self.open.entry(worker).or_default();
+        if let Request::WatchCancel(number) = request {
+            stream.must_choose |= stream.watches.get(number).is_some_and(|watch| watch.id != 0);
+        }
+
         let mut requested = request.new_watches().iter();
 
         for notice in notices {
@@ -112,8 +118,7 @@ impl Streams {
             (10, Some(watch)) => Request::WatchCancel(watch),
             (_, Some(watch)) if !has_room => Request::WatchCancel(watch),
             _ => {
-                let unused = stream.highest_number.saturating_add(FIRST_NUMBER);
-                let id = if dice.one_in(3) { unused } else { 0 };
+                let id = stream.next_number(dice.one_in(3));
                 let watch = self.orphans.pop_back().unwrap_or_else(|| draw_watch(keys, revisions, dice));
                 Request::WatchCreate(Watch { id, ..watch })
             }
@@ -122,7 +127,10 @@ impl Streams {
 
     /// Returns the request that gives a worker one more watch.
     pub(super) fn add(&self, worker: Worker, watch: Watch) -> Request {
-        if self.open.contains_key(&worker) { Request::WatchCreate(watch) } else { Request::WatchOpen(vec![watch]) }
+        match self.open.get(&worker) {
+            Some(stream) => Request::WatchCreate(Watch { id: stream.next_number(false), ..watch }),
+            None => Request::WatchOpen(vec![watch]),
+        }
     }
 
     fn watches(&self, worker: Worker) -> impl Iterator<Item = &Watch> {
@@ -131,6 +139,11 @@ impl Streams {
 }
 
 impl Stream {
+    /// Returns an unused number, or 0 to leave the choice to the server.
+    fn next_number(&self, chooses: bool) -> WatchId {
+        if chooses || self.must_choose { self.highest_number.saturating_add(FIRST_NUMBER) } else { 0 }
+    }
+
     fn add(&mut self, number: WatchId, request: &Watch, created_at: Revision) {
         let start = if request.start == 0 { created_at.saturating_add(1) } else { request.start };
         self.watches.insert(number, Watch { start, ..request.clone() });

@@ -4,16 +4,13 @@
 use std::time::Duration;
 
 use grudge_workloads::client::{Asks, Connect, Exchange, Role, transcript};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::node::{Crash, Node};
-use super::roles::roles;
+use super::roles::{pause, roles};
 use super::tail::last_lines;
 use super::{ClusterError, NodeObserver};
 use crate::store::exchanges;
-
-/// Interval between two requests for roles.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Waits until all nodes are ready, as long as none of them crashes.
 pub async fn serving(observer: &NodeObserver, start_timeout: Duration) -> Result<(), ClusterError> {
@@ -49,7 +46,7 @@ pub(super) async fn first_serving(
     connect: &dyn Connect,
     start_timeout: Duration,
 ) -> Result<(), ClusterError> {
-    let deadline = Instant::now() + start_timeout;
+    let began = Instant::now();
     let nodes: Vec<&Node> = observer.nodes().iter().take(count).collect();
 
     loop {
@@ -65,7 +62,7 @@ pub(super) async fn first_serving(
             return Ok(());
         }
 
-        if Instant::now() >= deadline {
+        if began.elapsed() >= start_timeout {
             let answers = nodes.iter().zip(&roles);
             let answers = answers.map(|(node, role)| format!("{}: {}", node.name, describe_role(role, connect)));
 
@@ -80,7 +77,7 @@ pub(super) async fn first_serving(
             });
         }
 
-        sleep(POLL_INTERVAL).await;
+        pause(began).await;
     }
 }
 

@@ -84,7 +84,9 @@ impl Cluster {
 
     /// Injects a fault, and returns as soon as it has acted.
     pub(crate) async fn begin_fault(&self, fault: &Fault, rng: &mut ChaCha8Rng) -> Result<BegunFault, FaultError> {
-        fault.check_backend(BackendKind::Processes).map_err(FaultError::Inapplicable)?;
+        let backend = if simulation::is_inside() { BackendKind::Programs } else { BackendKind::Processes };
+        fault.check_backend(backend).map_err(FaultError::Inapplicable)?;
+
         let leaders = self.look_for_targets(fault).await;
         let leader = one_of(&leaders, rng);
         let decided = Instant::now();

@@ -12,7 +12,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use nix::libc;
-use object::{Object, ObjectSection};
+use object::{Object, ObjectSection, ObjectSymbol};
+use rustc_hash::FxHashSet;
 
 use crate::halt::Halt;
 use crate::process::{ProcessId, Thread, ThreadId};
@@ -28,15 +29,21 @@ const WORD: usize = size_of::<usize>();
 const MAX_PROGRAM_BYTES: u64 = 512 << 20;
 
 /// Programs whose functions say nothing about the system that they run or start. A version may follow the name.
-const INTERPRETERS: [&str; 17] = [
-    "python", "pypy", "java", "node", "deno", "bun", "ruby", "perl", "php", "lua", "beam.smp", "dotnet", "bb", "sh",
-    "dash", "bash", "env",
+const INTERPRETERS: [&str; 16] = [
+    "python", "pypy", "java", "deno", "bun", "ruby", "perl", "php", "lua", "beam.smp", "dotnet", "bb", "sh", "dash",
+    "bash", "env",
 ];
+/// The symbol by which Node.js is known, since its name is a common one for the program of a node.
+const NODE_JS: &str = "_ZN4node5StartEiPPc";
+/// A process that starts during a run is a server if it still works after this time.
+const LIFE_OF_TOOL: Duration = Duration::from_secs(1);
 
 /// The programs that nodes have executed.
 #[derive(Default)]
 pub(crate) struct Coverage {
     programs: Vec<Program>,
+    /// Those that get no breakpoints, and need not be read again.
+    spared: Vec<ProgramFile>,
 }
 
 struct Program {
@@ -48,10 +55,12 @@ struct Program {
     code: Vec<u8>,
     /// In the order of their offsets.
     functions: Vec<Function>,
+    /// Set unless it is a tool of a start script, such as `mkdir`.
+    is_server: bool,
 }
 
 /// The identity of a program. Each node sees its files on a device of its own.
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 struct ProgramFile {
     name: String,
     length: u64,
@@ -71,6 +80,8 @@ struct Function {
 pub(crate) struct LoadedCode {
     program: usize,
     address: u64,
+    /// The time of the history at which it was loaded, unless that was earlier.
+    since: Option<Duration>,
 }
 
 /// What a run has recorded of a function.
@@ -98,37 +109,52 @@ impl Coverage {
             return Some(known);
         }
 
-        self.programs.push(Program::parse(file, &fs::read(link).ok()?)?);
+        if self.spared.contains(&file) {
+            return None;
+        }
+
+        let Some(program) = Program::parse(file.clone(), &fs::read(link).ok()?) else {
+            self.spared.push(file);
+            return None;
+        };
+        self.programs.push(program);
         Some(self.programs.len() - 1)
     }
 }
 
 impl Program {
     fn parse(file: ProgramFile, bytes: &[u8]) -> Option<Program> {
-        let elf = Elf::parse(bytes).ok()?;
+        let elf = Elf::parse(bytes).ok().filter(|elf| elf.dynamic_symbols().all(|it| it.name() != Ok(NODE_JS)))?;
         let text = elf.section_by_name(".text")?;
         let start = text.address();
 
         let mut code = text.data().ok().filter(|code| code.len() >= WORD)?.to_vec();
         let mut functions = Vec::new();
+        let mut names = FxHashSet::default();
+
         for (address, name) in functions::of(&elf).range(start..start.checked_add(code.len() as u64)?) {
             let offset = (address - start) as usize;
             let first_byte = std::mem::replace(&mut code[offset], BREAKPOINT);
 
             // The program's own breakpoints have to reach it.
             if first_byte != BREAKPOINT {
-                let name = if name.is_empty() { format!("{address:#x}") } else { String::from_utf8_lossy(name).into() };
+                let name = match String::from_utf8_lossy(name) {
+                    _ if name.is_empty() => format!("{address:#x}"),
+                    text if names.insert(*name) => text.into(),
+                    text => format!("{text} at {address:#x}"),
+                };
                 functions.push(Function { offset, first_byte, name, entered: None });
             }
         }
-        Some(Program { file, entry: elf.entry(), start, code, functions })
+        Some(Program { file, entry: elf.entry(), start, code, functions, is_server: false })
     }
 }
 
 impl World {
-    /// Returns the functions of all programs of nodes, if [`Settings::records_functions`](crate::Settings) is set.
+    /// Returns the functions of the servers of all nodes, if [`Settings::records_functions`](crate::Settings) is set.
     pub fn functions(&self) -> impl Iterator<Item = FunctionRecord<'_>> {
-        self.coverage.iter().flat_map(|coverage| &coverage.programs).flat_map(|program| {
+        let programs = self.coverage.iter().flat_map(|coverage| &coverage.programs);
+        programs.filter(|program| program.is_server).flat_map(|program| {
             let name = &program.file.name;
             program.functions.iter().map(|it| FunctionRecord { program: name, name: &it.name, entered: it.entered })
         })
@@ -150,7 +176,7 @@ impl World {
         // Unlike process_vm_writev(2), this file lets a tracer write to memory that is read-only.
         let memory = File::options().write(true).open(folder.join("mem")).ok()?;
         memory.write_all_at(&program.code, address).ok()?;
-        Some(LoadedCode { program: index, address })
+        Some(LoadedCode { program: index, address, since: self.history_time() })
     }
 
     /// Returns true if the running thread has stopped at a breakpoint. It then stands before its function again.
@@ -160,16 +186,17 @@ impl World {
         }
 
         let Thread { tracee, process, .. } = *self.thread(id);
-        let now = self.history_time().unwrap_or_default();
+        let now = self.history_time();
         let Some((loaded, coverage)) = self.process(process).code.zip(self.coverage.as_mut()) else { return Ok(false) };
 
         let registers = tracee.registers()?;
         let rip = registers.rip.wrapping_sub(1);
         let offset = rip.wrapping_sub(loaded.address) as usize;
 
-        let Program { code, functions, .. } = &mut coverage.programs[loaded.program];
+        let Program { code, functions, is_server, .. } = &mut coverage.programs[loaded.program];
         let Ok(index) = functions.binary_search_by_key(&offset, |function| function.offset) else { return Ok(false) };
-        functions[index].entered.get_or_insert(now);
+        functions[index].entered.get_or_insert(now.unwrap_or_default());
+        *is_server |= now > loaded.since.map(|since| since + LIFE_OF_TOOL);
         code[offset] = functions[index].first_byte;
 
         let offset = offset.min(code.len() - WORD);

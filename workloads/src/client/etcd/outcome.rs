@@ -28,6 +28,8 @@ const SERVER: &str = "etcdserver: ";
 /// Message of a member with a full database, before it applies a request or afterwards.
 const NO_SPACE: &str = "mvcc: database space exceeded";
 
+/// Message of a member that does not propose a change of members, since it has not heard all others for long enough.
+const UNHEALTHY: &str = "unhealthy cluster";
 /// The refusals of the service Election, which have neither that prefix nor a code of their own.
 const OF_ELECTIONS: [&str; 2] = ["election: not leader", "election: no leader"];
 
@@ -62,7 +64,7 @@ fn refuses(code: Code, message: &str) -> bool {
         // A member may find its database full only after it has applied the request.
         Code::ResourceExhausted => message != NO_SPACE,
         // After a timeout or a change of the leader, the proposal may still be committed.
-        Code::Unavailable => message == NO_LEADER,
+        Code::Unavailable => message == NO_LEADER || message == UNHEALTHY,
         _ => false,
     }
 }
@@ -81,6 +83,7 @@ mod tests {
     fn a_refusal_is_definite_for_reads_and_writes() {
         let refusals = [
             (Code::Unavailable, "etcdserver: no leader", "no-leader"),
+            (Code::Unavailable, "etcdserver: unhealthy cluster", "unhealthy-cluster"),
             (Code::NotFound, "etcdserver: requested lease not found", LEASE_NOT_FOUND),
             (Code::InvalidArgument, "etcdserver: key is not provided", "key-is-not-provided"),
             (Code::InvalidArgument, "etcdserver: request is too large", "request-is-too-large"),

@@ -107,6 +107,12 @@ impl<'c> Cursor<'c> {
             return Some(Finding::new(Anomaly::RepeatedEvent, call, expected).beside([self.creation]));
         }
 
+        // The event of another watch says nothing about those that this one is still owed.
+        if !changes.iter().any(|change| self.wants(change)) {
+            let expected = format!("{} has asked for none of these", self.name());
+            return Some(Finding::new(Anomaly::WrongEvent, call, expected).beside([self.creation]));
+        }
+
         if let Some(skipped) = self.first_owed(revision.saturating_sub(1), known) {
             return Some(self.overdue(Anomaly::MissingEvent, skipped, call, circumstances));
         }

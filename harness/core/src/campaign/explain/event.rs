@@ -47,19 +47,23 @@ pub(super) fn describe(run: &Course, at: Duration) -> String {
         .map(|(recorded, fault)| beginning(recorded, fault, before_faults))
         .chain(ended.map(|(recorded, _)| format!("the fault `{}` ended", recorded.drawn)))
         .collect();
-    if faults.is_empty() { describe_step(run, at) } else { faults.join(", and ") }
+    if faults.is_empty() { describe_step(run, at, None) } else { faults.join(", and ") }
 }
 
-/// Says which step a node has taken at this time.
-pub(super) fn describe_step(run: &Course, at: Duration) -> String {
+/// Says which step a node has taken at this time. If several have, the suspect comes first.
+pub(super) fn describe_step(run: &Course, at: Duration, suspect: Option<NodeId>) -> String {
     let past = run.until(at);
-    let Some(Activity { node, .. }) = past.last() else { return "the run began".to_owned() };
+    let of_suspect = past.iter().rev().take_while(|it| it.at == at).find(|it| Some(it.node) == suspect);
+    let Some(Activity { node, .. }) = of_suspect.or(past.last()) else { return "the run began".to_owned() };
     let step = format!("{node}{} {}", role(*node, past, at), listed(last_step(*node, past)));
 
     let is_active =
         |recorded: &RecordedFault| time(recorded.start) < at && recorded.stop.is_none_or(|stop| at < time(stop));
-    let active: Vec<String> =
-        run.injected().filter(|(it, _)| is_active(it)).map(|(it, _)| format!("`{}`", it.drawn)).collect();
+    let active: Vec<String> = run
+        .injected()
+        .filter(|(it, _)| is_active(it))
+        .map(|(it, done)| format!("`{}`", if it.drawn.is_at_trigger() { done } else { &it.drawn }))
+        .collect();
     if active.is_empty() { step } else { format!("{step}, during {}", listed(active)) }
 }
 

@@ -19,6 +19,7 @@ use grudge_testbed::nemesis::schedule::RecordedFault;
 use grudge_testbed::spec::{self, TestSpec};
 
 use super::event::{self, Course};
+use crate::campaign::shrink::node_id;
 use crate::campaign::symptom::Symptom;
 use crate::lab::{Branch, Budget, Job, Lab, Observations, Study};
 
@@ -88,7 +89,12 @@ fn wrong_step(spec: &TestSpec, run: &Course, lab: &mut Lab) -> Result<Option<Wro
     let Some(first) = of_steps.min_by_key(|violation| violation.at) else { return Ok(None) };
 
     let violation = first_line(&first.what).to_owned();
-    Ok(Some(WrongStep { seconds: first.at.as_secs_f64(), event: event::describe_step(run, first.at), violation }))
+    let suspect = violation.split(|it: char| !it.is_alphanumeric()).find_map(node_id);
+    Ok(Some(WrongStep {
+        seconds: first.at.as_secs_f64(),
+        event: event::describe_step(run, first.at, suspect),
+        violation,
+    }))
 }
 
 /// How much the jump of a curve tells, the least first.

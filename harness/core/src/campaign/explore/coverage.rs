@@ -166,7 +166,13 @@ impl Coverage {
         let requests = space.api_workload().and_then(|info| info.whole_api()).unwrap_or_default().into_iter();
 
         Outlook {
-            left_out: space.left_out.iter().cloned().chain(planner.missing_crash_points()).collect(),
+            left_out: space
+                .left_out
+                .iter()
+                .cloned()
+                .chain(planner.missing_crash_points())
+                .chain(planner.missing_functions())
+                .collect(),
             workloads_not_checked: space
                 .workloads
                 .iter()

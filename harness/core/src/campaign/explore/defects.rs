@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use grudge_reports::explanation::{Explanation, Tries};
 use grudge_testbed::console::exit::Failure;
-use grudge_testbed::fault::BackendKind;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::spec::require::Require;
 use grudge_testbed::store;
@@ -206,7 +205,7 @@ impl SmallTest {
         let FinishedRun { folder, results } = small.keep_run(store)?;
         let difference = results.environment.world.and_then(|world| world.difference);
 
-        let has_real_faults = spec.script.iter().all(|step| step.fault.kind().supports(BackendKind::Processes));
+        let has_real_faults = spec.script.iter().all(|step| step.fault.kind().about().on_processes);
         let has_real_counterpart = lab.abilities().simulates_programs() && has_real_faults;
         let real_tries = if has_real_counterpart { real_runs::of(&spec, symptom, lab, budget) } else { None };
 

@@ -1,7 +1,7 @@
 //! The rounds in which the search of a built-in replica runs it as a program.
 //!
-//! Its state machine is far cheaper to run, but has neither the code that speaks to clients nor the services that are
-//! built there. Each round is a search of its own, in the folder of the main one.
+//! Its state machine is far cheaper to run, but lacks the code that speaks to clients, the services that are built
+//! there, and the single calls on files. Each round is a search of its own, in the folder of the main one.
 
 use std::fmt;
 use std::path::Path;
@@ -15,15 +15,16 @@ use serde::Serialize;
 
 use super::defects::Defect;
 use super::search::Search;
-use super::{Exploration, Mechanism, SearchEnd, SearchRequest};
+use super::{Exploration, Mechanism, Progress, SearchEnd, SearchRequest};
 use crate::lab::Lab;
 
 /// The first round follows so many runs of the state machines, which find most of their defects in fewer.
 const FIRST_ROUND: u64 = 768;
-/// Each further round follows so many times as many runs, so that few rounds have to measure the programs.
+/// Each further round follows so many times as many.
 const GROWTH: u64 = 4;
-/// A round has one run for so many of the state machines.
-const RUNS_PER_RUN: u64 = 48;
+/// The runs of the first round, which together cost about as much as those before it. Each further round has twice as
+/// many, so that a long search belongs mostly to the state machines.
+const RUNS_OF_FIRST_ROUND: u64 = 20;
 /// No round begins with less time than this, since most of it would go to measurements.
 const MIN_TIME: Duration = Duration::from_secs(15);
 
@@ -70,10 +71,13 @@ impl FrontEnds {
                 as_programs: None,
                 merge: &[],
                 budget: search.budget.left(),
-                runs: Some(runs / RUNS_PER_RUN),
-                // The state machines crash at every step, and few runs would be left for leads.
-                without: &[settings.without, &[Mechanism::CrashPoints, Mechanism::Variations, Mechanism::Feedback]]
-                    .concat(),
+                runs: Some(RUNS_OF_FIRST_ROUND << all.rounds.len()),
+                // So few runs have to go round the workloads and the calls on files.
+                without: &[settings.without, &[Mechanism::Variations, Mechanism::Feedback]].concat(),
+                on_progress: &|progress| match progress {
+                    Progress::Searching { .. } => {}
+                    finding => (settings.on_progress)(finding),
+                },
                 fresh: false,
                 store: folder,
                 ..*settings

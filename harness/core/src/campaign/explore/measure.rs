@@ -1,14 +1,11 @@
 //! Measures a system before the search: a healthy run, an election, and the restart of a node.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use grudge_linux::disk::FileCall;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
-use grudge_testbed::console::names::value_name;
 use grudge_testbed::fault::{Fault, FaultKind};
 use grudge_testbed::finding::CheckId;
 use grudge_testbed::nemesis::episodes::cues::Cue;
@@ -22,7 +19,7 @@ use super::measurements::{MeasurementLog, Measurements};
 use super::recording::Recording;
 use super::space::SearchSpace;
 use super::timeline::What;
-use super::{Exploration, Mechanism};
+use super::{Exploration, Mechanism, snapshots};
 use crate::campaign::symptom::Symptom;
 use crate::lab::{Budget, Campaign, Job, Lab, Trial};
 use crate::run::runner::caveats::{NO_FAILOVER, Warning};
@@ -42,9 +39,6 @@ const CHEAP_HEALTHY_FACTOR: i32 = 6;
 const DOWNTIME: Duration = Duration::from_millis(2_500);
 /// The time of a run at which its fault begins: after the first operations, and with most of the run still to come.
 const FAULT_BEGINS: Duration = Duration::from_millis(500);
-
-/// Parts of the names that systems give to the files of their snapshots.
-const SNAPSHOT_NAMES: [&str; 5] = ["snap", "dump", "checkpoint", "ckpt", ".rdb"];
 
 /// An election that did not happen while the leader was out.
 #[derive(Clone, Copy, Debug, Serialize)]
@@ -243,7 +237,7 @@ impl<'a> Survey<'a> {
         let mut result = Measurements::default();
         match probe {
             Probe::Healthy => {
-                result.snapshot_every = snapshot_interval(&run);
+                result.snapshot_every = snapshots::interval(&run);
 
                 let shows_files = run.timeline.iter().any(|it| matches!(it.what, What::Cue(Cue::File(..))));
                 if shows_files
@@ -360,38 +354,4 @@ fn election(run: &Recording) -> Option<f64> {
     let fault = run.schedule.faults.first().filter(|fault| fault.error.is_none())?;
     let healed = run.recoveries.first()?.began.filter(|healed| *healed < spec::to_std(run.spec.time))?;
     Some(healed.as_secs_f64() - fault.start)
-}
-
-/// Returns the operations between two snapshots of a healthy node: it says so, or it writes a file that is named like one.
-fn snapshot_interval(run: &Recording) -> Option<u64> {
-    let mut counts: BTreeMap<&Cue, u64> = BTreeMap::new();
-    for happening in run.timeline.iter().filter(|happening| happening.node == 0) {
-        let What::Cue(cue) = &happening.what else { continue };
-        let is_snapshot = match cue {
-            Cue::Point(point) => value_name(point).ends_with("snapshot-taken"),
-            Cue::File(call, file) => is_snapshot_call(*call, file),
-            Cue::Observed(_) => false,
-        };
-        *counts.entry(cue).or_default() += u64::from(is_snapshot);
-    }
-
-    let snapshots = counts.into_values().max()?;
-    run.acknowledged.checked_div(snapshots).filter(|interval| *interval > 0)
-}
-
-/// Returns true if a call puts a snapshot in place. Many systems also replace their metadata, or all data, by a rename.
-fn is_snapshot_call(call: FileCall, file: &str) -> bool {
-    let file = file.to_lowercase();
-    matches!(call, FileCall::Rename | FileCall::Create) && SNAPSHOT_NAMES.iter().any(|name| file.contains(name))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_file_that_is_named_like_a_snapshot_is_one() {
-        let files = ["data/dump.tmp", "data/version-2/snapshot.*", "data/journal.meta", "data/state.json.gz.tmp"];
-        assert_eq!(files.map(|file| is_snapshot_call(FileCall::Rename, file)), [true, true, false, false]);
-    }
 }

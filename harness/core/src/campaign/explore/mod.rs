@@ -33,6 +33,7 @@ mod recovery;
 mod report;
 mod scouts;
 mod search;
+mod snapshots;
 mod space;
 mod summary;
 mod timeline;

@@ -27,6 +27,7 @@ use super::occasions::Sample;
 use super::recording::Essence;
 use super::recovery::Recovery;
 use super::scouts;
+use super::snapshots::SnapshotIntervals;
 use super::space::{LeftOut, SearchSpace};
 use super::tour::{Tour, Visit};
 use super::tour_point::TourFaults;
@@ -44,7 +45,11 @@ const OPERATIONS_OF_PROGRAMS: f64 = 800.0;
 const MIN_RECOVERIES: u32 = 6;
 /// A run of the tour may go on for so many times its estimated length, since calls may come late.
 const MAX_PROLONGATION: i32 = 4;
-/// Every second test is for the tour until all its points have had their turn. After that, so many others come in between.
+/// A crash can lose only what was done just before it, and the next write of a key hides that. At this rate, some twenty
+/// operations fall into the time for which a call is held.
+const MIN_RATE_AT_CRASH_POINTS: f64 = 70.0;
+/// Every second test is for the tour until all its points have had their turn, or every third in a search of front
+/// ends. After that, so many others come in between.
 const TESTS_BETWEEN_LATER_LEGS: u32 = 7;
 /// A script is longer than its run by one in so many parts, since cues may come sooner than estimated.
 const SPARE_SCRIPT_PART: u32 = 4;
@@ -127,6 +132,7 @@ pub(super) struct Plan {
 pub(super) struct Planner {
     pub(super) space: SearchSpace,
     pub(super) log: MeasurementLog,
+    snapshots: SnapshotIntervals,
     pub(super) cues: Cues,
     /// The cues that the clients of each workload have given.
     operations: BTreeMap<String, Vec<Cue>>,
@@ -177,6 +183,7 @@ impl Planner {
 
         Planner {
             prepared,
+            snapshots: SnapshotIntervals::default(),
             operations: BTreeMap::new(),
             feedback: Feedback::default(),
             functions: Functions::default(),
@@ -211,6 +218,19 @@ impl Planner {
         Some(LeftOut { what: vec!["crash points".to_owned()], why: why.to_owned() })
     }
 
+    /// Returns the reason why a search of programs knows no function, unless the user has switched that off.
+    pub(super) fn missing_functions(&self) -> Option<LeftOut> {
+        let why = match self.space.abilities() {
+            _ if !self.uses(Mechanism::Feedback) || !self.functions.is_empty() => return None,
+            Abilities { runs_programs: false, .. } => return None,
+            Abilities { repeats_exactly: false, .. } => "they are seen only in simulation",
+            _ => {
+                "the server is interpreted, or both static and stripped, or its first runs with breakpoints have failed"
+            }
+        };
+        Some(LeftOut { what: vec!["functions".to_owned()], why: why.to_owned() })
+    }
+
     /// Returns false once the programs have turned out to be interpreters, or to fail with breakpoints.
     pub(super) fn records_functions(&self) -> bool {
         let is_early = self.feedback.latest_point().runs < RUNS_WITHOUT_FUNCTIONS;
@@ -219,6 +239,12 @@ impl Planner {
 
     pub(super) fn scale(&self) -> TimeScale {
         self.log.medians().scale(self.space.base())
+    }
+
+    /// Returns the scale of a test, whose parameters may change how often it takes snapshots.
+    fn scale_of(&self, spec: &TestSpec) -> TimeScale {
+        let usual = self.scale();
+        TimeScale { snapshot_every: self.snapshots.of(spec).or(usual.snapshot_every), ..usual }
     }
 
     /// Corrects the system's times by those of a run. Where runs are cheap, enough of them have measured it.
@@ -238,6 +264,7 @@ impl Planner {
         self.learn_cues(&essence.samples);
         self.learn_operations(essence);
         self.learn_sites(essence);
+        self.snapshots.add(&essence.spec, essence.snapshot_every);
 
         // One node decides a quorum soonest in the smallest cluster. Some messages are sent only in a larger one.
         let settings = DrawnTest::settings_of(&essence.spec);
@@ -311,7 +338,10 @@ impl Planner {
             return Plan { spec, visits: Vec::new() };
         }
 
-        let pause = if self.tour.has_open_points() { 1 } else { TESTS_BETWEEN_LATER_LEGS };
+        let pause = match self.tour.has_open_points() {
+            true => 1 + u32::from(self.space.is_of_front_ends()),
+            false => TESTS_BETWEEN_LATER_LEGS,
+        };
         if self.since_tour >= pause
             && let Some(plan) = self.leg_of_tour()
         {
@@ -331,7 +361,7 @@ impl Planner {
         let mut spec = TestSpec { seed: self.next_seed(), record_files, ..settings.to_spec(&self.space) };
 
         let length = self.length(&spec);
-        let palette = self.space.palette(&spec, self.scale(), &self.cues);
+        let palette = self.space.palette(&spec, self.scale_of(&spec), &self.cues);
         let mut visits = Vec::new();
 
         for station in stations {
@@ -342,6 +372,10 @@ impl Planner {
 
             visits.push(self.tour.set_out(station, spec.script.len()..spec.script.len() + episode.len()));
             spec.script.extend(episode);
+        }
+
+        if self.tour.has_calls() && !self.space.is_fixed() {
+            spec.rate = spec.rate.map(|rate| rate.max(MIN_RATE_AT_CRASH_POINTS));
         }
 
         // The run lasts for as long as its script needs. A hold of the whole `time` would not be waited for.
@@ -377,7 +411,11 @@ impl Planner {
             return None;
         }
 
-        let Lead { settings, episode, .. } = self.feedback.choose(|lead| lead.settings.fits(&self.space))?;
+        let space = &self.space;
+        let can_inject = |step: &Step| space.allows(&step.fault) || space.has_in_tour(&step.fault);
+        let fits = |lead: &Lead| lead.settings.fits(space) && lead.episode.iter().all(can_inject);
+
+        let Lead { settings, episode, .. } = self.feedback.choose(fits)?;
         let spec = Some(self.test_with(&settings)).filter(|spec| !detects_failures(spec))?;
 
         Some(self.fill(spec, |palette, rng| match !episode.is_empty() && EPISODE_OF_LEAD.draw(rng) {
@@ -461,8 +499,12 @@ impl Planner {
         let faults = self.swarm();
         let tempo = self.tempo(&spec);
         let operations = self.operations.get(&spec.workload).map_or(&[][..], Vec::as_slice);
-        let palette =
-            Palette { faults: &faults, tempo, operations, ..self.space.palette(&spec, self.scale(), &self.cues) };
+        let palette = Palette {
+            faults: &faults,
+            tempo,
+            operations,
+            ..self.space.palette(&spec, self.scale_of(&spec), &self.cues)
+        };
 
         let time = spec.time.unsigned_abs();
         let mut script = Vec::new();

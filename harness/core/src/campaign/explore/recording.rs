@@ -14,6 +14,7 @@ use grudge_workloads::check::FailureClass;
 use super::behaviour::{Behaviour, Outcomes};
 use super::occasions::{self, Sample, Sighting};
 use super::recovery::{self, Recovery};
+use super::snapshots;
 use super::timeline::{self, Happening};
 use crate::campaign::symptom::{self, Symptom};
 use crate::lab::{Job, Study, Trial};
@@ -58,6 +59,7 @@ pub(super) struct Essence {
     pub(super) excused_outage: Option<String>,
     pub(super) behaviour: Behaviour,
     pub(super) functions: Vec<FunctionRow>,
+    pub(super) snapshot_every: Option<u64>,
     pub(super) samples: Vec<Sample>,
     pub(super) sightings: Vec<Sighting>,
     pub(super) recoveries: Vec<Recovery>,
@@ -115,6 +117,7 @@ impl Recording {
 
     pub(super) fn into_essence(self, scale: TimeScale, cues: &Cues) -> Essence {
         let outage = self.judgements.iter().find(|it| it.finding && it.class == Some(FailureClass::Liveness));
+        let snapshot_every = snapshots::interval(&self);
         let samples = occasions::samples(&self.timeline, scale);
 
         let mut behaviour = Behaviour::of(&self.timeline, self.spec.nodes, self.outcomes, cues);
@@ -132,6 +135,7 @@ impl Recording {
             behaviour,
             sightings: occasions::sightings(&self.timeline, &samples, self.spec.time.unsigned_abs()),
             samples,
+            snapshot_every,
             functions: self.functions,
             recoveries: self.recoveries,
             halt: self.halt,

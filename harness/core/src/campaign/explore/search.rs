@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use grudge_testbed::console::exit::Failure;
+use grudge_testbed::fault::FaultKind;
 use grudge_testbed::spec::TestSpec;
 
 use super::announcer::Announcer;
@@ -124,6 +125,16 @@ impl<'a> Search<'a> {
         Ok(missed)
     }
 
+    /// Leaves preemptions out once a test with them has halted. A thread may spin for ever while another is preempted.
+    fn stop_preempting_after(&mut self, halted: &TestSpec) {
+        let space = &mut self.planner.space;
+        let was_preempted = halted.script.iter().any(|step| step.fault.kind() == FaultKind::Preempt);
+
+        if was_preempted && !space.is_named(FaultKind::Preempt) && space.kinds().len() > 1 {
+            space.remove_faults(&[FaultKind::Preempt], "the simulation could not finish a run with it");
+        }
+    }
+
     fn note_halt(&mut self, reason: &str, may_hide_defect: bool) {
         self.halts += 1;
 
@@ -229,6 +240,7 @@ impl<'a> Campaign for Search<'a> {
         match outcome {
             Ok(essence) => {
                 if let Some(reason) = &essence.halt {
+                    self.stop_preempting_after(&essence.spec);
                     self.note_halt(reason, essence.is_excused);
                 }
                 self.planner.correct_times(&essence.recoveries);

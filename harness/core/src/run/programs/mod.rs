@@ -121,8 +121,6 @@ pub(crate) fn run_with_functions(stop: &Stop, spec: &TestSpec, store: &Path) -> 
         ..order
     }) {
         Ok(run) if !run.results.judgements.iter().any(has_failed) => Ok(run),
-        // Interpreters get no breakpoints.
-        Ok(run) if store::functions::read(run.folder.path()).is_empty() => Ok(run),
         _ => run_until(stop, spec, ExhibitFiles::with_test(spec), store),
     }
 }

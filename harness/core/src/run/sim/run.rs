@@ -232,7 +232,7 @@ impl SimRun {
             }
         }
 
-        self.await_members(time + recovery, generator)?;
+        self.await_members(time + recovery.max(DEFAULT_RECOVERY), generator)?;
         self.await_calls(end, generator)?;
         expect_ready(self.faults.heal_all());
         Ok(())

@@ -19,7 +19,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::cluster::process::NodeProcess;
 use crate::cluster::{Cluster, ClusterState, SharedState, doctor, roles};
@@ -294,12 +294,14 @@ impl Restarter {
     /// Waits until a node leads or follows; a node that cannot be asked serves as soon as it accepts clients.
     async fn serves(&self, node: usize) -> bool {
         let Ok(node) = self.cluster.lock().await.map(|state| state.processes[node].node.clone()) else { return false };
+        let began = Instant::now();
+
         loop {
             let roles = roles::roles(&[&node], self.connect.as_ref()).await;
             if matches!(roles[0], Ok(Role::Leader | Role::Follower | Role::Equal)) {
                 return true;
             }
-            sleep(POLL_INTERVAL).await;
+            roles::pause(began).await;
         }
     }
 

@@ -40,7 +40,7 @@ impl<R: Replica> World<R> {
             Ok(()) => self.audits.due_in = Some(if self.audits.after_each_step { 0 } else { STEPS_PER_AUDIT - 1 }),
             Err(BrokenRule { node, rule }) => {
                 self.audits.due_in = None;
-                self.record_violation(ViolationKind::Audit, format!("{node} breaks the rule that {rule}"));
+                self.record_violation(ViolationKind::Audit, format!("{node}: it does not hold that {rule}"));
             }
         }
     }
@@ -53,7 +53,7 @@ impl<R: Replica> World<R> {
     pub fn await_rest(&mut self, deadline: Time) -> Result<(), Violation> {
         while let Err(BrokenRule { node, rule }) = self.with_cluster(R::audit_at_rest) {
             if self.now >= deadline {
-                self.note_unfinished(format!("{node} breaks the rule that in the end {rule}"));
+                self.note_unfinished(format!("{node}: it does not hold that in the end {rule}"));
                 break;
             }
 

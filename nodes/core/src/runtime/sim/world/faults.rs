@@ -93,6 +93,7 @@ impl<R: Replica> World<R> {
                     pending_failpoint: None,
                 });
                 self.schedule_tick(at);
+                self.audit_if_due();
             }
             Err(panic) => {
                 let what = format!("{node} panicked in recovery: {}", panic_message(&*panic));
