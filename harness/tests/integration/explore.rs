@@ -83,10 +83,11 @@ fn a_fault_begins_at_the_very_operation_that_its_step_waits_for() {
 #[test]
 fn the_explanation_names_the_step_that_has_broken_an_invariant() {
     let folder = folder();
-    json(folder.path(), "sim raft --bug raft-no-fsync --faults power:all --nodes 3 --time 6s --rate 10 --seed 1", 1);
+    let faults = "--faults power --fault-gap 0s..200ms --fault-hold 10ms..200ms";
+    json(folder.path(), &format!("sim raft --bug raft-no-fsync {faults} --nodes 3 --time 3s --rate 30 --seed 39"), 1);
 
     let explanation = json(folder.path(), "explain store/sim-raft-register/latest", 0);
-    assert!(text(&explanation["wrong-step"]["event"]).starts_with('n'), "{explanation}");
+    assert!(text(&explanation["wrong-step"]["event"]).starts_with("n2 started"), "{explanation}");
 }
 
 #[test]

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use anyhow::{Context, anyhow};
 use futures::TryFutureExt as _;
 use grudge_checkers::verdict::Verdict;
-use grudge_linux::simulation;
 use grudge_reports::{Environment, Results, RowResult};
 use grudge_testbed::cluster::Node;
 use grudge_testbed::cluster::client::{ClientConfig, ClientPool, Clients};
@@ -15,7 +14,6 @@ use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::logging;
 use grudge_testbed::console::stop::Stop;
 use grudge_testbed::fault::{BackendKind, FaultKind};
-use grudge_testbed::nemesis::Step;
 use grudge_testbed::spec::exhibit::ExhibitFiles;
 use grudge_testbed::spec::{self, TestSpec};
 use grudge_testbed::store::{self, RunFolder};
@@ -118,11 +116,6 @@ impl PreparedRun {
         let cluster_spec =
             session::cluster_spec(&system, spec.nodes, &spec.bugs, spec.seed, spec.preparations(), &folder);
         let cluster = session::up(deployment.up(cluster_spec, &spec.kinds()), &mut stop).await?;
-
-        // In a simulation, a question costs more than an operation, and waiting costs nothing.
-        if simulation::is_inside() && !spec.script.iter().any(Step::waits_for_leader) {
-            cluster.observer().ask_less_often();
-        }
 
         let reported = if system.release.is_some() { cluster.running_version().await } else { None };
         system.check_version(reported.as_deref())?;

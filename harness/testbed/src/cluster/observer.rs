@@ -88,11 +88,6 @@ impl NodeObserver {
         }
     }
 
-    /// Asks the nodes for their roles less often while one leads. A new leader beside it may then be noticed late.
-    pub fn ask_less_often(&self) {
-        self.poll.relax();
-    }
-
     /// Returns the nodes' latest answers to the question for their roles.
     pub(super) fn follow_roles(&self) -> watch::Receiver<Answers> {
         self.poll.follow(&self.nodes, &self.groups(), &self.connect)

@@ -14,8 +14,8 @@ use super::roles::roles;
 
 /// The pause between two rounds of questions.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// The pause of a [relaxed](RolePoll::relax) poll while a node leads.
-const RELAXED_INTERVAL: Duration = Duration::from_secs(1);
+/// A [relaxed](RolePoll::set_relaxed) poll makes so many of these pauses while a node leads.
+const RELAXED_PAUSES: u32 = 4;
 
 /// The last answer of each node, once it has been asked.
 pub(super) type Answers = Vec<Option<Result<Role, String>>>;
@@ -36,9 +36,9 @@ struct Group {
 }
 
 impl RolePoll {
-    /// Lets it ask less often while a node leads.
-    pub(super) fn relax(&self) {
-        self.is_relaxed.store(true, Ordering::Relaxed);
+    /// Lets it ask less often while a node leads. A new leader beside it may then be noticed late.
+    pub(crate) fn set_relaxed(&self, is_relaxed: bool) {
+        self.is_relaxed.store(is_relaxed, Ordering::Relaxed);
     }
 
     /// Returns the answers of these nodes. `groups` has the indices of those that share a leader.
@@ -75,11 +75,20 @@ impl RolePoll {
 }
 
 impl Group {
+    async fn pause(&self, has_leader: bool) {
+        for _ in 0..RELAXED_PAUSES {
+            sleep(INTERVAL).await;
+            if !has_leader || !self.is_relaxed.load(Ordering::Relaxed) {
+                break;
+            }
+        }
+    }
+
     async fn ask(self, answers: watch::Sender<Answers>) {
         let nodes: Vec<&Node> = self.nodes.iter().collect();
         loop {
             let round = roles(&nodes, self.connect.as_ref()).await;
-            let is_calm = self.is_relaxed.load(Ordering::Relaxed) && round.contains(&Ok(Role::Leader));
+            let has_leader = round.contains(&Ok(Role::Leader));
             answers.send_modify(|answers| {
                 for (index, answer) in self.indices.iter().zip(round) {
                     answers[*index] = Some(answer);
@@ -92,7 +101,7 @@ impl Group {
             }
 
             tokio::select! {
-                () = sleep(if is_calm { RELAXED_INTERVAL } else { INTERVAL }) => {}
+                () = self.pause(has_leader) => {}
                 () = answers.closed() => return,
             }
         }

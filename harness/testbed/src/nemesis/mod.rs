@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use futures::future::poll_immediate;
+use grudge_linux::simulation;
 use grudge_workloads::generator::Overtime;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -183,6 +184,7 @@ impl Nemesis {
             if !matches!(decision, Decision::Act(_)) {
                 self.catch_up(&mut state)?;
                 self.review(&mut state);
+                self.pace_role_requests(&state.executor.scheduler);
             }
 
             match decision {
@@ -202,6 +204,13 @@ impl Nemesis {
 
         state.executor.heal_all().await;
         Ok(state.executor.into_report())
+    }
+
+    /// In a simulation, a request for a role costs more than an operation, so few are made unless a step needs them.
+    fn pace_role_requests(&self, scheduler: &FaultScheduler) {
+        if let Some(observer) = self.cluster.nodes_observer().filter(|_| simulation::is_inside()) {
+            observer.poll.set_relaxed(!scheduler.counts_leaders_soon());
+        }
     }
 
     fn latest_end(&self) -> Instant {

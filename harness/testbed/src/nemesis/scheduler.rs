@@ -184,6 +184,15 @@ impl FaultScheduler {
         matches!(self.entries[step.0].state, StepState::Armed { .. } | StepState::Observing { .. })
     }
 
+    /// Returns true if a step counts changes of leader, or will as soon as one more has begun.
+    pub(crate) fn counts_leaders_soon(&self) -> bool {
+        let open = self.open.iter().map(|step| &self.entries[*step]);
+        let mut counting = open.filter(|it| it.begun.is_none() && matches!(it.step.when, Trigger::Leader { .. }));
+
+        let before = |entry: &ScheduledStep| Some(&self.entries[entry.previous?]);
+        counting.any(|entry| before(entry).and_then(before).is_none_or(|earlier| earlier.begun.is_some()))
+    }
+
     /// Ends the run: no further fault begins, and active ones end.
     pub fn end(&mut self) {
         self.ending = true;

@@ -335,12 +335,6 @@ impl Step {
         self.triggers().any(awaits_leader) || self.fault.needs_leader()
     }
 
-    /// Returns true if it begins or ends at a change of leader.
-    #[must_use]
-    pub fn waits_for_leader(&self) -> bool {
-        self.triggers().any(|trigger| matches!(trigger, Trigger::Leader { .. }))
-    }
-
     /// Returns its trigger, and that of its end.
     pub fn triggers(&self) -> impl Iterator<Item = &Trigger> {
         [&self.when].into_iter().chain(&self.until)

@@ -17,7 +17,26 @@ pub(super) fn of_cluster(members: &[&Raft]) -> Audit {
             member.audit_leader(leadership, members)?;
         }
     }
+    audit_quorums(members)
+}
+
+/// No two members may be able to win with disjoint sets of votes (dissertation §4.1).
+fn audit_quorums(members: &[&Raft]) -> Audit {
+    for (index, one) in members.iter().enumerate() {
+        for other in &members[..index] {
+            let is_safe = majorities_overlap(one.log.rosters.latest(), other.log.rosters.latest())
+                || !one.could_win(members)
+                || !other.could_win(members);
+            ensure(one.id, is_safe, "the quorums of all members that could win an election overlap")?;
+        }
+    }
     Ok(())
+}
+
+fn majorities_overlap(one: &Roster, other: &Roster) -> bool {
+    let majority = |roster: &Roster| roster.voters().count() / 2 + 1;
+    let all_voters = one.voters().count() + other.voters().filter(|(id, _)| !one.is_voter(*id)).count();
+    majority(one) + majority(other) > all_voters
 }
 
 impl Raft {

@@ -33,6 +33,22 @@ impl Zab {
         }
     }
 
+    /// Checks that no delivered transaction depends on who happens to take part in the next election.
+    pub(crate) fn audit_candidacy<'a>(&self, foremost: &Zab, peers: impl Iterator<Item = &'a Zab>) -> Audit {
+        // Peers with other members would first learn the latest ones from each other.
+        let takes_part =
+            |peer: &Zab| !peer.core.abstains() && peer.core.log.latest().version == foremost.configuration().version;
+        if self.core.log.last() >= foremost.delivered() || !takes_part(self) {
+            return Ok(());
+        }
+
+        let supporters = peers.filter(|peer| takes_part(peer) && peer.core.own_vote() <= self.core.own_vote());
+        let supporters: Vec<_> = supporters.map(|peer| peer.core.config.id).collect();
+
+        let could_win = self.core.is_candidate() && self.core.log.latest().is_quorum(|id| supporters.contains(&id));
+        ensure(self.core.config.id, !could_win, "a peer that could win an election has all delivered transactions")
+    }
+
     fn audit_leader(&self, leader: &Leader) -> Audit {
         let rule = |holds, rule| ensure(self.core.config.id, holds, rule);
         let last = self.core.log.last();

@@ -386,7 +386,12 @@ impl Replica for ZkReplica {
 
     fn audit(cluster: &[&ZkReplica]) -> Audit {
         let Some(foremost) = foremost(cluster) else { return Ok(()) };
-        cluster.iter().try_for_each(|replica| replica.zab.audit(foremost).and_then(|()| replica.service.audit()))
+        for replica in cluster {
+            replica.zab.audit(foremost)?;
+            replica.zab.audit_candidacy(foremost, cluster.iter().map(|peer| &peer.zab))?;
+            replica.service.audit()?;
+        }
+        Ok(())
     }
 
     fn audit_at_rest(cluster: &[&ZkReplica]) -> Audit {
