@@ -22,7 +22,7 @@ from pathlib import Path
 import labels
 from build import Build
 from labels import Kind, Label
-from runs import CalmRun, Mutated, Result, Search, mutated
+from runs import NONE, CalmRun, Mutated, Result, Search, mutated
 from sites import Mutant, all_mutants
 
 CHECKOUT = Path(__file__).resolve().parents[3]
@@ -71,12 +71,18 @@ def search(binary: Path, mutants: dict[Mutant, int], options: argparse.Namespace
         with mutated(binary) as grudge:
             outcome = grudge.search(mutants[mutant], [mutant.area.system, *arguments], options.budget)
 
-        if not options.unseen:
-            line = f"{mutant.id} {outcome.result.value} {outcome.seconds:.1f} s [{outcome.finding}] {mutant}"
-            print(line, file=sys.stderr, flush=True)
+        result = f"{outcome.result.value} {outcome.seconds:.1f} s"
+        line = result if options.unseen else f"{mutant.id} {result} [{outcome.finding}] {mutant}"
+        print(line, file=sys.stderr, flush=True)
         return outcome
 
+    def control(system: str) -> None:
+        with mutated(binary) as grudge:
+            outcome = grudge.search(NONE, [system, *arguments], options.budget)
+        assert outcome.result != Result.FOUND, f"the search of {system} fails without a mutant: {outcome.finding}"
+
     with ThreadPoolExecutor(options.jobs) as pool:
+        list(pool.map(control, {mutant.area.system for mutant in mutants}))
         print_table(dict(zip(mutants, pool.map(search_for, mutants), strict=True)))
 
 

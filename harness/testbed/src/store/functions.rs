@@ -15,7 +15,8 @@ pub struct FunctionRow {
     pub name: String,
 }
 
-fn path(folder: &Path) -> PathBuf {
+/// Returns its path in the folder of a run. It exists if that run has had breakpoints.
+pub fn path(folder: &Path) -> PathBuf {
     folder.join(super::WORLD).join("functions.csv")
 }
 

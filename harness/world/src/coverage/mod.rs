@@ -151,6 +151,12 @@ impl Program {
 }
 
 impl World {
+    /// Returns true if any program has got breakpoints.
+    #[must_use]
+    pub fn has_breakpoints(&self) -> bool {
+        self.coverage.as_ref().is_some_and(|coverage| !coverage.programs.is_empty())
+    }
+
     /// Returns the functions of the servers of all nodes, if [`Settings::records_functions`](crate::Settings) is set.
     pub fn functions(&self) -> impl Iterator<Item = FunctionRecord<'_>> {
         let programs = self.coverage.iter().flat_map(|coverage| &coverage.programs);

@@ -107,11 +107,12 @@ impl Outcomes {
                 let outcome = (event.kind == Kind::Info, event.error.as_deref().map(first_words));
                 outcomes.features.insert(Feature::of(("outcome", workload, &event.f, &outcome, fault)));
 
-                // Any operation may time out, whatever its server does.
-                if event.kind != Kind::Info {
-                    outcomes.sites.add((workload, &event.f, outcome), Duration::from_nanos(event.time));
-                }
+                // An error comes from the same code, whichever operation meets it.
+                let at = Duration::from_nanos(event.time);
+                outcomes.sites.add(outcome, at);
+
                 if event.kind == Kind::Ok {
+                    outcomes.sites.add(&event.f, at);
                     outcomes.succeeded.insert(event.f.to_string());
                 }
             }

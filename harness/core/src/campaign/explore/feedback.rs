@@ -1,6 +1,6 @@
 //! Feedback from what the code has reached.
 //!
-//! A site is a function of a program, a cue in one state of its node, or an outcome of an operation. A system has only
+//! A site is a function of a program, a cue in one state of its node, a successful operation or an error. A system has only
 //! so many, so their number flattens, unlike that of [features](super::behaviour). The settings and the episode that have
 //! first reached a site are a lead. Leads to sites that stay rare get further runs, as rare branches do in Lemieux and
 //! Sen, "FairFuzz", 2018.

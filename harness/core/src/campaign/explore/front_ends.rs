@@ -82,7 +82,15 @@ impl FrontEnds {
                 store: folder,
                 ..*settings
             };
+
+            let seconds_before = settings.budget.saturating_sub(round.budget).as_secs_f64();
+            let runs_before = search.coverage.runs + all.runs;
             all.add(round.run(request));
+
+            for sign in all.defects.iter_mut().flat_map(|defect| &mut defect.signs) {
+                sign.seconds += seconds_before;
+                sign.first_run += runs_before;
+            }
             runs *= GROWTH;
         }
 

@@ -407,7 +407,9 @@ impl Planner {
 
     /// Draws a test with the settings of a lead, in which its episode recurs among new ones.
     fn follow_lead(&mut self) -> Option<TestSpec> {
-        if !self.uses(Mechanism::Feedback) || !self.uses(Mechanism::Episodes) || !LEAD.draw(&mut self.rng) {
+        // State machines gain nothing by leads (docs/mutants.md).
+        let has_leads = self.space.abilities().runs_programs && self.uses(Mechanism::Feedback);
+        if !has_leads || !self.uses(Mechanism::Episodes) || !LEAD.draw(&mut self.rng) {
             return None;
         }
 

@@ -121,6 +121,7 @@ pub(crate) fn run_with_functions(stop: &Stop, spec: &TestSpec, store: &Path) -> 
         ..order
     }) {
         Ok(run) if !run.results.judgements.iter().any(has_failed) => Ok(run),
+        Ok(run) if !store::functions::path(run.folder.path()).exists() => Ok(run),
         _ => run_until(stop, spec, ExhibitFiles::with_test(spec), store),
     }
 }

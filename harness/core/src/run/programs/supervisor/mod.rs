@@ -81,7 +81,7 @@ pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
         }
         _ => None,
     };
-    if order.records_functions {
+    if world.has_breakpoints() {
         functions::write(folder, world.functions().map(function_row)).context("cannot write the list of functions")?;
     }
     drop(world);
