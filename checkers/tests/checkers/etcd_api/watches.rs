@@ -52,6 +52,18 @@ fn a_former_pair_is_missing_only_after_a_compaction() {
 }
 
 #[test]
+fn a_canceled_watch_may_lack_former_pairs() {
+    let canceled =
+        watch(json!({ "prev-kv": true }), &[creation("a", 2), creation("b", 3)]).stream("watch-cancel", json!(0), &[]);
+    canceled.stream("watch", Value::Null, &[events(&[deletion("a", 4), deletion("b", 4)])]).compact(4, 4).is("valid");
+}
+
+#[test]
+fn the_event_of_another_key_is_wrong_although_an_earlier_one_is_owed() {
+    watch(json!({ "span": { "key": "a" } }), &[creation("b", 3)]).is("wrong event");
+}
+
+#[test]
 fn progress_does_not_overtake_an_event() {
     let progress =
         |at: i64| watch(json!({}), &[creation("a", 2)]).stream("watch", Value::Null, &[json!({ "progress": at })]);

@@ -23,6 +23,8 @@ pub(super) struct Cursor<'c> {
     /// It is owed nothing before this revision.
     next: Revision,
     waiting: Option<Waiting>,
+    /// Set once its cancellation was sent. etcd then forgets its options, although events may still be queued.
+    pub(super) is_canceled: bool,
 }
 
 /// The wait for the events of the revision `next`.
@@ -35,7 +37,7 @@ struct Waiting {
 impl<'c> Cursor<'c> {
     pub(super) fn new(request: &'c Watch, id: WatchId, created_at: Revision, creation: &'c Call<'c>) -> Cursor<'c> {
         let start = if request.start == 0 { created_at.saturating_add(1) } else { request.start };
-        Cursor { request, id, creation, wanted: start, next: start, waiting: None }
+        Cursor { request, id, creation, wanted: start, next: start, waiting: None, is_canceled: false }
     }
 
     pub(super) fn wanted(&self) -> Revision {
@@ -124,7 +126,7 @@ impl<'c> Cursor<'c> {
 
         // The former pair is gone if the revision before the change is compacted.
         for (owed, change) in owed.iter_mut().zip(changes).filter(|(owed, change)| owed.has_result_of(change)) {
-            if change.before.is_none() && owed.before.take().is_some() {
+            if change.before.is_none() && owed.before.take().is_some() && !self.is_canceled {
                 evidence.compactions.note_at_least(revision, call);
             }
         }

@@ -35,6 +35,7 @@ impl<'c> Stream<'c> {
     ) {
         if let Request::WatchCancel(watch) = call.request {
             self.cancellations.insert(watch);
+            self.watches.entry(watch).and_modify(|cursor| cursor.is_canceled = true);
         }
 
         let mut requested = call.request.new_watches().iter();
