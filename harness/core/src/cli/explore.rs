@@ -15,7 +15,7 @@ use jiff::SignedDuration;
 
 use super::heading;
 use super::spec_args::SpecArgs;
-use crate::campaign::explore::{Exploration, Mechanism, Progress, SearchEnd, SearchReport, SearchRequest};
+use crate::campaign::explore::{AsPrograms, Exploration, Mechanism, Progress, SearchEnd, SearchReport, SearchRequest};
 use crate::campaign::suite::shard::Shard;
 use crate::run::{programs, sim};
 
@@ -100,7 +100,7 @@ pub(super) fn parse_budget(text: &str) -> Result<SignedDuration, String> {
 
 pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
     let on_processes = args.spec.search_request(BackendKind::Processes)?;
-    let as_programs = on_processes.clone();
+    let as_programs = AsPrograms { backend: BackendKind::Programs, request: on_processes.clone() };
     let (backend, request) = if args.programs {
         programs::check_built()?;
         (BackendKind::Programs, on_processes)

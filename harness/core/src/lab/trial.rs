@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Context;
 use grudge_checkers::history::History;
 use grudge_checkers::verdict::Verdict;
-use grudge_nodes::runtime::sim::{Activity, Violation};
+use grudge_nodes::runtime::sim::{Activity, Violation, ViolationKind};
 use jiff::Timestamp;
 
 use super::crowding;
@@ -213,13 +213,14 @@ impl Trial {
         }
     }
 
-    /// Returns the invariants that its state machines have broken since its history began, with the times of that.
-    pub(crate) fn violations(&self) -> Vec<Violation> {
-        let Record::InMemory(run) = &self.record else { return Vec::new() };
-        run.violations
-            .iter()
-            .filter_map(|it| Some(Violation { at: it.at.checked_sub(run.start)?, ..it.clone() }))
-            .collect()
+    /// Returns the first invariant that a step of its state machines has broken, on the clock of its history.
+    pub(crate) fn first_broken_invariant(&self) -> Option<Violation> {
+        let Record::InMemory(run) = &self.record else { return None };
+
+        // Work that is never finished shows only at a deadline.
+        let of_steps = run.violations.iter().filter(|violation| violation.kind != ViolationKind::Unfinished);
+        let first = of_steps.min_by_key(|violation| violation.at)?;
+        Some(Violation { at: first.at.checked_sub(run.start)?, ..first.clone() })
     }
 
     /// Returns the functions of its nodes' programs, if the [job](super::Job::study) has asked for them.

@@ -11,7 +11,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use grudge_nodes::runtime::sim::ViolationKind;
 use grudge_reports::explanation::{Curve, Explanation, Jump, Odds, Remedy, Tries, WrongStep};
 use grudge_reports::first_line;
 use grudge_testbed::console::exit::Failure;
@@ -83,10 +82,7 @@ pub(crate) fn of_test(
 fn wrong_step(spec: &TestSpec, run: &Course, lab: &mut Lab) -> Result<Option<WrongStep>, Failure> {
     let study = Study { audits_each_step: true, ..Study::default() };
     let trial = lab.run_one(Job { study, ..Job::from(spec.clone()) })?;
-
-    // Work that is never finished shows only at a deadline.
-    let of_steps = trial.violations().into_iter().filter(|violation| violation.kind != ViolationKind::Unfinished);
-    let Some(first) = of_steps.min_by_key(|violation| violation.at) else { return Ok(None) };
+    let Some(first) = trial.first_broken_invariant() else { return Ok(None) };
 
     let violation = first_line(&first.what).to_owned();
     let suspect = violation.split(|it: char| !it.is_alphanumeric()).find_map(node_id);

@@ -28,6 +28,12 @@ const RUNS_OF_FIRST_ROUND: u64 = 20;
 /// No round begins with less time than this, since most of it would go to measurements.
 const MIN_TIME: Duration = Duration::from_secs(15);
 
+/// The world in which the replicas run as programs, and the request as it holds there.
+pub(crate) struct AsPrograms {
+    pub(crate) backend: BackendKind,
+    pub(crate) request: SearchRequest,
+}
+
 /// What has come of all rounds.
 #[derive(Default, Serialize)]
 pub(super) struct FrontEnds {
@@ -49,7 +55,9 @@ impl FrontEnds {
         lab: &mut Lab,
         folder: &Path,
     ) -> Result<Option<FrontEnds>, Failure> {
-        let Some(request) = settings.as_programs.filter(|_| !settings.without.contains(&Mechanism::FrontEnds)) else {
+        let Some(AsPrograms { backend, request }) =
+            settings.as_programs.filter(|_| !settings.without.contains(&Mechanism::FrontEnds))
+        else {
             return search.run(lab, u64::MAX).map(|()| None);
         };
 
@@ -67,7 +75,7 @@ impl FrontEnds {
             request.base.seed = search.planner.next_seed();
 
             let round = Exploration {
-                backend: BackendKind::Programs,
+                backend: *backend,
                 as_programs: None,
                 merge: &[],
                 budget: search.budget.left(),

@@ -57,6 +57,7 @@ use super::suite::shard::Shard;
 use super::symptom::{MAX_REASON, Symptom};
 use crate::lab::{Budget, Folders, Lab};
 use corpus::Corpus;
+pub(crate) use front_ends::AsPrograms;
 use front_ends::FrontEnds;
 use measure::{MissedElection, Survey};
 pub(crate) use planner::Mechanism;
@@ -82,7 +83,7 @@ pub(crate) struct Exploration<'a> {
     /// The reason why another world was given up for this one.
     pub(crate) obstacle: Option<&'a str>,
     /// The request for the [programs](front_ends) of a system that is searched as state machines.
-    pub(crate) as_programs: Option<&'a SearchRequest>,
+    pub(crate) as_programs: Option<&'a AsPrograms>,
     pub(crate) shard: Option<Shard>,
     /// Further stores, whose corpora it begins with.
     pub(crate) merge: &'a [PathBuf],
