@@ -60,7 +60,7 @@ fn a_canceled_watch_may_lack_former_pairs() {
 
 #[test]
 fn the_event_of_another_key_is_wrong_although_an_earlier_one_is_owed() {
-    watch(json!({ "span": { "key": "a" } }), &[creation("b", 3)]).is("wrong event");
+    three_revisions().watch(json!({ "span": { "key": "a" } }), &[events(&[creation("b", 3)])]).is("wrong event");
 }
 
 #[test]

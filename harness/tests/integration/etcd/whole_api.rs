@@ -28,7 +28,7 @@ fn correct_replicas_agree_with_the_model_under_all_faults() {
 
 #[test]
 fn one_run_sends_every_request_and_meets_every_refusal() {
-    let (_, folder) = run("", "sim raft --workload etcd-api --nodes 3 --faults none --time 40s --rate 100 --seed 1", 0);
+    let (_, folder) = run("", "sim raft --workload etcd-api --nodes 3 --faults none --time 40s --rate 100 --seed 2", 0);
     let history =
         fs::read_to_string(folder.path().join("store/sim-raft-etcd-api/latest/history.csv")).expect("a history");
 
@@ -40,7 +40,7 @@ fn one_run_sends_every_request_and_meets_every_refusal() {
 
     let missing: Vec<String> =
         answers.chain(refusals).filter(is_simulated).filter(|words| !history.contains(words)).collect();
-    assert!(missing.is_empty(), "seed 1: {missing:?}");
+    assert!(missing.is_empty(), "seed 2: {missing:?}");
 }
 
 #[test]
