@@ -2,7 +2,7 @@
 
     explore.py GRUDGE sim      every planted bug in simulation, with each mechanism added in turn
     explore.py GRUDGE real     ten planted bugs on real processes, without failpoints
-    explore.py GRUDGE museum   the rows of the museum that have a script, without it
+    explore.py GRUDGE museum   the rows of the museum that have a script, without it, each on one core
 
 It prints a table in Markdown. Each finished campaign is appended to the file of --results, and is not run again.
 """
@@ -10,9 +10,11 @@ It prints a table in Markdown. Each finished campaign is appended to the file of
 from __future__ import annotations
 
 import argparse
+import functools
 import json
 import math
 import os
+import queue
 import re
 import resource
 import signal
@@ -20,9 +22,11 @@ import statistics
 import subprocess
 import sys
 import tempfile
+import time
 import tomllib
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -55,6 +59,9 @@ BUDGETS = {"sim": 60, "real": 300, "museum": 900}
 
 # A simulated campaign is limited by its processor time. On a busy machine it may take so many times as long.
 SLOWDOWN = 30
+
+# The interval between two looks at the runs that a search has kept.
+POLL_SECONDS = 0.5
 
 
 @dataclass(frozen=True)
@@ -98,7 +105,7 @@ def arguments(campaign: Campaign) -> list[str]:
     common = ["--seed", str(campaign.seed), "--budget", f"{budget}s"]
     common += ["--shrink", "0s", "--fresh", "--json", "--quiet"]
     if campaign.mode == "museum":
-        return [campaign.row, "--until-failure", *common]
+        return [campaign.row, *common]
 
     planted = [systems_by_bug()[campaign.row], "--bug", campaign.row, "--until-failure", *common]
     if campaign.mode == "real":
@@ -108,12 +115,31 @@ def arguments(campaign: Campaign) -> list[str]:
     return [*planted, "--jobs", "1", *(["--without", without] if without else [])]
 
 
-def is_expected(row: str, sign: dict[str, Any]) -> bool:
+def description_of(row: str) -> dict[str, Any]:
+    return tomllib.loads((HARNESS / "museum" / row / "row.toml").read_text())
+
+
+def fails_control(grudge: str, row: str, run: Path) -> bool:
+    """Returns true if the test of a run has the same finding with the row's repair. It then shows another defect."""
+    control = description_of(row)["control"]
+    options = [f"--set={name}={value}" for name, value in control.pop("parameters", {}).items()]
+    options += [f"--{name}={str(value).lower()}" for name, value in control.items()]
+
+    with tempfile.TemporaryDirectory() as store:
+        command = [grudge, "sim" if (run / "world").exists() else "test", str(run / "test.toml"), *options]
+        code = subprocess.run([*command, "--quiet", "--store", store], stdout=subprocess.DEVNULL, check=False).returncode
+        if code not in (0, 1, 2):
+            print(f"the control cannot be run, so the finding does not count: {' '.join(command)}", file=sys.stderr)
+            return True
+
+        return any(is_expected(row, again) for again in Path(store).glob("*/latest"))
+
+
+def is_expected(row: str, run: Path) -> bool:
     """Returns true if a run shows the finding of a row of the museum, with the row's evidence in a log."""
-    described = tomllib.loads((HARNESS / "museum" / row / "row.toml").read_text())
+    described = description_of(row)
     expected = described["expect"] if isinstance(described["expect"], list) else [described["expect"]]
 
-    run = Path(sign["run"])
     checks = json.loads((run / "results.json").read_text())["judgements"]
     names = set()
     for check in (check for check in checks if "witness" in check and not check["finding"]):
@@ -149,33 +175,50 @@ def search(grudge: str, campaign: Campaign, store: str) -> tuple[dict[str, Any] 
     return json.loads(output), processor
 
 
-def measure(grudge: str, campaign: Campaign, keep: str | None) -> Outcome:
-    """Runs a campaign. An old release may have other defects, too: after one of them, it begins anew in the time left."""
-    spent = 0.0
-    runs = 0
-    others = []
+def measure_bug(grudge: str, campaign: Campaign, store: str) -> Outcome:
+    report, processor = search(grudge, campaign, store)
+    if report is None or not report["defects"]:
+        return Outcome(None, report["coverage"]["runs"] if report else 0, "")
 
-    while spent < campaign.budget:
-        rest = replace(campaign, budget=math.ceil(campaign.budget - spent), seed=campaign.seed + 1000 * len(others))
-        with tempfile.TemporaryDirectory() as temporary:
-            report, processor = search(grudge, rest, keep or temporary)
-            if report is None:
+    sign = report["defects"][0]["signs"][0]
+    return Outcome(processor if campaign.mode == "sim" else sign["seconds"], sign["first-run"], symptom_of(sign))
+
+
+def measure_row(grudge: str, campaign: Campaign, store: str) -> Outcome:
+    """Searches until a run that was kept has the row's finding. An old release may show other defects before that."""
+    own_store = Path(store).resolve() / f"{campaign.row}-{campaign.seed}"
+    command = [grudge, "explore", *arguments(campaign), "--store", str(own_store)]
+
+    @functools.cache
+    def is_hit(run: Path) -> bool:
+        return is_expected(campaign.row, run) and not fails_control(grudge, campaign.row, run)
+
+    with tempfile.TemporaryFile() as output, subprocess.Popen(command, stdout=output) as process:
+        while process.poll() is None:
+            if any(is_hit(report.parent) for report in own_store.glob("explore-*/2*/*/2*/report.html")):
+                process.terminate()
                 break
+            time.sleep(POLL_SECONDS)
 
-            signs = [sign for defect in report["defects"] for sign in defect["signs"]]
-            hits = [sign for sign in signs if campaign.mode != "museum" or is_expected(campaign.row, sign)]
+        process.wait()
+        output.seek(0)
+        report = json.load(output)
 
-        if hits:
-            seconds = processor if campaign.mode == "sim" else spent + hits[0]["seconds"]
-            return Outcome(seconds, runs + hits[0]["first-run"], symptom_of(hits[0]))
+    # A world that had to be given up has taken some of the time. The store was made when the first search began.
+    before = max(0.0, datetime.fromisoformat(report["started"]).timestamp() - own_store.stat().st_mtime)
 
-        runs += report["coverage"]["runs"]
-        spent += report["seconds"]
-        if not signs:
-            break
-        others.append(symptom_of(signs[0]))
+    signs = [sign for defect in report["defects"] for sign in defect["signs"]]
+    for sign in sorted(signs, key=lambda sign: sign["seconds"]):
+        seconds = before + sign["seconds"]
+        if is_hit(Path(sign["run"]).resolve()) and seconds <= campaign.budget:
+            return Outcome(seconds, sign["first-run"], symptom_of(sign))
 
-    return Outcome(None, runs, ", ".join(others))
+    return Outcome(None, report["coverage"]["runs"], ", ".join(map(symptom_of, signs)))
+
+
+def measure(grudge: str, campaign: Campaign, keep: str | None) -> Outcome:
+    with tempfile.TemporaryDirectory() as temporary:
+        return (measure_row if campaign.mode == "museum" else measure_bug)(grudge, campaign, keep or temporary)
 
 
 def symptom_of(sign: dict[str, Any]) -> str:
@@ -189,8 +232,8 @@ def median(outcomes: list[Outcome]) -> float:
 def cell(outcomes: list[Outcome]) -> str:
     """Formats the median, with the number of hits unless all campaigns had one."""
     hits = sum(outcome.seconds is not None for outcome in outcomes)
-    time = "–" if math.isinf(median(outcomes)) else f"{median(outcomes):.1f}"
-    return time if hits in (0, len(outcomes)) else f"{time} ({hits} of {len(outcomes)})"
+    text = "–" if math.isinf(median(outcomes)) else f"{median(outcomes):.1f}"
+    return text if hits in (0, len(outcomes)) else f"{text} ({hits} of {len(outcomes)})"
 
 
 def print_table(rows: list[str], columns: list[str], outcomes: dict[Campaign, Outcome]) -> None:
@@ -215,13 +258,18 @@ def print_table(rows: list[str], columns: list[str], outcomes: dict[Campaign, Ou
 def print_explored_rows(outcomes: dict[Campaign, Outcome], seed: int, budget: int) -> None:
     """Prints the campaigns of one seed as the table of `harness/suites/museum.toml`, from which the page gets them."""
     seconds = {campaign.row: outcome.seconds for campaign, outcome in outcomes.items() if campaign.seed == seed}
-    missed = [row for row, time in seconds.items() if time is None]
+    missed = [row for row, took in seconds.items() if took is None]
 
     print(f"\n[museum.explored]\nminutes = {math.ceil(budget / 60)}\nmissed = {json.dumps(missed)}")
     print("\n[museum.explored.found]")
-    for row, time in seconds.items():
-        if time is not None:
-            print(f"{row} = {time:.0f}")
+    for row, took in seconds.items():
+        if took is not None:
+            print(f"{row} = {took:.0f}")
+
+
+def take_core(free: queue.SimpleQueue[int]) -> None:
+    """Binds this thread and its searches to a core. Their time then bounds the processor time of all their nodes."""
+    os.sched_setaffinity(0, {free.get_nowait()})
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -264,7 +312,14 @@ def main() -> None:
         return outcome
 
     # A search on real processes fills the machine by itself.
-    with ThreadPoolExecutor(options.jobs or (os.cpu_count() if options.mode == "sim" else 1)) as pool:
+    cores = sorted(os.sched_getaffinity(0))
+    jobs = options.jobs or (1 if options.mode == "real" else len(cores))
+
+    free: queue.SimpleQueue[int] = queue.SimpleQueue()
+    for job in range(jobs):
+        free.put(cores[job % len(cores)])
+
+    with ThreadPoolExecutor(jobs, initializer=(lambda: take_core(free)) if options.mode == "museum" else None) as pool:
         outcomes = dict(zip(campaigns, pool.map(outcome_of, campaigns), strict=True))
 
     print_table(rows, columns, outcomes)

@@ -41,7 +41,7 @@ AREAS = [
 
 # A change to a test, a check, a planted bug or a report to the harness would be no defect of the replica.
 SPARED_FILES = re.compile(r"(^|/)(tests?|invariants|audit)(/|\.rs$)")
-SPARED_FUNCTIONS = {"check", "audit", "audit_at_rest", "is_index_whole", "fmt", "has_bug"}
+SPARED_FUNCTIONS = {"check", "audit", "audit_at_rest", "audit_step", "is_index_whole", "fmt", "has_bug"}
 SPARED_CODE = re.compile(r"Bug::|Failpoint::|ReplicaEvent::|record_violation|tracing::")
 
 COMPARISONS = {"<": "lt", "<=": "le", ">": "gt", ">=": "ge"}

@@ -17,7 +17,7 @@ pub enum Explanation {
     /// In simulation: its probability over time under each remedy, the more telling curve first.
     Odds {
         curves: Vec<Curve>,
-        /// The first step after which an invariant of the replicas was broken, if any was.
+        /// The step that has most likely gone wrong, if anything points at one.
         #[serde(default, rename = "wrong-step", skip_serializing_if = "Option::is_none")]
         wrong_step: Option<WrongStep>,
     },
@@ -25,12 +25,26 @@ pub enum Explanation {
     Needs { whole: Tries, parts: Vec<Need> },
 }
 
-/// A step of a node that has broken an invariant.
+/// A step of a node that has gone wrong.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct WrongStep {
+    /// It is negative for a step of a cluster that was still starting.
     pub seconds: f64,
     pub event: String,
     pub violation: String,
+    #[serde(default)]
+    pub ground: Ground,
+}
+
+/// The reason for which a step is blamed, the strongest first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Ground {
+    /// It is the first to break an invariant or a rule of the protocol.
+    #[default]
+    Invariant,
+    /// It has given the answer that the counterexample contradicts.
+    Answer,
 }
 
 /// Runs, and those of them that have shown the violation.
@@ -115,8 +129,14 @@ impl Explanation {
 
 impl WrongStep {
     pub(super) fn lines(&self) -> [String; 2] {
-        let WrongStep { seconds, event, violation } = self;
-        [format!("at {seconds:.3} s {event}"), format!("that is the first step to break an invariant: {violation}")]
+        let WrongStep { seconds, event, violation, ground } = self;
+        let verdict = match ground {
+            Ground::Invariant => "that is the first step to break an invariant",
+            Ground::Answer => "that step has given the wrong answer, whose cause may lie earlier",
+        };
+
+        let time = if *seconds < 0.0 { "before the first operation".to_owned() } else { format!("at {seconds:.3} s") };
+        [format!("{time} {event}"), format!("{verdict}: {violation}")]
     }
 }
 

@@ -149,7 +149,7 @@ impl Results {
 
 /// Returns the answer to the observation that began last. It contradicts what had completed by then, while an
 /// operation that began earlier may well end later.
-fn wrong_answer(events: &[Event]) -> Option<&Event> {
+pub fn wrong_answer(events: &[Event]) -> Option<&Event> {
     let beginning = |at: usize| events[..at].iter().rposition(|earlier| earlier.process == events[at].process);
     let answers = (0..events.len()).filter(|at| events[*at].kind == Kind::Ok);
     answers.max_by_key(|at| (!UPDATES.contains(&events[*at].f.as_str()), beginning(*at))).map(|at| &events[at])

@@ -53,7 +53,7 @@ mod triage;
 pub use crash_reason::CrashReason;
 pub use environment::version;
 pub use environment::{Environment, WorldRecord};
-pub use headline::first_line;
+pub use headline::{first_line, wrong_answer};
 pub use receipt::RecordedReceipt;
 pub use row_result::RowResult;
 pub use summary::{Counts, FaultSpan, Latency, Operations};

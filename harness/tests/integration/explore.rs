@@ -59,6 +59,8 @@ fn the_explanation_of_a_stale_read_names_a_step_during_the_partition() {
         "{explanation}"
     );
 
+    assert_eq!(explanation["wrong-step"]["ground"], "answer", "{explanation}");
+
     let page = fs::read_to_string(folder.path().join("store/sim-raft-register/latest/report.html")).expect("a report");
     assert!(page.contains("What had to happen") && page.contains("<polyline"));
 }
@@ -87,7 +89,8 @@ fn the_explanation_names_the_step_that_has_broken_an_invariant() {
     json(folder.path(), &format!("sim raft --bug raft-no-fsync {faults} --nodes 3 --time 3s --rate 30 --seed 39"), 1);
 
     let explanation = json(folder.path(), "explain store/sim-raft-register/latest", 0);
-    assert!(text(&explanation["wrong-step"]["event"]).starts_with("n2 started"), "{explanation}");
+    let step = text(&explanation["wrong-step"]["event"]);
+    assert!(step.contains("sent `AppendReply` and started an fsync"), "{explanation}");
 }
 
 #[test]

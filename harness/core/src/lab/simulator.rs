@@ -14,7 +14,6 @@ use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::logging;
 use grudge_testbed::console::stop::{self, Stop, Stopper};
 use grudge_testbed::fault::BackendKind;
-use grudge_testbed::spec::exhibit::ExhibitFiles;
 
 use super::stores::Stores;
 use super::{Budget, Campaign, Folders, Job, Trial};
@@ -190,10 +189,7 @@ impl Simulator {
 fn run_programs(Job { spec, study, .. }: &Job, stores: &Mutex<Stores>, stop: &Stop) -> Result<Trial, Failure> {
     let began = Instant::now();
     let (store, temporary) = stores.lock().expect("no holder panics").next()?;
-    let run = match study.records_functions {
-        true => programs::run_with_functions(stop, spec, &store)?,
-        false => programs::run_until(stop, spec, ExhibitFiles::with_test(spec), &store)?,
-    };
+    let run = programs::study(stop, spec, *study, &store)?;
 
     // A temporary run gets its report if it is kept.
     let run = if temporary.is_some() { run } else { programs::conclude(run)? };

@@ -213,14 +213,14 @@ impl Trial {
         }
     }
 
-    /// Returns the first invariant that a step of its state machines has broken, on the clock of its history.
-    pub(crate) fn first_broken_invariant(&self) -> Option<Violation> {
+    /// Returns the first invariant that a step of its state machines has broken, and the time at which its history
+    /// began. Both are on the clock of its world.
+    pub(crate) fn first_broken_invariant(&self) -> Option<(Violation, Duration)> {
         let Record::InMemory(run) = &self.record else { return None };
 
         // Work that is never finished shows only at a deadline.
         let of_steps = run.violations.iter().filter(|violation| violation.kind != ViolationKind::Unfinished);
-        let first = of_steps.min_by_key(|violation| violation.at)?;
-        Some(Violation { at: first.at.checked_sub(run.start)?, ..first.clone() })
+        Some((of_steps.min_by_key(|violation| violation.at)?.clone(), run.start))
     }
 
     /// Returns the functions of its nodes' programs, if the [job](super::Job::study) has asked for them.

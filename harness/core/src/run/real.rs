@@ -153,7 +153,7 @@ impl PreparedRun {
             scheduler,
             seed: spec.seed,
             time: spec::to_std(spec.time),
-            recovery: spec::to_std(spec.recovery),
+            recovery: spec.time_to_recover(),
             require: spec.require,
             fail_fast: spec.fail_fast,
             record_files: spec.record_files,

@@ -108,7 +108,7 @@ impl TestSpec {
                 .as_ref()
                 .map(|system| (1..=self.nodes as u64).filter(|id| system.serves_clients(*id)).count()),
             cluster_size: Some(self.nodes),
-            recovery: Some(to_std(self.recovery)),
+            recovery: Some(self.time_to_recover()),
             max_loss: self.max_loss,
             versions: system.as_ref().and_then(|system| system.versions),
             rhythm: self.burst.zip(self.lull).map(|(burst, lull)| Rhythm { burst: to_std(burst), lull: to_std(lull) }),

@@ -445,6 +445,16 @@ impl TestSpec {
         }
     }
 
+    /// Returns the time without progress after which the system has not recovered.
+    ///
+    /// Workers may have to wait for the lease of a dead client, which a new leader has just renewed. So a longer `ttl`
+    /// than usual stretches it.
+    #[must_use]
+    pub fn time_to_recover(&self) -> std::time::Duration {
+        let for_leases = if self.ttl > defaults::ttl() { self.ttl * 2 } else { SignedDuration::ZERO };
+        super::to_std(self.recovery.max(for_leases))
+    }
+
     /// Returns the default test of a system, with the system's default number of nodes if `nodes` is absent.
     #[must_use]
     pub fn usual(system: SystemRef, nodes: Option<usize>, seed: u64, backend: BackendKind) -> TestSpec {

@@ -26,7 +26,6 @@ pub struct FileCallRow {
 
 /// Reads the rows up to the first that is damaged. Most runs have no such file.
 pub fn read(folder: &Path) -> Vec<FileCallRow> {
-    let rows = csv::Reader::from_path(folder.join(FILE_NAME));
-    let rows = rows.into_iter().flat_map(|rows| rows.into_deserialize().map_while(Result::ok));
+    let rows = super::csv_rows(folder.join(FILE_NAME));
     rows.map(|row: FileCallRow| FileCallRow { file: unguard(&row.file).to_owned(), ..row }).collect()
 }

@@ -29,6 +29,5 @@ pub fn write(folder: &Path, mut rows: impl Iterator<Item = FunctionRow>) -> csv:
 
 /// Reads the rows up to the first that is damaged. Only the temporary runs of a search have such a file.
 pub fn read(folder: &Path) -> Vec<FunctionRow> {
-    let rows = csv::Reader::from_path(path(folder));
-    rows.into_iter().flat_map(|rows| rows.into_deserialize().map_while(Result::ok)).collect()
+    super::csv_rows(path(folder)).collect()
 }

@@ -285,6 +285,11 @@ pub fn point_latest(run: &Path) -> std::io::Result<()> {
     fs::rename(&temporary, family.join("latest"))
 }
 
+/// Reads the rows of a CSV file up to the first that is damaged. A file that is missing has none.
+fn csv_rows<T: serde::de::DeserializeOwned>(path: PathBuf) -> impl Iterator<Item = T> {
+    csv::Reader::from_path(path).into_iter().flat_map(|rows| rows.into_deserialize().map_while(Result::ok))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

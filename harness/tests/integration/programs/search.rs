@@ -17,6 +17,12 @@ impl Checkout {
         Some(checkout)
     }
 
+    fn with_journal(mode: &str) -> Option<Checkout> {
+        let checkout = Checkout::new(mode)?;
+        checkout.write("server.py", include_str!("journal.py"));
+        Some(checkout)
+    }
+
     /// Searches with these further options, expects one of these exit codes, and returns the report.
     fn search(&self, options: &str, codes: &[i32]) -> Value {
         let output = command(self.folder.path(), &format!("{SEARCH} {options} --json")).output().expect("it was built");
@@ -44,6 +50,25 @@ fn a_correct_server_is_valid_at_all_its_crash_points() {
     let Some(checkout) = Checkout::with_replacing_server("") else { return };
     let summary = checkout.run(&format!("{SEARCH} --runs 1 --time 15s"), 0);
     assert_has(&summary, "crash points: 6 of 6 tried, at 3 calls on files");
+}
+
+#[test]
+fn a_crash_at_a_call_that_only_an_orderly_stop_makes_is_found() {
+    let Some(checkout) = Checkout::with_journal("compacts in place") else { return };
+    let line = SEARCH.replace("kill", "kill,stop");
+    assert_has(&checkout.run(&format!("{line} --runs 12 --until-failure --shrink 0s"), 1), "lost");
+}
+
+#[test]
+#[ignore = "runs in `make test-long`"]
+fn only_a_server_that_ignores_a_failed_fsync_fails_at_the_errors_of_its_calls() {
+    for (mode, code, text) in
+        [("ignores a failed fsync", 1, "crash"), ("", 0, "disk error when a node is about to fsync")]
+    {
+        let Some(checkout) = Checkout::with_journal(mode) else { return };
+        let line = SEARCH.replace("kill", "power,disk");
+        assert_has(&checkout.run(&format!("{line} --runs 30 --until-failure --shrink 0s --json"), code), text);
+    }
 }
 
 #[test]

@@ -160,6 +160,11 @@ impl ReplicaInvariants {
             return ReplicaInvariant::Order.broken(format!("{node} applies {position:#x} after {last:#x}"));
         }
 
+        // Mostly another node has taken the same step, which was checked then.
+        if self.applied.get(&position).is_some_and(|known| (known.after, known.digest) == (last, digest)) {
+            return Ok(());
+        }
+
         // Positions may have gaps, as zxids do. A gap is wrong only if some node has applied a position in it.
         if let Some((skipped, by)) = self.applied.range(last + 1..position).next() {
             let first = by.first;

@@ -289,6 +289,15 @@ pub trait Replica: Sized + Debug + Send + 'static {
         Ok(())
     }
 
+    /// Checks that the step which has just made these outputs has kept the rules of its protocol. The harm of a
+    /// step that has not may come much later, and only after further faults.
+    ///
+    /// # Errors
+    /// The first rule that it has broken, or that its input shows the sender to have broken.
+    fn audit_step(&self, _outputs: &[Output<Self>], _cluster: &[&Self]) -> Audit {
+        Ok(())
+    }
+
     /// Checks what a cluster must come to when it has neither faults nor requests.
     ///
     /// # Errors

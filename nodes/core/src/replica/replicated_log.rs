@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::replica::address::HostPort;
-use crate::replica::audit::Audit;
+use crate::replica::audit::{Audit, StepOutputs};
 use crate::replica::bugs::Bug;
 use crate::replica::request_id::RequestId;
 use crate::replica::roster::{ChangeRefusal, MemberChange, MemberId, Roster};
@@ -200,6 +200,14 @@ pub trait ReplicatedLog: Debug + Send + Sized + 'static {
     /// # Errors
     /// The first that does not hold.
     fn audit(_members: &[&Self]) -> Audit {
+        Ok(())
+    }
+
+    /// Checks a step, as [`Replica::audit_step`](super::Replica::audit_step) does.
+    ///
+    /// # Errors
+    /// The first rule that it has broken.
+    fn audit_step(&self, _step: &StepOutputs<'_, Self::Message, Self::Record>) -> Audit {
         Ok(())
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 use super::NodeId;
 use super::address::HostPort;
@@ -129,6 +130,11 @@ impl Roster {
     /// Returns the member that a node is.
     #[must_use]
     pub fn member_at(&self, node: NodeId) -> Option<MemberId> {
+        let founder = MemberId::founder(node);
+        if self.seats.get(&founder).is_some_and(|seat| seat.holder.is_some_and(|holder| holder.node == node)) {
+            return Some(founder);
+        }
+
         self.started().find(|(_, holder)| *holder == node).map(|(id, _)| id)
     }
 
@@ -145,7 +151,7 @@ impl Roster {
 
 /// Returns the largest value that a majority of these has reached, unless there are none.
 pub fn reached_by_majority<T: Ord>(values: impl Iterator<Item = T>) -> Option<T> {
-    let mut values: Vec<T> = values.collect();
+    let mut values: SmallVec<[T; 8]> = values.collect();
     values.sort_unstable();
 
     // The lower median and the values after it are a majority.

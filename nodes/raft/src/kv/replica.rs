@@ -582,6 +582,10 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
         cluster.iter().try_for_each(|replica| replica.audit_alone())
     }
 
+    fn audit_step(&self, outputs: &[KvOutput<L>], _: &[&Self]) -> Audit {
+        self.audit_outputs(outputs)
+    }
+
     fn audit_at_rest(cluster: &[&Self]) -> Audit {
         cluster.iter().try_for_each(|replica| replica.audit_idleness(cluster))
     }

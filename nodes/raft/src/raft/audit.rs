@@ -1,10 +1,11 @@
 //! The invariants of Raft that the simulator audits.
 
-use grudge_nodes_core::replica::audit::{Audit, ensure};
+use grudge_nodes_core::replica::audit::{Audit, StepOutputs, ensure};
 use grudge_nodes_core::replica::replicated_log::{Index, ReplicatedLog};
 use grudge_nodes_core::replica::roster::{Roster, Suffrage};
 
 use super::Raft;
+use super::message::{AppendOutcome, MessageBody, RaftMessage, RaftRecord};
 use super::role::{RaftLeader, RoleState};
 
 pub(super) fn of_cluster(members: &[&Raft]) -> Audit {
@@ -87,6 +88,31 @@ impl Raft {
         Ok(())
     }
 
+    /// Checks the rules for servers (Fig. 2), and those for changes of members (dissertation §4.1).
+    pub(super) fn audit_outputs(&self, step: &StepOutputs<'_, RaftMessage, RaftRecord>) -> Audit {
+        let rule = |holds, rule| ensure(self.id, holds, rule);
+        step.audit_order(self.id, vouches_for)?;
+
+        if let Some(RaftRecord::HardState { term, vote }) =
+            step.records.iter().rfind(|it| matches!(it, RaftRecord::HardState { .. }))
+        {
+            rule((*term, *vote) == (self.term, self.vote), "a member writes the term and the vote that it has")?;
+        }
+        if !self.is_leader() {
+            return Ok(());
+        }
+
+        let is_established = self.log.term_at(self.commit) == Some(self.term);
+        rule(is_established || !step.applies(), "a leader commits only by an entry of its own term")?;
+
+        let change = self.log.rosters.latest().version;
+        if step.records.iter().any(|record| matches!(record, RaftRecord::Entry(entry) if entry.at.index == change)) {
+            rule(is_established, "a leader has committed an entry of its term before it changes the members")?;
+            rule(self.log.rosters.at(change - 1).version <= self.commit, "a change of members waits for the last one")?;
+        }
+        Ok(())
+    }
+
     pub(super) fn audit_idleness(&self) -> Audit {
         let rule = |holds, rule| ensure(self.id, holds, rule);
         rule(self.commit == self.log.last().index, "each entry is committed or replaced")?;
@@ -110,6 +136,16 @@ impl Raft {
         let supporters = members.iter().filter(|voter| self.log.last().is_as_up_to_date_as(voter.log.last()));
         let votes = supporters.filter_map(|voter| voter.member()).collect();
         self.may_campaign() && self.log.rosters.latest().is_majority(&votes)
+    }
+}
+
+fn vouches_for(message: &RaftMessage, record: &RaftRecord) -> bool {
+    match (&message.body, record) {
+        (MessageBody::AppendReply { outcome: AppendOutcome::Accepted { matched }, .. }, RaftRecord::Entry(entry)) => {
+            entry.at.index <= *matched
+        }
+        (MessageBody::Vote { .. } | MessageBody::VoteReply { granted: true }, RaftRecord::HardState { .. }) => true,
+        _ => false,
     }
 }
 

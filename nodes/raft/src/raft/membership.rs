@@ -116,7 +116,12 @@ impl Raft {
 
     /// Finds a new member that is due for its vote.
     fn caught_up_member(&self) -> Option<Request> {
+        // Each step asks, and the founders all vote.
         let roster = self.log.rosters.latest();
+        if roster.version == 0 {
+            return None;
+        }
+
         let is_due = |id: &MemberId| roster.seats[id].suffrage == Suffrage::Staging && self.has_caught_up(*id);
 
         roster.seats.keys().copied().find(is_due).map(Request::GiveVote)

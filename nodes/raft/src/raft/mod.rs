@@ -44,7 +44,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use grudge_nodes_core::replica::address::HostPort;
-use grudge_nodes_core::replica::audit::Audit;
+use grudge_nodes_core::replica::audit::{Audit, StepOutputs};
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::failpoint::Failpoint;
 use grudge_nodes_core::replica::replicated_log::{
@@ -352,6 +352,10 @@ impl ReplicatedLog for Raft {
 
     fn audit(members: &[&Raft]) -> Audit {
         audit::of_cluster(members)
+    }
+
+    fn audit_step(&self, step: &StepOutputs<'_, RaftMessage, RaftRecord>) -> Audit {
+        self.audit_outputs(step)
     }
 
     fn audit_at_rest(&self) -> Audit {

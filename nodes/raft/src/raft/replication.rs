@@ -75,10 +75,8 @@ impl Progress {
         }
     }
 
-    /// Returns the messages to send to the follower now.
-    fn next_messages(&mut self, log: &RaftLog, commit: Index, round: u64) -> Vec<MessageBody> {
-        let mut bodies = Vec::new();
-
+    /// Fills an empty list with the messages to send to the follower now.
+    fn next_messages(&mut self, log: &RaftLog, commit: Index, round: u64, bodies: &mut Vec<MessageBody>) {
         // The follower's next entry was compacted away, so it gets the snapshot (§7).
         if self.next <= log.base().index {
             let snapshot = log.snapshot().expect("a log that does not begin at 1 has a snapshot").clone();
@@ -116,7 +114,6 @@ impl Progress {
             self.last_sent = news;
             self.heartbeat_due = false;
         }
-        bodies
     }
 
     /// Records that the follower's log matches up to `matched`.
@@ -284,8 +281,11 @@ impl Raft {
         }
 
         let round = leadership.reads.round;
+        let mut bodies = Vec::new();
+
         for (&to, progress) in &mut leadership.followers {
-            for body in progress.next_messages(log, *commit, round) {
+            progress.next_messages(log, *commit, round, &mut bodies);
+            for body in bodies.drain(..) {
                 output.push_before_write(RaftEffect::Send { to, message: RaftMessage { term: *term, member, body } });
             }
         }

@@ -106,6 +106,11 @@ impl Leader {
     pub(super) fn advance(&mut self, core: &mut PeerCore, now: Time, out: &mut Vec<ZabEffect>) {
         assert!(matches!(self.phase, LeaderPhase::Broadcast(_)), "only an established leader commits");
 
+        // Many acknowledgements come after those of a quorum.
+        if self.committed == core.log.last() {
+            return;
+        }
+
         let Some(committed) = self.durable_at_quorum(core).filter(|zxid| *zxid > self.committed) else { return };
         self.committed = committed;
 

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::roster::reached_by_majority;
 use serde::{Deserialize, Serialize};
 
 use super::Zxid;
@@ -93,11 +94,7 @@ impl Configuration {
 
     /// Returns the highest transaction that a quorum has reached.
     pub(super) fn reached_by_quorum(&self, reached: impl Fn(NodeId) -> Option<Zxid>) -> Option<Zxid> {
-        let by_majority = |members: &Members| {
-            let mut zxids: Vec<Zxid> = members.voters().filter_map(&reached).collect();
-            zxids.sort_unstable_by(|a, b| b.cmp(a));
-            zxids.get(members.majority() - 1).copied()
-        };
+        let by_majority = |members: &Members| reached_by_majority(members.voters().map(&reached))?;
         self.sides().map(by_majority).min()?
     }
 

@@ -325,7 +325,7 @@ impl Follower {
 
     /// Shows the leader that this peer is alive, if it is in sync.
     pub(super) fn ping_leader(&self, out: &mut Vec<ZabEffect>) {
-        if let FollowerPhase::Broadcast(_) = self.phase {
+        if self.is_in_sync() {
             self.endpoint.ping(0, out);
         }
     }

@@ -54,7 +54,9 @@ pub(super) struct LinkEndpoint {
     repeated: u64,
     /// The number of the next packet to take. All below it have been taken.
     received: u64,
-    /// The packets that have arrived and have not been taken, by their numbers.
+    /// That packet, if it has arrived in its turn, as nearly all do.
+    due: Option<Packet>,
+    /// The packets that have arrived before their turn, by their numbers.
     out_of_order: BTreeMap<u64, Packet>,
     reassembly: Reassembly,
     last_heard: Time,
@@ -87,6 +89,7 @@ impl LinkEndpoint {
             lost: 0,
             repeated: 0,
             received: 0,
+            due: None,
             out_of_order: BTreeMap::new(),
             reassembly: Reassembly::default(),
             last_heard: now,
@@ -179,7 +182,11 @@ impl LinkEndpoint {
             && number >= self.received
             && (number == self.received || self.out_of_order.len() < MAX_OUT_OF_ORDER)
         {
-            self.out_of_order.insert(number, packet);
+            if number == self.received && self.out_of_order.is_empty() {
+                self.due = Some(packet);
+            } else {
+                self.out_of_order.insert(number, packet);
+            }
         }
     }
 
@@ -191,7 +198,7 @@ impl LinkEndpoint {
     /// Takes the next packet in order, if it has arrived.
     pub(super) fn next(&mut self) -> Option<Packet> {
         loop {
-            let packet = self.out_of_order.remove(&self.received)?;
+            let packet = self.due.take().or_else(|| self.out_of_order.remove(&self.received))?;
             self.received += 1;
             if let Some(whole) = self.reassembly.push(packet) {
                 return Some(whole);

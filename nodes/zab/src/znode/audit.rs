@@ -39,6 +39,11 @@ impl ZkService {
         Ok(())
     }
 
+    pub(super) fn audit_step(&self) -> Audit {
+        let has_owners = self.state.tree.owners().all(|owner| self.state.sessions.contains_key(&owner));
+        ensure(self.config.zab.id, has_owners, "ephemeral nodes end with their session")
+    }
+
     pub(super) fn audit_at_rest(&self) -> Audit {
         let is_idle = |connection: &ZkConnection| connection.queue.is_empty() && connection.held.is_empty();
         let has_answered = self.tickets.is_empty() && self.connections.values().all(is_idle);

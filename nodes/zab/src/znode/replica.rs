@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use grudge_nodes_core::replica::audit::Audit;
+use grudge_nodes_core::replica::audit::{Audit, StepOutputs};
 use grudge_nodes_core::replica::encoding::digest;
 use grudge_nodes_core::replica::{Input, NodeId, Output, PersistentState, Replica, ReplicaEvent, Time, variant_name};
 use grudge_nodes_core::storage::snapshot::{PIECE_BYTES, Snapshots, TransferEffect, TransferMessage, report_if_due};
@@ -88,6 +88,9 @@ pub struct ZkReplica {
     zab: Zab,
     service: ZkService,
     snapshots: Snapshots<ZkState, zab::ZabMessage>,
+    /// Empty between steps; kept for their capacity.
+    zab_effects: Vec<zab::ZabEffect>,
+    service_effects: Vec<ServiceEffect>,
 }
 
 impl ZkReplica {
@@ -168,12 +171,12 @@ impl ZkReplica {
         // of the transactions.
         let mut queue = VecDeque::from(from_zab);
         loop {
-            let mut effects = Vec::new();
             for effect in from_service.drain(..) {
+                let mut effects = Vec::new();
                 self.perform_service_effect(now, effect, &mut effects, out);
+                queue.extend(effects);
             }
 
-            queue.extend(effects);
             match queue.pop_front() {
                 Some(effect) => self.perform_zab_effect(now, effect, &mut from_service, out),
                 None => break,
@@ -182,6 +185,9 @@ impl ZkReplica {
 
         // Only now has the service applied all that the broadcast has delivered.
         self.compact(now, &mut from_service, out);
+
+        self.zab_effects = queue.into();
+        self.service_effects = from_service;
     }
 
     /// Replaces the log by a snapshot, if one is due.
@@ -333,7 +339,13 @@ impl Replica for ZkReplica {
         let zab = Zab::recover(config.zab.clone(), now, records);
         let stored = zab.snapshot().map(|(zxid, head)| (zxid.0, head));
         let snapshots = Snapshots::recover(config.piece_bytes, stored, pieces);
-        ZkReplica { zab, service: ZkService::new(config, now), snapshots }
+        ZkReplica {
+            zab,
+            service: ZkService::new(config, now),
+            snapshots,
+            zab_effects: Vec::new(),
+            service_effects: Vec::new(),
+        }
     }
 
     /// Lets every reply overtake pending writes: the service sees only transactions that are durable at a quorum.
@@ -342,8 +354,8 @@ impl Replica for ZkReplica {
     }
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Vec<Output<Self>>) {
-        let mut from_zab = Vec::new();
-        let mut from_service = Vec::new();
+        let mut from_zab = std::mem::take(&mut self.zab_effects);
+        let mut from_service = std::mem::take(&mut self.service_effects);
         let mut transfer = None;
 
         match input {
@@ -392,6 +404,14 @@ impl Replica for ZkReplica {
             replica.service.audit()?;
         }
         Ok(())
+    }
+
+    fn audit_step(&self, outputs: &[Output<Self>], cluster: &[&ZkReplica]) -> Audit {
+        let step = StepOutputs::of(outputs, |message| if let ZkMessage::Zab(it) = message { Some(it) } else { None });
+        let peers: Vec<&Zab> = cluster.iter().map(|peer| &peer.zab).collect();
+
+        self.zab.audit_step(&step, &peers)?;
+        self.service.audit_step()
     }
 
     fn audit_at_rest(cluster: &[&ZkReplica]) -> Audit {

@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use grudge_nodes::replica::{NodeId, ReplicaEvent};
 use grudge_nodes::runtime::sim::{Activity, ActivityKind};
+use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::names::value_name;
 use grudge_testbed::fault::{Fault, FaultKind};
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::nemesis::schedule::RecordedFault;
 
 use crate::campaign::shrink::node_id;
+use crate::lab::{Observations, Trial};
 
 /// All that has happened in a run.
 pub(super) struct Course {
@@ -18,7 +20,21 @@ pub(super) struct Course {
 }
 
 impl Course {
-    fn until(&self, at: Duration) -> &[Activity] {
+    /// Takes the steps of a run of state machines. On their clock, its history begins at `start`.
+    pub(super) fn of(trial: &mut Trial, start: Duration) -> Result<Course, Failure> {
+        let Observations::Steps(activity) = trial.take_observations() else {
+            unreachable!("a world that can branch shows every step")
+        };
+
+        let mut schedule = trial.schedule()?;
+        for fault in &mut schedule.faults {
+            fault.start += start.as_secs_f64();
+            fault.stop = fault.stop.map(|stop| stop + start.as_secs_f64());
+        }
+        Ok(Course { activity, schedule })
+    }
+
+    pub(super) fn until(&self, at: Duration) -> &[Activity] {
         &self.activity[..self.activity.partition_point(|activity| activity.at <= at)]
     }
 
@@ -121,7 +137,7 @@ fn deed(kind: &ActivityKind) -> Option<String> {
         ActivityKind::Received { name, from } => format!("received `{name}` from {from}"),
         ActivityKind::Sent { name, .. } => format!("sent `{name}`"),
         ActivityKind::Requested => "handled a request".to_owned(),
-        ActivityKind::Replied => "answered a client".to_owned(),
+        ActivityKind::Replied { .. } => "answered a client".to_owned(),
         ActivityKind::TimedOut => "handled a timeout".to_owned(),
         ActivityKind::SyncBegan => "started an fsync".to_owned(),
         ActivityKind::SyncReturned => "finished an fsync".to_owned(),

@@ -6,6 +6,7 @@
 mod event;
 mod needs;
 pub(super) mod odds;
+mod wrong_step;
 
 use std::path::Path;
 

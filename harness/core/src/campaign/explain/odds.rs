@@ -11,16 +11,15 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use grudge_reports::explanation::{Curve, Explanation, Jump, Odds, Remedy, Tries, WrongStep};
-use grudge_reports::first_line;
+use grudge_reports::explanation::{Curve, Explanation, Jump, Odds, Remedy, Tries};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::nemesis::schedule::RecordedFault;
 use grudge_testbed::spec::{self, TestSpec};
 
 use super::event::{self, Course};
-use crate::campaign::shrink::node_id;
+use super::wrong_step;
 use crate::campaign::symptom::Symptom;
-use crate::lab::{Branch, Budget, Job, Lab, Observations, Study};
+use crate::lab::{Branch, Budget, Job, Lab, Study};
 
 /// The continuations of each moment.
 const CONTINUATIONS: u64 = 12;
@@ -55,10 +54,7 @@ pub(crate) fn of_test(
         return Ok(None);
     }
 
-    let Observations::Steps(activity) = trial.take_observations() else {
-        unreachable!("a world that can branch shows every step")
-    };
-    let run = Course { activity, schedule: trial.schedule()? };
+    let run = Course::of(&mut trial, Duration::ZERO)?;
 
     let of_faults = run.schedule.faults.iter().flat_map(|fault| [Some(fault.start), fault.stop]).flatten();
     let of_nodes = run.activity.iter().map(|activity| activity.at);
@@ -74,23 +70,19 @@ pub(crate) fn of_test(
 
     curves.sort_by_key(|curve| Reverse(Significance::of(curve, spec, &run)));
 
-    let wrong_step = wrong_step(spec, &run, lab)?;
+    // An answer that only shows damage which no restart could have undone any more is not to blame.
+    let damage = curves.iter().find(|curve| Significance::of(curve, spec, &run) == Significance::Damage);
+    let damage = damage.and_then(|curve| curve.jump.as_ref()).filter(|jump| is_steep(jump));
+    let answer = wrong_step::by_answer(&trial, symptom, &run);
+    let answer = answer.filter(|step| damage.is_none_or(|jump| step.seconds <= jump.seconds));
+
+    let wrong_step = wrong_step::by_invariant(spec, lab)?.or(answer);
     Ok((wrong_step.is_some() || !curves.is_empty()).then_some(Explanation::Odds { curves, wrong_step }))
 }
 
-/// Repeats a run with all invariants checked after each step, and returns the first step that breaks one.
-fn wrong_step(spec: &TestSpec, run: &Course, lab: &mut Lab) -> Result<Option<WrongStep>, Failure> {
-    let study = Study { audits_each_step: true, ..Study::default() };
-    let trial = lab.run_one(Job { study, ..Job::from(spec.clone()) })?;
-    let Some(first) = trial.first_broken_invariant() else { return Ok(None) };
-
-    let violation = first_line(&first.what).to_owned();
-    let suspect = violation.split(|it: char| !it.is_alphanumeric()).find_map(node_id);
-    Ok(Some(WrongStep {
-        seconds: first.at.as_secs_f64(),
-        event: event::describe_step(run, first.at, suspect),
-        violation,
-    }))
+/// Returns true if most continuations turn from passing to failing at one event.
+fn is_steep(jump: &Jump) -> bool {
+    u64::from(jump.after.failed - jump.before.failed) > CONTINUATIONS / 2
 }
 
 /// How much the jump of a curve tells, the least first.
@@ -102,18 +94,25 @@ enum Significance {
     Faults,
     /// The damage has reached a disk or a client.
     Damage,
-    /// The last fault that was needed has interrupted a node's work.
-    Interruption,
+    /// A step of a node has decided it, or the fault that has interrupted one.
+    Step,
 }
 
 impl Significance {
     fn of(curve: &Curve, spec: &TestSpec, run: &Course) -> Significance {
-        let Some(at) = curve.jump.as_ref().map(|jump| event::time(jump.seconds)) else { return Significance::None };
+        let Some(jump) = &curve.jump else { return Significance::None };
+        let at = event::time(jump.seconds);
+
+        let faults = &run.schedule.faults;
+        let changes = |fault: &RecordedFault| event::time(fault.start) == at || fault.stop.map(event::time) == Some(at);
         let interrupts = |fault: &RecordedFault| fault.here.is_some() && event::time(fault.start) == at;
 
         match curve.remedy {
-            Remedy::Heal if run.schedule.faults.iter().any(interrupts) => Significance::Interruption,
+            Remedy::Heal if faults.iter().any(interrupts) => Significance::Step,
+            Remedy::Heal if is_steep(jump) && !faults.iter().any(changes) => Significance::Step,
             Remedy::Heal => Significance::Faults,
+            // The test needs a fault, and the restart has served as one.
+            Remedy::Restart if faults.first().is_some_and(|first| at < event::time(first.start)) => Significance::None,
             Remedy::Restart if at < spec::to_std(spec.time) + AFTERMATH => Significance::Damage,
             Remedy::Restart => Significance::None,
         }

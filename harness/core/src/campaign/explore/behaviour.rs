@@ -25,16 +25,6 @@ const BEHIND: u64 = 2;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(super) struct Feature(u32);
 
-/// What the history of a run has shown.
-#[derive(Default)]
-pub(super) struct Outcomes {
-    /// Each outcome of an operation with the kind of the latest fault.
-    features: BTreeSet<Feature>,
-    sites: Sites,
-    /// The names of the operations that have succeeded.
-    succeeded: BTreeSet<String>,
-}
-
 /// A telling cue, with the state of the cluster that it was first seen in.
 pub(super) struct Moment {
     pub(super) feature: Feature,
@@ -91,9 +81,10 @@ impl Feature {
     }
 }
 
-impl Outcomes {
-    pub(super) fn of(workload: &str, history: &History) -> Outcomes {
-        let mut outcomes = Outcomes::default();
+impl Behaviour {
+    /// Returns what a history shows: each outcome of an operation, with the kind of the latest fault.
+    pub(super) fn of_history(workload: &str, history: &History) -> Behaviour {
+        let mut outcomes = Behaviour::default();
         let mut fault = "";
         let mut seen = Vec::new();
 
@@ -119,23 +110,14 @@ impl Outcomes {
         }
         outcomes
     }
-}
-
-impl Behaviour {
-    /// Returns the behaviour of a run with so many nodes. `cues` says which of its cues are telling.
-    pub(super) fn of(timeline: &[Happening], nodes: usize, outcomes: Outcomes, cues: &Cues) -> Behaviour {
-        let Outcomes { features, sites, succeeded } = outcomes;
-        let mut behaviour = Behaviour { features, sites, succeeded, ..Behaviour::default() };
-        behaviour.add_timeline(timeline, nodes, cues);
-        behaviour
-    }
 
     fn add(&mut self, parts: impl Hash) {
         self.features.insert(Feature::of(parts));
     }
 
-    /// Adds the states of the cluster, each cue and fault with the state of its node, and pairs of cues.
-    fn add_timeline(&mut self, timeline: &[Happening], nodes: usize, cues: &Cues) {
+    /// Adds the states of the cluster, each cue and fault with the state of its node, and pairs of cues. `cues` says
+    /// which are telling.
+    pub(super) fn add_timeline(&mut self, timeline: &[Happening], nodes: usize, cues: &Cues) {
         let telling: Vec<&Cue> = cues.all().filter(|cue| cues.is_telling(cue)).collect();
         let mut views = vec![NodeView::default(); nodes];
         let mut last: Option<(usize, &Cue)> = None;

@@ -58,7 +58,7 @@ pub(crate) struct Coverage {
     pub(super) has_excused_run: bool,
     /// The requests of a whole API that have succeeded.
     #[serde(skip)]
-    requests: BTreeSet<String>,
+    pub(super) requests: BTreeSet<String>,
     #[serde(skip)]
     reached: BTreeSet<Cue>,
     /// For each of the last runs, whether it has shown a new feature.
@@ -104,7 +104,7 @@ impl Coverage {
     pub(super) fn add(&mut self, essence: &Essence, is_new: bool) {
         self.runs += 1;
         self.operations += essence.acknowledged;
-        self.cluster_seconds += essence.spec.time.as_secs_f64();
+        self.cluster_seconds += essence.length.as_secs_f64();
 
         self.recent.push_front(is_new);
         self.recent.truncate(RECENT_RUNS);

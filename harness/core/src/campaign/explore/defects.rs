@@ -30,7 +30,7 @@ const PART_LEFT_OVER: u32 = 3;
 #[derive(Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct Defect {
-    /// The ways in which it has shown, the first one first.
+    /// The ways in which it has shown. The small test is that of the first.
     pub(super) signs: Vec<Sign>,
     /// The smallest test that shows it, if one was found in time.
     pub(super) small: Option<SmallTest>,
@@ -81,12 +81,17 @@ pub(super) struct SmallTest {
 
 /// Groups and shrinks the discoveries, within the budget. Files are written to `folder`.
 pub(super) fn of(
-    discoveries: Vec<Discovery>,
+    mut discoveries: Vec<Discovery>,
     settings: &Exploration<'_>,
     lab: &mut Lab,
     folder: &Path,
     budget: Budget,
 ) -> Result<Vec<Defect>, Failure> {
+    // The first sign of a defect gets the small test, which says more if it needs no loss of writes.
+    if lab.abilities().runs_programs {
+        discoveries.sort_by_key(|discovery| discovery.has_lossy_fault);
+    }
+
     let mut defects: Vec<Defect> = Vec::new();
     let count = discoveries.len();
 

@@ -16,6 +16,8 @@ pub(super) struct Discovery {
     pub(super) symptoms: Vec<Symptom>,
     /// All symptoms of the run.
     pub(super) all_symptoms: Vec<Symptom>,
+    /// Set if a fault may have taken writes away. The same symptom without such a fault is another discovery.
+    pub(super) has_lossy_fault: bool,
     pub(super) spec: TestSpec,
     pub(super) schedule: Schedule,
     pub(super) folder: RunFolder,
@@ -39,9 +41,21 @@ impl Discovery {
     ) -> Discovery {
         assert!(!symptoms.is_empty(), "a discovery has something new");
 
+        let has_lossy_fault = essence.has_lossy_fault();
         let Essence { spec, schedule, symptoms: all_symptoms, .. } = essence;
         let moment = run.results.moment();
-        Discovery { symptoms, all_symptoms, spec, schedule, folder: run.folder, moment, number, after, runs: 1 }
+        Discovery {
+            symptoms,
+            all_symptoms,
+            has_lossy_fault,
+            spec,
+            schedule,
+            folder: run.folder,
+            moment,
+            number,
+            after,
+            runs: 1,
+        }
     }
 
     pub(super) fn symptom(&self) -> &Symptom {

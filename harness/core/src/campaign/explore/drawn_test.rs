@@ -108,6 +108,6 @@ impl DrawnTest {
         space.workloads.contains(&self.workload)
             && space.nodes.iter().any(|(nodes, _)| *nodes == self.nodes)
             && self.faults.iter().all(|selector| space.has(selector.kind()))
-            && self.script.iter().all(|step| space.allows(&step.fault) || space.has_in_tour(&step.fault))
+            && space.allows_script(&self.script)
     }
 }

@@ -12,6 +12,7 @@ use std::hash::Hash;
 use std::ops::Range;
 use std::time::Duration;
 
+use grudge_testbed::nemesis::episodes::episode_at;
 use grudge_testbed::nemesis::{Schedule, Step};
 use grudge_testbed::spec::TestSpec;
 use serde::Serialize;
@@ -132,16 +133,6 @@ impl Lead {
     fn wear(&self, counts: &HashMap<Feature, u64>) -> u64 {
         self.uses + self.sites.iter().map(|site| counts[site]).min().expect("a lead has a site")
     }
-}
-
-/// Returns the steps of the last episode that had begun at a time.
-fn episode_at(at: Duration, script: &[Step], schedule: &Schedule) -> Option<Range<usize>> {
-    let opens = |step: &Step| step.calm().is_some();
-    let begun = schedule.faults.partition_point(|fault| fault.start <= at.as_secs_f64());
-
-    let first = script.get(..begun)?.iter().rposition(opens)?;
-    let end = script[begun..].iter().position(opens).map_or(script.len(), |further| begun + further);
-    Some(first..end)
 }
 
 #[cfg(test)]

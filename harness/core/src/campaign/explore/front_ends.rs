@@ -13,6 +13,7 @@ use grudge_testbed::console::names::counted;
 use grudge_testbed::fault::BackendKind;
 use serde::Serialize;
 
+use super::coverage::Coverage;
 use super::defects::Defect;
 use super::search::Search;
 use super::{Exploration, Mechanism, Progress, SearchEnd, SearchRequest};
@@ -43,6 +44,9 @@ pub(super) struct FrontEnds {
     /// The reason why the last one could not be made.
     #[serde(skip_serializing_if = "Option::is_none")]
     obstacle: Option<String>,
+    /// The reason why one of them has proven nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    doubt: Option<&'static str>,
     #[serde(skip)]
     pub(super) defects: Vec<Defect>,
 }
@@ -93,7 +97,7 @@ impl FrontEnds {
 
             let seconds_before = settings.budget.saturating_sub(round.budget).as_secs_f64();
             let runs_before = search.coverage.runs + all.runs;
-            all.add(round.run(request));
+            all.add(round.run(request), &mut search.coverage);
 
             for sign in all.defects.iter_mut().flat_map(|defect| &mut defect.signs) {
                 sign.seconds += seconds_before;
@@ -109,10 +113,12 @@ impl FrontEnds {
     }
 
     /// Adds a round. A machine that cannot simulate programs still gets the result of the state machines.
-    fn add(&mut self, round: Result<SearchEnd, Failure>) {
+    fn add(&mut self, round: Result<SearchEnd, Failure>, coverage: &mut Coverage) {
         match round {
             Ok(SearchEnd::Report(report)) => {
                 self.runs += report.coverage.drawn_runs();
+                self.doubt = self.doubt.or(report.doubt);
+                coverage.requests.extend(report.coverage.requests);
                 self.rounds.push(report.folder);
                 self.defects.extend(report.defects);
             }
@@ -125,6 +131,10 @@ impl FrontEnds {
 impl fmt::Display for FrontEnds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "front ends: {} as programs", counted(self.runs, "run"))?;
+        if let Some(doubt) = self.doubt {
+            write!(f, "; a round has proven nothing, since {doubt}")?;
+        }
+
         match &self.obstacle {
             Some(reason) => write!(f, "; no more could be made: {reason}"),
             None => Ok(()),

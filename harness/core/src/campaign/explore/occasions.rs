@@ -7,9 +7,10 @@ use std::time::Duration;
 use grudge_linux::disk::FileCall;
 use grudge_testbed::cluster::Observation;
 use grudge_testbed::fault::FaultKind;
-use grudge_testbed::nemesis::episodes::TimeScale;
 use grudge_testbed::nemesis::episodes::cues::{Cue, Occasion};
+use grudge_testbed::nemesis::episodes::{Approach, TimeScale};
 
+use super::recording::Recording;
 use super::timeline::{Happening, What};
 use super::tour_point::Place;
 
@@ -31,6 +32,8 @@ pub(super) struct Sighting {
     pub(super) place: Place,
     /// The occasion that most surely leads to it.
     pub(super) occasion: Occasion,
+    /// The faults that have first led to a call, unless it came in a calm cluster.
+    pub(super) approach: Option<Approach>,
     /// Set if several nodes have come to it, or one for longer than a temporary file lasts.
     pub(super) recurs: bool,
     /// The mean time after which a node that comes to it does so again. Calls in quick succession count once.
@@ -45,10 +48,10 @@ struct Tally<'a> {
     nodes: Vec<usize>,
 }
 
-/// Returns the different places in a run of this length, without those that only its first start has come to.
-pub(super) fn sightings(timeline: &[Happening], samples: &[Sample], length: Duration) -> Vec<Sighting> {
+/// Returns the different places in a run, without those that only its first start has come to.
+pub(super) fn sightings(run: &Recording, samples: &[Sample]) -> Vec<Sighting> {
     let mut tallies: BTreeMap<(Option<FileCall>, &str), Tally<'_>> = BTreeMap::new();
-    for happening in timeline.iter().filter(|happening| happening.at >= CALM_BEGINS) {
+    for happening in run.timeline.iter().filter(|happening| happening.at >= CALM_BEGINS) {
         let key = match &happening.what {
             What::Cue(Cue::File(call, file)) => (Some(*call), file.as_str()),
             What::Cue(Cue::Observed(Observation::Sent(kind))) | What::Sent(kind) => (None, kind.as_str()),
@@ -66,11 +69,16 @@ pub(super) fn sightings(timeline: &[Happening], samples: &[Sample], length: Dura
 
     let mut sightings = Vec::new();
     for ((call, name), Tally { first, last, count, nodes }) in tallies {
+        let cue = if let What::Cue(cue) = &first.what { Some(cue) } else { None };
+        let occasion = cue.map_or(Occasion::Calm, |cue| likeliest_occasion(cue, samples));
+        let caused = cue.filter(|_| call.is_some() && occasion != Occasion::Calm);
+
         sightings.push(Sighting {
             place: call.map_or_else(|| Place::Message(name.to_owned()), |call| Place::Call(call, name.to_owned())),
-            occasion: if let What::Cue(cue) = &first.what { likeliest_occasion(cue, samples) } else { Occasion::Calm },
+            occasion,
+            approach: caused.and_then(|cue| Approach::to(cue, &[first.at], &run.spec.script, &run.schedule)),
             recurs: nodes.len() > 1 || last - first.at > LIFE_OF_TEMPORARY_FILE,
-            interval: length * nodes.len() as u32 / count,
+            interval: run.length() * nodes.len() as u32 / count,
         });
     }
     sightings
@@ -85,7 +93,10 @@ fn likeliest_occasion(cue: &Cue, samples: &[Sample]) -> Occasion {
 
     // Of equal shares the last wins. The time after a loss often includes the return of its node.
     let occasions = [Occasion::Loss, Occasion::Action, Occasion::Rejoin, Occasion::Restart, Occasion::Calm];
-    occasions.into_iter().max_by_key(|occasion| percent(*occasion)).expect("there are occasions")
+    let likeliest = occasions.into_iter().max_by_key(|occasion| percent(*occasion));
+
+    // What no sample has may be a late effect of a fault.
+    likeliest.filter(|occasion| percent(*occasion) > 0).unwrap_or(Occasion::Loss)
 }
 
 /// Returns a sample for the time before the first fault, and for the beginning and the end of each fault.

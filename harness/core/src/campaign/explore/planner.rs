@@ -9,7 +9,7 @@ use grudge_testbed::cluster::Observation;
 use grudge_testbed::fault::FaultKind;
 use grudge_testbed::nemesis::episodes::cues::{Cue, Cues, Occasion};
 use grudge_testbed::nemesis::episodes::{self, Palette, Tempo, TimeScale};
-use grudge_testbed::nemesis::{FaultSelector, FaultSet, Step, TimeRange};
+use grudge_testbed::nemesis::{FaultSelector, FaultSet, Step, TimeRange, Trigger};
 use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
 use rand::seq::IndexedRandom;
@@ -43,8 +43,6 @@ const REAL_LENGTHS: [Duration; 2] = [Duration::from_secs(25), Duration::from_sec
 /// Simulated programs cost by their operations, so a run ends after about so many, but not before so many recoveries.
 const OPERATIONS_OF_PROGRAMS: f64 = 800.0;
 const MIN_RECOVERIES: u32 = 6;
-/// A run of the tour may go on for so many times its estimated length, since calls may come late.
-const MAX_PROLONGATION: i32 = 4;
 /// A crash can lose only what was done just before it, and the next write of a key hides that. At this rate, some twenty
 /// operations fall into the time for which a call is held.
 const MIN_RATE_AT_CRASH_POINTS: f64 = 70.0;
@@ -173,10 +171,16 @@ impl Planner {
         let crashes = if has_in_tour(Mechanism::CrashPoints, without) { space.crashes_at_calls() } else { Vec::new() };
         let effects = if has_in_tour(Mechanism::Messages, without) { space.message_effects() } else { Vec::new() };
         let has_quorums = space.system.roles.is_empty() && space.fewest_nodes() >= 3 && space.fewest_nodes() % 2 == 1;
+        let has_errors = !crashes.is_empty() && space.faults.contains(&FaultSelector::Any(FaultKind::Disk));
 
         let mut rng = ChaCha8Rng::seed_from_u64(space.base().seed);
-        let has_scouts = !crashes.is_empty() && !without.contains(&Mechanism::Settings);
-        let mut prepared = if has_scouts { scouts::draw(&space, &mut rng) } else { Vec::new() };
+        let mut prepared = Vec::new();
+        if !crashes.is_empty() {
+            prepared.extend(scouts::of_rare_work(&space, log.medians().scale(space.base()), &mut rng));
+            if !without.contains(&Mechanism::Settings) {
+                prepared.extend(scouts::of_parameters(&space, &mut rng));
+            }
+        }
 
         let failures = corpus.failures.iter().rev().filter(|test| test.fits(&space));
         prepared.extend(failures.map(|test| test.to_spec(&space)));
@@ -187,7 +191,7 @@ impl Planner {
             operations: BTreeMap::new(),
             feedback: Feedback::default(),
             functions: Functions::default(),
-            tour: Tour::new(TourFaults { crashes, has_quorums, effects }, shard, corpus.tour.clone()),
+            tour: Tour::new(TourFaults { crashes, has_errors, has_quorums, effects }, shard, corpus.tour.clone()),
             since_tour: TESTS_BETWEEN_LATER_LEGS,
             shard,
             longest: space.given_time().unwrap_or(longest),
@@ -270,8 +274,10 @@ impl Planner {
         let settings = DrawnTest::settings_of(&essence.spec);
         let smallest = settings.clone().with_nodes(self.space.fewest_nodes());
 
-        for seen in std::mem::take(&mut essence.sightings) {
+        for mut seen in std::mem::take(&mut essence.sightings) {
             if seen.place.is_call() {
+                // Its steps may name nodes that the smallest cluster lacks.
+                seen.approach.take_if(|_| settings != smallest);
                 self.tour.learn(seen, &smallest);
             } else if !detects_failures(&essence.spec) {
                 self.tour.learn(seen, &settings);
@@ -365,8 +371,13 @@ impl Planner {
         let mut visits = Vec::new();
 
         for station in stations {
-            let episode = self.tour.episode(station, palette, &mut self.rng);
-            if !visits.is_empty() && palette.length(&spec.script) + palette.length(&episode) > length {
+            let mut episode = self.tour.episode(station, palette, &mut self.rng);
+            if visits.is_empty() {
+                // A node that has stored nothing yet can lose nothing.
+                if let Trigger::Calm(wait) = &mut episode[0].when {
+                    *wait = Duration::from_secs(palette.scale.recovery().as_secs() + 1).max(*wait);
+                }
+            } else if palette.length(&spec.script) + palette.length(&episode) > length {
                 break;
             }
 
@@ -378,14 +389,8 @@ impl Planner {
             spec.rate = spec.rate.map(|rate| rate.max(MIN_RATE_AT_CRASH_POINTS));
         }
 
-        // The run lasts for as long as its script needs. A hold of the whole `time` would not be waited for.
-        let time =
-            self.space.given_time().unwrap_or_else(|| Duration::from_secs(palette.length(&spec.script).as_secs() + 2));
-        spec.time = SignedDuration::try_from(time).ok()?;
-        if self.space.given_time().is_none() {
-            spec.overtime = Some(spec.time * MAX_PROLONGATION);
-        }
-        Some(Plan { spec: self.space.with_overrides(spec), visits })
+        let estimate = palette.length(&spec.script);
+        Some(Plan { spec: self.space.fitted_to_script(spec, estimate), visits })
     }
 
     /// Returns the length of a run with episodes.
@@ -414,8 +419,7 @@ impl Planner {
         }
 
         let space = &self.space;
-        let can_inject = |step: &Step| space.allows(&step.fault) || space.has_in_tour(&step.fault);
-        let fits = |lead: &Lead| lead.settings.fits(space) && lead.episode.iter().all(can_inject);
+        let fits = |lead: &Lead| lead.settings.fits(space) && space.allows_script(&lead.episode);
 
         let Lead { settings, episode, .. } = self.feedback.choose(fits)?;
         let spec = Some(self.test_with(&settings)).filter(|spec| !detects_failures(spec))?;
@@ -525,9 +529,7 @@ impl Planner {
     fn swarm(&mut self) -> Vec<FaultSelector> {
         let mut faults = Vec::new();
         for selector in &self.space.faults {
-            let kind = selector.kind();
-            let is_basic = episodes::is_outage(kind) || episodes::is_procedure(kind) || kind == FaultKind::Preempt;
-            let chance = if is_basic { BASIC_FAULT } else { FURTHER_FAULT };
+            let chance = if episodes::is_basic(selector.kind()) { BASIC_FAULT } else { FURTHER_FAULT };
             if chance.draw(&mut self.rng) {
                 faults.push(selector.clone());
             }

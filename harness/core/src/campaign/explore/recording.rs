@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use grudge_reports::CheckRecord;
 use grudge_testbed::console::exit::Failure;
+use grudge_testbed::fault::FaultKind;
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::nemesis::episodes::TimeScale;
 use grudge_testbed::nemesis::episodes::cues::Cues;
@@ -11,7 +12,7 @@ use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store::functions::FunctionRow;
 use grudge_workloads::check::FailureClass;
 
-use super::behaviour::{Behaviour, Outcomes};
+use super::behaviour::Behaviour;
 use super::occasions::{self, Sample, Sighting};
 use super::recovery::{self, Recovery};
 use super::snapshots;
@@ -33,7 +34,8 @@ pub(super) struct Recording {
     pub(super) judgements: Vec<CheckRecord>,
     leader_changes: u64,
     pub(super) symptoms: Vec<Symptom>,
-    outcomes: Outcomes,
+    /// What its history has shown.
+    outcomes: Behaviour,
     functions: Vec<FunctionRow>,
     /// The number of operations that have succeeded.
     pub(super) acknowledged: u64,
@@ -68,6 +70,8 @@ pub(super) struct Essence {
     /// Set if that may hide a defect.
     pub(super) is_excused: bool,
     pub(super) acknowledged: u64,
+    /// The length of its main phase.
+    pub(super) length: Duration,
     /// The number of things that have happened at its nodes, for each second of its main phase.
     pace: f64,
     /// The run itself if it has symptoms, so that it can be kept.
@@ -75,6 +79,12 @@ pub(super) struct Essence {
 }
 
 impl Essence {
+    /// Returns true if a fault may have taken writes away that a node had not synced.
+    pub(super) fn has_lossy_fault(&self) -> bool {
+        let mut injected = self.schedule.faults.iter().filter_map(|fault| fault.done.as_ref());
+        injected.any(|fault| matches!(fault.kind(), FaultKind::Power | FaultKind::Disk))
+    }
+
     /// Estimates the work that a run of this test takes up to a time and a little beyond; at least 1.
     pub(super) fn cost_until(&self, at: Duration) -> u64 {
         (self.pace * (at + TIME_BEYOND_MOMENT).as_secs_f64() / HAPPENINGS_PER_COST) as u64 + 1
@@ -98,7 +108,7 @@ impl Recording {
             judgements: trial.judgements().to_vec(),
             leader_changes: trial.leader_changes(),
             symptoms: Symptom::of_trial(&trial),
-            outcomes: Outcomes::of(&trial.spec.workload, &history),
+            outcomes: Behaviour::of_history(&trial.spec.workload, &history),
             functions: trial.functions(),
             acknowledged: recovery::successes(&history.events).count() as u64,
             recoveries: Recovery::all(&history, &schedule, &timeline),
@@ -115,12 +125,21 @@ impl Recording {
         Ok(recording)
     }
 
+    /// Returns the length of its main phase, which its script may have prolonged.
+    pub(super) fn length(&self) -> Duration {
+        let ends = self.schedule.faults.iter().map(|fault| fault.stop.unwrap_or(fault.start));
+        Duration::from_secs_f64(ends.fold(self.spec.time.as_secs_f64(), f64::max))
+    }
+
     pub(super) fn into_essence(self, scale: TimeScale, cues: &Cues) -> Essence {
         let outage = self.judgements.iter().find(|it| it.finding && it.class == Some(FailureClass::Liveness));
         let snapshot_every = snapshots::interval(&self);
         let samples = occasions::samples(&self.timeline, scale);
+        let sightings = occasions::sightings(&self, &samples);
+        let length = self.length();
 
-        let mut behaviour = Behaviour::of(&self.timeline, self.spec.nodes, self.outcomes, cues);
+        let mut behaviour = self.outcomes;
+        behaviour.add_timeline(&self.timeline, self.spec.nodes, cues);
         for FunctionRow { time, program, name } in &self.functions {
             if let Some(time) = time {
                 behaviour.sites.add((program, name), Duration::from_nanos(*time));
@@ -133,7 +152,7 @@ impl Recording {
             warnings: Warning::all(&self.judgements),
             leader_changes: self.leader_changes,
             behaviour,
-            sightings: occasions::sightings(&self.timeline, &samples, self.spec.time.unsigned_abs()),
+            sightings,
             samples,
             snapshot_every,
             functions: self.functions,
@@ -141,7 +160,8 @@ impl Recording {
             halt: self.halt,
             is_excused: self.is_excused,
             acknowledged: self.acknowledged,
-            pace: self.timeline.len() as f64 / self.spec.time.as_secs_f64().max(1.0),
+            pace: self.timeline.len() as f64 / length.as_secs_f64().max(1.0),
+            length,
             spec: self.spec,
             schedule: self.schedule,
             symptoms: self.symptoms,

@@ -1,9 +1,12 @@
-//! The first tests of a search of programs, which look for the calls on files that only another setting brings about.
+//! The first tests of a search of programs, which look for the calls on files that only another setting or a rare
+//! occasion brings about.
 //!
 //! Such a search may end before chance has combined a parameter's value with enough undisturbed work.
 
 use std::time::Duration;
 
+use grudge_testbed::nemesis::episodes::TimeScale;
+use grudge_testbed::nemesis::episodes::cues::Cues;
 use grudge_testbed::nemesis::{Step, Trigger};
 use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
@@ -12,12 +15,12 @@ use rand_chacha::ChaCha8Rng;
 
 use super::space::SearchSpace;
 
-/// The most of these tests. Further values are left to chance, and to later searches.
+/// The most tests of parameters. Further values are left to chance, and to later searches.
 const MAX_SCOUTS: usize = 6;
 const LENGTH: Duration = Duration::from_secs(12);
 
 /// Returns a plain test for each value of a parameter. Most of it is calm, and then one node is restarted.
-pub(super) fn draw(space: &SearchSpace, rng: &mut ChaCha8Rng) -> Vec<TestSpec> {
+pub(super) fn of_parameters(space: &SearchSpace, rng: &mut ChaCha8Rng) -> Vec<TestSpec> {
     let Some(crash) = space.crash() else { return Vec::new() };
 
     let length = space.given_time().unwrap_or(LENGTH);
@@ -31,6 +34,20 @@ pub(super) fn draw(space: &SearchSpace, rng: &mut ChaCha8Rng) -> Vec<TestSpec> {
         let mut test = plain.clone();
         test.parameters.insert(name.clone(), value.clone());
         tests.push(test);
+    }
+    tests
+}
+
+/// Returns the tests in which nodes stop, start, catch up and are maintained, the first one last.
+pub(super) fn of_rare_work(space: &SearchSpace, scale: TimeScale, rng: &mut ChaCha8Rng) -> Vec<TestSpec> {
+    let plain = TestSpec { nodes: space.fewest_nodes(), record_files: true, ..space.plain_test() };
+    let cues = Cues::default();
+    let palette = space.palette(&plain, scale, &cues);
+
+    let mut tests = Vec::new();
+    for script in palette.rehearsals(rng).into_iter().rev() {
+        let estimate = palette.length(&script);
+        tests.push(space.fitted_to_script(TestSpec { script, ..plain.clone() }, estimate));
     }
     tests
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::interrupt;
 use grudge_testbed::fault::FaultKind;
 use grudge_testbed::spec::TestSpec;
 
@@ -30,6 +31,8 @@ const MAX_EXCESS_FAILURES: u64 = 32;
 const MAX_FAILED_STARTS: u32 = 2;
 /// The corpus is saved so often, and with each discovery. A search that is killed loses no more.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
+/// A run of programs that hardly advances is waited for at least so long.
+const MIN_PATIENCE: Duration = Duration::from_secs(30);
 
 /// A search that is under way.
 pub(super) struct Search<'a> {
@@ -44,6 +47,8 @@ pub(super) struct Search<'a> {
     corpus_file: Option<PathBuf>,
     saved: Instant,
     began: Instant,
+    /// The [patience](crate::lab::Study::patience) with each run. A system that was slow to measure gets more.
+    patience: Duration,
     pub(super) budget: Budget,
     /// The time for the search once it has found something. The rest is for shrinking.
     with_discoveries: Budget,
@@ -77,6 +82,7 @@ impl<'a> Search<'a> {
             store,
             corpus_file,
             saved: began,
+            patience: began.elapsed().max(MIN_PATIENCE),
             began,
             with_discoveries: Budget::of(with_discoveries.saturating_sub(began.elapsed())),
             budget: Budget::of(settings.budget.saturating_sub(began.elapsed())),
@@ -153,8 +159,11 @@ impl<'a> Search<'a> {
         self.announcer.announce(&essence.symptoms, &essence.warnings, &essence.spec, self.settings.on_progress);
         self.coverage.add(&essence, is_new);
 
-        let is_known =
-            |symptom: &&Symptom| self.discoveries.iter().any(|discovery| symptom.is_among(&discovery.symptoms));
+        // A program that never syncs its files must not hide that it loses data by a mere kill.
+        let is_mild = self.planner.space.abilities().runs_programs && !essence.has_lossy_fault();
+        let comparable = || self.discoveries.iter().filter(|discovery| !is_mild || !discovery.has_lossy_fault);
+
+        let is_known = |symptom: &&Symptom| comparable().any(|discovery| symptom.is_among(&discovery.symptoms));
         let new: Vec<_> = essence.symptoms.iter().filter(|symptom| !is_known(symptom)).cloned().collect();
 
         if let Some(failed) = essence.failed.take().filter(|_| !new.is_empty()) {
@@ -164,7 +173,8 @@ impl<'a> Search<'a> {
             self.save_corpus()?;
             self.discoveries.push(Discovery::new(new, essence, run, self.coverage.runs, ended - self.began));
         } else if let Some(symptom) = essence.symptoms.first() {
-            for discovery in self.discoveries.iter_mut().filter(|discovery| symptom.is_among(&discovery.symptoms)) {
+            let alike = self.discoveries.iter_mut().filter(|discovery| symptom.is_among(&discovery.symptoms));
+            if let Some(discovery) = alike.min_by_key(|discovery| discovery.has_lossy_fault == is_mild) {
                 discovery.runs += 1;
             }
         }
@@ -218,7 +228,8 @@ impl<'a> Campaign for Search<'a> {
     type Essence = Essence;
 
     fn next(&mut self) -> Option<Job> {
-        let (job, knowledge) = self.queue.pop(&mut self.planner)?;
+        let (mut job, knowledge) = self.queue.pop(&mut self.planner)?;
+        job.study.patience = Some(self.patience);
         self.knowledge = Some(knowledge);
         Some(job)
     }
@@ -239,7 +250,7 @@ impl<'a> Campaign for Search<'a> {
 
         match outcome {
             Ok(essence) => {
-                if let Some(reason) = &essence.halt {
+                if let Some(reason) = essence.halt.as_ref().filter(|_| !interrupt::requested()) {
                     self.stop_preempting_after(&essence.spec);
                     self.note_halt(reason, essence.is_excused);
                 }

@@ -12,7 +12,7 @@ use grudge_testbed::fault::targets::KnownRoles;
 use grudge_testbed::fault::{BackendKind, Fault, FaultKind, KillFault, PartitionFault, PartitionShape, Targets};
 use grudge_testbed::nemesis::episodes::cues::Cues;
 use grudge_testbed::nemesis::episodes::{Palette, Tempo, TimeScale, log_uniform};
-use grudge_testbed::nemesis::{FaultSelector, FaultSet};
+use grudge_testbed::nemesis::{FaultSelector, FaultSet, Step};
 use grudge_testbed::spec::{Overrides, TestSpec};
 use grudge_testbed::system::{LeaderDiscovery, MEMBER_ACTION, ParameterValue, Promise, System};
 use grudge_workloads::registry;
@@ -78,6 +78,9 @@ const LARGE_VALUE_BYTES: RangeInclusive<u64> = 100..=80_000;
 /// Tests whose clients resume their sessions. Most keep the usual clients, as `grudge test` has them.
 const RESUMING_CLIENTS: Chance = Chance::new(1, 4);
 
+/// A run that has to finish its script may go on for so many times its estimated length, since calls may come late.
+const MAX_PROLONGATION: i32 = 4;
+
 /// A number of keys.
 #[derive(Clone, Copy)]
 enum Keys {
@@ -121,6 +124,8 @@ pub(super) struct SearchSpace {
     pub(super) backend: BackendKind,
     pub(super) workloads: Vec<String>,
     pub(super) faults: Vec<FaultSelector>,
+    /// Set if partitions were asked for, and can also cut off the clients. A single node has no others.
+    may_cut_clients: bool,
     pub(super) nodes: Vec<(usize, u32)>,
     pub(super) parameters: BTreeMap<String, Vec<ParameterValue>>,
     pub(super) left_out: Vec<LeftOut>,
@@ -162,6 +167,7 @@ impl SearchSpace {
             backend,
             workloads: Vec::new(),
             faults: Vec::new(),
+            may_cut_clients: false,
             left_out: Vec::new(),
         };
 
@@ -226,6 +232,8 @@ impl SearchSpace {
             spec.resolved()?.workload_for(self.backend)?;
         }
 
+        let has_client_links = self.abilities().runs_programs && !self.system.is_maelstrom();
+
         // Episodes choose their own moments, so only the kind of `kill@point` counts.
         let is_named = named.is_some();
         for selector in named.unwrap_or_else(|| self.all_faults()).iter().flat_map(|it| it.for_system(&self.system)) {
@@ -234,6 +242,8 @@ impl SearchSpace {
             let changes_members = matches!(&selector, FaultSelector::On(Fault::Action(it)) if it.name == MEMBER_ACTION);
             let is_possible =
                 (self.fewest_nodes() > 1 || !selector.needs_two_nodes()) && (is_named || !changes_members);
+
+            self.may_cut_clients |= has_client_links && selector == FaultSelector::Any(FaultKind::Partition);
             if is_possible && !self.faults.contains(&selector) {
                 self.faults.push(selector);
             }
@@ -241,7 +251,8 @@ impl SearchSpace {
 
         if !is_named {
             let tolerated = self.system.tolerated_faults(self.request.file.as_deref())?;
-            let kinds: Vec<FaultKind> = self.kinds().into_iter().filter(|kind| !tolerated.contains(kind)).collect();
+            let kinds: Vec<FaultKind> =
+                FaultKind::ALL.iter().copied().filter(|kind| !tolerated.contains(kind)).collect();
             self.remove_faults(&kinds, "the system's file does not list them under `tolerates`");
 
             let is_unused = |kind: &&FaultKind| kind.supports(self.backend) && !self.has(**kind);
@@ -282,6 +293,7 @@ impl SearchSpace {
         let removed = self.kinds().into_iter().filter(|kind| kinds.contains(kind));
         self.leave_out(removed.map(|kind| kind.to_string()).collect(), why);
         self.faults.retain(|selector| !kinds.contains(&selector.kind()));
+        self.may_cut_clients &= !kinds.contains(&FaultKind::Partition);
     }
 
     pub(super) fn leave_out(&mut self, what: Vec<String>, why: &str) {
@@ -336,9 +348,15 @@ impl SearchSpace {
         effects.filter(|effect| has_all || self.faults.iter().any(|selector| is_meant(*effect, selector))).collect()
     }
 
-    /// Returns true for a fault that the tour adds to those of the search.
-    pub(super) fn has_in_tour(&self, fault: &Fault) -> bool {
+    /// Returns true if this search could have drawn all faults of a script.
+    pub(super) fn allows_script(&self, script: &[Step]) -> bool {
+        script.iter().all(|step| self.allows(&step.fault) || self.implies(&step.fault))
+    }
+
+    /// Returns true for a fault that comes with those of the search, although none of them is of its kind.
+    fn implies(&self, fault: &Fault) -> bool {
         match fault {
+            Fault::Partition(_) => self.may_cut_clients && !fault.needs_two_nodes(),
             Fault::Stall(_) => !self.crashes_at_calls().is_empty(),
             Fault::Messages(fault) => self.message_effects().contains(&fault.effect),
             _ => false,
@@ -372,6 +390,7 @@ impl SearchSpace {
         let roles = KnownRoles { leader: self.has_leader(), lock_holder, nodes: spec.nodes };
         Palette {
             faults: &self.faults,
+            may_cut_clients: self.may_cut_clients,
             nodes: spec.nodes,
             roles,
             backend: self.backend,
@@ -380,6 +399,21 @@ impl SearchSpace {
             cues,
             operations: &[],
         }
+    }
+
+    /// Gives a test the time to finish its script, unless the user has set the length of all runs.
+    pub(super) fn fitted_to_script(&self, spec: TestSpec, estimate: Duration) -> TestSpec {
+        if self.given_time().is_some() {
+            return self.with_overrides(spec);
+        }
+
+        // A script prolongs a run of programs, but not for a hold that is as long as the whole `time`.
+        let longest_hold = spec.script.iter().filter_map(|step| step.hold).max().unwrap_or_default();
+        let least = if self.abilities().runs_programs { longest_hold } else { estimate };
+
+        let seconds = |time: Duration| milliseconds(1_000 * (time.as_secs() + 2));
+        let overtime = Some(seconds(estimate) * MAX_PROLONGATION);
+        self.with_overrides(TestSpec { time: seconds(least.max(estimate / 4)), overtime, ..spec })
     }
 
     /// Returns a hash of the system's description, with its release.

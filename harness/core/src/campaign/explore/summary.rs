@@ -168,8 +168,8 @@ impl SearchReport {
             ),
         ];
 
-        let others: Vec<String> =
-            signs.iter().flat_map(|sign: &Sign| &sign.symptoms).skip(1).map(ToString::to_string).collect();
+        let symptoms = signs.iter().flat_map(|sign: &Sign| &sign.symptoms).map(ToString::to_string);
+        let others: Vec<String> = symptoms.filter(|name| *name != first.symptoms[0].to_string()).collect();
         if !others.is_empty() {
             lines.push(format!("  seen with it, or caused by the same faults: {}", names(&others)));
         }

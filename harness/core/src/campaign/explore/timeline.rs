@@ -85,8 +85,20 @@ fn of_signs(lanes: &[LaneEvent], calls: Vec<FileCallRow>) -> Vec<Happening> {
     };
 
     let in_lanes = lanes.iter().filter_map(|event| happening(event.time, &event.node, lane_cue(event)?));
-    let on_files = calls.into_iter().filter_map(|row| happening(row.time, &row.node, Cue::File(row.call, row.file)));
+    let on_files = calls
+        .into_iter()
+        .filter_map(|row| happening(row.time, &row.node, Cue::File(row.call, in_any_instance(row.file))));
     in_lanes.chain(on_files).collect()
+}
+
+/// Widens the pattern of a file whose folder has a number in its name. The rest of that name is often drawn at random, and
+/// differs in the next run.
+fn in_any_instance(pattern: String) -> String {
+    let Some((folder, file)) = pattern.rsplit_once('/') else { return pattern };
+    match folder.split_once("{number}") {
+        Some((stem, rest)) if !rest.is_empty() && !rest.contains('/') => format!("{stem}*/{file}"),
+        _ => pattern,
+    }
 }
 
 /// Returns a message between two of Maelstrom's nodes as a happening of its sender.
@@ -157,4 +169,15 @@ fn victims(fault: &Fault) -> Vec<usize> {
 /// Returns the index of a node's name.
 fn index(name: &str) -> Option<usize> {
     (node_id(name)?.0 as usize).checked_sub(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_rest_of_a_numbered_folder_is_widened() {
+        let patterns = ["shard{number}-kUYPy/index", "{number}/index", "wal/{number}.log"].map(str::to_owned);
+        assert_eq!(patterns.map(in_any_instance), ["shard*/index", "{number}/index", "wal/{number}.log"]);
+    }
 }

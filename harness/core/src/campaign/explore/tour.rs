@@ -3,12 +3,13 @@
 //! A search of programs has time for only a few hundred faults, so it cannot leave to chance that each call on files and
 //! each type of messages gets one.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
 use grudge_testbed::nemesis::episodes::cues::Occasion;
-use grudge_testbed::nemesis::episodes::{Palette, Victim, WayToCall};
+use grudge_testbed::nemesis::episodes::{Palette, Route, Victim, WayToCall};
 use grudge_testbed::nemesis::{Schedule, Step};
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
@@ -45,6 +46,8 @@ struct KnownPlace {
     settings: DrawnTest,
     /// The runs that have waited for it in vain since it last came.
     misses: u32,
+    /// Set if its approach is a surer way to it than any fault that causes its occasion.
+    follows_approach: bool,
 }
 
 /// A point with its account.
@@ -69,6 +72,7 @@ pub(super) struct StationId(usize);
 pub(super) struct Visit {
     station: StationId,
     steps: Range<usize>,
+    follows_approach: bool,
 }
 
 /// The points of one kind, as the report has them.
@@ -109,7 +113,7 @@ impl Tour {
     pub(super) fn learn(&mut self, seen: Sighting, settings: &DrawnTest) {
         if let Some(index) = self.places.iter().position(|known| known.seen.place == seen.place) {
             if self.is_better_way(index, &seen) {
-                self.places[index] = KnownPlace { seen, settings: settings.clone(), misses: 0 };
+                self.places[index] = KnownPlace::new(seen, settings);
             }
             return;
         }
@@ -124,7 +128,7 @@ impl Tour {
         let points = self.faults.points_at(&seen.place);
         if !points.is_empty() && self.places.len() < MAX_PLACES {
             self.add_stations(points, seen.place.hash() as usize);
-            self.places.push(KnownPlace { seen, settings: settings.clone(), misses: 0 });
+            self.places.push(KnownPlace::new(seen, settings));
         }
     }
 
@@ -132,11 +136,14 @@ impl Tour {
     fn is_better_way(&self, place: usize, seen: &Sighting) -> bool {
         let known = &self.places[place];
         let is_easier = seen.occasion == Occasion::Calm && known.seen.occasion != Occasion::Calm;
-        let is_surer = known.misses > 0 && seen.interval < known.seen.interval;
+        let is_surer = known.misses > 0 && (seen.interval < known.seen.interval || seen.approach.is_some());
+
+        let steps = |seen: &Sighting| seen.approach.as_ref().map_or(usize::MAX, |approach| approach.steps.len());
+        let is_shorter = known.follows_approach && steps(seen) < steps(&known.seen);
 
         // What a message does depends on the workload, so its later laps have the settings of later runs.
         let is_done = || self.stations.iter().all(|station| station.place != place || station.hits > 0);
-        is_easier || is_surer || !seen.place.is_call() && known.misses == 0 && is_done()
+        is_easier || is_surer || is_shorter || !seen.place.is_call() && known.misses == 0 && is_done()
     }
 
     /// Adds the points of the next place. They are dealt to the shards from this number on.
@@ -172,14 +179,22 @@ impl Tour {
 
         let settings_of = |index: &usize| &self.places[self.stations[*index].place].settings;
         let settings = settings_of(due.first()?);
-        due.retain(|index| settings_of(index) == settings);
+        let is_lossy = self.stations[due[0]].point.is_lossy();
+        due.retain(|index| settings_of(index) == settings && self.stations[*index].point.is_lossy() == is_lossy);
         Some((settings.clone(), due.into_iter().map(StationId).collect()))
     }
 
     /// Returns a key by which the most urgent point comes first.
     fn rank(&self, station: &Station) -> impl Ord + use<> {
-        let put_off = self.places[station.place].misses / MAX_MISSES;
-        (station.earlier_attempts.saturating_add(station.attempts + put_off), station.point.promise())
+        let place = &self.places[station.place];
+
+        // A place has two routes, and is put off once both have failed.
+        let put_off = place.misses / 2;
+        let is_routine = self.faults.has_quorums && place.seen.occasion == Occasion::Calm;
+
+        // Among equals, the calls that were seen last are the rarest, and so the least tested.
+        let rarity = if place.seen.place.is_call() { station.place } else { 0 };
+        (station.all_attempts().saturating_add(put_off), station.point.promise(is_routine), Reverse(rarity))
     }
 
     /// Draws the episode of a point.
@@ -190,24 +205,46 @@ impl Tour {
         match &station.point {
             TourPoint::Message(point) => palette.mistreat(point, occasion, rng),
             TourPoint::Crash(point) => {
+                let route = self.route(station);
+
                 // The attempts take turns in how they choose the node.
-                let is_even = station.earlier_attempts.saturating_add(station.attempts).is_multiple_of(2);
-                let victim = if is_even { Victim::Chosen } else { Victim::FirstToCall };
-                palette.crash_at(point, WayToCall { occasion, interval: interval.min(MAX_INTERVAL), victim }, rng)
+                let chooses = station.all_attempts().is_multiple_of(2) && !matches!(route, Route::Approach(_));
+                let victim = if chooses { Victim::Chosen } else { Victim::FirstToCall };
+                palette.crash_at(point, WayToCall { route, interval: interval.min(MAX_INTERVAL), victim }, rng)
             }
+        }
+    }
+
+    fn route(&self, station: &Station) -> Route<'_> {
+        let KnownPlace { seen, follows_approach, misses, .. } = &self.places[station.place];
+        let is_first_try = station.all_attempts() == 0 && *misses == 0;
+
+        match &seen.approach {
+            _ if !matches!(&station.point, TourPoint::Crash(point) if !point.decides_quorum) => {
+                Route::Occasion(seen.occasion)
+            }
+            Some(approach) if *follows_approach => Route::Approach(approach),
+            _ if seen.occasion == Occasion::Restart && is_first_try => Route::QuickRestart,
+            _ => Route::Occasion(seen.occasion),
         }
     }
 
     /// Notes that a test has been drawn with the episode of a point in these steps.
     pub(super) fn set_out(&mut self, id: StationId, episode: Range<usize>) -> Visit {
+        // An approach may have steps that were given up in its own run, too.
+        let approach = match self.route(&self.stations[id.0]) {
+            Route::Approach(approach) => approach.steps.len(),
+            Route::Occasion(_) | Route::QuickRestart => 0,
+        };
+
         let station = &mut self.stations[id.0];
         station.attempts += 1;
 
         let steps = match station.point {
-            TourPoint::Crash(_) => episode,
+            TourPoint::Crash(_) => episode.start + approach..episode.end,
             TourPoint::Message(_) => episode.start..episode.start + 1,
         };
-        Visit { station: id, steps }
+        Visit { station: id, steps, follows_approach: approach > 0 }
     }
 
     /// Notes what has become of a visit. There is no schedule if its run was not checked.
@@ -224,6 +261,9 @@ impl Tour {
             station.misses += 1;
             place.misses += 1;
         }
+
+        // After a miss, the other route has its turn.
+        place.follows_approach = visit.follows_approach == has_hit;
     }
 
     /// Returns the attempts of all searches that have ended.
@@ -259,7 +299,18 @@ impl Tour {
     }
 }
 
+impl KnownPlace {
+    fn new(seen: Sighting, settings: &DrawnTest) -> KnownPlace {
+        let follows_approach = seen.approach.as_ref().is_some_and(|approach| !approach.is_plain_crash());
+        KnownPlace { seen, settings: settings.clone(), misses: 0, follows_approach }
+    }
+}
+
 impl Station {
+    fn all_attempts(&self) -> u32 {
+        self.earlier_attempts.saturating_add(self.attempts)
+    }
+
     /// Returns true if it waits for its first fault, and no test is under way for it.
     fn is_open(&self) -> bool {
         !self.is_foreign && self.attempts == self.misses && self.misses < MAX_MISSES
@@ -276,13 +327,13 @@ mod tests {
 
     fn show_rename(tour: &mut Tour, recurs: bool) {
         let place = Place::Call(FileCall::Rename, "data/dump".to_owned());
-        let seen = Sighting { place, occasion: Occasion::Calm, recurs, interval: MAX_INTERVAL };
+        let seen = Sighting { place, occasion: Occasion::Calm, approach: None, recurs, interval: MAX_INTERVAL };
         tour.learn(seen, &DrawnTest::of(&example_test()));
     }
 
     /// Returns a tour of the eight crash points of one call.
     fn tour(shard: &str, earlier: Attempts) -> Tour {
-        let faults = TourFaults { crashes: FaultKind::CRASHES.into(), has_quorums: true, effects: Vec::new() };
+        let faults = TourFaults { crashes: FaultKind::CRASHES.into(), has_quorums: true, ..TourFaults::default() };
         let mut tour = Tour::new(faults, shard.parse().expect("a shard"), earlier);
         show_rename(&mut tour, true);
         tour
@@ -329,6 +380,15 @@ mod tests {
 
         show_rename(&mut tour, false);
         assert!(tour.has_open_points());
+    }
+
+    #[test]
+    fn the_first_test_has_no_loss_of_power_beside_its_kills() {
+        let tour = tour("1/1", Attempts::new());
+        let (_, stations) = tour.next_leg().expect("there are crash points");
+
+        let lossy: Vec<bool> = stations.iter().map(|id| tour.stations[id.0].point.is_lossy()).collect();
+        assert_eq!(lossy, [false; 4]);
     }
 
     #[test]

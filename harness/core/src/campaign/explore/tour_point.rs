@@ -27,6 +27,8 @@ pub(super) enum TourPoint {
 #[derive(Default)]
 pub(super) struct TourFaults {
     pub(super) crashes: Vec<FaultKind>,
+    /// Set if writes and fsyncs may fail.
+    pub(super) has_errors: bool,
     /// Set if one node can decide a quorum.
     pub(super) has_quorums: bool,
     pub(super) effects: Vec<MessageEffect>,
@@ -57,6 +59,11 @@ impl TourFaults {
                 }
             }
         }
+
+        if self.has_errors && is_common(call) {
+            let event = FileEvent { moment: Moment::Before, call, file: file.clone() };
+            points.push(TourPoint::Crash(CrashPoint { event, kind: FaultKind::Disk, decides_quorum: false }));
+        }
         points
     }
 }
@@ -77,17 +84,31 @@ impl Place {
 }
 
 impl TourPoint {
-    /// Returns a key by which the most promising point comes first.
-    pub(super) fn promise(&self) -> impl Ord + use<> {
-        let TourPoint::Crash(CrashPoint { event, decides_quorum, .. }) = self else { return (false, false, true) };
+    /// Returns a key by which the most promising point comes first. `is_routine` is set if a calm cluster comes to it.
+    pub(super) fn promise(&self, is_routine: bool) -> impl Ord + use<> {
+        let TourPoint::Crash(CrashPoint { event, decides_quorum, kind }) = self else {
+            return (false, false, false, true);
+        };
 
-        // Crashes at random times mostly come between writes, and seldom between the steps that replace a file.
-        let is_common = matches!(event.call, FileCall::Write | FileCall::Fsync);
+        // A crash that decides the quorum shows nearly all that one alone does, but takes long. That pays at calls by which
+        // a node takes part in the quorum.
+        let is_second_choice = *decides_quorum != is_routine && kind.is_crash();
 
-        // A crash that decides the quorum shows nearly all that one alone does. The moment before a call is much like that
-        // after the last one.
-        (!decides_quorum, event.moment == Moment::Before, is_common)
+        // The moment before a call is much like that after the last one. Data is most at risk before it is written or
+        // synced, and a folder after a name has changed.
+        let first_moment = if is_common(event.call) { Moment::Before } else { Moment::After };
+        (is_second_choice, event.moment != first_moment, self.is_lossy(), is_common(event.call))
     }
+
+    /// Returns true if it may take writes away. A system that does not survive that would hide its other defects.
+    pub(super) fn is_lossy(&self) -> bool {
+        matches!(self, TourPoint::Crash(point) if point.kind != FaultKind::Kill)
+    }
+}
+
+/// Returns true for the calls between which a crash at a random time mostly comes, unlike those that replace a file.
+fn is_common(call: FileCall) -> bool {
+    matches!(call, FileCall::Write | FileCall::Fsync)
 }
 
 impl fmt::Display for TourPoint {

@@ -95,6 +95,9 @@ struct MaelstromSearch {
     /// Number of runs at a time [default: as many as the machine carries]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
+    /// Neither read nor write the corpus of earlier searches in the store
+    #[arg(long, conflicts_with = "merge")]
+    fresh: bool,
     #[command(flatten)]
     program: ProgramArgs,
 }
@@ -242,7 +245,7 @@ fn run_test(MaelstromTest { program, nemesis_interval, test_count }: &MaelstromT
 }
 
 fn run_search(
-    MaelstromSearch { program, budget, until_failure, real, shard, merge, jobs }: &MaelstromSearch,
+    MaelstromSearch { program, budget, until_failure, real, shard, merge, jobs, fresh }: &MaelstromSearch,
 ) -> Result<Exit, Failure> {
     let options = program.options()?;
     explore::run(&ExploreArgs {
@@ -255,7 +258,7 @@ fn run_search(
         shard: *shard,
         merge: merge.clone(),
         jobs: *jobs,
-        fresh: false,
+        fresh: *fresh,
         without: Vec::new(),
         spec: SpecArgs::of(program.system()?, program.nemesis.clone(), program.seed, options),
         store: program.store.clone(),

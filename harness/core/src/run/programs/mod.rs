@@ -47,6 +47,7 @@ use nix::unistd::Pid;
 use super::runner::caveats::Caveat;
 use super::runner::check_outcome::CheckOutcome;
 use super::scratch::Scratch;
+use super::sim::Study;
 use super::{FinishedRun, folder, subprocess};
 use order::{Inspection, Order, Report};
 
@@ -95,35 +96,44 @@ fn prepare(spec: &TestSpec) -> Result<System, Failure> {
 /// # Errors
 /// The test is invalid, its cluster does not start, or the harness has failed.
 pub(crate) fn run(spec: &TestSpec, row: Option<ExhibitFiles>, store: &Path) -> Result<FinishedRun, Failure> {
-    run_until(&Stop::never(), spec, row, store)
+    run_order(&Stop::never(), spec, row, store, |order| order)
 }
 
-/// Does the same, but `stop` cuts the run short as Ctrl-C does.
-pub(crate) fn run_until(
-    stop: &Stop,
-    spec: &TestSpec,
-    row: Option<ExhibitFiles>,
-    store: &Path,
-) -> Result<FinishedRun, Failure> {
-    run_order(stop, spec, row, store, |order| order)
-}
-
-/// Does the same, and lists the functions that the nodes enter.
+/// Does the same with the additions of a study, and ends early on request.
 ///
-/// That takes breakpoints, which a program may notice. So a run that fails in any way is made again without them, and
-/// has no list.
-pub(crate) fn run_with_functions(stop: &Stop, spec: &TestSpec, store: &Path) -> Result<FinishedRun, Failure> {
-    let has_failed =
-        |record: &CheckRecord| record.checker == CHECK || matches!(record.verdict, Verdict::Invalid { .. });
+/// A list of functions takes breakpoints, which a program may notice. So a run that fails in any way is made again
+/// without them, and has no list.
+pub(crate) fn study(stop: &Stop, spec: &TestSpec, study: Study, store: &Path) -> Result<FinishedRun, Failure> {
+    let run = |records_functions| {
+        let change = |order| Order { records_functions, patience: study.patience, ..order };
+        run_order(stop, spec, ExhibitFiles::with_test(spec), store, change)
+    };
 
-    match run_order(stop, spec, ExhibitFiles::with_test(spec), store, |order| Order {
-        records_functions: true,
-        ..order
-    }) {
-        Ok(run) if !run.results.judgements.iter().any(has_failed) => Ok(run),
-        Ok(run) if !store::functions::path(run.folder.path()).exists() => Ok(run),
-        _ => run_until(stop, spec, ExhibitFiles::with_test(spec), store),
+    let first = run(study.records_functions);
+    if !study.records_functions || first.as_ref().is_ok_and(|run| !may_have_noticed_breakpoints(run)) {
+        return first;
     }
+
+    let second = run(false);
+    if let Some(reason) = violation_of(&first).filter(|_| violation_of(&second).is_none()) {
+        let reason = grudge_reports::first_line(reason);
+        let repetition = if stop.requested() { "was cut short" } else { "has not failed" };
+        tracing::warn!("a failure with breakpoints does not count, since its run without them {repetition}: {reason}");
+    }
+    second
+}
+
+fn may_have_noticed_breakpoints(run: &FinishedRun) -> bool {
+    let has_failed = |record: &CheckRecord| match &record.verdict {
+        Verdict::Invalid { .. } => true,
+        other => record.checker == CHECK && other.reason().is_some_and(|reason| !reason.starts_with(order::GIVEN_UP)),
+    };
+    run.results.judgements.iter().any(has_failed) && store::functions::path(run.folder.path()).exists()
+}
+
+fn violation_of(run: &Result<FinishedRun, Failure>) -> Option<&str> {
+    let Verdict::Invalid { witness } = &run.as_ref().ok()?.results.verdict else { return None };
+    Some(&witness.reason)
 }
 
 fn run_order(

@@ -10,6 +10,9 @@ use grudge_testbed::store::RunFolder;
 use grudge_testbed::system::System;
 use serde::{Deserialize, Serialize};
 
+/// The beginning of the reason for a run whose [patience](Order::patience) has ended.
+pub(crate) const GIVEN_UP: &str = "the run was given up";
+
 /// The argument of `grudge world`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Order {
@@ -28,6 +31,9 @@ pub(crate) struct Order {
     pub inspection: Option<Inspection>,
     /// Set to list the functions that the nodes enter.
     pub records_functions: bool,
+    /// Present if the run is one of many, and not worth waiting for: it is given up when it is interrupted, or when its
+    /// time has hardly passed in so much real time.
+    pub patience: Option<Duration>,
 }
 
 /// A look at a node in the middle of a run, which ends there.
@@ -77,6 +83,7 @@ impl Order {
             traced: None,
             inspection: None,
             records_functions: false,
+            patience: None,
         }
     }
 }

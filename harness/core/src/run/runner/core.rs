@@ -4,7 +4,7 @@
 //! `sim` in virtual time. So both record the same kind of history. The clock is that of the [`HistoryWriter`]; nothing
 //! here waits.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -138,8 +138,8 @@ pub(crate) struct RunnerCore<H> {
     history: H,
     monitor: ViolationMonitor,
     slots: Vec<WorkerSlot>,
-    /// The workers that are neither busy nor done.
-    free: BTreeSet<usize>,
+    /// The workers that are neither busy nor done, in ascending order.
+    free: Vec<usize>,
     /// The number of busy workers.
     busy: usize,
     /// The worker with which the next round of `dispatch` begins.
@@ -265,10 +265,9 @@ impl<H: HistoryWriter> RunnerCore<H> {
         loop {
             let mut wake = end;
             let before = calls.len();
-            let in_turn: Vec<usize> =
-                self.free.range(self.turn..).chain(self.free.range(..self.turn)).copied().collect();
+            let (last, first) = self.free.split_at(self.free.partition_point(|i| *i < self.turn));
 
-            for i in in_turn {
+            for i in [first, last].concat() {
                 let now = self.history.now();
 
                 // A worker that is backing off is not offered an operation.
@@ -335,10 +334,11 @@ impl<H: HistoryWriter> RunnerCore<H> {
         self.busy += usize::from(state == WorkerState::Busy);
         self.busy -= usize::from(before == WorkerState::Busy);
 
-        match state {
-            WorkerState::Free(_) => self.free.insert(i),
-            WorkerState::Busy | WorkerState::Done => self.free.remove(&i),
-        };
+        match (state, self.free.binary_search(&i)) {
+            (WorkerState::Free(_), Err(place)) => self.free.insert(place, i),
+            (WorkerState::Busy | WorkerState::Done, Ok(place)) => drop(self.free.remove(place)),
+            _ => {}
+        }
     }
 
     /// Records the end of an operation, and returns its kind.

@@ -77,10 +77,13 @@ pub struct SimulatedRun {
 pub(crate) struct Study {
     /// Keeps all that the nodes do.
     pub(crate) keeps_activity: bool,
-    /// Checks the invariants of state machines after each step, so that a violation has the time of its step.
+    /// Checks the invariants of state machines after each step, so that a violation has the time of its step. It
+    /// also keeps all that they do from their start on, on the clock of their world.
     pub(crate) audits_each_step: bool,
     /// Records the functions that simulated programs enter.
     pub(crate) records_functions: bool,
+    /// The real time after which a run of programs is given up if its own time has hardly passed.
+    pub(crate) patience: Option<Duration>,
     pub(crate) branch: Option<Branch>,
 }
 

@@ -66,18 +66,20 @@ pub(super) fn play(spec: &TestSpec, setup: Setup, study: Study) -> Result<Simula
     let monitor = ViolationMonitor::new(&mut workload.checks, spec.fail_fast);
     let mut run = SimRun::new(spec, world, scheduler, monitor, study.branch);
 
+    if study.audits_each_step {
+        let world = &mut run.cluster.lock().world;
+        world.audit_each_step();
+        world.keep_activity();
+    }
     if leaders == LeaderDiscovery::Known {
         run.wait_until_ready()?;
     }
     if study.keeps_activity {
         run.cluster.lock().world.keep_activity();
     }
-    if study.audits_each_step {
-        run.cluster.lock().world.audit_each_step();
-    }
 
-    run.main_phase(&mut *workload.main, spec::to_std(spec.time), spec::to_std(spec.recovery))?;
-    let recovery = run.recovery_phase(&mut *workload.liveness, spec::to_std(spec.recovery))?;
+    run.main_phase(&mut *workload.main, spec::to_std(spec.time), spec.time_to_recover())?;
+    let recovery = run.recovery_phase(&mut *workload.liveness, spec.time_to_recover())?;
     run.judge(spec, recovery, workload.checks)
 }
 
@@ -511,7 +513,7 @@ impl SimRun {
         };
         let options = CheckOptions {
             faults: has_faults,
-            recovery: spec::to_std(spec.recovery),
+            recovery: spec.time_to_recover(),
             require: spec.require,
             any_of: None,
             nodes: spec.nodes,

@@ -16,7 +16,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rayon::prelude::*;
 
-use super::{SimulatedRun, run};
+use super::{SimulatedRun, Study, run, study};
 
 /// A test of ten seconds with these additional lines, script included.
 pub(super) fn spec(text: &str) -> TestSpec {
@@ -53,6 +53,53 @@ fn served(history: &History, nodes: &[&str], from: f64, to: f64) -> Option<Strin
         there && within(call.invoke.time) && call.completion.is_some_and(|end| within(end.time))
     });
     served.map(|call| format!("{:?}", call.invoke))
+}
+
+/// Runs a test under frequent faults, and returns the first rule that one of its steps breaks.
+fn first_broken_rule(keys: &str) -> Option<String> {
+    let faults = "faults = ['partition', 'kill', 'power', 'pause']\nfault-gap = '0s..300ms'\nfault-hold = '100ms..1s'";
+    let spec = spec(&format!("{faults}\nrate = 40.0\ntime = '6s'\nparameters.snapshot-after = '20'\n{keys}"));
+
+    let run = study(&spec, Study { audits_each_step: true, ..Study::default() }).expect("the test is valid");
+    run.violations.into_iter().min_by_key(|violation| violation.at).map(|violation| violation.what)
+}
+
+#[test]
+fn no_step_of_a_correct_replica_breaks_a_rule() {
+    for seed in grudge_testing::seeds(0..20) {
+        for system in ["raft", "zab"] {
+            for workload in ["reconfig", "lock"] {
+                let keys =
+                    format!("system = '{system}'\nworkload = '{workload}'\nnodes = {}\nseed = {seed}", 3 + seed % 3);
+                assert_eq!(first_broken_rule(&keys), None, "{keys}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_step_of_a_planted_bug_breaks_its_rule_before_it_does_harm() {
+    let rules = [
+        ("raft", "vote-lost", "the term and the vote"),
+        ("raft", "member-overlap", "waits for the last one"),
+        ("zab", "ack-before-fsync", "is on its disk"),
+        ("zab", "epoch-before-log", "history before its epoch"),
+        ("zab", "reconfig-no-old-quorum", "the old voters"),
+    ];
+
+    for (system, bug, rule) in rules {
+        let keys =
+            |seed| format!("system = '{system}'\nbugs = ['{system}-{bug}']\nworkload = 'reconfig'\nseed = {seed}");
+        let broken: Vec<String> = (0..4).filter_map(|seed| first_broken_rule(&keys(seed))).collect();
+        assert!(broken.iter().any(|it| it.contains(rule)), "{bug}, seeds 0 to 3: {broken:?}");
+    }
+}
+
+#[test]
+fn recovery_outlasts_the_lease_of_a_dead_holder() {
+    let step = "script = [{ when = { ok = 'acquire' }, fault = { kill = 'all' }, hold = '3s' }]";
+    let run = simulated(&spec(&format!("workload = 'lock'\nttl = '40s'\nrate = 20.0\nrequire.ok = 1\n{step}")));
+    assert!(!matches!(run.verdict(), Verdict::Invalid { .. }) && run.simulated.as_secs() > 40, "{:?}", run.verdict());
 }
 
 #[test]

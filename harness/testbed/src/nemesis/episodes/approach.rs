@@ -1,5 +1,6 @@
 //! The way to a moment of a run, by which another run can get there again.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -26,18 +27,15 @@ impl Approach {
     /// Returns the approach to the last of these times at which a run has shown a cue; none if no step came before.
     pub fn to(cue: &Cue, times: &[Duration], script: &[Step], schedule: &Schedule) -> Option<Approach> {
         let at = *times.last()?;
-        let begun = &schedule.faults[..schedule.faults.partition_point(|fault| fault.start_time() < at)];
+        let steps = episode_at(at, script, schedule)?.start..begun_before(at, schedule);
+        let begun = &schedule.faults[steps.clone()];
         let since = begun.last()?.start_time();
-
-        let steps = script.get(..begun.len())?;
-        let first = steps.iter().rposition(|step| step.calm().is_some()).unwrap_or(0);
-        let begun = &begun[first..];
 
         let is_in_force = |index: &usize| {
             begun[*index].done.is_some() && begun[*index].stop.is_none_or(|stop| stop > at.as_secs_f64())
         };
         Some(Approach {
-            steps: steps[first..].to_vec(),
+            steps: script[steps].to_vec(),
             in_force: (0..begun.len()).filter(is_in_force).collect(),
             cue: cue.clone(),
             nth: times.iter().rev().take_while(|time| **time > since).count() as u64,
@@ -45,8 +43,28 @@ impl Approach {
         })
     }
 
+    /// Returns true if it is nothing but the crash of a node.
+    pub fn is_plain_crash(&self) -> bool {
+        matches!(&self.steps[..], [only] if only.fault.kind().is_crash())
+    }
+
     /// Returns false if the file that it was read from contradicts itself.
     pub fn is_whole(&self) -> bool {
         !self.steps.is_empty() && self.nth > 0 && self.in_force.iter().all(|index| *index < self.steps.len())
     }
+}
+
+/// Returns the steps of the last episode that had begun at a time of a run, if any had.
+pub fn episode_at(at: Duration, script: &[Step], schedule: &Schedule) -> Option<Range<usize>> {
+    let opens = |step: &Step| step.calm().is_some();
+    let begun = begun_before(at, schedule);
+
+    let first = script.get(..begun)?.iter().rposition(opens)?;
+    let end = script[begun..].iter().position(opens).map_or(script.len(), |further| begun + further);
+    Some(first..end)
+}
+
+/// Counts the steps that had begun, or were given up, before a time.
+fn begun_before(at: Duration, schedule: &Schedule) -> usize {
+    schedule.faults.partition_point(|fault| fault.start_time() < at)
 }

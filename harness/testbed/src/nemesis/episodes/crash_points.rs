@@ -2,30 +2,31 @@
 //!
 //! Most defects of recovery need just one crash, between two particular calls: Pillai et al., "All File Systems Are Not
 //! Created Equal", 2014. In a cluster, the other nodes mostly repair what that node has lost, unless its copy is the only
-//! one in the next quorum.
+//! one in the next quorum. A call that fails can do harm that only a later crash shows: Rebello et al., "Can Applications
+//! Recover from fsync Failures?", 2020.
 
 use std::fmt;
 use std::time::Duration;
 
-use grudge_linux::disk::FileEvent;
+use grudge_linux::disk::{FileCall, FileEvent};
 use rand::seq::{IndexedRandom, SliceRandom};
 
 use super::cues::Occasion;
+use super::rehearsals::SHORT_DOWNTIME;
 use super::sketch::{Sketch, Wait, named};
+use super::{Approach, rounded};
 use crate::cluster::FileStop;
-use crate::fault::{Fault, FaultKind, Targets};
+use crate::fault::{DiskDefect, DiskFault, Fault, FaultKind, Targets};
 use crate::nemesis::Trigger;
 
 /// The longest time for which a call is held before its crash. A busy machine delays a thread for as long.
 const MAX_STALL: Duration = Duration::from_millis(300);
-/// The unit to which measured times are rounded up.
-const TIME_UNIT: Duration = Duration::from_millis(100);
 
 /// A crash at a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CrashPoint {
     pub event: FileEvent,
-    /// One of [`FaultKind::CRASHES`].
+    /// One of [`FaultKind::CRASHES`], or [`FaultKind::Disk`] if the call fails and the crash comes later.
     pub kind: FaultKind,
     /// Set if the node is the only one in both the quorum before the crash and that after it. That needs an odd number
     /// of nodes, and at least three.
@@ -34,11 +35,22 @@ pub struct CrashPoint {
 
 /// The way in which an episode gets to the call of a crash point.
 #[derive(Clone, Copy, Debug)]
-pub struct WayToCall {
-    pub occasion: Occasion,
+pub struct WayToCall<'a> {
+    pub route: Route<'a>,
     /// The usual time from one such call of a node to its next.
     pub interval: Duration,
     pub victim: Victim,
+}
+
+/// The faults that make a node come to a call.
+#[derive(Clone, Copy, Debug)]
+pub enum Route<'a> {
+    /// Any fault that causes this occasion.
+    Occasion(Occasion),
+    /// A restart right after the last episode. That costs little, since few operations are served in between.
+    QuickRestart,
+    /// Those that have led to it in an earlier run. They leave no choice of the node, nor of the quorum.
+    Approach(&'a Approach),
 }
 
 /// The choice of the node that crashes.
@@ -51,26 +63,25 @@ pub enum Victim {
 }
 
 /// Brings about the occasion on which nodes make a call, and crashes one that makes it.
-pub(super) fn draw(sketch: &mut Sketch<'_>, point: &CrashPoint, mut way: WayToCall) {
-    // These times may end up in a small test, which people read.
-    let scale = &mut sketch.palette.scale;
-    for time in [&mut scale.election, &mut scale.restart, &mut way.interval] {
-        *time = TIME_UNIT * time.div_duration_f64(TIME_UNIT).ceil() as u32;
-    }
+pub(super) fn draw(sketch: &mut Sketch<'_>, point: &CrashPoint, mut way: WayToCall<'_>) {
+    sketch.palette.scale = sketch.palette.scale.rounded();
+    way.interval = rounded(way.interval);
 
     let mut others: Vec<String> = (1..=sketch.palette.nodes).map(|id| format!("n{id}")).collect();
     others.shuffle(sketch.rng);
     let node = others.pop().expect("a cluster has a node");
 
-    // The other nodes are to lose nothing themselves.
-    let outage = if sketch.has(FaultKind::Kill) { FaultKind::Kill } else { point.kind };
+    let outage = mildest_crash(sketch);
     if point.decides_quorum {
         let minority = sketch.fault_on(outage, &Targets::Nodes(others[..others.len() / 2].to_vec()));
         sketch.push(Trigger::Calm(sketch.recovery()).into(), minority, Duration::ZERO);
     }
 
     let call = lead_to_call(sketch, point, way, &node);
-    crash(sketch, point.kind, call, way.victim, &node);
+    match point.kind {
+        FaultKind::Disk => fail(sketch, point.event.call, call),
+        kind => crash(sketch, kind, call, way, &node),
+    }
 
     if point.decides_quorum {
         // `all` are those that still run. They stay down while the others elect a leader and serve.
@@ -83,18 +94,31 @@ pub(super) fn draw(sketch: &mut Sketch<'_>, point: &CrashPoint, mut way: WayToCa
     }
 }
 
-/// Adds the fault that causes the occasion of a call, if it needs one. Returns the wait for that call.
-fn lead_to_call(sketch: &mut Sketch<'_>, point: &CrashPoint, way: WayToCall, node: &str) -> Wait {
+/// Adds the faults that lead to a call, if it needs any. Returns the wait for that call.
+fn lead_to_call(sketch: &mut Sketch<'_>, point: &CrashPoint, way: WayToCall<'_>, node: &str) -> Wait {
     // A frequent call passes a few times, so that the cluster has done some work in its present state.
-    let passed = match way.occasion {
-        Occasion::Calm => sketch.palette.scale.election.div_duration_f64(way.interval) as u64,
+    let passed = match way.route {
+        Route::Occasion(Occasion::Calm) => sketch.palette.scale.election.div_duration_f64(way.interval) as u64,
         _ => 0,
     };
     let only_node = (way.victim == Victim::Chosen).then(|| node.to_owned());
     let call = Trigger::File(FileStop { event: point.event.clone(), node: only_node, nth: 1 + passed });
-    let patience = 2 * (way.interval + sketch.recovery());
 
-    match cause(sketch, way.occasion, node) {
+    let occasion = match way.route {
+        Route::Occasion(occasion) => occasion,
+        Route::Approach(approach) => {
+            sketch.steps.clone_from(&approach.steps);
+            return sketch.wait_for(call, rounded(approach.wait));
+        }
+        Route::QuickRestart => {
+            let crash = sketch.fault_on(mildest_crash(sketch), &named(node));
+            sketch.push(Trigger::Calm(SHORT_DOWNTIME).into(), crash, SHORT_DOWNTIME);
+            return sketch.wait_for(call, SHORT_DOWNTIME);
+        }
+    };
+
+    let patience = 2 * (way.interval + sketch.recovery());
+    match cause(sketch, occasion, node) {
         Some((fault, hold)) => {
             let opening = if point.decides_quorum { sketch.progress() } else { sketch.timed_opening() };
             sketch.push(opening, fault, hold);
@@ -105,9 +129,29 @@ fn lead_to_call(sketch: &mut Sketch<'_>, point: &CrashPoint, way: WayToCall, nod
     }
 }
 
-fn crash(sketch: &mut Sketch<'_>, kind: FaultKind, call: Wait, victim: Victim, node: &str) {
-    let downtime = sketch.palette.scale.election / 2;
-    if victim == Victim::FirstToCall {
+/// Returns the kind of crash for nodes that are to lose nothing by it.
+fn mildest_crash(sketch: &Sketch<'_>) -> FaultKind {
+    if sketch.has(FaultKind::Kill) { FaultKind::Kill } else { FaultKind::Power }
+}
+
+/// Lets a call fail. Once the node has had time to get over that, all nodes have to start from their disks.
+fn fail(sketch: &mut Sketch<'_>, kind: FileCall, call: Wait) {
+    let trouble = if kind == FileCall::Fsync { DiskDefect::FsyncError } else { DiskDefect::Full };
+    sketch.push(call, DiskFault { targets: Targets::AtTrigger, trouble }.into(), SHORT_DOWNTIME);
+
+    // What an fsync has failed to save stays in the page cache until the power fails.
+    let needs_power = kind == FileCall::Fsync && sketch.has(FaultKind::Power);
+    let crash = sketch.fault_on(if needs_power { FaultKind::Power } else { mildest_crash(sketch) }, &Targets::All);
+    sketch.push(Trigger::Previous(2 * sketch.recovery()).into(), crash, SHORT_DOWNTIME);
+}
+
+fn crash(sketch: &mut Sketch<'_>, kind: FaultKind, call: Wait, way: WayToCall<'_>, node: &str) {
+    let downtime = match way.route {
+        Route::Occasion(_) => sketch.palette.scale.election / 2,
+        Route::QuickRestart | Route::Approach(_) => SHORT_DOWNTIME,
+    };
+
+    if way.victim == Victim::FirstToCall {
         let crash = sketch.fault_on(kind, &Targets::AtTrigger);
         return sketch.push(call, crash, downtime);
     }
@@ -138,6 +182,7 @@ fn cause(sketch: &mut Sketch<'_>, occasion: Occasion, node: &str) -> Option<(Fau
 impl fmt::Display for CrashPoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let node = if self.decides_quorum { "the node that decides the quorum" } else { "a node" };
-        write!(f, "{} when {node} {}", self.kind, self.event)
+        let error = if self.kind == FaultKind::Disk { " error" } else { "" };
+        write!(f, "{}{error} when {node} {}", self.kind, self.event)
     }
 }

@@ -61,6 +61,12 @@ pub(super) fn stalled_disk(targets: Targets) -> Fault {
     DiskFault { targets, trouble: DiskDefect::Slow(STALL) }.into()
 }
 
+/// Returns the partition in which none of so many nodes hears a client.
+pub(super) fn cut_from_clients(nodes: usize) -> Fault {
+    let cuts = (1..=nodes).map(|id| (format!("n{id}"), BTreeSet::from([CLIENTS.to_owned()])));
+    PartitionFault(PartitionShape::Links(cuts.collect())).into()
+}
+
 /// Draws a cut of a single link, or of the clients.
 fn partition(sketch: &mut Sketch<'_>) -> Fault {
     let one = sketch.node();

@@ -10,6 +10,7 @@ pub mod cues;
 mod forms;
 mod message_faults;
 mod patterns;
+mod rehearsals;
 mod relay;
 mod sketch;
 mod unmeasured;
@@ -22,12 +23,11 @@ use rand_chacha::ChaCha8Rng;
 use super::{FaultSelector, Step, Trigger};
 use crate::fault::targets::KnownRoles;
 use crate::fault::{BackendKind, FaultKind};
-pub use approach::Approach;
-pub use crash_points::{CrashPoint, Victim, WayToCall};
+pub use approach::{Approach, episode_at};
+pub use crash_points::{CrashPoint, Route, Victim, WayToCall};
 use cues::{Cue, Cues, Occasion};
 pub use message_faults::MessagePoint;
 use sketch::Sketch;
-pub use sketch::is_outage;
 pub(crate) use unmeasured::{Outline, UnmeasuredEpisodes};
 
 /// The times by which a system lives. Faults are drawn in these units.
@@ -48,6 +48,16 @@ impl TimeScale {
     pub fn recovery(self) -> Duration {
         self.election + self.restart
     }
+
+    fn rounded(self) -> TimeScale {
+        TimeScale { election: rounded(self.election), restart: rounded(self.restart), ..self }
+    }
+}
+
+/// Rounds a measured time up to tenths of a second, since it may end up in a small test, which people read.
+fn rounded(time: Duration) -> Duration {
+    const UNIT: Duration = Duration::from_millis(100);
+    UNIT * time.div_duration_f64(UNIT).ceil() as u32
 }
 
 /// The pace of the episodes in one run.
@@ -80,6 +90,8 @@ impl Weight {
 pub struct Palette<'a> {
     /// The faults; at least one.
     pub faults: &'a [FaultSelector],
+    /// Set if a partition may cut off the clients. That needs no second node, unlike the partitions among `faults`.
+    pub may_cut_clients: bool,
     pub nodes: usize,
     pub roles: KnownRoles,
     pub backend: BackendKind,
@@ -105,8 +117,18 @@ impl Palette<'_> {
         sketch.into_steps()
     }
 
+    /// Draws the scripts that make nodes do their rare work undisturbed.
+    pub fn rehearsals(self, rng: &mut ChaCha8Rng) -> Vec<Vec<Step>> {
+        let scripts = rehearsals::ALL.map(|draw| {
+            let mut sketch = Sketch::new(Palette { scale: self.scale.rounded(), ..self }, rng);
+            draw(&mut sketch);
+            sketch.into_steps()
+        });
+        scripts.into_iter().filter(|script| !script.is_empty()).collect()
+    }
+
     /// Draws the episode of a crash point.
-    pub fn crash_at(self, point: &CrashPoint, way: WayToCall, rng: &mut ChaCha8Rng) -> Vec<Step> {
+    pub fn crash_at(self, point: &CrashPoint, way: WayToCall<'_>, rng: &mut ChaCha8Rng) -> Vec<Step> {
         let mut sketch = Sketch::new(self, rng);
         crash_points::draw(&mut sketch, point, way);
         sketch.into_steps()
@@ -139,8 +161,13 @@ impl Palette<'_> {
 }
 
 /// Returns true for the kinds of faults that an operator performs on purpose, and that only some systems declare.
-pub fn is_procedure(kind: FaultKind) -> bool {
+fn is_procedure(kind: FaultKind) -> bool {
     matches!(kind, FaultKind::Action | FaultKind::Upgrade | FaultKind::Downgrade | FaultKind::Member)
+}
+
+/// Returns true for the kinds of faults of which the patterns are made.
+pub fn is_basic(kind: FaultKind) -> bool {
+    sketch::is_outage(kind) || is_procedure(kind) || kind == FaultKind::Preempt
 }
 
 /// Splits a script into its episodes.

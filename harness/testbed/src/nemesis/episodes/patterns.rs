@@ -20,7 +20,7 @@ struct Pattern {
     fits: fn(&Sketch<'_>) -> bool,
 }
 
-const PATTERNS: [Pattern; 9] = [
+const PATTERNS: [Pattern; 11] = [
     Pattern { draw: single, weight: Weight { fast: 1, slow: 10 }, fits: |_| true },
     Pattern { draw: burst, weight: Weight { fast: 3, slow: 3 }, fits: |_| true },
     Pattern { draw: relay, weight: Weight { fast: 20, slow: 3 }, fits: |sketch| sketch.palette.nodes > 2 },
@@ -30,6 +30,8 @@ const PATTERNS: [Pattern; 9] = [
     Pattern { draw: ambush, weight: Weight { fast: 1, slow: 3 }, fits: |_| true },
     Pattern { draw: mishap, weight: Weight { fast: 4, slow: 8 }, fits: |sketch| !sketch.procedures().is_empty() },
     Pattern { draw: scramble, weight: Weight { fast: 6, slow: 8 }, fits: |sketch| sketch.has(FaultKind::Preempt) },
+    Pattern { draw: breakdown, weight: Weight { fast: 1, slow: 2 }, fits: |sketch| sketch.has(FaultKind::Disk) },
+    Pattern { draw: lull, weight: Weight { fast: 1, slow: 4 }, fits: |sketch| sketch.palette.may_cut_clients },
 ];
 
 /// Draws an episode of any pattern. Some take place in a cluster that is slow.
@@ -192,14 +194,7 @@ fn ambush(sketch: &mut Sketch<'_>) {
 /// A node is hit during an operator's procedure, or as soon as that is done.
 fn mishap(sketch: &mut Sketch<'_>) {
     let opening = sketch.timed_opening();
-    let procedures = sketch.procedures();
-    let procedure = procedures.choose(sketch.rng).expect("the pattern fits");
-    let fault = sketch.fault_of(procedure);
-    let occasion = if fault.kind() == FaultKind::Action { Occasion::Action } else { Occasion::Restart };
-    let hold = sketch.brief();
-    sketch.push(opening, fault, hold);
-
-    let moment = sketch.moment(occasion, None, hold);
+    let moment = begin_procedure(sketch, opening);
     strike(sketch, moment);
     if sketch.chance(40) {
         follow_up(sketch);
@@ -216,6 +211,57 @@ fn scramble(sketch: &mut Sketch<'_>) {
     if sketch.chance(40) {
         burst(sketch);
     }
+}
+
+/// Disks hang, and their nodes crash before they have come back.
+fn breakdown(sketch: &mut Sketch<'_>) {
+    let opening = sketch.opening();
+    let targets = sketch.targets(&[(Targets::All, 3), (Targets::Followers, 1), (Targets::Leader, 1)]);
+    let stall = sketch.elections(10, 150);
+    sketch.push(opening, forms::stalled_disk(targets), 2 * stall);
+
+    let crash = sketch.crash(&Targets::All);
+    let hold = sketch.brief();
+    sketch.push(Trigger::Previous(stall).into(), crash, hold);
+    sketch.end_with_last_step(sketch.steps.len() - 2, Duration::ZERO);
+}
+
+/// The clients go away, and later the idle cluster crashes. Under load, the next write flushes or repairs what the last
+/// one has left undone. An operator's procedure may come before the lull, or during it.
+fn lull(sketch: &mut Sketch<'_>) {
+    let has_procedures = !sketch.procedures().is_empty();
+    let procedure_is_first = has_procedures && sketch.chance(50);
+
+    let mut moment = sketch.timed_opening();
+    if procedure_is_first {
+        moment = begin_procedure(sketch, moment);
+    }
+
+    let quiet = sketch.time(sketch.palette.scale.ttl, 60, 200);
+    let cut = sketch.steps.len();
+    sketch.push(moment, forms::cut_from_clients(sketch.palette.nodes), quiet + 3 * sketch.recovery());
+
+    let mut moment = Trigger::Previous(quiet).into();
+    if has_procedures && !procedure_is_first && sketch.chance(80) {
+        moment = begin_procedure(sketch, moment);
+    }
+
+    let crash = sketch.crash(&Targets::All);
+    let hold = sketch.brief();
+    sketch.push(moment, crash, hold);
+    sketch.end_with_last_step(cut, Duration::ZERO);
+}
+
+/// Adds one of the palette's procedures, and draws a moment during it or just after it.
+fn begin_procedure(sketch: &mut Sketch<'_>, when: Wait) -> Wait {
+    let procedures = sketch.procedures();
+    let procedure = procedures.choose(sketch.rng).expect("the palette has procedures");
+    let fault = sketch.fault_of(procedure);
+
+    let occasion = if fault.kind() == FaultKind::Action { Occasion::Action } else { Occasion::Restart };
+    let hold = sketch.brief();
+    sketch.push(when, fault, hold);
+    sketch.moment(occasion, None, hold)
 }
 
 /// Adds a fault at the node that has shown a cue, mostly a crash.

@@ -296,7 +296,7 @@ impl<'a> Sketch<'a> {
 }
 
 /// Returns true for the kinds of faults that can take a node out of its cluster.
-pub fn is_outage(kind: FaultKind) -> bool {
+pub(super) fn is_outage(kind: FaultKind) -> bool {
     OUTAGES.iter().any(|(outage, _)| *outage == kind)
 }
 

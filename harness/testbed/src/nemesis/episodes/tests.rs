@@ -19,6 +19,7 @@ fn palette<'a>(faults: &'a [FaultSelector], nodes: usize, backend: BackendKind, 
     Palette {
         operations: &[],
         faults,
+        may_cut_clients: backend == BackendKind::Processes,
         nodes,
         roles: KnownRoles { leader: true, lock_holder: false, nodes: 5 },
         backend,
@@ -72,7 +73,7 @@ fn every_drawn_step_is_valid_for_its_backend_and_cluster() {
 fn crash_at_rename(decides_quorum: bool, occasion: Occasion, victim: Victim, seed: u64) -> Vec<Step> {
     let event = FileEvent { moment: Moment::After, call: FileCall::Rename, file: FilePattern::known("snapshot") };
     let point = CrashPoint { event, kind: FaultKind::Kill, decides_quorum };
-    let way = WayToCall { occasion, interval: Duration::from_secs(1), victim };
+    let way = WayToCall { route: Route::Occasion(occasion), interval: Duration::from_secs(1), victim };
 
     let faults = FaultSelector::all(BackendKind::Processes, None);
     palette(&faults, 5, BackendKind::Processes, &Cues::default()).crash_at(
@@ -94,6 +95,26 @@ fn every_step_of_a_crash_point_is_valid() {
             }
         }
     }
+}
+
+#[test]
+fn a_call_fails_at_the_end_of_the_faults_that_have_once_led_to_it() {
+    let faults = FaultSelector::all(BackendKind::Processes, None);
+    let cues = Cues::default();
+    let palette = palette(&faults, 3, BackendKind::Processes, &cues);
+    let mut rng = ChaCha8Rng::seed_from_u64(1);
+
+    let earlier = palette.rehearsals(&mut rng).pop().expect("a node can fall behind")[..2].to_vec();
+    let cue = Cue::File(FileCall::Fsync, "snapshot".to_owned());
+    let approach = Approach { steps: earlier.clone(), in_force: Vec::new(), cue, nth: 1, wait: SCALE.election };
+
+    let event = FileEvent { moment: Moment::Before, call: FileCall::Fsync, file: FilePattern::known("snapshot") };
+    let way = WayToCall { route: Route::Approach(&approach), interval: SCALE.election, victim: Victim::FirstToCall };
+    let steps = palette.crash_at(&CrashPoint { event, kind: FaultKind::Disk, decides_quorum: false }, way, &mut rng);
+
+    let Some([error, crash]) = steps.strip_prefix(&earlier[..]) else { panic!("{steps:?}") };
+    assert_eq!((Cue::of(&error.when), error.fault.kind()), (Some(approach.cue), FaultKind::Disk));
+    assert_eq!(crash.fault.to_string(), "power all");
 }
 
 #[test]

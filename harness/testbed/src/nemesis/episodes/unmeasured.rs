@@ -58,6 +58,7 @@ impl UnmeasuredEpisodes {
         let palette = Palette {
             operations: &[],
             faults: &self.faults,
+            may_cut_clients: false,
             nodes,
             roles,
             // A test has the same plan on every backend, and the simulator has the fewest forms of faults.

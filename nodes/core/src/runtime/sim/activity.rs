@@ -32,8 +32,11 @@ pub enum ActivityKind {
     },
     /// It has handled a client's request.
     Requested,
-    /// It has answered a client.
-    Replied,
+    /// It has answered a remote client.
+    Replied {
+        /// The time after which the answer arrives.
+        delay: Time,
+    },
     /// Its timer has fired.
     TimedOut,
     /// An fsync has begun.

@@ -66,7 +66,7 @@ pub use network::{DirectedLink, MessageFilter, Mistreatment};
 pub use options::{DurationRange, OnViolation, Packets, ProcessorCost, SimOptions, Transport};
 pub use seeds::{expect_violation, for_each_seed};
 pub use violation::{Violation, ViolationKind};
-pub use world::{Death, World};
+pub use world::{Death, Scrutiny, World};
 
 #[cfg(test)]
 mod tests;

@@ -9,8 +9,8 @@ use crate::runtime::limits::{MESSAGES_IN_A_ROW, PEER_QUEUE, TURN, WAITING_OUTPUT
 /// An input of a process.
 pub(super) enum ProcessInput<R: Replica> {
     Tick,
-    Message { from: NodeId, message: R::Message, bytes: usize },
-    Request { client: ClientId, request: R::Request },
+    Message { from: NodeId, message: Box<R::Message>, bytes: usize },
+    Request { client: ClientId, request: Box<R::Request> },
     Persisted(u64),
     FsyncFailed,
 }

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::replica::Time;
 use crate::replica::agreement::ReplicaInvariant;
+use crate::replica::{NodeId, Time};
 
 /// The kind of a [`Violation`], by which programs tell violations apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +56,8 @@ pub struct Violation {
     pub seed: u64,
     /// The virtual time.
     pub at: Time,
+    /// The node at which it is broken, unless it concerns all.
+    pub node: Option<NodeId>,
     /// The kind of the invariant.
     pub kind: ViolationKind,
     /// The invariant, and the event that broke it.

@@ -29,6 +29,7 @@ use crate::replica::{ClientId, NodeId, Output, PersistentState, Replica, Replica
 use crate::runtime::outbox::Outbox;
 
 use audits::Audits;
+pub use audits::Scrutiny;
 use failpoints::ArmedFailpoint;
 
 /// Maximum number of violations that are kept; later ones are mostly consequences.
@@ -115,16 +116,16 @@ pub enum Death {
     Broken,
 }
 
-/// A scheduled event.
+/// A scheduled event. Its payload is boxed, since it is moved from queue to queue.
 enum SimEvent<R: Replica> {
     Tick { node: NodeId, incarnation: u64, at: Time },
-    Deliver { from: NodeId, to: NodeId, message: R::Message, bytes: usize },
+    Deliver { from: NodeId, to: NodeId, message: Box<R::Message>, bytes: usize },
     NextTurn(NodeId),
     Synced { node: NodeId, incarnation: u64 },
     Connect(ClientId),
-    Request { client: ClientId, request: R::Request },
+    Request { client: ClientId, request: Box<R::Request> },
     HangUp(ClientId),
-    Arrive(Arrival<R>),
+    Arrive(Box<Arrival<R>>),
     Fault,
     Undo(Undo),
     Calm,

@@ -1,11 +1,12 @@
 //! The invariants of a replica that the simulator audits.
 
-use grudge_nodes_core::replica::Input;
-use grudge_nodes_core::replica::audit::{Audit, ensure};
+use grudge_nodes_core::replica::audit::{Audit, StepOutputs, ensure};
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
+use grudge_nodes_core::replica::{Input, ReplicaEvent};
 
 use super::{KvOutput, KvReplica};
+use crate::kv::KvMessage;
 use crate::kv::api::{KvRequest, KvResponse, ResponseWithHeader};
 
 /// Returns true for a request that gets exactly one answer.
@@ -33,6 +34,18 @@ impl<L: ReplicatedLog> KvReplica<L> {
 
         rule(self.is_leader(), "only a leader counts down the time of leases")?;
         rule(countdown.ids().all(|id| self.state.leases().get(id).is_some()), "only leases that exist can expire")
+    }
+
+    pub(super) fn audit_outputs(&self, outputs: &[KvOutput<L>]) -> Audit {
+        let step = StepOutputs::of(outputs, |message| if let KvMessage::Log(it) = message { Some(it) } else { None });
+        self.log.audit_step(&step)?;
+
+        let has_lost_leader = step.events.contains(&&ReplicaEvent::Looking) && !self.is_leader();
+        ensure(
+            self.config.id,
+            !has_lost_leader || self.countdown.is_none(),
+            "the countdown of leases ends with its leader",
+        )
     }
 
     /// Checks that it has caught up with the others, and has nothing left to do.

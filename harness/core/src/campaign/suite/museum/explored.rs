@@ -46,7 +46,8 @@ impl ExploredRows {
 
         format!(
             "*Without script* is the time in which the latest search by `grudge explore ROW` showed the same finding. It\n\
-             keeps the row's workload and settings, and chooses the faults. Within {} minutes each, it found {found} of the \
+             keeps the row's workload and settings, and chooses the faults. It has one core, and a run counts only if the\n\
+             control does not fail its test in the same way. Within {} minutes each, it found {found} of the \
              {} rows\nthat have a script; {missed} were missed, and {unsearched} were not searched for that long. This column is\n\
              copied from the suite's file, since its searches take hours.",
             self.minutes,

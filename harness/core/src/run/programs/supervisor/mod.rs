@@ -9,6 +9,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
 use grudge_linux::sandbox::{self, Network};
@@ -22,11 +23,13 @@ use grudge_world::{End, FunctionRecord, Halt, Record, Settings, Trace, World};
 use nix::mount::{MsFlags, mount};
 use nix::sys::stat::{Mode, umask};
 
-use super::order::{Order, Report};
+use super::order::{GIVEN_UP, Order, Report};
 use super::{DIGESTS, FOLDER_INSIDE, INPUTS, REPORT};
 
 /// The file that gets what the guest writes to standard error.
 const GUEST_ERRORS: &str = "errors";
+/// The simulated time that has to pass within the patience of an order. A storm of messages can take minutes for that.
+const MIN_PROGRESS: Duration = Duration::from_secs(4);
 
 /// The usual reasons why a system starts only on real processes.
 const DIFFERENCES: &str = "If `grudge test` runs it: a simulated program reaches nothing outside its cluster, and gets few \
@@ -71,7 +74,7 @@ pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
     guest.stdin(Stdio::null()).stdout(Stdio::null()).stderr(create(GUEST_ERRORS)?);
 
     let mut world = World::start(settings, &mut guest).map_err(anyhow::Error::from)?;
-    let end = run_to_end(&mut world);
+    let end = run_to_end(&mut world, order.patience);
     let divergence_so_far = world.divergence().map(ToString::to_string);
     let record = world.record().map_err(anyhow::Error::from)?;
 
@@ -90,6 +93,8 @@ pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
     fs::remove_file(files.join(GUEST_ERRORS)).context("cannot remove a file of the run")?;
     let halt = match &end {
         Ok(End::Exited(status)) if !status.success() => return Err(failure_of_guest(status.code(), &errors, &record)),
+        Ok(End::Tick) if interrupt::requested() => Some(format!("{GIVEN_UP}, since its search has ended")),
+        Ok(End::Tick) => Some(format!("{GIVEN_UP}, since its programs were so busy that its time hardly passed")),
         Ok(_) => None,
         Err(halt @ Halt::Failed { .. }) => return Err(anyhow!("{halt}").into()),
         Err(halt) => Some(halt.to_string()),
@@ -119,10 +124,22 @@ fn show_folder(folder: &Path) -> anyhow::Result<()> {
     Ok(mount(Some(source.as_str()), FOLDER_INSIDE, nothing, MsFlags::MS_BIND, nothing)?)
 }
 
-fn run_to_end(world: &mut World) -> Result<End, Halt> {
+/// Returns [`End::Tick`] for a run that is given up.
+fn run_to_end(world: &mut World, patience: Option<Duration>) -> Result<End, Halt> {
     let mut is_interrupted = false;
+    let mut milestone = Duration::ZERO;
+    let mut last_progress = Instant::now();
+
     loop {
+        if let Some(time) = world.history_time().filter(|time| *time >= milestone) {
+            milestone = time + MIN_PROGRESS;
+            last_progress = Instant::now();
+        }
+
         match world.run()? {
+            End::Tick if patience.is_some_and(|it| interrupt::requested() || last_progress.elapsed() > it) => {
+                return Ok(End::Tick);
+            }
             End::Tick if interrupt::requested() && !is_interrupted => {
                 is_interrupted = true;
                 world.interrupt_harness()?;
@@ -209,7 +226,7 @@ pub(crate) fn examine() -> CapabilityState {
     let tried = || {
         let mut program = Command::new(std::env::current_exe().unwrap_or_default());
         program.arg("--version").stdout(Stdio::null());
-        run_to_end(&mut World::start(Settings::new(0, 0, "/proc/self/fdinfo".into()), &mut program)?)
+        run_to_end(&mut World::start(Settings::new(0, 0, "/proc/self/fdinfo".into()), &mut program)?, None)
     };
 
     let degraded = |why: String, remedy: &str| CapabilityState::Degraded { why, remedy: remedy.to_owned() };

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use anyhow::Result;
 use grudge_nodes::command::NodeArgs;
 use grudge_nodes::replica::{ClientId, NodeId, Time};
-use grudge_nodes::runtime::sim::{self, Activity, ActivityKind, Death, SimOptions, ViolationKind};
+use grudge_nodes::runtime::sim::{self, Activity, ActivityKind, Death, Scrutiny, SimOptions, ViolationKind};
 use grudge_testbed::cluster::{FailpointStop, NodeEvent, NodeEventKind, Observation};
 use grudge_testbed::console::simulated::contain;
 use grudge_testbed::fault::Standing;
@@ -89,7 +89,9 @@ impl<P: SimReplica> ReplicaWorld<P> {
 
         let options = SimOptions::fast(spec.nodes as u64);
         let mut simulator = contain(|| sim::World::with_wall_clocks(spec.seed, configure, options));
-        simulator.begin_audits(false);
+
+        // A planted bug breaks a rule on purpose, to test whether its harm is found.
+        simulator.begin_audits(if spec.bugs.is_empty() { Scrutiny::SomeSteps } else { Scrutiny::States });
         let names: Vec<String> = simulator.ids().iter().map(NodeId::to_string).collect();
 
         let limits = TimeLimits { operation: spec::to_std(spec.timeout), ttl: spec::to_std(spec.ttl) };
@@ -218,7 +220,7 @@ impl<P: SimReplica> World for ReplicaWorld<P> {
     }
 
     fn audit_each_step(&mut self) {
-        self.simulator.begin_audits(true);
+        self.simulator.begin_audits(Scrutiny::EachStep);
     }
 
     fn await_rest(&mut self, deadline: Time) {

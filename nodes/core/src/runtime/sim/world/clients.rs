@@ -1,5 +1,6 @@
 //! Connections, requests and replies of clients.
 
+use super::super::activity::ActivityKind;
 use super::super::client::{Arrival, ClientEnd, ConnectionEvent, LocalReply};
 use super::super::trace::TraceLine;
 use super::{ProcessInput, SimEvent, World};
@@ -26,6 +27,7 @@ impl<R: Replica> World<R> {
 
     /// Sends a request on an existing connection. It is lost if the node has crashed since.
     pub fn request_as(&mut self, client: ClientId, request: R::Request) {
+        let request = Box::new(request);
         match self.clients.get(client).map(|connection| &connection.client) {
             Some(ClientEnd::Local) => self.deliver_request(client, request),
             Some(ClientEnd::Remote(_)) => self.schedule_at_node(client, SimEvent::Request { client, request }),
@@ -110,7 +112,7 @@ impl<R: Replica> World<R> {
     }
 
     /// Passes a request on to its node, unless the node has restarted since the connection was accepted.
-    pub(super) fn deliver_request(&mut self, client: ClientId, request: R::Request) {
+    pub(super) fn deliver_request(&mut self, client: ClientId, request: Box<R::Request>) {
         let Some(connection) = self.clients.get(client) else { return };
         let node = connection.node;
         let incarnation = connection.incarnation;
@@ -131,6 +133,7 @@ impl<R: Replica> World<R> {
             (ClientEnd::Local, _) => self.replies.push(LocalReply { at: now, client, node, reply }),
             (ClientEnd::Remote(path), None) => {
                 let at = path.arrival_at_client(now);
+                self.activity.note(now, node, || ActivityKind::Replied { delay: at - now });
                 self.schedule_arrival(client, node, at, ConnectionEvent::Reply(reply));
             }
             (ClientEnd::Remote(_), Some(unread)) if unread.len() < WAITING_REPLIES => unread.push(reply),
@@ -153,7 +156,7 @@ impl<R: Replica> World<R> {
     }
 
     fn schedule_arrival(&mut self, client: ClientId, node: NodeId, at: Time, what: ConnectionEvent<R>) {
-        self.schedule(at, SimEvent::Arrive(Arrival { at, client, node, what }));
+        self.schedule(at, SimEvent::Arrive(Box::new(Arrival { at, client, node, what })));
     }
 
     /// Passes an event on to a remote client, unless it has disconnected.

@@ -69,8 +69,11 @@ impl<R: Replica> World<R> {
             Ok(stored) => stored,
             Err(error) => {
                 machine.death = Some(Death::Broken);
-                return self
-                    .record_violation(ViolationKind::UnreadableLog, format!("{node} cannot open its log: {error}"));
+                return self.record_violation(
+                    Some(node),
+                    ViolationKind::UnreadableLog,
+                    format!("{node} cannot open its log: {error}"),
+                );
             }
         };
 
@@ -97,7 +100,7 @@ impl<R: Replica> World<R> {
             }
             Err(panic) => {
                 let what = format!("{node} panicked in recovery: {}", panic_message(&*panic));
-                self.record_violation(ViolationKind::PanicInRecovery, what);
+                self.record_violation(Some(node), ViolationKind::PanicInRecovery, what);
                 self.nodes[at].death = Some(Death::Broken);
             }
         }
@@ -110,7 +113,7 @@ impl<R: Replica> World<R> {
 
         if let Some(change) = expected.and_then(|state| state.change_to(&replica.persistent_state())) {
             let what = format!("{id} has restarted without a write under way, but {change}");
-            self.record_violation(ViolationKind::ForgottenState, what);
+            self.record_violation(Some(self.nodes[at].id), ViolationKind::ForgottenState, what);
         }
     }
 

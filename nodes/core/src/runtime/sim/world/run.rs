@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::super::options::OnViolation;
 use super::super::violation::{Violation, ViolationKind};
 use super::{MAX_VIOLATIONS, ProcessInput, SimEvent, World};
-use crate::replica::{Replica, Time};
+use crate::replica::{NodeId, Replica, Time};
 
 impl<R: Replica> World<R> {
     /// Runs for a duration of virtual time.
@@ -105,7 +105,7 @@ impl<R: Replica> World<R> {
             SimEvent::Connect(client) => self.accept_connection(client),
             SimEvent::Request { client, request } => self.deliver_request(client, request),
             SimEvent::HangUp(client) => self.clients.remove(client),
-            SimEvent::Arrive(arrival) => self.deliver_to_client(arrival),
+            SimEvent::Arrive(arrival) => self.deliver_to_client(*arrival),
             SimEvent::Fault => self.inject_random_fault(),
             SimEvent::Undo(undo) => self.undo(undo),
             // A test may have ended the faults earlier.
@@ -129,12 +129,19 @@ impl<R: Replica> World<R> {
     /// Creates a violation that an observer, such as a client, has found just now. The world does not keep it.
     #[must_use]
     pub fn violation(&self, what: String) -> Violation {
-        Violation { seed: self.seed, at: self.now, kind: ViolationKind::Property, what, trace: self.trace.text() }
+        Violation {
+            seed: self.seed,
+            at: self.now,
+            node: None,
+            kind: ViolationKind::Property,
+            what,
+            trace: self.trace.text(),
+        }
     }
 
-    pub(super) fn record_violation(&mut self, kind: ViolationKind, what: String) {
+    pub(super) fn record_violation(&mut self, node: Option<NodeId>, kind: ViolationKind, what: String) {
         if self.violations.len() < MAX_VIOLATIONS && !self.is_over() {
-            let violation = Violation { kind, ..self.violation(what) };
+            let violation = Violation { node, kind, ..self.violation(what) };
             self.violations.push(violation);
         }
     }

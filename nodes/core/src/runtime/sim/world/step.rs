@@ -65,8 +65,8 @@ impl<R: Replica> World<R> {
             }
             ProcessInput::Message { from, message, bytes } => {
                 let message = match self.options.transport {
-                    Transport::Encoded => encode_and_decode(&message),
-                    Transport::ByValue => message,
+                    Transport::Encoded => encode_and_decode(&*message),
+                    Transport::ByValue => *message,
                 };
 
                 self.trace.note(self.now, Some(node.id), || TraceLine::Message { from, message: message.clone() });
@@ -76,9 +76,9 @@ impl<R: Replica> World<R> {
                 Input::Message { from, message }
             }
             ProcessInput::Request { client, request } => {
-                self.trace.note(self.now, Some(node.id), || TraceLine::Request { client, request: request.clone() });
+                self.trace.note(self.now, Some(node.id), || TraceLine::Request { client, request: (*request).clone() });
                 self.activity.note(self.now, node.id, || ActivityKind::Requested);
-                Input::Request { client, request }
+                Input::Request { client, request: *request }
             }
             ProcessInput::Persisted(upto) => {
                 process.outbox.persisted(upto);
@@ -126,10 +126,11 @@ impl<R: Replica> World<R> {
         };
 
         if let Some((kind, what)) = broken {
-            self.record_violation(kind, what);
+            self.record_violation(Some(id), kind, what);
             return self.die(at, Death::Broken);
         }
 
+        self.audit_step(at, &outputs);
         self.push(at, outputs.drain(..));
         self.outputs = outputs;
 
@@ -179,25 +180,22 @@ impl<R: Replica> World<R> {
                     let sent = || ActivityKind::Sent { name: process.replica.message_name(&message), to };
                     self.activity.note(self.now, id, sent);
                 }
-                self.send(id, to, message);
+                self.send(id, to, Box::new(message));
             }
-            ReadyOutput::Output(Output::Reply { client, reply }) => {
-                self.activity.note(self.now, id, || ActivityKind::Replied);
-                self.send_reply(id, client, reply);
-            }
+            ReadyOutput::Output(Output::Reply { client, reply }) => self.send_reply(id, client, reply),
             ReadyOutput::Output(Output::Event(event)) => self.observe(id, event),
             ReadyOutput::Output(Output::Persist(_) | Output::Rewrite(_)) => {}
             ReadyOutput::Halt(point) => self.halt(at, point),
         }
     }
 
-    fn send(&mut self, from: NodeId, to: NodeId, message: R::Message) {
+    fn send(&mut self, from: NodeId, to: NodeId, message: Box<R::Message>) {
         if from == to || to.0 == 0 || to.0 > self.options.nodes {
             let what = format!("{from} sent a message to {to}, which is not its peer: {message:?}");
-            return self.record_violation(ViolationKind::StrayMessage, what);
+            return self.record_violation(Some(from), ViolationKind::StrayMessage, what);
         }
 
-        let bytes = crate::replica::encoding::size(&message);
+        let bytes = crate::replica::encoding::size(&*message);
         self.spend(self.index(from), self.options.processor.of_bytes(bytes));
 
         let on_wire = Duration::from_nanos((bytes as f64 * 1e9 / self.options.bandwidth) as u64);
@@ -238,7 +236,7 @@ impl<R: Replica> World<R> {
         {
             remaining -= ARRIVING_INTERVAL;
             let at = arrival.saturating_sub(remaining).max(self.now);
-            self.schedule(at, SimEvent::Deliver { from, to, message, bytes: 0 });
+            self.schedule(at, SimEvent::Deliver { from, to, message: Box::new(message), bytes: 0 });
         }
     }
 
@@ -258,7 +256,7 @@ impl<R: Replica> World<R> {
         self.trace.note(self.now, Some(node), || TraceLine::Event(event));
 
         if let Err(broken) = agreed {
-            self.record_violation(ViolationKind::Replicas(broken.invariant), broken.to_string());
+            self.record_violation(Some(node), ViolationKind::Replicas(broken.invariant), broken.to_string());
         }
     }
 
@@ -325,7 +323,7 @@ impl<R: Replica> World<R> {
         let broken =
             self.invariants.iter().find_map(|(name, holds)| holds(&live).err().map(|what| format!("{name}: {what}")));
         if let Some(what) = broken {
-            self.record_violation(ViolationKind::Property, what);
+            self.record_violation(None, ViolationKind::Property, what);
         }
     }
 }

@@ -128,6 +128,7 @@ fn durable_records_survive_a_crash_at_any_call() {
             let violation = |what| Violation {
                 seed,
                 at: Default::default(),
+                node: None,
                 kind: ViolationKind::Property,
                 what,
                 trace: format!("incarnation {incarnation}\n"),
