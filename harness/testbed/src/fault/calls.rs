@@ -12,6 +12,10 @@ use crate::system::NodeCall;
 
 /// The pause between two attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// The pause grows by as much with each attempt after so many, since a command that fails for long mostly fails for good.
+const PROMPT_ATTEMPTS: usize = 20;
+/// It grows up to so many times its first length.
+const MAX_PAUSES: usize = 20;
 
 /// The work of one fault on one node.
 #[derive(Clone)]
@@ -63,7 +67,7 @@ impl Job {
                 if self.cluster.lock().await?.has_crashes() {
                     break;
                 }
-                sleep(RETRY_INTERVAL).await;
+                sleep(RETRY_INTERVAL * number.saturating_sub(PROMPT_ATTEMPTS).clamp(1, MAX_PAUSES) as u32).await;
             }
             Err(give_up("did not succeed before a node ended"))
         };

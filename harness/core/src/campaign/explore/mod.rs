@@ -10,6 +10,7 @@
 //!
 //! Nothing here knows a particular system or bug.
 
+mod actions;
 mod announcer;
 mod behaviour;
 mod chance;

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use grudge_checkers::history::Kind;
+use grudge_reports::first_line;
 use grudge_testbed::cluster::Observation;
+use grudge_testbed::console::names::shortened;
 use grudge_testbed::fault::FaultKind;
 use grudge_testbed::nemesis::episodes::cues::{Cue, Cues, Occasion};
 use grudge_testbed::nemesis::episodes::{self, Palette, Tempo, TimeScale};
@@ -17,6 +19,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
+use super::actions::{BrokenAction, WorkingActions};
 use super::chance::Chance;
 use super::corpus::{Corpus, Entry};
 use super::drawn_test::DrawnTest;
@@ -32,6 +35,7 @@ use super::space::{LeftOut, SearchSpace};
 use super::tour::{Tour, Visit};
 use super::tour_point::TourFaults;
 use crate::campaign::suite::shard::Shard;
+use crate::campaign::symptom::MAX_REASON;
 use crate::lab::Abilities;
 
 /// The length of a run in recoveries, each an election and a restart, so that it has room for several episodes.
@@ -131,6 +135,7 @@ pub(super) struct Planner {
     pub(super) space: SearchSpace,
     pub(super) log: MeasurementLog,
     snapshots: SnapshotIntervals,
+    actions: WorkingActions,
     pub(super) cues: Cues,
     /// The cues that the clients of each workload have given.
     operations: BTreeMap<String, Vec<Cue>>,
@@ -188,6 +193,7 @@ impl Planner {
         Planner {
             prepared,
             snapshots: SnapshotIntervals::default(),
+            actions: WorkingActions::default(),
             operations: BTreeMap::new(),
             feedback: Feedback::default(),
             functions: Functions::default(),
@@ -268,6 +274,7 @@ impl Planner {
         self.learn_cues(&essence.samples);
         self.learn_operations(essence);
         self.learn_sites(essence);
+        self.learn_actions(essence);
         self.snapshots.add(&essence.spec, essence.snapshot_every);
 
         // One node decides a quorum soonest in the smallest cluster. Some messages are sent only in a larger one.
@@ -298,6 +305,18 @@ impl Planner {
         }
         known.sort();
         known.dedup();
+    }
+
+    fn learn_actions(&mut self, essence: &Essence) {
+        // No action works on a cluster that is broken.
+        let broken = self.actions.learn(&essence.schedule).filter(|_| essence.symptoms.is_empty());
+        let Some(BrokenAction { name, error }) = broken else { return };
+
+        let why = format!("it has failed without any other fault: {}", shortened(first_line(error), MAX_REASON));
+        if self.space.remove_action(name, &why) && self.tour.has_calls() {
+            // It may have kept the other actions from being rehearsed.
+            self.prepared.extend(scouts::of_rare_work(&self.space, self.scale(), &mut self.rng).pop());
+        }
     }
 
     fn learn_sites(&mut self, essence: &mut Essence) {

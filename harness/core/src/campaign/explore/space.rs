@@ -296,6 +296,19 @@ impl SearchSpace {
         self.may_cut_clients &= !kinds.contains(&FaultKind::Partition);
     }
 
+    /// Leaves an action out, unless the user has named actions or it is the only fault. Returns true if it did.
+    pub(super) fn remove_action(&mut self, name: &str, why: &str) -> bool {
+        let is_meant =
+            |selector: &FaultSelector| matches!(selector, FaultSelector::On(Fault::Action(it)) if it.name == name);
+        if self.is_named(FaultKind::Action) || self.faults.iter().all(is_meant) || !self.faults.iter().any(is_meant) {
+            return false;
+        }
+
+        self.faults.retain(|selector| !is_meant(selector));
+        self.leave_out(vec![format!("the action `{name}`")], why);
+        true
+    }
+
     pub(super) fn leave_out(&mut self, what: Vec<String>, why: &str) {
         if !what.is_empty() {
             self.left_out.push(LeftOut { what, why: why.to_owned() });

@@ -41,7 +41,7 @@ use grudge_testbed::store::{self, RunFolder, SYSTEM_CALLS, WORLD};
 use grudge_testbed::system::System;
 use jiff::Timestamp;
 use nix::sys::prctl;
-use nix::sys::signal::{Signal, kill};
+use nix::sys::signal::{SigHandler, Signal, kill, signal};
 use nix::unistd::Pid;
 
 use super::runner::caveats::Caveat;
@@ -376,6 +376,10 @@ fn supervise(order: &Order, system: &System, stop: &Stop) -> Result<Report, Fail
 
     // SAFETY: between fork and exec only prctl is called, a plain system call.
     unsafe { command.pre_exec(move || Ok(prepare()?)) };
+
+    // A shell lets its background jobs ignore SIGINT, by which a run is cut short.
+    // SAFETY: signal is a plain system call, too, and installs no handler here.
+    unsafe { command.pre_exec(|| Ok(signal(Signal::SIGINT, SigHandler::SigDfl).map(drop)?)) };
     let status = wait(command, stop).context("cannot run `grudge world`")?;
 
     let mut stderr = Vec::new();
