@@ -10,7 +10,7 @@ It prints a table in Markdown. Each finished campaign is appended to the file of
 from __future__ import annotations
 
 import argparse
-import functools
+import itertools
 import json
 import math
 import os
@@ -25,7 +25,7 @@ import tempfile
 import time
 import tomllib
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -135,8 +135,8 @@ def fails_control(grudge: str, row: str, run: Path) -> bool:
         return any(is_expected(row, again) for again in Path(store).glob("*/latest"))
 
 
-def is_expected(row: str, run: Path) -> bool:
-    """Returns true if a run shows the finding of a row of the museum, with the row's evidence in a log."""
+def findings_of(row: str, run: Path) -> set[str]:
+    """Returns those of the findings of a row of the museum that a run has."""
     described = description_of(row)
     expected = described["expect"] if isinstance(described["expect"], list) else [described["expect"]]
 
@@ -147,10 +147,16 @@ def is_expected(row: str, run: Path) -> bool:
         anomalies += [check.get("detail"), f"{check.get('anomaly')}: {check.get('detail')}"]
         names |= {check["checker"], *(f"{check['checker']}: {anomaly}" for anomaly in anomalies)}
 
+    return names.intersection(expected)
+
+
+def is_expected(row: str, run: Path) -> bool:
+    """Returns true if a run has a finding of a row, with the row's evidence in a log."""
+    described = description_of(row)
     logs = [log.read_text(errors="replace") for log in run.glob("nodes/*/log")]
     required = (described[key] for key in ("evidence", "precondition") if key in described)
     has_evidence = all(any(re.search(text, log) for log in logs) for text in required)
-    return not names.isdisjoint(expected) and has_evidence
+    return bool(findings_of(row, run)) and has_evidence
 
 
 def search(grudge: str, campaign: Campaign, store: str) -> tuple[dict[str, Any] | None, float]:
@@ -184,36 +190,69 @@ def measure_bug(grudge: str, campaign: Campaign, store: str) -> Outcome:
     return Outcome(processor if campaign.mode == "sim" else sign["seconds"], sign["first-run"], symptom_of(sign))
 
 
-def measure_row(grudge: str, campaign: Campaign, store: str) -> Outcome:
-    """Searches until a run that was kept has the row's finding. An old release may show other defects before that."""
-    own_store = Path(store).resolve() / f"{campaign.row}-{campaign.seed}"
-    command = [grudge, "explore", *arguments(campaign), "--store", str(own_store)]
+class KeptRuns:
+    """The failing runs that a search for a row of the museum keeps in its store."""
 
-    @functools.cache
-    def is_hit(run: Path) -> bool:
-        return is_expected(campaign.row, run) and not fails_control(grudge, campaign.row, run)
+    def __init__(self, grudge: str, row: str, store: Path) -> None:
+        self.grudge = grudge
+        self.row = row
+        self.store = store
+        # For each run with the row's finding, whether the row's defect is its cause.
+        self.hits: dict[Path, bool] = {}
+
+    def look(self) -> None:
+        for run in (report.parent for report in self.store.glob("explore-*/2*/*/2*/report.html")):
+            if run not in self.hits and findings_of(self.row, run):
+                self.hits[run] = is_expected(self.row, run) and not fails_control(self.grudge, self.row, run)
+
+    def is_settled(self) -> bool:
+        """Returns true after a hit, or once another defect hides the row's. Only crashes are told apart by their words."""
+        hides = any(not name.startswith("processes") for run in self.hits for name in findings_of(self.row, run))
+        return hides or any(self.hits.values())
+
+
+def search_row(campaign: Campaign, kept: KeptRuns) -> dict[str, Any]:
+    """Runs a search until it is settled, and returns its report."""
+    command = [kept.grudge, "explore", *arguments(campaign), "--store", str(kept.store)]
 
     with tempfile.TemporaryFile() as output, subprocess.Popen(command, stdout=output) as process:
-        while process.poll() is None:
-            if any(is_hit(report.parent) for report in own_store.glob("explore-*/2*/*/2*/report.html")):
-                process.terminate()
-                break
+        while process.poll() is None and not kept.is_settled():
             time.sleep(POLL_SECONDS)
+            kept.look()
 
-        process.wait()
+        process.terminate()
+        if process.wait() not in (0, 1, 2):
+            sys.exit(f"this command has failed: {' '.join(command)}")
+
+        kept.look()
         output.seek(0)
-        report = json.load(output)
+        return json.load(output)
 
-    # A world that had to be given up has taken some of the time. The store was made when the first search began.
-    before = max(0.0, datetime.fromisoformat(report["started"]).timestamp() - own_store.stat().st_mtime)
 
-    signs = [sign for defect in report["defects"] for sign in defect["signs"]]
-    for sign in sorted(signs, key=lambda sign: sign["seconds"]):
-        seconds = before + sign["seconds"]
-        if is_hit(Path(sign["run"]).resolve()) and seconds <= campaign.budget:
-            return Outcome(seconds, sign["first-run"], symptom_of(sign))
+def measure_row(grudge: str, campaign: Campaign, store: str) -> Outcome:
+    """An old release may have other defects with the same finding: after one, the search begins anew in the time left."""
+    spent = 0.0
+    runs = 0
+    others: set[str] = set()
 
-    return Outcome(None, report["coverage"]["runs"], ", ".join(map(symptom_of, signs)))
+    for seed in itertools.count(campaign.seed, 1000):
+        kept = KeptRuns(grudge, campaign.row, Path(store).resolve() / f"{campaign.row}-{seed}")
+        report = search_row(replace(campaign, budget=math.ceil(campaign.budget - spent), seed=seed), kept)
+
+        # A world that had to be given up has taken some of the time. The store was made when the search began there.
+        spent += max(0.0, datetime.fromisoformat(report["started"]).timestamp() - kept.store.stat().st_mtime)
+
+        for sign in sorted((sign for it in report["defects"] for sign in it["signs"]), key=lambda it: it["seconds"]):
+            if kept.hits.get(Path(sign["run"]).resolve()) and spent + sign["seconds"] <= campaign.budget:
+                return Outcome(spent + sign["seconds"], runs + sign["first-run"], symptom_of(sign))
+            others.add(symptom_of(sign))
+
+        spent += report["seconds"]
+        runs += report["coverage"]["runs"]
+        if spent >= campaign.budget or not kept.is_settled():
+            break
+
+    return Outcome(None, runs, ", ".join(sorted(others)))
 
 
 def measure(grudge: str, campaign: Campaign, keep: str | None) -> Outcome:

@@ -230,14 +230,14 @@ impl Cluster {
 impl ClusterState {
     /// Returns the nodes that a fault can hit.
     fn candidates(&self, fault: &Fault) -> Vec<usize> {
-        // A node that is shutting down is killed only by name, since it may be gone at any moment.
-        let can_kill = matches!(fault, Fault::Kill(_) | Fault::Power(_));
+        // A node that is shutting down is hit only by name, since it may be gone at any moment.
+        let disturbs_shutdown = matches!(fault, Fault::Kill(_) | Fault::Power(_) | Fault::Disk(_));
         let can_hit = |node: &usize| {
             let process = &self.processes[*node];
             let is_named = fault.node_names().contains(&process.node.name.as_str());
             process.is_running()
                 || fault.kind().about().hits_dead_nodes
-                || (can_kill && is_named && process.is_leaving())
+                || (disturbs_shutdown && is_named && process.is_leaving())
         };
         (0..self.processes.len()).filter(can_hit).collect()
     }

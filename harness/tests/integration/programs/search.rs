@@ -63,12 +63,23 @@ fn a_crash_at_a_call_that_only_an_orderly_stop_makes_is_found() {
 #[ignore = "runs in `make test-long`"]
 fn only_a_server_that_ignores_a_failed_fsync_fails_at_the_errors_of_its_calls() {
     for (mode, code, text) in
-        [("ignores a failed fsync", 1, "crash"), ("", 0, "disk error when a node is about to fsync")]
+        [("ignores a failed fsync", 1, "defect"), ("", 0, "disk error when a node is about to fsync")]
     {
         let Some(checkout) = Checkout::with_journal(mode) else { return };
         let line = SEARCH.replace("kill", "power,disk");
         assert_has(&checkout.run(&format!("{line} --runs 30 --until-failure --shrink 0s --json"), code), text);
     }
+}
+
+#[test]
+fn an_action_that_never_works_is_left_out_with_its_error() {
+    let Some(checkout) = Checkout::with_journal("") else { return };
+    let action = "patience = '2s'\nactions.tidy.run = ['sh', '-c', 'echo no such command >&2; false']";
+    checkout.write("mine.toml", &(checkout.read("mine.toml") + action));
+
+    let summary = checkout.run(&format!("{} --runs 1", SEARCH.replace(" --faults kill", "")), 0);
+    let line = summary.lines().find(|line| line.contains("left out: the action `tidy`"));
+    assert!(line.is_some_and(|line| line.contains("no such command")), "{summary}");
 }
 
 #[test]

@@ -61,7 +61,7 @@ impl<'a, M, T> StepOutputs<'a, M, T> {
     pub fn audit_order(&self, node: NodeId, vouches_for: fn(&M, &T) -> bool) -> Audit {
         let is_early =
             |&(message, durable): &(&M, usize)| self.records[durable..].iter().any(|it| vouches_for(message, it));
-        ensure(node, !self.messages.iter().any(is_early), "what a node acknowledges is on its disk")
+        ensure(node, !self.messages.iter().any(is_early), "a message waits for the write that it depends on")
     }
 
     /// Returns true if it applies an entry.

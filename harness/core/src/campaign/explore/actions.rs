@@ -4,36 +4,53 @@
 
 use std::collections::BTreeSet;
 
+use grudge_reports::first_line;
+use grudge_testbed::console::names::shortened;
 use grudge_testbed::fault::Fault;
 use grudge_testbed::nemesis::Schedule;
 
-/// The names of the actions that have succeeded in any run.
-#[derive(Default)]
-pub(super) struct WorkingActions(BTreeSet<String>);
+use crate::campaign::symptom::MAX_REASON;
+use crate::lab::Trial;
 
-/// An action that has never succeeded, and has failed without any other fault.
-pub(super) struct BrokenAction<'a> {
-    pub(super) name: &'a str,
-    pub(super) error: &'a str,
+/// An action that has failed without any other fault.
+pub(super) struct FailedAction {
+    pub(super) name: String,
+    pub(super) error: String,
 }
 
-impl WorkingActions {
-    /// Notes the actions of a run, and returns the first that is broken.
-    pub(super) fn learn<'a>(&mut self, schedule: &'a Schedule) -> Option<BrokenAction<'a>> {
+/// The names of the actions that have succeeded in any run, or were found to be broken.
+#[derive(Default)]
+pub(super) struct KnownActions(BTreeSet<String>);
+
+impl FailedAction {
+    /// Returns the first of a run.
+    pub(super) fn of(trial: &Trial, schedule: &Schedule) -> Option<FailedAction> {
+        schedule.faults.iter().zip(1..).find_map(|(fault, number)| {
+            let Fault::Action(action) = &fault.drawn else { return None };
+            let stop = fault.stop.filter(|_| fault.done.is_none())?;
+
+            let mut others = schedule.faults.iter().filter(|other| other.done.is_some());
+            if others.any(|other| other.start < stop && other.stop.is_none_or(|end| end > fault.start)) {
+                return None;
+            }
+
+            let error = trial.faults().into_iter().find(|span| span.number == number)?.error?;
+            Some(FailedAction { name: action.name.clone(), error: shortened(first_line(&error), MAX_REASON) })
+        })
+    }
+}
+
+impl KnownActions {
+    pub(super) fn note_successes(&mut self, schedule: &Schedule) {
         for fault in &schedule.faults {
             if let Some(Fault::Action(action)) = &fault.done {
                 self.0.insert(action.name.clone());
             }
         }
+    }
 
-        schedule.faults.iter().find_map(|fault| {
-            let Fault::Action(action) = &fault.drawn else { return None };
-            let (error, stop) = fault.error.as_deref().zip(fault.stop)?;
-
-            let mut others = schedule.faults.iter().filter(|other| other.done.is_some());
-            let was_disturbed =
-                others.any(|other| other.start < stop && other.stop.is_none_or(|end| end > fault.start));
-            (!was_disturbed && !self.0.contains(&action.name)).then_some(BrokenAction { name: &action.name, error })
-        })
+    /// Returns true if it is the first failure of an action that has never succeeded.
+    pub(super) fn note_failure(&mut self, failed: &FailedAction) -> bool {
+        self.0.insert(failed.name.clone())
     }
 }

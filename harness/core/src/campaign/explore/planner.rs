@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use grudge_checkers::history::Kind;
-use grudge_reports::first_line;
 use grudge_testbed::cluster::Observation;
-use grudge_testbed::console::names::shortened;
 use grudge_testbed::fault::FaultKind;
 use grudge_testbed::nemesis::episodes::cues::{Cue, Cues, Occasion};
 use grudge_testbed::nemesis::episodes::{self, Palette, Tempo, TimeScale};
@@ -19,7 +17,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
-use super::actions::{BrokenAction, WorkingActions};
+use super::actions::{FailedAction, KnownActions};
 use super::chance::Chance;
 use super::corpus::{Corpus, Entry};
 use super::drawn_test::DrawnTest;
@@ -35,7 +33,6 @@ use super::space::{LeftOut, SearchSpace};
 use super::tour::{Tour, Visit};
 use super::tour_point::TourFaults;
 use crate::campaign::suite::shard::Shard;
-use crate::campaign::symptom::MAX_REASON;
 use crate::lab::Abilities;
 
 /// The length of a run in recoveries, each an election and a restart, so that it has room for several episodes.
@@ -135,7 +132,7 @@ pub(super) struct Planner {
     pub(super) space: SearchSpace,
     pub(super) log: MeasurementLog,
     snapshots: SnapshotIntervals,
-    actions: WorkingActions,
+    actions: KnownActions,
     pub(super) cues: Cues,
     /// The cues that the clients of each workload have given.
     operations: BTreeMap<String, Vec<Cue>>,
@@ -193,7 +190,7 @@ impl Planner {
         Planner {
             prepared,
             snapshots: SnapshotIntervals::default(),
-            actions: WorkingActions::default(),
+            actions: KnownActions::default(),
             operations: BTreeMap::new(),
             feedback: Feedback::default(),
             functions: Functions::default(),
@@ -308,12 +305,14 @@ impl Planner {
     }
 
     fn learn_actions(&mut self, essence: &Essence) {
-        // No action works on a cluster that is broken.
-        let broken = self.actions.learn(&essence.schedule).filter(|_| essence.symptoms.is_empty());
-        let Some(BrokenAction { name, error }) = broken else { return };
+        self.actions.note_successes(&essence.schedule);
 
-        let why = format!("it has failed without any other fault: {}", shortened(first_line(error), MAX_REASON));
-        if self.space.remove_action(name, &why) && self.tour.has_calls() {
+        // No action works on a cluster that is broken.
+        let failed = essence.failed_action.as_ref().filter(|_| essence.symptoms.is_empty());
+        let Some(FailedAction { name, error }) = failed.filter(|it| self.actions.note_failure(it)) else { return };
+        tracing::warn!("the action `{name}` has failed without any other fault: {error}");
+
+        if self.space.remove_action(name, &format!("it does not work: {error}")) && self.tour.has_calls() {
             // It may have kept the other actions from being rehearsed.
             self.prepared.extend(scouts::of_rare_work(&self.space, self.scale(), &mut self.rng).pop());
         }

@@ -12,6 +12,7 @@ use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store::functions::FunctionRow;
 use grudge_workloads::check::FailureClass;
 
+use super::actions::FailedAction;
 use super::behaviour::Behaviour;
 use super::occasions::{self, Sample, Sighting};
 use super::recovery::{self, Recovery};
@@ -40,6 +41,7 @@ pub(super) struct Recording {
     /// The number of operations that have succeeded.
     pub(super) acknowledged: u64,
     pub(super) recoveries: Vec<Recovery>,
+    pub(super) failed_action: Option<FailedAction>,
     /// The reason why its world could not run it to its end, if so.
     pub(super) halt: Option<String>,
     /// Set if that may hide a defect.
@@ -65,6 +67,7 @@ pub(super) struct Essence {
     pub(super) samples: Vec<Sample>,
     pub(super) sightings: Vec<Sighting>,
     pub(super) recoveries: Vec<Recovery>,
+    pub(super) failed_action: Option<FailedAction>,
     /// The reason why its world could not run it to its end, if so.
     pub(super) halt: Option<String>,
     /// Set if that may hide a defect.
@@ -114,6 +117,7 @@ impl Recording {
             recoveries: Recovery::all(&history, &schedule, &timeline),
             halt: trial.halt().map(str::to_owned),
             is_excused: trial.is_excused(),
+            failed_action: FailedAction::of(&trial, &schedule),
             failed: None,
             schedule,
             timeline,
@@ -157,6 +161,7 @@ impl Recording {
             snapshot_every,
             functions: self.functions,
             recoveries: self.recoveries,
+            failed_action: self.failed_action,
             halt: self.halt,
             is_excused: self.is_excused,
             acknowledged: self.acknowledged,

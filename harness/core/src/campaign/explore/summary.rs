@@ -168,10 +168,18 @@ impl SearchReport {
             ),
         ];
 
-        let symptoms = signs.iter().flat_map(|sign: &Sign| &sign.symptoms).map(ToString::to_string);
-        let others: Vec<String> = symptoms.filter(|name| *name != first.symptoms[0].to_string()).collect();
-        if !others.is_empty() {
-            lines.push(format!("  seen with it, or caused by the same faults: {}", names(&others)));
+        let mut seen: Vec<String> = Vec::new();
+        for Sign { symptoms, run, .. } in signs {
+            // A finding is kept twice only with and without a fault that takes writes away.
+            if seen.contains(&symptoms[0].to_string()) {
+                lines.push(format!("  also after `power` or `disk`, perhaps for another reason: {run}"));
+            }
+
+            let new: Vec<String> = symptoms.iter().map(ToString::to_string).filter(|it| !seen.contains(it)).collect();
+            seen.extend(new);
+        }
+        if seen.len() > 1 {
+            lines.push(format!("  seen with it, or caused by the same faults: {}", names(&seen[1..])));
         }
 
         let Some(small) = small else {

@@ -96,7 +96,7 @@ fn of_signs(lanes: &[LaneEvent], calls: Vec<FileCallRow>) -> Vec<Happening> {
 fn in_any_instance(pattern: String) -> String {
     let Some((folder, file)) = pattern.rsplit_once('/') else { return pattern };
     match folder.split_once("{number}") {
-        Some((stem, rest)) if !rest.is_empty() && !rest.contains('/') => format!("{stem}*/{file}"),
+        Some((stem, rest)) if folder != "{number}" && !rest.contains('/') => format!("{stem}*/{file}"),
         _ => pattern,
     }
 }

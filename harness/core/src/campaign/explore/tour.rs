@@ -240,7 +240,9 @@ impl Tour {
         let station = &mut self.stations[id.0];
         station.attempts += 1;
 
-        let steps = match station.point {
+        let steps = match &station.point {
+            // A node that has ended because of the error cannot crash any more.
+            TourPoint::Crash(point) if !point.kind.is_crash() => episode.start + approach..episode.end - 1,
             TourPoint::Crash(_) => episode.start + approach..episode.end,
             TourPoint::Message(_) => episode.start..episode.start + 1,
         };

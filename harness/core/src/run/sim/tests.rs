@@ -82,7 +82,7 @@ fn the_step_of_a_planted_bug_breaks_its_rule_before_it_does_harm() {
     let rules = [
         ("raft", "vote-lost", "the term and the vote"),
         ("raft", "member-overlap", "waits for the last one"),
-        ("zab", "ack-before-fsync", "is on its disk"),
+        ("zab", "ack-before-fsync", "waits for the write"),
         ("zab", "epoch-before-log", "history before its epoch"),
         ("zab", "reconfig-no-old-quorum", "the old voters"),
     ];

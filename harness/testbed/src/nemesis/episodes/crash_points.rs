@@ -79,7 +79,7 @@ pub(super) fn draw(sketch: &mut Sketch<'_>, point: &CrashPoint, mut way: WayToCa
 
     let call = lead_to_call(sketch, point, way, &node);
     match point.kind {
-        FaultKind::Disk => fail(sketch, point.event.call, call),
+        FaultKind::Disk => fail(sketch, point.event.call, call, way),
         kind => crash(sketch, kind, call, way, &node),
     }
 
@@ -134,15 +134,20 @@ fn mildest_crash(sketch: &Sketch<'_>) -> FaultKind {
     if sketch.has(FaultKind::Kill) { FaultKind::Kill } else { FaultKind::Power }
 }
 
-/// Lets a call fail. Once the node has had time to get over that, all nodes have to start from their disks.
-fn fail(sketch: &mut Sketch<'_>, kind: FileCall, call: Wait) {
-    let trouble = if kind == FileCall::Fsync { DiskDefect::FsyncError } else { DiskDefect::Full };
-    sketch.push(call, DiskFault { targets: Targets::AtTrigger, trouble }.into(), SHORT_DOWNTIME);
+/// Lets a call fail. Later all nodes have to start from their disks.
+fn fail(sketch: &mut Sketch<'_>, kind: FileCall, call: Wait, way: WayToCall<'_>) {
+    // The next write of a key hides that the last one was lost, so routine calls also go on failing until the crash.
+    let lasts = matches!(way.route, Route::Occasion(Occasion::Calm)) && way.victim == Victim::Chosen;
+    let delay = 2 * sketch.recovery();
+
+    let trouble = if kind == FileCall::Fsync { DiskDefect::FsyncError } else { DiskDefect::WriteError };
+    let hold = if lasts { delay + SHORT_DOWNTIME / 2 } else { SHORT_DOWNTIME };
+    sketch.push(call, DiskFault { targets: Targets::AtTrigger, trouble }.into(), hold);
 
     // What an fsync has failed to save stays in the page cache until the power fails.
     let needs_power = kind == FileCall::Fsync && sketch.has(FaultKind::Power);
     let crash = sketch.fault_on(if needs_power { FaultKind::Power } else { mildest_crash(sketch) }, &Targets::All);
-    sketch.push(Trigger::Previous(2 * sketch.recovery()).into(), crash, SHORT_DOWNTIME);
+    sketch.push(Trigger::Previous(delay).into(), crash, SHORT_DOWNTIME);
 }
 
 fn crash(sketch: &mut Sketch<'_>, kind: FaultKind, call: Wait, way: WayToCall<'_>, node: &str) {
