@@ -17,6 +17,8 @@ const SIGNAL_EXIT_BASE: i32 = 128;
 /// Exit codes that admit a defect: of a panic in Go, `EX_SOFTWARE` of sysexits(3), which the built-in replicas use for
 /// a broken invariant, and of a panic in Rust.
 const DEFECT_CODES: [i32; 3] = [2, 70, 101];
+/// Those of panics. Many programs also give up by one, or by an abort, when a call fails.
+const PANIC_CODES: [i32; 2] = [2, 101];
 
 /// A shell with job control reports a command that was only stopped as if that signal had ended it.
 const STOP_UNDER_JOB_CONTROL: &str = "a pause, which its start script took for the end of the server (avoid `set -m`)";
@@ -30,7 +32,7 @@ pub(super) enum ExitCause {
     Fault,
     /// Another program has killed it, or the kernel for want of memory.
     Outsider,
-    /// It may have refused this damage to its data, and would do so at every start.
+    /// This may be the reason or not: damage to its data, which it would refuse at every start, or a fault just before.
     Damage(String),
     /// Nothing explains it.
     Crash,
@@ -51,7 +53,7 @@ pub(crate) struct Excuses {
     active: usize,
     /// The time until which the present process may finish a shutdown.
     shutdown_deadline: Option<Instant>,
-    /// Set if it was paused before that time.
+    /// Set if it was paused before that time, or during a fault.
     is_shutdown_paused: bool,
     /// The signal by which the harness has asked the present process to end.
     stop_signal: Option<Signal>,
@@ -84,7 +86,7 @@ impl Excuses {
         if self.is_shutdown_paused && !is_paused {
             self.allow_shutdown(now);
         }
-        self.is_shutdown_paused = is_paused && self.may_shut_down(now);
+        self.is_shutdown_paused = is_paused && (self.has_active_fault() || self.may_shut_down(now));
     }
 
     fn may_shut_down(&self, now: Instant) -> bool {
@@ -140,6 +142,11 @@ impl Excuses {
         let is_orderly = deadly_signal(status).is_none() && !admits_defect;
         if is_orderly && self.may_shut_down(now) {
             return ExitCause::Fault;
+        }
+
+        let has_panicked = status.code().is_some_and(|code| PANIC_CODES.contains(&code));
+        if (has_panicked || deadly_signal(status) == Some(Signal::SIGABRT)) && self.may_shut_down(now) {
+            return ExitCause::Damage("a fault that had just ended".to_owned());
         }
 
         self.damage.clone().map_or(ExitCause::Crash, ExitCause::Damage)
@@ -199,7 +206,8 @@ mod tests {
         excuses.end_fault();
         excuses.allow_shutdown(start);
         assert_eq!(cause(&excuses, code(1), start + SHUTDOWN_TIME), ExitCause::Fault);
-        assert_eq!(cause(&excuses, signal(Signal::SIGABRT), start), ExitCause::Crash);
+        assert!(matches!(cause(&excuses, signal(Signal::SIGABRT), start), ExitCause::Damage(_)));
+        assert_eq!(cause(&excuses, signal(Signal::SIGSEGV), start), ExitCause::Crash);
         assert_eq!(cause(&excuses, code(70), start), ExitCause::Crash);
         assert_eq!(cause(&excuses, code(1), start + 2 * SHUTDOWN_TIME), ExitCause::Crash);
 
@@ -219,6 +227,21 @@ mod tests {
 
             assert_eq!(excuses.cause(code(1), Killers::default(), resumed), cause);
         }
+    }
+
+    #[test]
+    fn a_pause_that_outlasts_a_fault_does_not_take_its_excuse() {
+        let start = Instant::now();
+        let resumed = start + 10 * SHUTDOWN_TIME;
+
+        let mut excuses = Excuses::default();
+        excuses.begin_fault();
+        excuses.set_paused(true, start);
+        excuses.allow_shutdown(start);
+        excuses.end_fault();
+        excuses.set_paused(false, resumed);
+
+        assert_eq!(excuses.cause(code(1), Killers::default(), resumed), ExitCause::Fault);
     }
 
     #[test]

@@ -312,7 +312,9 @@ impl Planner {
         let Some(FailedAction { name, error }) = failed.filter(|it| self.actions.note_failure(it)) else { return };
         tracing::warn!("the action `{name}` has failed without any other fault: {error}");
 
-        if self.space.remove_action(name, &format!("it does not work: {error}")) && self.tour.has_calls() {
+        if self.space.remove_action(name, &format!("it has not worked within the system's `patience`: {error}"))
+            && self.tour.has_calls()
+        {
             // It may have kept the other actions from being rehearsed.
             self.prepared.extend(scouts::of_rare_work(&self.space, self.scale(), &mut self.rng).pop());
         }

@@ -140,7 +140,12 @@ fn fail(sketch: &mut Sketch<'_>, kind: FileCall, call: Wait, way: WayToCall<'_>)
     let lasts = matches!(way.route, Route::Occasion(Occasion::Calm)) && way.victim == Victim::Chosen;
     let delay = 2 * sketch.recovery();
 
-    let trouble = if kind == FileCall::Fsync { DiskDefect::FsyncError } else { DiskDefect::WriteError };
+    // A full disk is the more common error, but spares the routine writes into blocks that a file has already.
+    let trouble = match kind {
+        FileCall::Fsync => DiskDefect::FsyncError,
+        _ if lasts => DiskDefect::WriteError,
+        _ => DiskDefect::Full,
+    };
     let hold = if lasts { delay + SHORT_DOWNTIME / 2 } else { SHORT_DOWNTIME };
     sketch.push(call, DiskFault { targets: Targets::AtTrigger, trouble }.into(), hold);
 
