@@ -87,7 +87,7 @@ impl TourPoint {
     /// Returns a key by which the most promising point comes first. `is_routine` is set if a calm cluster comes to it.
     pub(super) fn promise(&self, is_routine: bool) -> impl Ord + use<> {
         let TourPoint::Crash(CrashPoint { event, decides_quorum, kind }) = self else {
-            return (false, false, false, true);
+            return (false, false, false, true, true);
         };
 
         // A crash that decides the quorum shows nearly all that one alone does, but takes long. That pays at calls by which
@@ -97,7 +97,10 @@ impl TourPoint {
         // The moment before a call is much like that after the last one. Data is most at risk before it is written or
         // synced, and a folder after a name has changed.
         let first_moment = if is_common(event.call) { Moment::Before } else { Moment::After };
-        (is_second_choice, event.moment != first_moment, self.is_lossy(), is_common(event.call))
+
+        // A rename mostly commits a change that has taken several calls.
+        let commits = event.call == FileCall::Rename;
+        (is_second_choice, event.moment != first_moment, self.is_lossy(), is_common(event.call), !commits)
     }
 
     /// Returns true if it may take writes away. A system that does not survive that would hide its other defects.
