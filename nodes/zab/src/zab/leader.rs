@@ -51,6 +51,8 @@ pub(super) struct FollowerConnection {
     pub(super) sent: Zxid,
     /// The last heartbeat that the follower has answered.
     pub(super) beat: u64,
+    /// The heartbeat that was sent when its peer was made a member, if the link is older than that.
+    pub(super) beat_of_admission: u64,
 }
 
 impl FollowerConnection {
@@ -227,7 +229,14 @@ impl Leader {
         endpoint.ping(self.beat, out);
 
         let stage = FollowerStage::Connected;
-        let connection = FollowerConnection { endpoint, stage, number: nonce.count, sent: Zxid::ZERO, beat: 0 };
+        let connection = FollowerConnection {
+            endpoint,
+            stage,
+            number: nonce.count,
+            sent: Zxid::ZERO,
+            beat: 0,
+            beat_of_admission: 0,
+        };
         self.links.insert(from, connection);
         self.on_follower_info(core, now, from, accepted_epoch, out)
     }

@@ -22,8 +22,9 @@ impl Leader {
         }
 
         // Otherwise the ensemble would stand still until the missing voters come. The link of a member that was removed
-        // and added again may be that of its former process, so a new voter must have answered since.
-        let is_in_sync = |id: NodeId| match self.links.get(&id) {
+        // and added again may be that of its former process, so a new voter must have answered since. That also holds
+        // for one to which the others have given its vote without it.
+        let is_in_sync = |id: NodeId| match self.links.get(&id).filter(|link| link.beat >= link.beat_of_admission) {
             Some(FollowerConnection { stage: FollowerStage::InSync(_), beat, .. }) => {
                 *beat >= self.beat_of_change || core.log.latest().is_voter(id)
             }
@@ -45,6 +46,11 @@ impl Leader {
         self.beat += 1;
         self.beat_of_change = self.beat;
         self.ping_followers(out);
+
+        let is_new = |id: &NodeId| change.members.0.contains_key(id) && !core.log.latest().members.0.contains_key(id);
+        for (_, link) in self.links.iter_mut().filter(|(id, _)| is_new(id)) {
+            link.beat_of_admission = self.beat;
+        }
 
         // Planted bug zab-reconfig-no-old-quorum: the new voters decide alone, while the old ones can still elect a
         // leader of their own.

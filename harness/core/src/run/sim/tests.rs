@@ -96,6 +96,20 @@ fn the_step_of_a_planted_bug_breaks_its_rule_before_it_does_harm() {
 }
 
 #[test]
+fn the_link_of_a_replaced_server_does_not_count_for_a_new_quorum() {
+    // The new process cannot close the link of the old one. With these seeds, a change would then need its vote.
+    let script = "script = [
+        { when.at = '900ms', fault.messages = { targets = 'all', effect = 'drop', type = 'Close' }, hold = '1s' },
+        { when.at = '1s', fault.member = 'one', hold = '50ms' },
+    ]";
+
+    for seed in [39, 47, 58] {
+        let keys = format!("system = 'zab'\nworkload = 'reconfig'\nrate = 10.0\ntime = '4s'\nseed = {seed}\n{script}");
+        assert_eq!(simulated(&spec(&keys)).verdict(), Verdict::Valid, "seed {seed}");
+    }
+}
+
+#[test]
 fn recovery_outlasts_the_lease_of_a_dead_holder() {
     let step = "script = [{ when = { ok = 'acquire' }, fault = { kill = 'all' }, hold = '3s' }]";
     let run = simulated(&spec(&format!("workload = 'lock'\nttl = '40s'\nrate = 20.0\nrequire.ok = 1\n{step}")));
