@@ -38,6 +38,10 @@ impl Course {
         &self.activity[..self.activity.partition_point(|activity| activity.at <= at)]
     }
 
+    pub(super) fn has_timeout_at(&self, at: Duration) -> bool {
+        self.until(at).iter().any(|it| it.at == at && it.kind == ActivityKind::TimedOut)
+    }
+
     /// Returns the faults that were in force, each with its exact targets.
     fn injected(&self) -> impl Iterator<Item = (&RecordedFault, &Fault)> {
         self.schedule.faults.iter().filter_map(|recorded| Some((recorded, recorded.done.as_ref()?)))

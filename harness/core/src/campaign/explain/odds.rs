@@ -11,7 +11,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use grudge_nodes::runtime::sim::ActivityKind;
 use grudge_reports::explanation::{Curve, Explanation, Jump, Odds, Remedy, Tries};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::nemesis::schedule::RecordedFault;
@@ -105,12 +104,11 @@ impl Significance {
         let at = event::time(jump.seconds);
 
         let faults = &run.schedule.faults;
-        let has_timed_out = || run.until(at).iter().any(|it| it.at == at && it.kind == ActivityKind::TimedOut);
         let interrupts = |fault: &RecordedFault| fault.here.is_some() && event::time(fault.start) == at;
 
         match curve.remedy {
             Remedy::Heal if faults.iter().any(interrupts) => Significance::Step,
-            Remedy::Heal if is_steep(jump) && has_timed_out() => Significance::Step,
+            Remedy::Heal if is_steep(jump) && run.has_timeout_at(at) => Significance::Step,
             Remedy::Heal => Significance::Faults,
             // The test needs a fault, and the restart has served as one.
             Remedy::Restart if faults.first().is_some_and(|first| at < event::time(first.start)) => Significance::None,
