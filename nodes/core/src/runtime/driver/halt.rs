@@ -83,6 +83,19 @@ impl FailpointFile {
         Ok(Some((identity, point, count)))
     }
 
+    /// Removes the file that has armed the failpoint. Returns false if its writer has removed or replaced it while the
+    /// halt waited for the disk: nobody would resume the process then.
+    fn claim(&mut self) -> bool {
+        let present = self.read_file().ok().flatten().map(|(identity, ..)| identity);
+        if present != self.seen.take().map(|seen| seen.identity) {
+            return false;
+        }
+
+        let Err(error) = std::fs::remove_file(&self.path) else { return true };
+        tracing::warn!(path = %self.path.display(), %error, "cannot remove the file that arms a failpoint");
+        false
+    }
+
     /// Stops this process until it receives SIGCONT. `is_drained` tells whether all earlier messages have been sent.
     pub(super) async fn stop_process(&mut self, point: Failpoint, is_drained: impl Fn() -> bool) {
         let began = Instant::now();
@@ -93,8 +106,8 @@ impl FailpointFile {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
 
-        if let Err(error) = std::fs::remove_file(&self.path) {
-            tracing::warn!(path = %self.path.display(), %error, "cannot remove the file that arms a failpoint");
+        if !self.claim() {
+            return tracing::info!(?point, "the failpoint was disarmed meanwhile");
         }
 
         tracing::info!(?point, "halted");
@@ -139,6 +152,22 @@ mod tests {
         for wrong in ["", "raft-elected", "nowhere 1", "raft-elected one"] {
             write(wrong);
             assert!(!halt.is_armed(Failpoint::RaftElected), "{wrong:?} is no order");
+        }
+    }
+
+    #[test]
+    fn a_failpoint_that_is_disarmed_on_the_way_to_it_stops_nothing() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut halt = FailpointFile::new(dir.path());
+
+        for is_disarmed in [true, false] {
+            std::fs::write(&halt.path, "raft-elected 1").expect("it can be written");
+            assert!(halt.is_armed(Failpoint::RaftElected));
+
+            if is_disarmed {
+                std::fs::remove_file(&halt.path).expect("it can be removed");
+            }
+            assert_eq!(halt.claim(), !is_disarmed);
         }
     }
 }
