@@ -48,7 +48,7 @@ impl Belief {
     }
 
     fn learn_part(&mut self, request: &Request, answer: &Answer) {
-        let Some(path) = request.path() else { return };
+        let Some(path) = request.path().filter(|path| path.starts_with(&self.root)) else { return };
         match (request, answer) {
             (Request::Create(_), Answer::Path(path) | Answer::Created { path, .. }) => self.add(path),
             (Request::Create(_), Answer::Error(Code::NodeExists)) => self.add(path),

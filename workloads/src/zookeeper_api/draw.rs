@@ -1,7 +1,7 @@
 //! Draws requests. Most of them can succeed, and the others have one mistake or several.
 
 use grudge_checkers::recipes::znodes::{
-    ANY_VERSION, Create, Grant, Grantee, Life, Permission, Reach, Request, User, WatchType,
+    ANY_VERSION, Create, Grant, Grantee, Life, Permission, RESERVED, Reach, Request, User, WatchType,
 };
 use rand::RngExt;
 use rand::seq::IndexedRandom;
@@ -12,8 +12,10 @@ use super::watches::{Style, Watches};
 
 /// The names of znodes. One begins with another, and sorts between that one and its children.
 const NAMES: [&str; 3] = ["a", "a-b", "b"];
-/// Names that no znode can have.
-const BAD_NAMES: [&str; 4] = ["", ".", "..", "a\u{1}"];
+/// Names that no znode can have, and last two that only look like those.
+const ODD_NAMES: [&str; 9] = ["", ".", "..", "a\u{1}", "a\u{9f}", "a\u{e000}", "a\u{fff0}", "...", "a\u{a0}"];
+/// Entries of a list that name nobody.
+const INVALID_GRANTEES: [&str; 5] = ["world:nobody", "digest:ann", "ip:nowhere", "ip:10.0.0.0/33", "unknown:ann"];
 /// The most slashes in the path of a znode that gets children.
 const MAX_PARENT_DEPTH: usize = 3;
 /// The number of znodes beyond which more are deleted than created.
@@ -34,10 +36,11 @@ enum Kind {
     AddWatch,
     FindWatch,
     Pipeline,
+    Outside,
 }
 
 /// The kinds of operations with their weights.
-const KINDS: [(Kind, u32); 11] = [
+const KINDS: [(Kind, u32); 12] = [
     (Kind::Create, 16),
     (Kind::Delete, 8),
     (Kind::SetData, 10),
@@ -49,11 +52,15 @@ const KINDS: [(Kind, u32); 11] = [
     (Kind::AddWatch, 4),
     (Kind::FindWatch, 6),
     (Kind::Pipeline, 6),
+    (Kind::Outside, 2),
 ];
 
 /// Returns the creation of a tree's root.
 pub(super) fn root(belief: &Belief) -> Request {
-    let path = belief.root.clone();
+    plain_create(belief.root.clone())
+}
+
+fn plain_create(path: String) -> Request {
     let life = Life::Persistent;
     Request::Create(Create { path, data: None, acl: Grant::open(), life, sequential: false, with_stat: false })
 }
@@ -92,6 +99,7 @@ impl Drawing<'_> {
             Kind::AddWatch => self.add_watch(),
             Kind::FindWatch => self.find_watch(),
             Kind::Pipeline => return self.pipeline(),
+            Kind::Outside => self.outside(),
         }]
     }
 
@@ -128,6 +136,17 @@ impl Drawing<'_> {
         (0..self.rng.random_range(2..=5)).map(|_| request(self)).collect()
     }
 
+    /// Draws a request beside the tree, which changes nothing.
+    fn outside(&mut self) -> Request {
+        let path = RESERVED[self.rng.random_range(0..RESERVED.len())].to_owned();
+        match self.rng.random_range(0..6) {
+            0 => plain_create("/".to_owned()),
+            1 => plain_create("relative".to_owned()),
+            2 | 3 => Request::SetData { path, data: None, version: i32::MAX },
+            _ => Request::GetData { path, watch: false },
+        }
+    }
+
     fn multi(&mut self) -> Request {
         let mut belief = self.belief.clone();
         let mut ahead = Drawing { rng: self.rng, belief: &mut belief, watches: self.watches };
@@ -151,11 +170,11 @@ impl Drawing<'_> {
     }
 
     fn create(&mut self) -> Create {
-        let is_badly_named = self.chance(1, 30);
+        let is_oddly_named = self.chance(1, 30);
         let sequential = self.chance(1, 5);
 
         Create {
-            path: if is_badly_named { self.bad_path() } else { self.child() },
+            path: if is_oddly_named { self.odd_path() } else { self.child() },
             data: self.data(),
             acl: if self.chance(1, 6) { self.acl() } else { Grant::open() },
             life: if self.chance(1, 3) { Life::Ephemeral } else { Life::Persistent },
@@ -183,7 +202,7 @@ impl Drawing<'_> {
     }
 
     fn set_data(&mut self) -> Request {
-        let path = if self.chance(1, 40) { self.bad_path() } else { self.path() };
+        let path = if self.chance(1, 40) { self.odd_path() } else { self.path() };
         Request::SetData { data: self.data(), version: self.version(self.belief.versions(&path).data), path }
     }
 
@@ -265,13 +284,14 @@ impl Drawing<'_> {
         match self.rng.random_range(0..10) {
             0 => Vec::new(),
             1 => {
-                let nobody = if self.chance(1, 2) { "world:nobody" } else { "digest:ann" };
+                let nobody = INVALID_GRANTEES[self.rng.random_range(0..INVALID_GRANTEES.len())];
                 vec![to_anyone, all_to(Grantee::Invalid(nobody.to_owned()))]
             }
             2 | 3 => vec![all_to(Grantee::Sender), to_anyone],
             4 => vec![Grant { to: Grantee::Anyone, perms: some | Permission::Admin as i32 }],
             5 => vec![to_anyone.clone(), all_to(Grantee::User(User::Ann)), to_anyone],
             6 => vec![Grant { to: Grantee::User(User::Bob), perms: some }, all_to(Grantee::User(User::Ann))],
+            7 => vec![all_to(Grantee::Elsewhere), all_to(Grantee::User(User::Ann)), to_anyone],
             _ => vec![all_to(Grantee::User(User::Ann)), to_anyone],
         }
     }
@@ -317,8 +337,8 @@ impl Drawing<'_> {
         format!("{}/{}", self.parent(), NAMES[self.rng.random_range(0..NAMES.len())])
     }
 
-    fn bad_path(&mut self) -> String {
-        format!("{}/{}", self.parent(), BAD_NAMES[self.rng.random_range(0..BAD_NAMES.len())])
+    fn odd_path(&mut self) -> String {
+        format!("{}/{}", self.parent(), ODD_NAMES[self.rng.random_range(0..ODD_NAMES.len())])
     }
 
     fn chance(&mut self, numerator: u32, denominator: u32) -> bool {

@@ -30,7 +30,9 @@ use std::collections::BTreeMap;
 
 pub use answer::{Answer, Change, Code, Reply, Stat, WatchEvent};
 pub use call::{BAD_REPLY, Batch, Connect, EXPIRED, Granted, Slot, Ticket};
-pub use request::{ANY_VERSION, Create, Grant, Grantee, Life, Permission, Reach, Request, User, WatchLists, WatchType};
+pub use request::{
+    ANY_VERSION, Create, Grant, Grantee, Life, Permission, RESERVED, Reach, Request, User, WatchLists, WatchType,
+};
 
 use super::outcome::RecipeResult;
 use crate::diagnosis::Diagnosis;

@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 
 /// The expected version that matches every version.
 pub const ANY_VERSION: i32 = -1;
+/// The znodes of a new cluster. A history may read them, create the root again, and set their data with a wrong version.
+pub const RESERVED: [&str; 4] = ["/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"];
 
 /// A request, by its name in ZooKeeper's protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -131,6 +133,8 @@ pub enum Permission {
 #[serde(rename_all = "kebab-case")]
 pub enum Grantee {
     Anyone,
+    /// A network in which no client is: the scheme `ip`.
+    Elsewhere,
     User(User),
     /// The users as whom the sender of the list has logged in: the scheme `auth`.
     Sender,

@@ -223,3 +223,26 @@ fn a_reply_that_cannot_be_decoded_is_a_violation() {
     script.lose(A, vec![create("/t/a")], BAD_REPLY);
     assert_eq!(script.judge(), "malformed answer");
 }
+
+#[test]
+fn no_client_may_write_the_configuration() {
+    let judge = |code| {
+        let mut script = Script::new();
+        let write = Request::SetData { path: "/zookeeper/config".to_owned(), data: None, version: i32::MAX };
+        script.ask(A, 11, write, error(code));
+        script.judge()
+    };
+    assert_eq!([Code::NoAuth, Code::NoNode, Code::BadVersion].map(judge), ["valid", "valid", "wrong answer"]);
+}
+
+#[test]
+fn the_root_has_no_data_until_it_is_written() {
+    let judge = |version| {
+        let mut script = Script::new();
+        let stat = Stat { version, data_length: 1, ..Stat::default() };
+        let read = Request::GetData { path: "/".to_owned(), watch: false };
+        script.ask(A, 10, read, Answer::Data { data: Some("x".to_owned()), stat });
+        script.judge()
+    };
+    assert_eq!([judge(0), judge(1)], ["wrong answer", "valid"]);
+}

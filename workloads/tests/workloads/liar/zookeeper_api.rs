@@ -56,6 +56,7 @@ fn parent(path: &str) -> &str {
 fn is_implemented(request: &Request) -> bool {
     let is_plain = |path: &str| path.ends_with(char::is_alphanumeric);
     match request {
+        _ if request.path().is_some_and(|path| !path.starts_with("/api-")) => false,
         Request::Create(create) => {
             let is_simple = create.life == Life::Persistent && !create.sequential && !create.with_stat;
             is_simple && create.acl == Grant::open() && is_plain(&create.path)

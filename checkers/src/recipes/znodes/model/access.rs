@@ -21,7 +21,7 @@ impl Caller {
         let is_named = |grant: &Grant| match &grant.to {
             Grantee::Anyone => true,
             Grantee::User(user) => self.users.contains(user),
-            Grantee::Sender | Grantee::Masked(_) | Grantee::Invalid(_) => false,
+            Grantee::Elsewhere | Grantee::Sender | Grantee::Masked(_) | Grantee::Invalid(_) => false,
         };
         acl.iter().any(|grant| grant.perms & permission as i32 != 0 && is_named(grant))
     }
@@ -35,7 +35,7 @@ impl Caller {
         let mut acl = BTreeSet::new();
         for grant in sent {
             match grant.to {
-                Grantee::Anyone | Grantee::User(_) => acl.extend([grant.clone()]),
+                Grantee::Anyone | Grantee::Elsewhere | Grantee::User(_) => acl.extend([grant.clone()]),
                 Grantee::Sender if !self.users.is_empty() => {
                     acl.extend(self.users.iter().map(|user| Grant { to: Grantee::User(*user), perms: grant.perms }));
                 }

@@ -5,6 +5,7 @@
 
 mod access;
 mod reads;
+mod reserved;
 mod tree;
 mod watches;
 mod writes;
@@ -58,7 +59,9 @@ impl Model {
     ) -> Result<(), Mismatch> {
         self.connections[slot as usize].log_in(caller);
 
-        let expected = if request.is_write() {
+        let expected = if let Some(answer) = reserved::answer(request, &reply.answer) {
+            answer
+        } else if request.is_write() {
             self.write(caller, request, Stamp::At(zxid), Some(&reply.answer)).ok_or(Mismatch::Ended)?
         } else {
             let watches = &mut self.connections[slot as usize];

@@ -179,7 +179,8 @@ fn check_version(expected: i32, actual: i32) -> Result<(), Code> {
 }
 
 fn check_path(path: &str) -> Result<(), Code> {
-    let is_name = |name: &str| !matches!(name, "" | "." | "..") && !name.contains(char::is_control);
+    let is_forbidden = |c: char| c.is_control() || matches!(c, '\u{e000}'..='\u{f8ff}' | '\u{fff0}'..='\u{ffff}');
+    let is_name = |name: &str| !matches!(name, "" | "." | "..") && !name.contains(is_forbidden);
     let is_valid = path.strip_prefix('/').is_some_and(|names| names.split('/').all(is_name));
     if is_valid { Ok(()) } else { Err(Code::BadArguments) }
 }

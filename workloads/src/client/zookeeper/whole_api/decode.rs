@@ -149,7 +149,8 @@ fn acl(body: &mut Bytes) -> Result<Vec<Grant>, Malformed> {
         let identity = format!("{}:{}", take_string(body)?, take_string(body)?);
 
         let users = User::ALL.into_iter().flat_map(|user| [Grantee::User(user), Grantee::Masked(user)]);
-        let known = users.chain([Grantee::Anyone]).find(|grantee| encode::identity(grantee) == identity);
+        let known =
+            users.chain([Grantee::Anyone, Grantee::Elsewhere]).find(|grantee| encode::identity(grantee) == identity);
         acl.push(Grant { to: known.unwrap_or(Grantee::Invalid(identity)), perms });
     }
 

@@ -158,6 +158,9 @@ pub(super) fn identity(grantee: &Grantee) -> String {
     match grantee {
         Grantee::Anyone => "world:anyone".to_owned(),
 
+        // No packet comes from a multicast address.
+        Grantee::Elsewhere => "ip:224.0.0.0/4".to_owned(),
+
         // These are the hashes of `ann:secret` and `bob:secret` by SHA-1.
         Grantee::User(User::Ann) => "digest:ann:7RJfAeIvrl4zdj6sS2fXrQHDvHM=".to_owned(),
         Grantee::User(User::Bob) => "digest:bob:fyVmFCwVbTJYrznoSu1koqYEYF0=".to_owned(),

@@ -420,7 +420,7 @@ pub(super) fn become_super_user() -> ClientOp {
     ClientOp::Authenticate(Authentication::Credential { scheme: "digest".to_owned(), credential: SUPER_USER.into() })
 }
 
-pub(super) fn reconfig(members: &str, from_version: i64) -> ClientOp {
+fn reconfig(members: &str, from_version: i64) -> ClientOp {
     ClientOp::Reconfig(Reconfig { change: MemberChange::Replace(members.to_owned()), from_version })
 }
 

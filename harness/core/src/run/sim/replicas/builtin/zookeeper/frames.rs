@@ -1,13 +1,14 @@
 //! Two simulated connections that carry frames. These pass the replica's own decoder and encoder, so that a simulation
 //! tests those, too.
 
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use grudge_checkers::recipes::znodes::Slot;
 use grudge_nodes::frontends::zookeeper::wire::{self, ReadOnlyField};
 use grudge_nodes::replica::Time;
-use grudge_nodes::stores::znode::{ZkReplica, ZkRequest};
+use grudge_nodes::stores::znode::{ClientOrigin, ZkReplica, ZkRequest};
 use grudge_workloads::client::zookeeper::{FrameApi, ZooKeeperError};
 use grudge_workloads::client::{ClientSession, Effect};
 
@@ -88,7 +89,8 @@ impl FrameApi for FrameSession {
             } else {
                 let (connect, field) = wire::decode_connect(frame).map_err(closed)?;
                 link.greeting = Some(field);
-                ZkRequest::Connect(connect)
+                let origin = ClientOrigin { address: Some(Ipv4Addr::LOCALHOST.into()), ..ClientOrigin::default() };
+                ZkRequest::ConnectFrom(connect, Box::new(origin))
             };
             self.io.send(link.connection, request);
         }

@@ -1,13 +1,16 @@
 //! Changes of the members of simulated ZooKeeper servers, by `reconfig`.
 
-use grudge_nodes::protocols::zab::{Configuration, Member, MemberRole};
+use grudge_nodes::protocols::zab::{Configuration, Member, MemberRole, Members};
 use grudge_nodes::replica::NodeId;
+use grudge_nodes::replica::address::HostPort;
 use grudge_nodes::runtime::sim::World;
-use grudge_nodes::stores::znode::{Connect, ZkReplica, ZkRequest};
+use grudge_nodes::stores::znode::{ClientOp, Connect, MemberChange, Reconfig, ZkReplica, ZkRequest};
 use grudge_testbed::fault::Standing;
 
-use super::api::{become_super_user, reconfig};
+use super::api::become_super_user;
 use crate::run::sim::replicas::protocol::Administrator;
+
+const CLIENT_PORT: u16 = 2181;
 
 #[derive(Default)]
 pub(super) struct ZooKeeperAdministrator {
@@ -48,7 +51,7 @@ impl Administrator<ZkReplica> for ZooKeeperAdministrator {
         // An observer can be added although it does not run, since no quorum needs it.
         match standing {
             Standing::Absent => {
-                self.removed = members.0.remove(&node);
+                self.removed = members.0.remove(&node).map(with_client_address);
 
                 // A workload may have made it the last voter meanwhile. It then hands its vote on.
                 if members.voters().next().is_none() {
@@ -66,11 +69,30 @@ impl Administrator<ZkReplica> for ZooKeeperAdministrator {
             return Vec::new();
         }
 
-        let change = reconfig(&members.listing(known.version), known.version.0.cast_signed());
+        // The workload `reconfig` tests the other form of the request.
+        let whole_list = || MemberChange::Replace(members.listing(known.version));
+        let change = amendment(&known.members, &members).unwrap_or_else(whole_list);
+        let from_version = known.version.0.cast_signed();
         vec![
             ZkRequest::Connect(Connect { last_zxid_seen: 0, timeout_ms: 0, resume: None }),
             ZkRequest::Op { xid: 1, op: become_super_user() },
-            ZkRequest::Op { xid: 2, op: change },
+            ZkRequest::Op { xid: 2, op: ClientOp::Reconfig(Reconfig { change, from_version }) },
         ]
     }
+}
+
+fn with_client_address(member: Member) -> Member {
+    Member { client: Some(HostPort { port: CLIENT_PORT, ..member.peer.clone() }), ..member }
+}
+
+/// Returns the incremental form of a change. That needs the client address of each server that it names.
+fn amendment(old: &Members, new: &Members) -> Option<MemberChange> {
+    let changed = new.0.iter().filter(|(id, member)| old.0.get(id) != Some(member));
+    let joining = changed.map(|(id, member)| member.client.as_ref().map(|_| format!("server.{}={member}", id.0)));
+    let leaving = old.0.keys().filter(|id| !new.0.contains_key(id)).map(|id| id.0.to_string());
+
+    Some(MemberChange::Amend {
+        joining: joining.collect::<Option<Vec<_>>>()?.join(","),
+        leaving: leaving.collect::<Vec<_>>().join(","),
+    })
 }
