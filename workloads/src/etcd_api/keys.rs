@@ -306,6 +306,15 @@ impl KvDraw<'_> {
         self.dice.position(pairs.len()).map(|index| pairs[index].clone()).unwrap_or_default()
     }
 
+    /// Replaces the values of a request that is sent again, since the check relies on each being put only once.
+    pub(super) fn renew_values(&mut self, request: &mut KvRequest) {
+        match request {
+            KvRequest::Put(put) if !put.value.is_empty() => put.value = self.new_value(),
+            KvRequest::Txn(txn) => txn.success.iter_mut().chain(&mut txn.failure).for_each(|it| self.renew_values(it)),
+            _ => {}
+        }
+    }
+
     /// The letter keeps the order of values from being that of their revisions.
     pub(super) fn new_value(&mut self) -> String {
         self.keys.values += 1;

@@ -1,4 +1,5 @@
-//! The liveness phase: each worker writes, reads all that is left, and takes the events that it is still owed.
+//! The liveness phase: each worker repeats what has timed out, writes, reads all that is left, and takes the events
+//! that it is still owed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,6 +19,7 @@ const MAX_LOOKS: usize = 60;
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Stage {
     #[default]
+    Repeat,
     Write,
     /// This also shows that nothing later was compacted, whatever an earlier answer has said.
     ReadOldest,
@@ -52,8 +54,15 @@ impl Generator<Invocation> for LastPhase {
         let state = self.workers.entry(worker).or_default();
         let read = |revision| Request::Kv(KvRequest::Range(Range { revision, ..Range::default() }));
 
+        if state.stage == Stage::Repeat {
+            if let Some(request) = repetition(planner, worker) {
+                return Next::Op(planner.send(now, worker, request));
+            }
+            state.stage = Stage::Write;
+        }
+
         let request = match state.stage {
-            Stage::Write => Request::Kv(KvRequest::Put(planner.kv().put_with(0))),
+            Stage::Repeat | Stage::Write => Request::Kv(KvRequest::Put(planner.kv().put_with(0))),
             Stage::ReadOldest => read(planner.revisions.compacted.max(1)),
             Stage::ListLeases => Request::LeaseList,
             Stage::ReadAll => read(0),
@@ -86,7 +95,7 @@ impl Generator<Invocation> for LastPhase {
                     state.stage = Stage::ReadOldest;
                 }
             }
-            Stage::Write => {}
+            Stage::Repeat | Stage::Write => {}
             Stage::ReadOldest => state.stage = Stage::ListLeases,
             Stage::ListLeases => state.stage = Stage::ReadAll,
             Stage::ReadAll => state.stage = Stage::TakeEvents,
@@ -96,6 +105,14 @@ impl Generator<Invocation> for LastPhase {
             }
         }
     }
+}
+
+fn repetition(planner: &mut Planner, worker: Worker) -> Option<Request> {
+    let mut request = planner.timed_out.take(worker)?;
+    if let Request::Kv(request) = &mut request {
+        planner.kv().renew_values(request);
+    }
+    Some(request)
 }
 
 /// Returns the next request of a worker whose last write has made that revision; none if nothing is missing.

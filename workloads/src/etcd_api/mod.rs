@@ -15,6 +15,7 @@ mod planner;
 mod queues;
 mod revisions;
 mod streams;
+mod timed_out;
 
 use std::sync::{Arc, Mutex};
 

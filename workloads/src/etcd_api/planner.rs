@@ -16,6 +16,7 @@ use super::mix::Mix;
 use super::queues::Queues;
 use super::revisions::Revisions;
 use super::streams::{Streams, draw_watch};
+use super::timed_out::TimedOut;
 use crate::generator::Worker;
 use crate::operation::Invocation;
 use crate::workload::Options;
@@ -54,6 +55,7 @@ pub(super) struct Planner {
     pub queues: Queues,
     pub admin: Admin,
     pub mix: Mix,
+    pub timed_out: TimedOut,
     pub follow_ups: VecDeque<FollowUp>,
     /// The first workers only watch and read at their own node, so that their streams outlive the timeouts of writes.
     pub watchers: usize,
@@ -72,6 +74,7 @@ impl Planner {
             queues: Queues::default(),
             admin: Admin::default(),
             mix: Mix::new(),
+            timed_out: TimedOut::default(),
             follow_ups: VecDeque::new(),
             watchers: options.workers / 3,
             may_compact: !options.no_compaction,
@@ -119,6 +122,7 @@ impl Planner {
     pub(super) fn observe(&mut self, worker: Option<Worker>, event: &Event) {
         let Some(worker) = worker.filter(|_| event.kind != Kind::Invoke) else { return };
         let Some(sent) = self.sent.remove(&worker) else { return };
+        self.timed_out.note(worker, &sent.request, event);
 
         if event.kind == Kind::Ok {
             if let Ok(answer) = Answer::deserialize(&event.value) {
