@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
 
-use rand::RngExt;
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -22,6 +22,10 @@ const SNAPSHOT_FSYNCS: u32 = 10;
 /// About the calls to the files that an append takes with its fsync, and those of a checkpoint.
 const APPEND_CALLS: u32 = 2;
 const CHECKPOINT_CALLS: u32 = 20;
+/// The same for opening the log and beginning a segment.
+const FALSE_START_CALLS: u32 = 20;
+/// One crash in so many is followed by a [false start](SimDisk::make_false_start).
+const CRASHES_PER_FALSE_START: u32 = 4;
 /// A full disk has room for up to so many bytes of the write that waits.
 const LAST_ROOM: usize = 64;
 
@@ -83,9 +87,13 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> SimDisk<T> {
     /// Opens the log for a new life.
     pub(super) fn open(&mut self) -> Result<Recovered<T>, WalError> {
         self.files.set_faults(FileFaults::default());
-        let (wal, recovered) = Wal::open_in(Arc::new(self.files.clone()), Path::new(""))?;
+        let (wal, recovered) = self.open_log()?;
         self.wal = Some(wal);
         Ok(recovered)
+    }
+
+    fn open_log(&self) -> Result<(Wal<T>, Recovered<T>), WalError> {
+        Wal::open_in(Arc::new(self.files.clone()), Path::new(""))
     }
 
     /// Queues a write.
@@ -142,6 +150,24 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> SimDisk<T> {
         self.volatile.clear();
         self.synced = 0;
 
+        if how == Crash::PowerLoss {
+            self.files.lose_power(rng);
+        }
+
+        // A correct log hides a false start, so that must not change the later draws either.
+        let mut fork = ChaCha8Rng::seed_from_u64(rng.clone().random());
+        if fork.random_ratio(1, CRASHES_PER_FALSE_START) {
+            self.make_false_start(how, &mut fork);
+        }
+    }
+
+    /// Lets another process crash while it opens the log or begins a segment. Both take no simulated time, and no run
+    /// fills a segment, so no fault would hit them.
+    fn make_false_start(&self, how: Crash, rng: &mut ChaCha8Rng) {
+        let calls_left = Some(rng.random_range(0..=FALSE_START_CALLS));
+        self.files.set_faults(FileFaults { calls_left, ..FileFaults::default() });
+
+        let _unseen = with_default(&Dispatch::none(), || self.open_log()?.0.begin_segment());
         if how == Crash::PowerLoss {
             self.files.lose_power(rng);
         }

@@ -257,7 +257,7 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Wal<T> {
     }
 
     /// Seals the active segment, unless it is empty. After a crash between the renames, `open` does the second.
-    fn begin_segment(&mut self) -> Result<(), WalError> {
+    pub(crate) fn begin_segment(&mut self) -> Result<(), WalError> {
         if self.active.is_empty() {
             return Ok(());
         }
