@@ -6,7 +6,7 @@ use tempfile::TempDir;
 const STALE_READS: &str = "raft --workload register --bug raft-stale-read --nodes 3 --faults partition";
 
 /// Returns these arguments with a store of their own.
-fn in_store(store: &TempDir, line: &str) -> Vec<String> {
+pub(super) fn in_store(store: &TempDir, line: &str) -> Vec<String> {
     let store = format!("--store={}", store.path().display());
     line.split(' ').map(str::to_owned).chain([store]).collect()
 }

@@ -2,6 +2,7 @@
 //! `docs/examples/raft-kv` does the same for a replica.
 
 mod campaigns;
+mod invariants;
 
 use std::fs;
 
@@ -60,7 +61,9 @@ impl Fault for Amnesia {
     }
 }
 
-grudge::main!(Harness::new().client::<Connection>().workload(TICKETS).fault::<Amnesia>());
+grudge::main!(
+    Harness::new().client::<Connection>().workload(TICKETS).fault::<Amnesia>().replica::<invariants::Owned>()
+);
 
 /// Tests the server with these faults, and hands the run over while its folder exists.
 fn with_run(faults: &str, inspect: impl FnOnce(Result<TestRun, Error>)) {

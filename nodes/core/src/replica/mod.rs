@@ -289,6 +289,9 @@ pub trait Replica: Sized + Debug + Send + 'static {
         Ok(())
     }
 
+    /// Set if a step that breaks a [rule](Replica::audit_step) is a finding. Otherwise it only explains one.
+    const HAS_BINDING_RULES: bool = true;
+
     /// Checks that the step which has just made these outputs has kept the rules of its protocol. The harm of a
     /// step that has not may come much later, and only after further faults.
     ///

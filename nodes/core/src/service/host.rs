@@ -1,5 +1,6 @@
 //! One replica type for all services, so that the driver and the simulator are compiled once for them.
 
+use std::any::Any;
 use std::fmt::Debug;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use bytes::Bytes;
 use super::dns::DnsQuestion;
 use super::io::{Entropy, Envelope, Stored};
 use super::{HttpRequest, HttpResponse, Io, Service, ServiceConfig};
+use crate::replica::audit::Audit;
 use crate::replica::encoding::encode;
 use crate::replica::request_id::{AppliedRequests, RequestId};
 use crate::replica::{ClientId, Input, NodeId, Output, Replica, Time, variant_name};
@@ -73,6 +75,9 @@ impl Replica for HttpReplica {
     type Request = HttpRequest;
     type Reply = HttpResponse;
 
+    // Several services are on trial with faults that they do not tolerate, and their clients are to show the harm.
+    const HAS_BINDING_RULES: bool = false;
+
     fn message_name(&self, message: &Bytes) -> String {
         self.0.message_name(message)
     }
@@ -113,6 +118,14 @@ impl Replica for HttpReplica {
     fn arriving() -> Option<Bytes> {
         Some(encode(&Envelope::<()>::Arriving))
     }
+
+    fn audit(cluster: &[&Self]) -> Audit {
+        cluster.first().map_or(Ok(()), |any| any.0.audit_all(cluster))
+    }
+
+    fn audit_step(&self, _: &[Output<Self>], cluster: &[&Self]) -> Audit {
+        self.0.audit_step(cluster)
+    }
 }
 
 #[used]
@@ -127,13 +140,15 @@ impl HttpReplica {
 }
 
 /// A [`Host`] without the type of its service.
-trait AnyService: Debug + Send {
+trait AnyService: Any + Debug + Send {
     fn step(&mut self, now: Time, input: Input<HttpReplica>, out: &mut Vec<Output<HttpReplica>>);
     fn abandon(&mut self, client: ClientId);
     fn wake(&self) -> Time;
     fn keep_alive(&self) -> Vec<(NodeId, Bytes)>;
     fn message_name(&self, message: &[u8]) -> String;
     fn describe(&self, message: &[u8]) -> String;
+    fn audit_all(&self, cluster: &[&HttpReplica]) -> Audit;
+    fn audit_step(&self, cluster: &[&HttpReplica]) -> Audit;
 }
 
 /// Runs one service: it decodes the inputs, fires the timers and compacts the log.
@@ -228,7 +243,22 @@ impl<S: Service> Host<S> {
     }
 }
 
+/// Returns the service of each replica, with its node.
+fn services<'a, S: Service>(cluster: &[&'a HttpReplica]) -> Vec<(NodeId, &'a S)> {
+    let hosts = cluster.iter().filter_map(|replica| (&*replica.0 as &dyn Any).downcast_ref::<Host<S>>());
+    hosts.map(|host| (host.io.me, &host.service)).collect()
+}
+
 impl<S: Service> AnyService for Host<S> {
+    fn audit_all(&self, cluster: &[&HttpReplica]) -> Audit {
+        let cluster = services::<S>(cluster);
+        cluster.iter().try_for_each(|(node, service)| service.audit(*node, &cluster))
+    }
+
+    fn audit_step(&self, cluster: &[&HttpReplica]) -> Audit {
+        self.service.audit_step(self.io.me, &services(cluster))
+    }
+
     fn step(&mut self, now: Time, input: Input<HttpReplica>, out: &mut Vec<Output<HttpReplica>>) {
         self.io.now = now;
         self.handle(input);

@@ -29,6 +29,7 @@ pub use self::io::{Io, REQUEST_TIMEOUT};
 pub use self::json::Json;
 pub use self::probe::{HttpCheck, MysqlCheck, Probe};
 pub use self::server::serve;
+use crate::replica::audit::Audit;
 use crate::replica::request_id::RequestId;
 use crate::replica::{NodeId, Time, variant_name};
 
@@ -93,6 +94,23 @@ pub trait Service: Debug + Send + Sized + 'static {
     /// Runs after each input, for parts with a clock of their own. Returns the latest time for the next call.
     fn settle(&mut self, _io: &mut Io<Self>) -> Time {
         Time::MAX
+    }
+
+    /// Checks the invariants of the node `me`, beside all nodes that run. The simulator does that from time to time.
+    ///
+    /// # Errors
+    /// The first that does not hold.
+    fn audit(&self, _me: NodeId, _cluster: &[(NodeId, &Self)]) -> Audit {
+        Ok(())
+    }
+
+    /// Checks that the step which the node `me` has just taken has kept the rules of its protocol. Only the explanation of
+    /// a violation asks for that.
+    ///
+    /// # Errors
+    /// The first rule that it has broken.
+    fn audit_step(&self, _me: NodeId, _cluster: &[(NodeId, &Self)]) -> Audit {
+        Ok(())
     }
 
     /// Lists the health checks that the process shall make over the network.

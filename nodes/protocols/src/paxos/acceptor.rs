@@ -75,13 +75,19 @@ pub(super) enum PaxosStep {
 pub(crate) struct Acceptor {
     pub(super) chosen: Chosen,
     pub(super) promised: Ballot,
-    vote: Option<Vote>,
+    pub(super) vote: Option<Vote>,
 }
 
 impl Acceptor {
     /// Returns the acceptor of the instance after `chosen`.
     pub(super) fn after(chosen: Chosen) -> Acceptor {
         Acceptor { chosen, ..Acceptor::default() }
+    }
+
+    /// Returns true if it has cast this vote, or would if it were asked.
+    pub(super) fn supports(&self, vote: &Vote) -> bool {
+        self.vote.as_ref() == Some(vote)
+            || matches!(self.clone().accept(vote.ballot, vote.decree.clone()), PaxosStep::Accepted(..))
     }
 
     /// Phase 1b: promises to vote in no ballot below this one.

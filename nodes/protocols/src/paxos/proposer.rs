@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::time::Duration;
 
+use grudge_nodes_core::replica::audit::{Audit, ensure};
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::replica::{NodeId, variant_name};
@@ -384,6 +385,26 @@ impl<const FAST: bool> Service for SingleDecree<FAST> {
                 io.after(SURVEY_INTERVAL, timer);
             }
         }
+    }
+
+    /// Checks P2b (§2.2).
+    fn audit_step(&self, me: NodeId, cluster: &[(NodeId, &Self)]) -> Audit {
+        for (key, attempt) in &self.attempts {
+            let ProposerPhase::Accepting(decree, _) = &attempt.phase else { continue };
+
+            let instance = self.acceptors[key].chosen.instance;
+            let nodes = cluster.iter().filter(|(node, _)| self.roles.is_acceptor(*node));
+            let acceptors =
+                nodes.filter_map(|(_, it)| it.acceptors.get(key)).filter(|it| it.chosen.instance == instance);
+
+            let votes = acceptors.clone().filter_map(|acceptor| acceptor.vote.as_ref());
+            for rival in votes.filter(|vote| vote.ballot < attempt.ballot && vote.decree != *decree) {
+                let supporters = acceptors.clone().filter(|acceptor| acceptor.supports(rival)).count();
+                let is_lost = supporters < quorum(rival.ballot, self.roles.acceptors().len());
+                ensure(me, is_lost, "a proposal has the value that a lower ballot may have chosen")?;
+            }
+        }
+        Ok(())
     }
 
     fn checkpoint(&self) -> Option<Vec<Self::Record>> {

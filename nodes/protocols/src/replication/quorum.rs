@@ -26,6 +26,7 @@ use std::fmt;
 use std::time::Duration;
 
 use grudge_nodes_core::replica::NodeId;
+use grudge_nodes_core::replica::audit::{Audit, ensure};
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::service::registers::RegisterOp;
@@ -335,6 +336,17 @@ impl Service for Quorum {
                 self.advance(io, id);
             }
         }
+    }
+
+    fn audit_step(&self, me: NodeId, _: &[(NodeId, &Self)]) -> Audit {
+        for round in self.rounds.values() {
+            let Some(copy) = &round.storing else { continue };
+            ensure(me, round.found.len() >= self.r, "a query waits for a quorum")?;
+
+            let is_newest = round.found.iter().all(|answer| answer.copy.version <= copy.version);
+            ensure(me, is_newest, "no copy that a query has found is newer than the one that is stored")?;
+        }
+        Ok(())
     }
 
     fn checkpoint(&self) -> Option<Vec<Self::Record>> {

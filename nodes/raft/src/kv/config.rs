@@ -61,6 +61,10 @@ impl KvConfig {
         }
     }
 
+    pub(super) fn batches(&self) -> BatchScale {
+        BatchScale { piece_bytes: self.piece_bytes.min(PIECE_BYTES) }
+    }
+
     /// Returns the configuration of its replicated log.
     pub(super) fn log(&self) -> LogConfig {
         LogConfig {
@@ -73,6 +77,26 @@ impl KvConfig {
             bugs: self.bugs.clone(),
             keep_entries: self.compaction.keep_entries,
         }
+    }
+}
+
+/// Makes the batches of other large work as much smaller as the pieces of snapshots are. A test then reaches their ends
+/// with little data, as with the tuning parameters that Zhou et al. draw ("FoundationDB", SIGMOD 2021, section 4).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct BatchScale {
+    piece_bytes: usize,
+}
+
+impl BatchScale {
+    /// Returns the size of a batch that has this one by default.
+    pub(super) fn of(self, usual: usize) -> usize {
+        (usual as u64 * self.piece_bytes as u64 / PIECE_BYTES as u64).max(1) as usize
+    }
+}
+
+impl Default for BatchScale {
+    fn default() -> Self {
+        BatchScale { piece_bytes: PIECE_BYTES }
     }
 }
 
@@ -128,5 +152,16 @@ impl Default for Compaction {
     /// Compacts a log of 8 MiB: a restart replays some tens of thousands of small entries, in well under a second.
     fn default() -> Self {
         Compaction { trigger: CompactionTrigger::Bytes(8 << 20), keep_entries: Self::MAX_KEEP_ENTRIES }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn batches_shrink_with_the_pieces_but_are_never_empty() {
+        let sizes = [PIECE_BYTES, PIECE_BYTES / 4, 1].map(|piece_bytes| BatchScale { piece_bytes }.of(1000));
+        assert_eq!(sizes, [1000, 250, 1]);
     }
 }

@@ -16,6 +16,7 @@ use super::api::{
     Error, KeySpan, KvEvent, KvPair, KvPutRequest, KvRangeRequest, KvRangeResponse, Projection, SortDirection,
     SortField,
 };
+use super::config::BatchScale;
 
 /// The number of changes whose old versions one call of [`Mvcc::purge`] frees.
 const PURGE_BATCH: usize = 1_000;
@@ -139,19 +140,29 @@ pub struct Mvcc {
     bytes: usize,
     /// Set while compacted versions remain to be freed.
     purging: bool,
+    /// A setting of its replica, and no part of the replicated state.
+    pub(super) batches: BatchScale,
 }
 
 impl Default for Mvcc {
     /// An empty store at revision 1, as in etcd.
     fn default() -> Self {
-        Mvcc { revision: 1, compacted: 0, keys: SharedMap::new(), changes: SharedMap::new(), bytes: 0, purging: false }
+        Mvcc {
+            revision: 1,
+            compacted: 0,
+            keys: SharedMap::new(),
+            changes: SharedMap::new(),
+            bytes: 0,
+            purging: false,
+            batches: BatchScale::default(),
+        }
     }
 }
 
 /// Leaves out what depends on how far the purge has come, since replicas differ in that.
 impl Hash for Mvcc {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Mvcc { revision, compacted, keys, changes: _, bytes: _, purging: _ } = self;
+        let Mvcc { revision, compacted, keys, changes: _, bytes: _, purging: _, batches: _ } = self;
         (revision, compacted).hash(hasher);
 
         for (key, versions) in keys {
@@ -437,11 +448,12 @@ impl Mvcc {
 
     /// Frees some of the compacted versions. No reader sees a difference.
     pub(crate) fn purge(&mut self) {
-        let changes = self.changes_from(i64::MIN).take_while(|(at, _)| at.main <= self.compacted).take(PURGE_BATCH);
+        let batch = self.batches.of(PURGE_BATCH);
+        let changes = self.changes_from(i64::MIN).take_while(|(at, _)| at.main <= self.compacted).take(batch);
         let changes: Vec<_> = changes.map(|(at, key)| (at, key.clone())).collect();
 
         // After a full batch more may be left, unless it holds only changes of the compacted revision, which stay.
-        self.purging = changes.len() == PURGE_BATCH && changes[0].0.main < self.compacted;
+        self.purging = changes.len() == batch && changes[0].0.main < self.compacted;
 
         for (at, key) in changes {
             // The changes of the revision itself stay, deletions too: a watch may begin with them (etcd issue 19179).

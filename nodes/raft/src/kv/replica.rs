@@ -487,14 +487,14 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
         // The state starts from the snapshot. The log hands out the later entries again once they are known to be
         // committed.
         let mut replica = KvReplica {
-            watchers: Watchers::new(config.bugs.clone()),
+            watchers: Watchers::new(config.batches(), config.bugs.clone()),
+            state: KvState::default().with_batches(config.batches()),
             config,
             effects: Vec::new(),
             growth: LogGrowth::default(),
             applied: snapshot.map_or_else(Position::default, |snapshot| snapshot.last),
             restored: snapshot.map(|snapshot| snapshot.last.index),
             log,
-            state: KvState::default(),
             requests: 0,
             calls: 0,
             answers: 0,

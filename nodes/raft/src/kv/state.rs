@@ -13,6 +13,7 @@ use super::api::{
     KvRangeRequest, KvRangeResponse, KvResponse, KvTxnRequest, KvTxnResponse, MAX_LEASE_TTL, MemberProfile, OpResponse,
 };
 use super::command::{Command, Operation};
+use super::config::BatchScale;
 use super::cost::bounded_plan;
 use super::lease::Leases;
 use super::mvcc::{Mvcc, Replaced, WriteTxn};
@@ -47,6 +48,11 @@ impl KvState {
     #[must_use]
     pub fn revision(&self) -> i64 {
         self.store.revision()
+    }
+
+    pub(crate) fn with_batches(mut self, batches: BatchScale) -> KvState {
+        self.store.batches = batches;
+        self
     }
 
     pub(crate) fn store(&self) -> &Mvcc {

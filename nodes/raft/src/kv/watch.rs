@@ -16,6 +16,7 @@ use grudge_nodes_core::replica::bugs::Bug;
 
 use self::synced::SyncedWatches;
 use super::api::{KeySpan, KvEvent, StreamRequest, StreamResponse, WatchSpec};
+use super::config::BatchScale;
 use super::mvcc::{Mvcc, Revision};
 
 /// The maximum number of responses with events that a stream may have unacknowledged.
@@ -43,6 +44,7 @@ pub(super) struct Watchers {
     /// The streams that may have something to send.
     ready: BTreeSet<ClientId>,
     responses: Vec<(ClientId, StreamResponse)>,
+    batches: BatchScale,
     bugs: Vec<Bug>,
 }
 
@@ -59,8 +61,8 @@ struct WatchStream {
 }
 
 impl Watchers {
-    pub(super) fn new(bugs: Vec<Bug>) -> Watchers {
-        Watchers { bugs, ..Watchers::default() }
+    pub(super) fn new(batches: BatchScale, bugs: Vec<Bug>) -> Watchers {
+        Watchers { batches, bugs, ..Watchers::default() }
     }
 
     /// Returns the number of watches.
@@ -167,7 +169,7 @@ impl Watchers {
                 continue;
             }
 
-            let events = read_batch(store, watch);
+            let events = read_batch(store, watch, self.batches);
             let behind = watch.start_revision <= store.revision();
             if behind {
                 stream.backlog.push_back(id);
@@ -243,14 +245,14 @@ fn candidates<'a>(store: &'a Mvcc, span: &'a KeySpan, from: i64) -> impl Iterato
 }
 
 /// Reads the events of one response, and moves the watch past them.
-fn read_batch(store: &Mvcc, watch: &mut WatchSpec) -> Vec<KvEvent> {
+fn read_batch(store: &Mvcc, watch: &mut WatchSpec, batches: BatchScale) -> Vec<KvEvent> {
     let mut events = Vec::new();
     let mut bytes = 0;
     let mut last_revision = 0;
 
     for (count, (at, key)) in candidates(store, &watch.span, watch.start_revision).enumerate() {
         // A response ends only between revisions, so that a client sees a transaction as a whole.
-        if at.main != last_revision && (bytes >= BATCH_BYTES || count >= BATCH_CHANGES) {
+        if at.main != last_revision && (bytes >= batches.of(BATCH_BYTES) || count >= batches.of(BATCH_CHANGES)) {
             watch.start_revision = at.main;
             return events;
         }

@@ -98,12 +98,11 @@ impl Raft {
         {
             rule((*term, *vote) == (self.term, self.vote), "a member writes the term and the vote that it has")?;
         }
-        if !self.is_leader() {
-            return Ok(());
-        }
+        let RoleState::Leader(leadership) = &self.state else { return Ok(()) };
 
         let is_established = self.log.term_at(self.commit) == Some(self.term);
-        rule(is_established || !step.applies(), "a leader commits only by an entry of its own term")?;
+        let has_committed = self.commit > leadership.inherited_commit;
+        rule(is_established || !has_committed, "a leader commits only by an entry of its own term")?;
 
         let change = self.log.rosters.latest().version;
         if step.records.iter().any(|record| matches!(record, RaftRecord::Entry(entry) if entry.at.index == change)) {

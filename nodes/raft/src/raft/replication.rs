@@ -178,6 +178,7 @@ impl Raft {
 
         self.state = RoleState::Leader(Box::new(RaftLeader {
             first_index,
+            inherited_commit: self.commit,
             silent_until,
             followers: BTreeMap::new(),
             proposals: Vec::new(),

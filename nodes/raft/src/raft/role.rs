@@ -65,6 +65,8 @@ pub(crate) struct RaftLeader {
     /// The index of the first entry of its term. Until this entry is committed, the leader does not know the commit
     /// index (dissertation §6.4).
     pub(crate) first_index: Index,
+    /// Its commit index when it was elected.
+    pub(crate) inherited_commit: Index,
     /// It sends no entries until its own log is durable up to this index.
     pub(crate) silent_until: Index,
     /// The other members that have started, with or without a vote.

@@ -170,11 +170,11 @@ impl ZkReplica {
         // The service's reaction to one effect is performed before the next effect, so that its replies keep the order
         // of the transactions.
         let mut queue = VecDeque::from(from_zab);
+        let mut further = Vec::new();
         loop {
             for effect in from_service.drain(..) {
-                let mut effects = Vec::new();
-                self.perform_service_effect(now, effect, &mut effects, out);
-                queue.extend(effects);
+                self.perform_service_effect(now, effect, &mut further, out);
+                queue.extend(further.drain(..));
             }
 
             match queue.pop_front() {

@@ -55,10 +55,12 @@ fn served(history: &History, nodes: &[&str], from: f64, to: f64) -> Option<Strin
     served.map(|call| format!("{:?}", call.invoke))
 }
 
+const FREQUENT_SNAPSHOTS: &str = "parameters.snapshot-after = '20'";
+
 /// Runs a test under frequent faults, and returns the first rule that one of its steps breaks.
 fn first_broken_rule(keys: &str) -> Option<String> {
     let faults = "faults = ['partition', 'kill', 'power', 'pause']\nfault-gap = '0s..300ms'\nfault-hold = '100ms..1s'";
-    let spec = spec(&format!("{faults}\nrate = 40.0\ntime = '6s'\nparameters.snapshot-after = '20'\n{keys}"));
+    let spec = spec(&format!("{faults}\nrate = 40.0\ntime = '6s'\n{keys}"));
 
     let run = study(&spec, Study { audits_each_step: true, ..Study::default() }).expect("the test is valid");
     run.violations.into_iter().min_by_key(|violation| violation.at).map(|violation| violation.what)
@@ -69,8 +71,10 @@ fn no_step_of_a_correct_replica_breaks_a_rule() {
     for seed in grudge_testing::seeds(0..20) {
         for system in ["raft", "zab"] {
             for workload in ["reconfig", "lock"] {
-                let keys =
-                    format!("system = '{system}'\nworkload = '{workload}'\nnodes = {}\nseed = {seed}", 3 + seed % 3);
+                let keys = format!(
+                    "system = '{system}'\nworkload = '{workload}'\nnodes = {}\nseed = {seed}\n{FREQUENT_SNAPSHOTS}",
+                    3 + seed % 3
+                );
                 assert_eq!(first_broken_rule(&keys), None, "{keys}");
             }
         }
@@ -88,10 +92,33 @@ fn the_step_of_a_planted_bug_breaks_its_rule_before_it_does_harm() {
     ];
 
     for (system, bug, rule) in rules {
-        let keys =
-            |seed| format!("system = '{system}'\nbugs = ['{system}-{bug}']\nworkload = 'reconfig'\nseed = {seed}");
+        let keys = |seed| {
+            format!(
+                "system = '{system}'\nbugs = ['{system}-{bug}']\nworkload = 'reconfig'\nseed = {seed}\n{FREQUENT_SNAPSHOTS}"
+            )
+        };
         let broken: Vec<String> = (0..4).filter_map(|seed| first_broken_rule(&keys(seed))).collect();
         assert!(broken.iter().any(|it| it.contains(rule)), "{bug}, seeds 0 to 3: {broken:?}");
+    }
+}
+
+#[test]
+fn the_rules_of_paxos_and_of_quorums_are_broken_only_by_their_bugs() {
+    let rules = [
+        ("paxos", "own-value", "a lower ballot"),
+        ("fast-paxos", "ignore-votes", "a lower ballot"),
+        ("quorum", "local-version", "is newer"),
+    ];
+
+    for (system, bug, rule) in rules {
+        let keys = |seed| format!("system = '{system}'\nworkload = 'register'\nnodes = 3\nkeys = 1\nseed = {seed}");
+        for seed in grudge_testing::seeds(0..10) {
+            assert_eq!(first_broken_rule(&keys(seed)), None, "{}", keys(seed));
+        }
+
+        let mut broken =
+            (0..20).filter_map(|seed| first_broken_rule(&format!("{}\nbugs = ['{system}-{bug}']", keys(seed))));
+        assert!(broken.any(|it| it.contains(rule)), "{bug}, seeds 0 to 19");
     }
 }
 

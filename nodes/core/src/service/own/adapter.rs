@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Node, Replica, Request};
+use crate::replica::audit::{Audit, BrokenRule};
 use crate::replica::request_id::RequestId;
 use crate::replica::{NodeId, Time};
 use crate::service::{Handled, HttpRequest, Io, Service};
@@ -94,6 +95,11 @@ impl<R: Replica> Service for Adapter<R> {
     fn settle(&mut self, _: &mut Io<Self>) -> Time {
         self.own_messages = 0;
         Time::MAX
+    }
+
+    fn audit(&self, node: NodeId, cluster: &[(NodeId, &Self)]) -> Audit {
+        let replicas: Vec<&R> = cluster.iter().map(|(_, adapter)| &adapter.replica).collect();
+        self.replica.check_invariants(&replicas).map_err(|rule| BrokenRule { node, rule })
     }
 
     fn checkpoint(&self) -> Option<Vec<Bytes>> {

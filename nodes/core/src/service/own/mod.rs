@@ -75,6 +75,15 @@ pub trait Replica: Send + Sized + 'static {
     /// Handles a timer that was set by [`Node::after`].
     fn timer(&mut self, node: &mut Node<'_, Self>, timer: Self::Timer);
 
+    /// Checks its invariants, beside all nodes that run, itself included. The simulation does that from time to time,
+    /// and after every step when it explains a violation.
+    ///
+    /// # Errors
+    /// A sentence that says what should be true, such as `a leader has all committed entries`.
+    fn check_invariants(&self, _cluster: &[&Self]) -> Result<(), &'static str> {
+        Ok(())
+    }
+
     /// Returns records that can replace its whole log, which is asked for whenever that has doubled; by default the log
     /// only grows.
     fn checkpoint(&self) -> Option<Vec<Self::Record>> {

@@ -27,6 +27,7 @@ mod message;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::audit::{Audit, StepOutputs, ensure};
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::replicated_log::{
     Entry, Index, LogConfig, LogEffect, MAX_BATCH_BYTES, MAX_KEPT_BYTES, NoLeader, Position, ReadId, ReplicatedLog,
@@ -479,6 +480,13 @@ impl ReplicatedLog for MultiPaxos {
 
     fn drain(&mut self, out: &mut Vec<LogEffect<MultiMessage, MultiRecord>>) {
         out.append(&mut self.effects);
+    }
+
+    fn audit_step(&self, _: &StepOutputs<'_, MultiMessage, MultiRecord>) -> Audit {
+        let open = self.votes.range(self.applied.index + 1..);
+        let is_current =
+            open.take_while(|(slot, _)| **slot <= self.through).all(|(_, vote)| vote.ballot == self.promised);
+        ensure(self.config.id, is_current, "an acceptor acknowledges only votes of the ballot that it has promised")
     }
 
     fn check(&self) -> Result<(), String> {

@@ -88,7 +88,8 @@ impl<L: ReplicatedLog> KvReplica<L> {
 
     /// Replaces the state by that of the log's snapshot, which ends at `applied`.
     pub(super) fn load_snapshot(&mut self) {
-        self.state = self.snapshots.state_at(self.applied.index).expect("the log sees only complete snapshots").clone();
+        let state = self.snapshots.state_at(self.applied.index).expect("the log sees only complete snapshots");
+        self.state = state.clone().with_batches(self.config.batches());
         self.growth = LogGrowth::after(self.state.size());
     }
 

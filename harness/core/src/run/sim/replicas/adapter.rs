@@ -27,6 +27,9 @@ use super::workers::{Workers, disconnect};
 use crate::run::runner::core::Completion;
 use crate::run::sim::world::{Inspection, Membership, World};
 
+/// One run in so many ends with an idle cluster. That takes seconds, and depends little on what came before.
+const SEEDS_PER_IDLE_TEST: u64 = 16;
+
 /// Simulated replicas of one type, with their clients.
 pub(super) struct ReplicaWorld<P: SimReplica> {
     simulator: sim::World<P>,
@@ -41,6 +44,8 @@ pub(super) struct ReplicaWorld<P: SimReplica> {
     connection: Option<ClientId>,
     /// The nodes that have lost their disks, and therefore start as members that join.
     replaced: Arc<Mutex<BTreeSet<NodeId>>>,
+    /// Set if the cluster has to keep its roles without clients in the end.
+    tests_idleness: bool,
 }
 
 /// Sorts what the nodes do into events for triggers, and what is kept for the study of the run.
@@ -91,7 +96,8 @@ impl<P: SimReplica> ReplicaWorld<P> {
         let mut simulator = contain(|| sim::World::with_wall_clocks(spec.seed, configure, options));
 
         // A planted bug breaks a rule on purpose, to test whether its harm is found.
-        simulator.begin_audits(if spec.bugs.is_empty() { Scrutiny::SomeSteps } else { Scrutiny::States });
+        let checks_rules = P::HAS_BINDING_RULES && spec.bugs.is_empty();
+        simulator.begin_audits(if checks_rules { Scrutiny::SomeSteps } else { Scrutiny::States });
         let names: Vec<String> = simulator.ids().iter().map(NodeId::to_string).collect();
 
         let limits = TimeLimits { operation: spec::to_std(spec.timeout), ttl: spec::to_std(spec.ttl) };
@@ -107,6 +113,7 @@ impl<P: SimReplica> ReplicaWorld<P> {
             administrator: P::administrator(),
             connection: None,
             replaced,
+            tests_idleness: checks_rules && spec.seed.is_multiple_of(SEEDS_PER_IDLE_TEST),
         }
     }
 
@@ -227,6 +234,9 @@ impl<P: SimReplica> World for ReplicaWorld<P> {
         // A cluster need not get over a violation.
         if self.simulator.violations().is_empty() {
             let _recorded = contain(|| self.simulator.await_rest(deadline));
+        }
+        if self.simulator.violations().is_empty() && self.tests_idleness {
+            let _recorded = contain(|| self.simulator.await_stable_roles(deadline));
         }
     }
 

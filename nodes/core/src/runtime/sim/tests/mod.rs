@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::*;
 use crate::replica::agreement::ReplicaInvariants;
+use crate::replica::audit::{Audit, ensure};
 use crate::replica::failpoint::Failpoint;
 use crate::replica::{ClientId, Input, NodeId, Output, PersistentState, Replica, ReplicaEvent, Time};
 use crate::storage::wal::Recovered;
@@ -32,6 +33,8 @@ enum Flaw {
     Panics,
     /// A restart drops the last value.
     Forgets,
+    /// The leader takes the lead anew at every tick.
+    Restless,
 }
 
 #[derive(Clone, Debug)]
@@ -53,6 +56,7 @@ struct Toy {
     config: Config,
     log: Vec<u64>,
     reported: usize,
+    has_led: bool,
     wake: Time,
     early: BTreeMap<u64, u64>,
 }
@@ -87,7 +91,7 @@ impl Replica for Toy {
 
     fn recover(config: Config, now: Time, Recovered { mut records, .. }: Recovered<u64>) -> Self {
         records.pop_if(|_| config.flaw == Flaw::Forgets);
-        Toy { config, log: records, reported: 0, wake: now, early: BTreeMap::new() }
+        Toy { config, log: records, reported: 0, has_led: false, wake: now, early: BTreeMap::new() }
     }
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Vec<Output<Self>>) {
@@ -96,7 +100,10 @@ impl Replica for Toy {
             Input::Tick if now >= self.wake => {
                 self.wake = now + Duration::from_millis(20);
                 if self.leads() || self.config.flaw == Flaw::AllLead {
-                    out.push(Output::Event(ReplicaEvent::Leading { epoch: 1 }));
+                    if !self.has_led || self.config.flaw == Flaw::Restless {
+                        out.push(Output::Event(ReplicaEvent::Leading { epoch: 1 }));
+                    }
+                    self.has_led = true;
                 } else {
                     let from = self.log.len() as u64;
                     out.push(Output::Send { to: NodeId(1), message: Message::Want { from } });
@@ -148,6 +155,11 @@ impl Replica for Toy {
 
     fn wake(&self) -> Time {
         self.wake
+    }
+
+    fn audit(cluster: &[&Toy]) -> Audit {
+        let holds = cluster.iter().all(|toy| toy.log.last() != Some(&(POINTED + 1)));
+        ensure(NodeId(1), holds, "no log ends just after the failpoint")
     }
 
     fn persistent_state(&self) -> PersistentState {
@@ -409,4 +421,33 @@ fn an_invariant_of_the_caller_is_asserted_after_each_step() {
     assert_eq!(violation.what, "short log: n1 has 4 values");
     assert_eq!(world.request(NodeId(1), 4), ClientId(5));
     assert_eq!(world.run_for(Duration::from_secs(1)).expect_err("it stays broken"), violation);
+}
+
+fn await_stable_roles(flaw: Flaw) -> Result<(), Violation> {
+    let mut world = world(1, flaw, SimOptions::calm(3));
+    world.await_stable_roles(Duration::from_secs(10))?;
+    world.run_for(Duration::ZERO)
+}
+
+#[test]
+fn an_idle_cluster_that_keeps_electing_is_a_violation() {
+    let violation = await_stable_roles(Flaw::Restless).expect_err("the elections never end");
+    assert_eq!(violation.kind, ViolationKind::Unfinished);
+}
+
+#[test]
+fn an_idle_cluster_may_elect_once() {
+    await_stable_roles(Flaw::None).expect("the leader stays");
+}
+
+#[test]
+fn a_wrong_state_at_a_failpoint_is_seen_although_the_next_step_ends_it() {
+    let mut world = world(1, Flaw::None, SimOptions::calm(1));
+    world.begin_audits(Scrutiny::States);
+    for value in [1, POINTED, 2] {
+        world.request(NodeId(1), value);
+    }
+
+    let violation = world.run_for(Duration::from_secs(1)).expect_err("the toy's invariant forbids that value");
+    assert_eq!(violation.kind, ViolationKind::Audit);
 }
