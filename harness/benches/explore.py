@@ -10,6 +10,7 @@ It prints a table in Markdown. Each finished campaign is appended to the file of
 from __future__ import annotations
 
 import argparse
+import functools
 import itertools
 import json
 import math
@@ -120,7 +121,7 @@ def description_of(row: str) -> dict[str, Any]:
 
 
 def fails_control(grudge: str, row: str, run: Path) -> bool:
-    """Returns true if the test of a run has the same finding with the row's repair. It then shows another defect."""
+    """Returns true if the test of a run may have the same finding with the row's repair, and so show another defect."""
     control = description_of(row)["control"]
     options = [f"--set={name}={value}" for name, value in control.pop("parameters", {}).items()]
     options += [f"--{name}={str(value).lower()}" for name, value in control.items()]
@@ -132,9 +133,18 @@ def fails_control(grudge: str, row: str, run: Path) -> bool:
             print(f"the control cannot be run, so the finding does not count: {' '.join(command)}", file=sys.stderr)
             return True
 
-        return any(is_expected(row, again) for again in Path(store).glob("*/latest"))
+        again = next(Path(store).glob("*/latest"))
+        return is_expected(row, again) or not is_decided(again, findings_of(row, run))
 
 
+def is_decided(run: Path, findings: set[str]) -> bool:
+    """Returns true unless a run has halted, or the check of one of these findings has no verdict in it."""
+    checkers = {"simulation", *(finding.partition(":")[0] for finding in findings)}
+    checks = json.loads((run / "results.json").read_text())["judgements"]
+    return not any(check["checker"] in checkers and check["verdict"] == "unknown" for check in checks)
+
+
+@functools.cache
 def findings_of(row: str, run: Path) -> set[str]:
     """Returns those of the findings of a row of the museum that a run has."""
     described = description_of(row)

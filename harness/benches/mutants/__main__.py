@@ -115,7 +115,8 @@ def main() -> None:
 
     build = Build(options.folder)
     if options.step == "build":
-        for mutant in build.make(options.checkout, mutants):
+        broken = build.make(options.checkout, mutants)
+        for mutant in broken if options.checkout == CHECKOUT else []:
             labels.change(mutant.id, Label(Kind.BROKEN, "The compiler points at it."))
         return
 

@@ -9,9 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from sites import Mutant, Schema
-
-CORE = Path("nodes/core/src")
+from sites import Mutant, Schema, has_one_crate
 
 
 @dataclass(frozen=True)
@@ -56,13 +54,14 @@ class Build:
         files = {Path(name): (checkout / name).read_bytes() for name in names if (checkout / name).is_file()}
         links = [Path(name) for name in names if (checkout / name).is_symlink() and (checkout / name).is_dir()]
 
+        core = Path("nodes/src" if has_one_crate(checkout) else "nodes/core/src")
         for file in {mutant.file for mutant in numbers}:
-            switch = "crate::mutant" if file.is_relative_to(CORE) else "grudge_nodes_core::mutant"
+            switch = "crate::mutant" if file.is_relative_to(core) else "grudge_nodes_core::mutant"
             own = {mutant: number for mutant, number in numbers.items() if mutant.file == file}
             files[file] = Schema(files[file], switch, own).text().encode()
 
-        files[CORE / "lib.rs"] += b"pub mod mutant;\n"
-        files[CORE / "mutant.rs"] = Path(__file__).with_name("switch.rs").read_bytes()
+        files[core / "lib.rs"] += b"pub mod mutant;\n"
+        files[core / "mutant.rs"] = Path(__file__).with_name("switch.rs").read_bytes()
 
         source = self.folder / "source"
         for stale in (path for path in source.rglob("*") if path.is_file() and path.relative_to(source) not in files):

@@ -39,6 +39,17 @@ AREAS = [
     Area("zab", "front end", tuple(f"zab/src/zookeeper/{name}.rs" for name in ("server", "session", "wire"))),
 ]
 
+# The same folders in 545e83f, whose search is the baseline. It has all replicas in one crate.
+FORMER_FOLDERS = {
+    "raft/src/raft/": "src/protocols/raft/",
+    "raft/src/kv/": "src/stores/kv/",
+    "zab/src/zab/": "src/protocols/zab/",
+    "zab/src/znode/": "src/stores/znode/",
+    "zab/src/zookeeper/": "src/frontends/zookeeper/",
+    "etcd/src/": "src/frontends/etcd/",
+    "core/src/": "src/",
+}
+
 # A change to a test, a check, a planted bug or a report to the harness would be no defect of the replica.
 SPARED_FILES = re.compile(r"(^|/)(tests?|invariants|audit)(/|\.rs$)")
 SPARED_FUNCTIONS = {"check", "audit", "audit_at_rest", "audit_step", "is_index_whole", "fmt", "has_bug"}
@@ -188,11 +199,22 @@ def mutants_of(root: Path, file: Path, area: Area) -> Iterator[Mutant]:
                 yield Mutant(digest, area, file, name, change, code, node.byte_range, lines_of(node))
 
 
+def has_one_crate(root: Path) -> bool:
+    return not (root / "nodes" / "core").exists()
+
+
+def files_of(root: Path, pattern: str) -> Iterator[Path]:
+    if has_one_crate(root):
+        folder = next(folder for folder in FORMER_FOLDERS if pattern.startswith(folder))
+        pattern = FORMER_FOLDERS[folder] + pattern.removeprefix(folder)
+    return (path.relative_to(root) for path in (root / "nodes").glob(pattern))
+
+
 def all_mutants(root: Path) -> list[Mutant]:
     """Returns the mutants of a checkout in the order of their ids, which is as good as random."""
     mutants: list[Mutant] = []
     for area in AREAS:
-        files = (path.relative_to(root) for pattern in area.patterns for path in (root / "nodes").glob(pattern))
+        files = (file for pattern in area.patterns for file in files_of(root, pattern))
         for file in (file for file in files if not SPARED_FILES.search(str(file))):
             mutants += mutants_of(root, file, area)
     return sorted(mutants, key=lambda mutant: mutant.id)
