@@ -103,10 +103,11 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
             });
         }
         Some(_) => Some(format!(
-            "{lost} acknowledged elements never came out; a `dequeue` or `drain` of unknown outcome may have taken them"
+            "{lost} of the acknowledged elements never came out; a `dequeue` or `drain` of unknown outcome may have taken them"
         )),
         None if !missing.is_empty() => Some(format!(
-            "{} acknowledged elements never came out, and the queue was not found empty afterwards: drain it in the end",
+            "{} of the acknowledged elements never came out, and the queue was not found empty afterwards: drain it in \
+             the end",
             missing.len()
         )),
         None => None,

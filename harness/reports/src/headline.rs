@@ -36,7 +36,7 @@ impl Results {
         // What went wrong with a system that does not recover is its first refusal, not its last.
         match is_liveness {
             true => events.iter().find(|event| event.error.is_some()),
-            false => wrong_answer(events).or(events.last()),
+            false => wrong_answer(events),
         }
     }
 
@@ -148,11 +148,12 @@ impl Results {
 }
 
 /// Returns the answer to the observation that began last. It contradicts what had completed by then, while an
-/// operation that began earlier may well end later.
+/// operation that began earlier may well end later. If none has succeeded, it is the last event.
 pub fn wrong_answer(events: &[Event]) -> Option<&Event> {
     let beginning = |at: usize| events[..at].iter().rposition(|earlier| earlier.process == events[at].process);
     let answers = (0..events.len()).filter(|at| events[*at].kind == Kind::Ok);
-    answers.max_by_key(|at| (!UPDATES.contains(&events[*at].f.as_str()), beginning(*at))).map(|at| &events[at])
+    let latest = answers.max_by_key(|at| (!UPDATES.contains(&events[*at].f.as_str()), beginning(*at)));
+    latest.map(|at| &events[at]).or(events.last())
 }
 
 /// Names an anomaly, with the key, the node and the time of the event that shows it.

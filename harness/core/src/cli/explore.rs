@@ -171,6 +171,7 @@ fn show(status: &StatusLine, progress: &Progress<'_>) {
         Progress::Found { symptom, workload } => {
             status.above(|| terminal::print_status(&format!("found with {workload}: {symptom}\n")));
         }
+        Progress::Kept { run } => status.above(|| terminal::print_status(&format!("  kept: {run}\n"))),
         Progress::Shrinking { symptom } => status.set_step(terminal::escaped(&format!("shrinking: {symptom}"))),
     }
 }

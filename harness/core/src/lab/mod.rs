@@ -37,7 +37,7 @@ pub(crate) use installations::Installations;
 pub use load::all_cores;
 use sequence::Sequence;
 use simulator::Simulator;
-pub(crate) use trial::{Observations, Trial, role_after};
+pub(crate) use trial::{Halt, HaltCause, Observations, Trial, role_after};
 
 /// A source of tests that learns from their runs.
 pub(crate) trait Campaign {

@@ -59,6 +59,22 @@ pub(crate) enum Observations {
     Signs { lanes: Vec<LaneEvent>, calls: Vec<FileCallRow>, messages: Box<dyn Iterator<Item = MessageRecord>> },
 }
 
+/// The early end of a run, for which its system is not to blame.
+pub(crate) struct Halt {
+    pub(crate) cause: HaltCause,
+    pub(crate) reason: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HaltCause {
+    /// Its campaign has lost its [patience](super::Study::patience).
+    GivenUp,
+    /// A node has given up after its world had refused a call. That may be a defect of either.
+    RefusedCall,
+    /// A program has done something that its world cannot simulate.
+    Limit,
+}
+
 impl Trial {
     pub(super) fn simulated(spec: TestSpec, run: SimulatedRun) -> Trial {
         Trial { spec, took: run.wall, record: Record::InMemory(Box::new(run)) }
@@ -158,14 +174,16 @@ impl Trial {
     }
 
     /// Returns the reason why its world could not run it to its end, if so.
-    pub(crate) fn halt(&self) -> Option<&str> {
-        self.judgements().iter().find(|record| record.checker == programs::CHECK)?.verdict.reason()
-    }
+    pub(crate) fn halt(&self) -> Option<Halt> {
+        let reason = self.judgements().iter().find(|record| record.checker == programs::CHECK)?.verdict.reason()?;
+        let Record::InFolder(stored) = &self.record else { return None };
 
-    /// Returns true if a node has given up after its world had refused a call. That may be a defect of either.
-    pub(crate) fn is_excused(&self) -> bool {
-        let Record::InFolder(stored) = &self.record else { return false };
-        self.halt().is_some() && stored.run.results.environment.world.as_ref().is_some_and(|it| it.refusal.is_some())
+        let cause = match &stored.run.results.environment.world {
+            Some(world) if world.is_given_up => HaltCause::GivenUp,
+            Some(world) if world.refusal.is_some() => HaltCause::RefusedCall,
+            _ => HaltCause::Limit,
+        };
+        Some(Halt { cause, reason: reason.to_owned() })
     }
 
     /// Returns its faults as its report lists them.

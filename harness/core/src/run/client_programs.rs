@@ -8,12 +8,14 @@ use grudge_testbed::spec::TestSpec;
 use grudge_testbed::system::SecretMask;
 use grudge_workloads::check::CheckRecord;
 
-use super::runner::caveats::Caveat;
+use super::runner::caveats::{Caveat, Warning};
 use super::runner::check_outcome::CheckOutcome;
 use super::runner::disturbance::Disturbance;
 
 /// The name of the check.
 const CHECK: &str = "clients";
+/// The topic of a warning.
+const IGNORED_OPTION: &str = "option without effect";
 /// The number of characters to which a quoted line of a log is shortened.
 const MAX_LINE_CHARS: usize = 300;
 
@@ -22,8 +24,13 @@ pub(super) fn ignored_options(spec: &TestSpec, pool: &ClientPool) -> Vec<Caveat>
     let honoured = pool.honours();
     let is_honoured = |option: &&str| honoured.iter().flatten().any(|named| named == option);
 
-    let warning = |option| Caveat::warning("option without effect", ignored(option, spec, honoured.is_some()));
+    let warning = |option| Caveat::warning(IGNORED_OPTION, ignored(option, spec, honoured.is_some()));
     chosen_options(spec).filter(|option| !is_honoured(option)).map(warning).collect()
+}
+
+/// Returns true for the warning about this option.
+pub(crate) fn is_about_ignored(option: &str, warning: &Warning) -> bool {
+    warning.topic == IGNORED_OPTION && warning.sentence.starts_with(&format!("`{option}`"))
 }
 
 /// Returns the options that the test sets, among those that only the program can put into effect.

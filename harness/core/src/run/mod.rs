@@ -15,7 +15,7 @@
 //!
 //! A [simulated run](sim) needs no sandbox, and any number of them can run on the threads of one process.
 
-mod client_programs;
+pub(crate) mod client_programs;
 mod deployment;
 mod first_leader;
 mod folder;

@@ -76,8 +76,21 @@ fn with_zero_counters(name: &str) -> Vec<u8> {
 
 /// Replaces the numbers in a name.
 fn generalized(name: &str) -> String {
-    let parts: Vec<String> = name.split('.').map(generalized_part).collect();
-    parts.join(".")
+    let prefix = before_random_suffix(name);
+    let parts: Vec<String> = prefix.unwrap_or(name).split('.').map(generalized_part).collect();
+    parts.join(".") + prefix.map_or("", |_| NUMBER)
+}
+
+/// Returns what stands before the six letters or digits that mkstemp(3) puts at the end of a name, if it seems to have.
+fn before_random_suffix(name: &str) -> Option<&str> {
+    let (prefix, suffix) = name.split_at_checked(name.len().checked_sub("XXXXXX".len())?)?;
+    let stem = prefix.strip_suffix(['.', '-', '_']).filter(|_| suffix.bytes().all(|it| it.is_ascii_alphanumeric()))?;
+
+    let is_word = !suffix[1..].contains(char::is_uppercase) || !suffix.contains(char::is_lowercase);
+
+    // The random part of a name from Python may have an underscore.
+    let is_python = stem.starts_with(TEMPORARY) && prefix.ends_with('_');
+    (!is_python && (!is_word || stem.ends_with(TEMPORARY))).then_some(prefix)
 }
 
 /// Replaces the numbers in a part of a name that has no dot.
@@ -239,6 +252,8 @@ mod tests {
             ["tmp03c2k6d6", "tmpab_cdefg"],
             [".tmpA9xQ2z", ".tmpQwErTy"],
             ["db.k3Xq9z", "db.Zp4vxq"],
+            ["state.APbrth", "state.AjRSX4"],
+            ["tmp-APbrth", "tmp-qwerty"],
             ["3f2a9c1e-ab12-4def-bcde-fa3456789abc.part", "c0ffee12-0000-4abc-9d1e-0123456789ab.part"],
         ];
         for [one, other] in pairs {

@@ -1,7 +1,7 @@
 //! Failpoints: a replica of a built-in protocol stops itself when it reaches one.
 //!
 //! The file `halt` in a node's data folder arms it (see `nodes/core/src/runtime/driver/halt.rs`). A node has stopped when
-//! its file is gone and all its threads are in state T. A process may have read the file just before it was removed,
+//! its file is gone and all its threads are in state T. A process may have removed the file just before it was disarmed,
 //! and stop later. So every node that was armed is watched for a while, and resumed if no fault waits for it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ use crate::console::names::value_name;
 
 /// Interval between two checks of an armed failpoint.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// Time after the removal of its file in which a node may still stop: it may wait for the disk on its way there.
+/// Time after the removal of its file in which a node may still stop, if it has to wait for a processor.
 const LATE_STOP_WINDOW: Duration = Duration::from_secs(1);
 /// Time for which a node is stopped before this is reported: the events that it wrote before are counted by then.
 const REPORT_DELAY: Duration = leader_changes::READ_INTERVAL.saturating_mul(2);

@@ -141,6 +141,11 @@ impl FaultKind {
         FaultKind::CRASHES.contains(&self)
     }
 
+    /// Returns true if it may take writes away that a node has not synced.
+    pub fn loses_writes(self) -> bool {
+        matches!(self, FaultKind::Power | FaultKind::Disk)
+    }
+
     /// Returns its name in commands, test files and histories.
     #[must_use]
     pub fn name(self) -> &'static str {

@@ -5,21 +5,18 @@ use serde_json::Value;
 use super::{Checkout, assert_has};
 use crate::binary::{command, is_installed, printed};
 
+const REPLACING: &str = include_str!("replacing.py");
+const JOURNAL: &str = include_str!("journal.py");
+
 const SEARCH: &str = "explore mine.toml --workload register --faults kill --rate 10 --concurrency 2 --seed 1";
 
 /// The options of a search that only has to take place.
 const BRIEF: &str = "--runs 1 --time 4s";
 
 impl Checkout {
-    fn with_replacing_server(mode: &str) -> Option<Checkout> {
+    fn with_server(source: &str, mode: &str) -> Option<Checkout> {
         let checkout = Checkout::new(mode)?;
-        checkout.write("server.py", include_str!("replacing.py"));
-        Some(checkout)
-    }
-
-    fn with_journal(mode: &str) -> Option<Checkout> {
-        let checkout = Checkout::new(mode)?;
-        checkout.write("server.py", include_str!("journal.py"));
+        checkout.write("server.py", source);
         Some(checkout)
     }
 
@@ -37,7 +34,7 @@ fn crash_points<'a>(report: &'a Value, state: &str) -> &'a [Value] {
 
 #[test]
 fn a_crash_between_two_calls_is_found_and_its_small_test_fails() {
-    let Some(checkout) = Checkout::with_replacing_server("removes first") else { return };
+    let Some(checkout) = Checkout::with_server(REPLACING, "removes first") else { return };
     let report = checkout.search("--runs 4 --until-failure --shrink 10s", &[1]);
 
     let small = report["defects"][0]["small"]["file"].as_str().expect("the drawn test serves at least");
@@ -47,14 +44,14 @@ fn a_crash_between_two_calls_is_found_and_its_small_test_fails() {
 
 #[test]
 fn a_correct_server_is_valid_at_all_its_crash_points() {
-    let Some(checkout) = Checkout::with_replacing_server("") else { return };
+    let Some(checkout) = Checkout::with_server(REPLACING, "") else { return };
     let summary = checkout.run(&format!("{SEARCH} --runs 1 --time 15s"), 0);
     assert_has(&summary, "crash points: 6 of 6 tried, at 3 calls on files");
 }
 
 #[test]
 fn a_crash_at_a_call_that_only_an_orderly_stop_makes_is_found() {
-    let Some(checkout) = Checkout::with_journal("compacts in place") else { return };
+    let Some(checkout) = Checkout::with_server(JOURNAL, "compacts in place") else { return };
     let line = SEARCH.replace("kill", "kill,stop");
     assert_has(&checkout.run(&format!("{line} --runs 12 --until-failure --shrink 0s"), 1), "lost");
 }
@@ -63,9 +60,9 @@ fn a_crash_at_a_call_that_only_an_orderly_stop_makes_is_found() {
 #[ignore = "runs in `make test-long`"]
 fn only_a_server_that_ignores_a_failed_fsync_fails_at_the_errors_of_its_calls() {
     for (mode, code, text) in
-        [("ignores a failed fsync", 1, "defect"), ("", 0, "disk error when a node is about to fsync")]
+        [("ignores a failed fsync", 1, "lost"), ("", 0, "disk error when a node is about to fsync")]
     {
-        let Some(checkout) = Checkout::with_journal(mode) else { return };
+        let Some(checkout) = Checkout::with_server(JOURNAL, mode) else { return };
         let line = SEARCH.replace("kill", "power,disk");
         assert_has(&checkout.run(&format!("{line} --runs 30 --until-failure --shrink 0s --json"), code), text);
     }
@@ -73,7 +70,7 @@ fn only_a_server_that_ignores_a_failed_fsync_fails_at_the_errors_of_its_calls() 
 
 #[test]
 fn an_action_that_never_works_is_left_out_with_its_error() {
-    let Some(checkout) = Checkout::with_journal("") else { return };
+    let Some(checkout) = Checkout::with_server(JOURNAL, "") else { return };
     let action = "patience = '2s'\nactions.tidy.run = ['sh', '-c', 'echo no such command >&2; false']";
     checkout.write("mine.toml", &(checkout.read("mine.toml") + action));
 
@@ -84,7 +81,7 @@ fn an_action_that_never_works_is_left_out_with_its_error() {
 
 #[test]
 fn a_search_of_programs_is_the_same_with_any_number_of_jobs() {
-    let Some(checkout) = Checkout::with_replacing_server("") else { return };
+    let Some(checkout) = Checkout::with_server(REPLACING, "") else { return };
     let [one, three] =
         [1, 3].map(|jobs| checkout.search(&format!("--runs 5 --time 2s --fresh --jobs {jobs}"), &[0, 2]));
 
@@ -95,7 +92,7 @@ fn a_search_of_programs_is_the_same_with_any_number_of_jobs() {
 
 #[test]
 fn a_server_that_the_simulation_cannot_run_is_searched_on_real_processes() {
-    let Some(checkout) = Checkout::with_replacing_server("asks for a queue at request 1") else { return };
+    let Some(checkout) = Checkout::with_server(REPLACING, "asks for a queue at request 1") else { return };
     let report = checkout.search(BRIEF, &[0, 2]);
 
     assert_eq!(report["simulated"], false);
@@ -104,14 +101,17 @@ fn a_server_that_the_simulation_cannot_run_is_searched_on_real_processes() {
 
 #[test]
 fn a_search_that_insists_on_the_simulation_is_unknown_for_such_a_server() {
-    let Some(checkout) = Checkout::with_replacing_server("asks for a queue at request 1") else { return };
+    let Some(checkout) = Checkout::with_server(REPLACING, "asks for a queue at request 1") else { return };
     let report = checkout.search(&format!("{BRIEF} --programs"), &[2]);
     assert_has(&report["coverage"]["inconclusive"].to_string(), "`msgget`");
+
+    let first = report["coverage"]["inconclusive"].as_object().and_then(|kinds| kinds.values().next()?["run"].as_str());
+    assert_has(&checkout.read(&format!("{}/results.json", first.expect("it is kept"))), "`msgget`");
 }
 
 #[test]
 fn a_search_goes_on_with_the_crash_points_that_the_shards_have_left() {
-    let Some(checkout) = Checkout::with_replacing_server("") else { return };
+    let Some(checkout) = Checkout::with_server(REPLACING, "") else { return };
     let searches = ["--shard 1/2 --store one", "--shard 2/2 --store two", "--merge one two"];
     let reports = searches.map(|options| checkout.search(&format!("--runs 1 --time 3s {options}"), &[0]));
 
@@ -146,7 +146,7 @@ fn a_loss_that_other_nodes_would_repair_is_found_where_it_decides_the_quorum() {
 #[test]
 #[ignore = "runs in `make test-long`"]
 fn a_small_test_is_confirmed_on_real_processes() {
-    let Some(checkout) = Checkout::with_replacing_server("removes first") else { return };
+    let Some(checkout) = Checkout::with_server(REPLACING, "removes first") else { return };
     assert_has(&checkout.run(&format!("{SEARCH} --until-failure --shrink 5m"), 1), "\n  confirmed on real processes");
 }
 

@@ -65,8 +65,7 @@ fn of_go<'a>(elf: &Elf<'a>) -> Option<Functions<'a>> {
         0xffff_fffb => GoLayout { width: 8, text: 0, list: 16, descriptions: 0, names: 0 },
         0xffff_fffa => GoLayout { width: 8, text: 0, list: header(6)?, descriptions: header(6)?, names: header(2)? },
         0xffff_fff0 | 0xffff_fff1 => {
-            // The header lacks the address if that is left to the loader.
-            let text = header(2).filter(|text| *text != 0).unwrap_or(elf.section_by_name(".text")?.address() as usize);
+            let text = start_of_go_code(elf, &section)?;
             GoLayout { width: 4, text, list: header(7)?, descriptions: header(7)?, names: header(3)? }
         }
         _ => return None,
@@ -79,6 +78,24 @@ fn of_go<'a>(elf: &Elf<'a>) -> Option<Functions<'a>> {
         Some((text.checked_add(number(entry, 0, width)?)? as u64, name.split(|byte| *byte == 0).next()?))
     };
     table.get(list..)?.chunks_exact(2 * width).take(header(0)?).map(function).collect()
+}
+
+/// Returns the address from which a table counts. With cgo, code of C comes before it in the same section.
+fn start_of_go_code<'a>(elf: &Elf<'a>, table: &impl ObjectSection<'a>) -> Option<usize> {
+    // The offsets of `pcHeader.textStart`, which Go 1.26 leaves empty, and of `moduledata.text` (runtime/symtab.go).
+    const IN_HEADER: usize = 24;
+    const IN_MODULE: usize = 176;
+
+    pointer(elf, table, IN_HEADER)
+        .or_else(|| pointer(elf, &elf.section_by_name(".go.module")?, IN_MODULE))
+        .or_else(|| Some(elf.section_by_name(".text")?.address() as usize))
+}
+
+/// Reads a pointer that is not null, also if it is left to the loader.
+fn pointer<'a>(elf: &Elf<'a>, section: &impl ObjectSection<'a>, offset: usize) -> Option<usize> {
+    let place = section.address().checked_add(offset as u64)?;
+    let relocated = || elf.dynamic_relocations()?.find(|(at, _)| *at == place).map(|(_, it)| it.addend() as usize);
+    number(section.data().ok()?, offset, 8).filter(|address| *address != 0).or_else(relocated)
 }
 
 /// Reads an unsigned number of up to eight bytes.

@@ -39,7 +39,7 @@ impl Course {
     }
 
     pub(super) fn has_timeout_at(&self, at: Duration) -> bool {
-        self.until(at).iter().any(|it| it.at == at && it.kind == ActivityKind::TimedOut)
+        self.until(at).iter().rev().take_while(|it| it.at == at).any(|it| it.kind == ActivityKind::TimedOut)
     }
 
     /// Returns the faults that were in force, each with its exact targets.

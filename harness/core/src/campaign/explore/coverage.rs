@@ -15,10 +15,13 @@ use super::planner::Planner;
 use super::recording::Essence;
 use super::space::LeftOut;
 use crate::campaign::symptom::MAX_REASON;
+use crate::lab::HaltCause;
 
 /// The number of the last runs from which the chance of something new is estimated. Earlier ones would
 /// overstate it, since nearly every run is new at the beginning.
 const RECENT_RUNS: usize = 100;
+/// The most kinds of inconclusive runs of which the first is kept.
+const MAX_KEPT_DOUBTS: usize = 8;
 
 /// The counts of a search.
 #[derive(Default, Serialize)]
@@ -72,6 +75,9 @@ pub(super) struct Setback {
     pub(super) runs: u64,
     /// The reason of the first.
     pub(super) example: String,
+    /// The folder of the first, if it was kept.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) run: Option<String>,
 }
 
 /// What is left for further searches.
@@ -114,14 +120,14 @@ impl Coverage {
 
         self.runs_with_failover += u64::from(essence.leader_changes > 0);
         for warning in &essence.warnings {
-            let first = || Setback { runs: 0, example: warning.sentence.clone() };
+            let first = || Setback { runs: 0, example: warning.sentence.clone(), run: None };
             self.warnings.entry(warning.topic.clone()).or_insert_with(first).runs += 1;
         }
         if let Some(outage) = &essence.excused_outage {
             Setback::count(&mut self.not_recovered, outage);
         }
 
-        self.has_excused_run |= essence.is_excused;
+        self.has_excused_run |= essence.halt.as_ref().is_some_and(|halt| halt.cause == HaltCause::RefusedCall);
 
         // Faults count only in a run that could have shown their effect.
         if let Some(doubt) = &essence.doubt {
@@ -143,6 +149,12 @@ impl Coverage {
                 *self.cues.entry(cue.to_string()).or_default() += 1;
             }
         }
+    }
+
+    /// Returns the account of the runs with this doubt, if its first has just been added and is worth keeping.
+    pub(super) fn new_doubt(&mut self, doubt: &str) -> Option<&mut Setback> {
+        let has_room = self.inconclusive.len() <= MAX_KEPT_DOUBTS;
+        self.inconclusive.get_mut(&first_words(doubt)).filter(|setback| has_room && setback.runs == 1)
     }
 
     /// Returns the number of runs whose tests the search has drawn.
@@ -198,6 +210,6 @@ impl Coverage {
 impl Setback {
     fn count(all: &mut BTreeMap<String, Setback>, reason: &str) {
         let example = || shortened(reason.lines().next().unwrap_or_default(), MAX_REASON);
-        all.entry(first_words(reason)).or_insert_with(|| Setback { runs: 0, example: example() }).runs += 1;
+        all.entry(first_words(reason)).or_insert_with(|| Setback { runs: 0, example: example(), run: None }).runs += 1;
     }
 }

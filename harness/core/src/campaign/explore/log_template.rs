@@ -16,7 +16,7 @@ pub(crate) fn of(line: &str) -> Option<&str> {
     let mut start = 0;
     let mut end = 0;
     for word in text.split_inclusive(char::is_whitespace) {
-        if word.contains(|c: char| c.is_ascii_digit() || c == '\u{1b}') {
+        if word.contains(|c: char| c.is_ascii_digit() || c == '\u{1b}') || is_name_of_logger(word) {
             runs.push(&text[start..end]);
             start = end + word.len();
         }
@@ -30,6 +30,11 @@ pub(crate) fn of(line: &str) -> Option<&str> {
     let longest = longest.trim_start_matches(|c: char| !c.is_alphabetic());
     let cut = (0..=longest.len().min(MAX_LENGTH)).rfind(|end| longest.is_char_boundary(*end))?;
     Some(longest[..cut].trim_end_matches(|c: char| !c.is_alphabetic()))
+}
+
+/// Returns true for a word such as `org.example.Server:`. It would fill the template, and make all its messages one.
+fn is_name_of_logger(word: &str) -> bool {
+    word.trim_end().ends_with(':') && word.matches('.').count() >= 2
 }
 
 #[cfg(test)]
@@ -60,5 +65,10 @@ mod tests {
     fn a_long_template_is_cut_between_characters() {
         let line = format!("x{}", "é".repeat(100));
         assert!(of(&line).is_some_and(|template| template.len() <= MAX_LENGTH && line.contains(template)));
+    }
+
+    #[test]
+    fn the_name_of_a_logger_is_no_part_of_a_template() {
+        assert_eq!(of("03:04:05 INFO org.example.quorum.Learner: Getting a diff"), Some("Getting a diff"));
     }
 }

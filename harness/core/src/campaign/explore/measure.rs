@@ -39,6 +39,8 @@ const CHEAP_HEALTHY_FACTOR: i32 = 6;
 const DOWNTIME: Duration = Duration::from_millis(2_500);
 /// The time of a run at which its fault begins: after the first operations, and with most of the run still to come.
 const FAULT_BEGINS: Duration = Duration::from_millis(500);
+/// The [patience](crate::lab::Study::patience) with each run. A system that needs more is faster in the other world.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// An election that did not happen while the leader was out.
 #[derive(Clone, Copy, Debug, Serialize)]
@@ -176,9 +178,12 @@ impl<'a> Survey<'a> {
             Err(failure) => return Some(failure.to_string()),
         };
 
+        if let Some(halt) = trial.halt() {
+            return Some(halt.reason);
+        }
+
         let digest = trial.digest().ok().flatten();
         match probe {
-            _ if trial.halt().is_some() => trial.halt().map(str::to_owned),
             Probe::Repetition if digest != self.digest => Some("two runs with one seed differ".to_owned()),
             Probe::Healthy => {
                 self.digest = digest;
@@ -218,14 +223,14 @@ impl<'a> Survey<'a> {
         Some(MissedElection { seconds, is_expected: self.space.system.leader.is_some() })
     }
 
-    /// Notes a run that has seen no election, and says so if it has waited longer than any before.
+    /// Notes a run that has seen no election, and says so if it has waited long enough, and longer than any before.
     fn note_missed_election(&mut self, run: &Recording) {
         let was_out = run.schedule.faults.first().filter(|fault| fault.error.is_none() && !interrupt::requested());
         let Some(seconds) = was_out.map(|fault| run.spec.time.as_secs_f64() - fault.start) else { return };
 
         if self.longest_wait.is_none_or(|longest| seconds > longest + WAIT_TOLERANCE) {
             self.longest_wait = Some(seconds);
-            if let Some(missed) = self.missed_election() {
+            if let Some(missed) = self.missed_election().filter(|missed| missed.had_enough_time()) {
                 tracing::warn!("{missed}");
             }
         }
@@ -283,7 +288,8 @@ impl<'a> Campaign for Survey<'a> {
         let is_compared = self.settings.has_fallback && matches!(probe, Probe::Healthy | Probe::Repetition);
         let records_functions = !is_compared && !self.settings.without.contains(&Mechanism::Feedback);
 
-        let job = Job { label: self.begun, ..Recording::job(self.test(&probe), records_functions) };
+        let mut job = Job { label: self.begun, ..Recording::job(self.test(&probe), records_functions) };
+        job.study.patience = self.settings.has_fallback.then_some(PATIENCE);
         self.begun += 1;
 
         if self.space.abilities().repeats_exactly {
@@ -336,7 +342,7 @@ impl<'a> Campaign for Survey<'a> {
 
         let mut recording = Recording::of(trial)?;
         recording.spec.record_files = self.space.base().record_files;
-        if let Some(failed) = &mut recording.failed {
+        if let Some(failed) = recording.failed.as_mut().filter(|_| !recording.symptoms.is_empty()) {
             failed.preserve(self.store)?;
         }
 

@@ -123,6 +123,7 @@ impl SearchEnd {
 pub(crate) enum Progress<'a> {
     Searching { runs: u64, sites: usize, findings: usize },
     Found { symptom: &'a Symptom, workload: &'a str },
+    Kept { run: &'a str },
     Shrinking { symptom: &'a Symptom },
 }
 

@@ -67,6 +67,7 @@ pub(super) fn sightings(run: &Recording, samples: &[Sample]) -> Vec<Sighting> {
         }
     }
 
+    let length = run.length();
     let mut sightings = Vec::new();
     for ((call, name), Tally { first, last, count, nodes }) in tallies {
         let cue = if let What::Cue(cue) = &first.what { Some(cue) } else { None };
@@ -78,7 +79,7 @@ pub(super) fn sightings(run: &Recording, samples: &[Sample]) -> Vec<Sighting> {
             occasion,
             approach: caused.and_then(|cue| Approach::to(cue, &[first.at], &run.spec.script, &run.schedule)),
             recurs: nodes.len() > 1 || last - first.at > LIFE_OF_TEMPORARY_FILE,
-            interval: run.length() * nodes.len() as u32 / count,
+            interval: length * nodes.len() as u32 / count,
         });
     }
     sightings

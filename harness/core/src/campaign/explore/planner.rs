@@ -146,8 +146,12 @@ pub(super) struct Planner {
     shard: Shard,
     /// The limit for the length of a run.
     longest: Duration,
-    /// The tests that come before all others, the first one last: those that failed in earlier searches, and the scouts.
+    /// The tests that come before all others, the first one last: those that failed in earlier searches, and rehearsals.
     prepared: Vec<TestSpec>,
+    /// The tests of parameters. They take turns with the tour, since a slow system would spend its budget on them.
+    scouts: Vec<TestSpec>,
+    /// The number of tests of the tour so far.
+    legs: u64,
     rng: ChaCha8Rng,
 }
 
@@ -173,14 +177,15 @@ impl Planner {
         let crashes = if has_in_tour(Mechanism::CrashPoints, without) { space.crashes_at_calls() } else { Vec::new() };
         let effects = if has_in_tour(Mechanism::Messages, without) { space.message_effects() } else { Vec::new() };
         let has_quorums = space.system.roles.is_empty() && space.fewest_nodes() >= 3 && space.fewest_nodes() % 2 == 1;
-        let has_errors = !crashes.is_empty() && space.faults.contains(&FaultSelector::Any(FaultKind::Disk));
+        let errors = if crashes.is_empty() { Vec::new() } else { space.errors_at_calls() };
 
         let mut rng = ChaCha8Rng::seed_from_u64(space.base().seed);
         let mut prepared = Vec::new();
+        let mut scouts = Vec::new();
         if !crashes.is_empty() {
             prepared.extend(scouts::of_rare_work(&space, log.medians().scale(space.base()), &mut rng));
             if !without.contains(&Mechanism::Settings) {
-                prepared.extend(scouts::of_parameters(&space, &mut rng));
+                scouts = scouts::of_parameters(&space, &mut rng);
             }
         }
 
@@ -189,12 +194,14 @@ impl Planner {
 
         Planner {
             prepared,
+            scouts,
+            legs: 0,
             snapshots: SnapshotIntervals::default(),
             actions: KnownActions::default(),
             operations: BTreeMap::new(),
             feedback: Feedback::default(),
             functions: Functions::default(),
-            tour: Tour::new(TourFaults { crashes, has_errors, has_quorums, effects }, shard, corpus.tour.clone()),
+            tour: Tour::new(TourFaults { crashes, errors, has_quorums, effects }, shard, corpus.tour.clone()),
             since_tour: TESTS_BETWEEN_LATER_LEGS,
             shard,
             longest: space.given_time().unwrap_or(longest),
@@ -232,7 +239,7 @@ impl Planner {
             Abilities { runs_programs: false, .. } => return None,
             Abilities { repeats_exactly: false, .. } => "they are seen only in simulation",
             _ => {
-                "the server is interpreted, or both static and stripped, or its first runs with breakpoints have failed"
+                "the server is interpreted, started by `ld.so`, or both static and stripped, or its runs with breakpoints have failed"
             }
         };
         Some(LeftOut { what: vec!["functions".to_owned()], why: why.to_owned() })
@@ -376,7 +383,7 @@ impl Planner {
         }
 
         self.since_tour = self.since_tour.saturating_add(1);
-        let spec = self.follow_lead().unwrap_or_else(|| self.fresh_or_variation());
+        let spec = self.scouts.pop().or_else(|| self.follow_lead()).unwrap_or_else(|| self.fresh_or_variation());
         Plan { spec, visits: Vec::new() }
     }
 
@@ -385,6 +392,12 @@ impl Planner {
         let (settings, stations) = self.tour.next_leg()?;
         let record_files = self.tour.has_calls() || self.space.base().record_files;
         let mut spec = TestSpec { seed: self.next_seed(), record_files, ..settings.to_spec(&self.space) };
+
+        // In most workloads the next write hides that the last one was lost. A set shows each loss, but makes no garbage.
+        self.legs += 1;
+        if self.tour.has_calls() && self.legs.is_multiple_of(2) && self.space.workloads.iter().any(|it| it == "set") {
+            spec = self.space.if_supported(TestSpec { workload: "set".to_owned(), ..spec.clone() }).unwrap_or(spec);
+        }
 
         let length = self.length(&spec);
         let palette = self.space.palette(&spec, self.scale_of(&spec), &self.cues);
@@ -465,8 +478,7 @@ impl Planner {
             let mut cues = approach.steps.iter().flat_map(Step::triggers).filter_map(Cue::of);
             let is_known = |cue: Cue| self.cues.has(&cue) || matches!(cue, Cue::Observed(Observation::Operation(..)));
             let can_wait = self.cues.has(&approach.cue) && cues.all(is_known);
-            let can_inject = approach.steps.iter().all(|step| self.space.allows(&step.fault));
-            approach.is_whole() && can_wait && can_inject && test.fits(&self.space)
+            approach.is_whole() && can_wait && self.space.allows_script(&approach.steps) && test.fits(&self.space)
         };
         match self.corpus.choose(fits, &mut self.rng) {
             Some(entry) => self.variation(&entry),

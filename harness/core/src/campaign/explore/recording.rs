@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use grudge_reports::CheckRecord;
 use grudge_testbed::console::exit::Failure;
-use grudge_testbed::fault::FaultKind;
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::nemesis::episodes::TimeScale;
 use grudge_testbed::nemesis::episodes::cues::Cues;
@@ -19,7 +18,7 @@ use super::recovery::{self, Recovery};
 use super::snapshots;
 use super::timeline::{self, Happening};
 use crate::campaign::symptom::{self, Symptom};
-use crate::lab::{Job, Study, Trial};
+use crate::lab::{Halt, Job, Study, Trial};
 use crate::run::runner::caveats::Warning;
 
 /// A test that is made of a moment goes on after it, so this much more time counts towards its cost.
@@ -42,11 +41,9 @@ pub(super) struct Recording {
     pub(super) acknowledged: u64,
     pub(super) recoveries: Vec<Recovery>,
     pub(super) failed_action: Option<FailedAction>,
-    /// The reason why its world could not run it to its end, if so.
-    pub(super) halt: Option<String>,
-    /// Set if that may hide a defect.
-    pub(super) is_excused: bool,
-    /// The run itself if it has symptoms, so that it can be kept.
+    pub(super) halt: Option<Halt>,
+    doubt: Option<String>,
+    /// The run itself if it has symptoms or was not checked, so that it can be kept.
     pub(super) failed: Option<Trial>,
 }
 
@@ -68,16 +65,13 @@ pub(super) struct Essence {
     pub(super) sightings: Vec<Sighting>,
     pub(super) recoveries: Vec<Recovery>,
     pub(super) failed_action: Option<FailedAction>,
-    /// The reason why its world could not run it to its end, if so.
-    pub(super) halt: Option<String>,
-    /// Set if that may hide a defect.
-    pub(super) is_excused: bool,
+    pub(super) halt: Option<Halt>,
     pub(super) acknowledged: u64,
     /// The length of its main phase.
     pub(super) length: Duration,
     /// The number of things that have happened at its nodes, for each second of its main phase.
     pace: f64,
-    /// The run itself if it has symptoms, so that it can be kept.
+    /// The run itself if it has symptoms or was not checked, so that it can be kept.
     pub(super) failed: Option<Trial>,
 }
 
@@ -85,7 +79,7 @@ impl Essence {
     /// Returns true if a fault may have taken writes away that a node had not synced.
     pub(super) fn has_lossy_fault(&self) -> bool {
         let mut injected = self.schedule.faults.iter().filter_map(|fault| fault.done.as_ref());
-        injected.any(|fault| matches!(fault.kind(), FaultKind::Power | FaultKind::Disk))
+        injected.any(|fault| fault.kind().loses_writes())
     }
 
     /// Estimates the work that a run of this test takes up to a time and a little beyond; at least 1.
@@ -106,24 +100,25 @@ impl Recording {
         let timeline = timeline::of(trial.take_observations(), &schedule);
 
         let history = trial.history()?;
+        let symptoms = Symptom::of_trial(&trial);
         let mut recording = Recording {
             spec: trial.spec.clone(),
             judgements: trial.judgements().to_vec(),
             leader_changes: trial.leader_changes(),
-            symptoms: Symptom::of_trial(&trial),
+            doubt: symptom::doubt(trial.judgements(), &symptoms),
+            symptoms,
             outcomes: Behaviour::of_history(&trial.spec.workload, &history),
             functions: trial.functions(),
             acknowledged: recovery::successes(&history.events).count() as u64,
             recoveries: Recovery::all(&history, &schedule, &timeline),
-            halt: trial.halt().map(str::to_owned),
-            is_excused: trial.is_excused(),
+            halt: trial.halt(),
             failed_action: FailedAction::of(&trial, &schedule),
             failed: None,
             schedule,
             timeline,
         };
 
-        if !recording.symptoms.is_empty() {
+        if !recording.symptoms.is_empty() || recording.doubt.is_some() {
             recording.failed = Some(trial);
         }
         Ok(recording)
@@ -152,7 +147,7 @@ impl Recording {
 
         Essence {
             excused_outage: outage.and_then(|record| record.verdict.reason()).map(str::to_owned),
-            doubt: symptom::doubt(&self.judgements, &self.symptoms),
+            doubt: self.doubt,
             warnings: Warning::all(&self.judgements),
             leader_changes: self.leader_changes,
             behaviour,
@@ -163,7 +158,6 @@ impl Recording {
             recoveries: self.recoveries,
             failed_action: self.failed_action,
             halt: self.halt,
-            is_excused: self.is_excused,
             acknowledged: self.acknowledged,
             pace: self.timeline.len() as f64 / length.as_secs_f64().max(1.0),
             length,

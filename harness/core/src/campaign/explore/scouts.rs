@@ -26,12 +26,17 @@ pub(super) fn of_parameters(space: &SearchSpace, rng: &mut ChaCha8Rng) -> Vec<Te
     let length = space.given_time().unwrap_or(LENGTH);
     let script = vec![Step::new(Trigger::Calm(length * 3 / 4), crash, length / 20)];
     let time = SignedDuration::try_from(length).unwrap_or_default();
-    let plain = TestSpec { time, script, record_files: true, ..space.plain_test() };
+    let plain = TestSpec { time, script, nodes: space.fewest_nodes(), record_files: true, ..space.plain_test() };
 
     let settings = space.parameters.iter().flat_map(|(name, values)| values.iter().map(move |value| (name, value)));
+
+    // Other requests bring about other calls, too.
+    let api = space.api_workload().map(|info| info.name.to_owned());
+    let workloads = [plain.workload.clone()].into_iter().chain(api).cycle();
+
     let mut tests = Vec::new();
-    for (name, value) in settings.sample(rng, MAX_SCOUTS) {
-        let mut test = plain.clone();
+    for ((name, value), workload) in settings.sample(rng, MAX_SCOUTS).into_iter().zip(workloads) {
+        let mut test = TestSpec { workload, ..plain.clone() };
         test.parameters.insert(name.clone(), value.clone());
         tests.push(test);
     }

@@ -9,6 +9,7 @@ use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
 use grudge_testbed::fault::FaultKind;
 use grudge_testbed::spec::TestSpec;
+use grudge_testbed::store;
 
 use super::announcer::Announcer;
 use super::coverage::Coverage;
@@ -19,7 +20,8 @@ use super::queue::{Knowledge, Queue};
 use super::recording::{Essence, Recording};
 use super::{Exploration, Progress};
 use crate::campaign::symptom::Symptom;
-use crate::lab::{Budget, Campaign, Job, Lab, Trial};
+use crate::lab::{Budget, Campaign, Halt, HaltCause, Job, Lab, Trial};
+use crate::run::client_programs;
 
 /// The search moves to another world once this one has failed to finish so many runs, and one in so many of all.
 const MAX_HALTS: u64 = 3;
@@ -141,12 +143,16 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn note_halt(&mut self, reason: &str, may_hide_defect: bool) {
+    fn note_halt(&mut self, halt: &Halt, spec: &TestSpec) {
         self.halts += 1;
+        if halt.cause == HaltCause::Limit {
+            self.stop_preempting_after(spec);
+        }
 
+        let may_hide_defect = halt.cause == HaltCause::RefusedCall;
         let is_frequent = self.halts >= MAX_HALTS && self.halts * MAX_HALTS > self.coverage.drawn_runs();
         if (is_frequent || may_hide_defect) && self.settings.has_fallback && self.discoveries.is_empty() {
-            self.obstacle = Some(reason.to_owned());
+            self.obstacle = Some(halt.reason.clone());
         }
     }
 
@@ -154,10 +160,16 @@ impl<'a> Search<'a> {
     fn learn(&mut self, mut essence: Essence, ended: Instant) -> Result<(), Failure> {
         self.planner.learn(&mut essence);
 
+        // The user need not hear of an option that the search has chosen.
+        if self.planner.space.base().value_size.is_none() {
+            essence.warnings.retain(|warning| !client_programs::is_about_ignored("value-size", warning));
+        }
+
         // Variations of a failing test would mostly fail again, and crowd out the search for other defects.
         let is_new = essence.symptoms.is_empty() && self.planner.corpus.absorb(&essence);
         self.announcer.announce(&essence.symptoms, &essence.warnings, &essence.spec, self.settings.on_progress);
         self.coverage.add(&essence, is_new);
+        self.keep_if_new_doubt(&mut essence);
 
         // A program that never syncs its files must not hide that it loses data by a mere kill.
         let is_mild = self.planner.space.abilities().runs_programs && !essence.has_lossy_fault();
@@ -168,6 +180,7 @@ impl<'a> Search<'a> {
 
         if let Some(failed) = essence.failed.take().filter(|_| !new.is_empty()) {
             let run = failed.keep(self.store)?;
+            (self.settings.on_progress)(Progress::Kept { run: &store::relative(run.folder.path()) });
 
             self.planner.corpus.add_failure(&essence.spec);
             self.save_corpus()?;
@@ -189,6 +202,17 @@ impl<'a> Search<'a> {
             findings: self.discoveries.len(),
         });
         Ok(())
+    }
+
+    /// Keeps the first run that has proven nothing for its reason, so that the user can see why.
+    fn keep_if_new_doubt(&mut self, essence: &mut Essence) {
+        let doubt = essence.doubt.as_ref().filter(|_| essence.symptoms.is_empty() && !interrupt::requested());
+        let Some(setback) = doubt.and_then(|doubt| self.coverage.new_doubt(doubt)) else { return };
+
+        match essence.failed.take().map(|trial| trial.keep(self.store)).transpose() {
+            Ok(run) => setback.run = run.map(|run| store::relative(run.folder.path())),
+            Err(failure) => tracing::warn!("an inconclusive run could not be kept: {failure}"),
+        }
     }
 
     pub(super) fn save_corpus(&mut self) -> anyhow::Result<()> {
@@ -250,9 +274,8 @@ impl<'a> Campaign for Search<'a> {
 
         match outcome {
             Ok(essence) => {
-                if let Some(reason) = essence.halt.as_ref().filter(|_| !interrupt::requested()) {
-                    self.stop_preempting_after(&essence.spec);
-                    self.note_halt(reason, essence.is_excused);
+                if let Some(halt) = essence.halt.as_ref().filter(|_| !interrupt::requested()) {
+                    self.note_halt(halt, &essence.spec);
                 }
                 self.planner.correct_times(&essence.recoveries);
                 self.learn(essence, Instant::now())?;

@@ -11,7 +11,7 @@ use grudge_testbed::console::exit::Failure;
 use grudge_testbed::fault::targets::KnownRoles;
 use grudge_testbed::fault::{BackendKind, Fault, FaultKind, KillFault, PartitionFault, PartitionShape, Targets};
 use grudge_testbed::nemesis::episodes::cues::Cues;
-use grudge_testbed::nemesis::episodes::{Palette, Tempo, TimeScale, log_uniform};
+use grudge_testbed::nemesis::episodes::{ErrorForm, Palette, Tempo, TimeScale, log_uniform};
 use grudge_testbed::nemesis::{FaultSelector, FaultSet, Step};
 use grudge_testbed::spec::{Overrides, TestSpec};
 use grudge_testbed::system::{LeaderDiscovery, MEMBER_ACTION, ParameterValue, Promise, System};
@@ -330,7 +330,7 @@ impl SearchSpace {
     }
 
     /// Returns true if this search could have drawn the fault.
-    pub(super) fn allows(&self, fault: &Fault) -> bool {
+    fn allows(&self, fault: &Fault) -> bool {
         self.faults.iter().any(|selector| match selector {
             FaultSelector::On(named) => named.kind() == fault.kind() && named.selection() == fault.selection(),
             _ => selector.kind() == fault.kind(),
@@ -342,6 +342,16 @@ impl SearchSpace {
         let is_possible =
             |kind: &FaultKind| self.abilities().runs_programs && self.faults.contains(&FaultSelector::Any(*kind));
         FaultKind::CRASHES.into_iter().filter(is_possible).collect()
+    }
+
+    /// Returns the ways in which a call on files may fail.
+    pub(super) fn errors_at_calls(&self) -> Vec<ErrorForm> {
+        if !self.faults.contains(&FaultSelector::Any(FaultKind::Disk)) {
+            return Vec::new();
+        }
+
+        let at_followers = self.has_followers().then_some(ErrorForm::AtFollowers);
+        [ErrorForm::Lasting, ErrorForm::Brief].into_iter().chain(at_followers).collect()
     }
 
     /// Returns what may happen to the messages of any type.
@@ -393,8 +403,7 @@ impl SearchSpace {
     pub(super) fn deposition(&self) -> Option<Fault> {
         // A kill closes connections, which some systems notice long before a timeout.
         let faults: [Fault; 2] = [PartitionFault(PartitionShape::Leader).into(), KillFault(Targets::Leader).into()];
-        let has_elections = self.has_leader() && self.fewest_nodes() > 1;
-        faults.into_iter().find(|fault| has_elections && self.allows(fault))
+        faults.into_iter().find(|fault| self.has_followers() && self.allows(fault))
     }
 
     /// Returns all that the episodes of a test can be drawn from.
@@ -436,6 +445,10 @@ impl SearchSpace {
 
     pub(super) fn has_leader(&self) -> bool {
         self.system.leaders() == LeaderDiscovery::Known
+    }
+
+    fn has_followers(&self) -> bool {
+        self.has_leader() && self.fewest_nodes() > 1
     }
 
     pub(super) fn fewest_nodes(&self) -> usize {
@@ -539,7 +552,7 @@ impl SearchSpace {
         (rate / slowness.clamp(1.0, MAX_SLOWDOWN)).ceil()
     }
 
-    fn if_supported(&self, spec: TestSpec) -> Option<TestSpec> {
+    pub(super) fn if_supported(&self, spec: TestSpec) -> Option<TestSpec> {
         spec.workload_over(self.system.client_binding()).ok()?;
         Some(spec)
     }

@@ -12,6 +12,7 @@ use super::LeftOut;
 use super::SearchReport;
 use super::coverage::Outlook;
 use super::defects::{Defect, Sign};
+use super::feedback::CurvePoint;
 use super::functions::NEVER_ENTERED;
 use super::tour::{CrashPointReport, MessageReport, PointReport};
 use crate::campaign::shrink::Reliability;
@@ -23,11 +24,16 @@ const MAX_NAMES: usize = 8;
 const MAX_SETBACKS: usize = 4;
 /// The last points of the curve that the summary shows. The JSON has all.
 const MAX_POINTS: usize = 7;
+/// The simulated seconds in a second below which real processes are worth a try.
+const SLOW_SIMULATION: f64 = 2.0;
+/// The speed of a shorter search is mostly that of starting its clusters.
+const MIN_SECONDS_FOR_ADVICE: f64 = 120.0;
 
 impl SearchReport {
     pub(crate) fn summary(&self) -> String {
         let mut lines = vec![self.header()];
         lines.extend(self.not_simulated.iter().map(|reason| format!("not simulated: {reason}")));
+        lines.extend(self.advice_on_speed());
         lines.extend([self.measured(), String::new()]);
         lines.extend(self.covered());
         lines.extend(self.front_ends.iter().map(ToString::to_string));
@@ -61,6 +67,18 @@ impl SearchReport {
             self.side_by_side,
             self.seed
         )
+    }
+
+    /// Each system call costs a simulation far more than a real process, and several real clusters can share a core.
+    fn advice_on_speed(&self) -> Option<String> {
+        let speed = self.coverage.cluster_seconds / (self.seconds * self.side_by_side as f64);
+        let is_slow = self.simulated
+            && self.front_ends.is_none()
+            && self.seconds > MIN_SECONDS_FOR_ADVICE
+            && speed < SLOW_SIMULATION;
+        is_slow.then(|| {
+            format!("the simulation has run at {speed:.1} times the clock; --real may make more runs in the same time")
+        })
     }
 
     fn measured(&self) -> String {
@@ -122,6 +140,7 @@ impl SearchReport {
         ] {
             for setback in setbacks.values().take(MAX_SETBACKS) {
                 lines.push(format!("{title}: {}, as in: {}", counted(setback.runs, "run"), setback.example));
+                lines.extend(setback.run.iter().map(|run| format!("  the first: {run}")));
             }
         }
 
@@ -136,6 +155,11 @@ impl SearchReport {
         let points = curve[curve.len().saturating_sub(MAX_POINTS)..].iter();
         let points: Vec<String> = points.map(|point| format!("{} after {}", point.sites, point.runs)).collect();
         let mut lines = vec![format!("sites reached, by runs: {}", points.join(", "))];
+        if self.defects.is_empty() && is_still_growing(curve) {
+            lines.push(
+                "  that is still growing, so the search has seen only a part; give it a longer --budget".to_owned(),
+            );
+        }
 
         if !programs.is_empty() {
             let shares = programs.iter().map(|it| format!("{} of {} in {}", it.entered, it.functions, it.program));
@@ -234,6 +258,13 @@ impl SearchReport {
         lines.push(format!("  report: {}/report.html", small.run));
         lines
     }
+}
+
+/// Returns true if the later half of the runs has added more than a tenth to the sites.
+fn is_still_growing(curve: &[CurvePoint]) -> bool {
+    let Some(last) = curve.last() else { return false };
+    let halfway = curve.iter().rfind(|point| 2 * point.runs <= last.runs);
+    halfway.is_some_and(|halfway| last.sites > halfway.sites + halfway.sites / 10)
 }
 
 fn step_line(number: usize, step: &Step) -> String {

@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use grudge_testbed::nemesis::episodes::cues::Occasion;
-use grudge_testbed::nemesis::episodes::{Palette, Route, Victim, WayToCall};
+use grudge_testbed::nemesis::episodes::{Accident, CrashPoint, Manner, Palette, Route, WayToCall};
 use grudge_testbed::nemesis::{Schedule, Step};
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
@@ -125,7 +125,7 @@ impl Tour {
             return;
         }
 
-        let points = self.faults.points_at(&seen.place);
+        let points = self.faults.points_at(&seen.place, seen.occasion);
         if !points.is_empty() && self.places.len() < MAX_PLACES {
             self.add_stations(points, seen.place.hash() as usize);
             self.places.push(KnownPlace::new(seen, settings));
@@ -194,7 +194,7 @@ impl Tour {
 
         // Among equals, the calls that were seen last are the rarest, and so the least tested.
         let rarity = if place.seen.place.is_call() { station.place } else { 0 };
-        (station.all_attempts().saturating_add(put_off), station.point.promise(is_routine), Reverse(rarity))
+        (station.all_attempts().saturating_add(put_off), station.point.drawbacks(is_routine), Reverse(rarity))
     }
 
     /// Draws the episode of a point.
@@ -207,10 +207,10 @@ impl Tour {
             TourPoint::Crash(point) => {
                 let route = self.route(station);
 
-                // The attempts take turns in how they choose the node.
-                let chooses = station.all_attempts().is_multiple_of(2) && !matches!(route, Route::Approach(_));
-                let victim = if chooses { Victim::Chosen } else { Victim::FirstToCall };
-                palette.crash_at(point, WayToCall { route, interval: interval.min(MAX_INTERVAL), victim }, rng)
+                // The attempts take turns in how they hit the node.
+                let lingers = station.all_attempts().is_multiple_of(2) && !matches!(route, Route::Approach(_));
+                let manner = if lingers { Manner::Lingering } else { Manner::Sudden };
+                palette.crash_at(point, WayToCall { route, interval: interval.min(MAX_INTERVAL), manner }, rng)
             }
         }
     }
@@ -242,7 +242,9 @@ impl Tour {
 
         let steps = match &station.point {
             // A node that has ended because of the error cannot crash any more.
-            TourPoint::Crash(point) if !point.kind.is_crash() => episode.start + approach..episode.end - 1,
+            TourPoint::Crash(CrashPoint { accident: Accident::Error(_), .. }) => {
+                episode.start + approach..episode.end - 1
+            }
             TourPoint::Crash(_) => episode.start + approach..episode.end,
             TourPoint::Message(_) => episode.start..episode.start + 1,
         };

@@ -60,6 +60,8 @@ pub(super) struct Policy {
 pub(super) enum Confirmation {
     /// It is run with so many seeds by which it was not chosen.
     OtherSeeds { count: u32 },
+    /// The same, as far as there is time left.
+    OtherSeedsInTime { count: u32 },
     /// It is run again, and so are larger candidates if it seldom fails. Time is kept back for that.
     FurtherRuns,
     /// Unless it has failed in every try, its steps are repeated more often.
@@ -109,7 +111,7 @@ impl Policy {
             passes: &passes::COARSE,
             drops_missed_steps: true,
             enough: Some(2),
-            confirmation: Confirmation::OtherSeeds { count: FEW_SEEDS + 1 },
+            confirmation: Confirmation::OtherSeedsInTime { count: FEW_SEEDS + 1 },
             ..Policy::by_seeds(FEW_SEEDS)
         }
     }

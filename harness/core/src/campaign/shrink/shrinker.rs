@@ -119,15 +119,29 @@ impl Shrinker {
 
         let small = match self.policy.confirmation {
             Confirmation::OtherSeeds { count } => {
-                on_measuring(&smallest.trial.spec);
-                let usual = Attempts::with_other_seeds(&mut self.lab, &self.goal);
-                let outcome = Attempts { seeds: Seeds::Measuring { count }, ..usual }.run_one(&smallest.trial.spec)?;
-                self.result(smallest, Reliability::Exact { other_seeds: outcome.tries })
+                self.with_other_seeds(smallest, count, Budget::UNLIMITED, on_measuring)?
+            }
+            Confirmation::OtherSeedsInTime { count } => {
+                self.with_other_seeds(smallest, count, self.time.budget, on_measuring)?
             }
             Confirmation::FurtherRuns => self.most_reliable(smallest, on_measuring),
             Confirmation::MoreRounds => self.with_enough_rounds(smallest, on_measuring)?,
         };
         Ok(Some(small))
+    }
+
+    fn with_other_seeds(
+        &mut self,
+        smallest: Accepted,
+        count: u32,
+        budget: Budget,
+        on_measuring: &dyn Fn(&TestSpec),
+    ) -> Result<ShrunkTest, Failure> {
+        on_measuring(&smallest.trial.spec);
+
+        let usual = Attempts::with_other_seeds(&mut self.lab, &self.goal);
+        let outcome = Attempts { seeds: Seeds::Measuring { count }, budget, ..usual }.run_one(&smallest.trial.spec)?;
+        Ok(self.result(smallest, Reliability::Exact { other_seeds: outcome.tries }))
     }
 
     /// Returns the run in which the smallest candidate has failed.

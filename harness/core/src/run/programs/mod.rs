@@ -124,9 +124,9 @@ pub(crate) fn study(stop: &Stop, spec: &TestSpec, study: Study, store: &Path) ->
 }
 
 fn may_have_noticed_breakpoints(run: &FinishedRun) -> bool {
-    let has_failed = |record: &CheckRecord| match &record.verdict {
-        Verdict::Invalid { .. } => true,
-        other => record.checker == CHECK && other.reason().is_some_and(|reason| !reason.starts_with(order::GIVEN_UP)),
+    let is_given_up = run.results.environment.world.as_ref().is_some_and(|world| world.is_given_up);
+    let has_failed = |record: &CheckRecord| {
+        matches!(record.verdict, Verdict::Invalid { .. }) || record.checker == CHECK && !is_given_up
     };
     run.results.judgements.iter().any(has_failed) && store::functions::path(run.folder.path()).exists()
 }

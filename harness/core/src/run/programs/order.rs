@@ -10,9 +10,6 @@ use grudge_testbed::store::RunFolder;
 use grudge_testbed::system::System;
 use serde::{Deserialize, Serialize};
 
-/// The beginning of the reason for a run whose [patience](Order::patience) has ended.
-pub(crate) const GIVEN_UP: &str = "the run was given up";
-
 /// The argument of `grudge world`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Order {

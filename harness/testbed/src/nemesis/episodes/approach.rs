@@ -24,10 +24,10 @@ pub struct Approach {
 }
 
 impl Approach {
-    /// Returns the approach to the last of these times at which a run has shown a cue; none if no step came before.
+    /// Returns the approach to the last of these times at which a run has shown a cue; none if no episode had begun.
     pub fn to(cue: &Cue, times: &[Duration], script: &[Step], schedule: &Schedule) -> Option<Approach> {
         let at = *times.last()?;
-        let steps = episode_at(at, script, schedule)?.start..begun_before(at, schedule);
+        let steps = begun_part_of_episode(at, script, schedule)?;
         let begun = &schedule.faults[steps.clone()];
         let since = begun.last()?.start_time();
 
@@ -56,15 +56,15 @@ impl Approach {
 
 /// Returns the steps of the last episode that had begun at a time of a run, if any had.
 pub fn episode_at(at: Duration, script: &[Step], schedule: &Schedule) -> Option<Range<usize>> {
-    let opens = |step: &Step| step.calm().is_some();
-    let begun = begun_before(at, schedule);
-
-    let first = script.get(..begun)?.iter().rposition(opens)?;
-    let end = script[begun..].iter().position(opens).map_or(script.len(), |further| begun + further);
-    Some(first..end)
+    let begun = begun_part_of_episode(at, script, schedule)?;
+    let further = script[begun.end..].iter().take_while(|step| step.calm().is_none()).count();
+    Some(begun.start..begun.end + further)
 }
 
-/// Counts the steps that had begun, or were given up, before a time.
-fn begun_before(at: Duration, schedule: &Schedule) -> usize {
-    schedule.faults.partition_point(|fault| fault.start_time() < at)
+/// Returns those of these steps that had begun, or were given up, by then. The fault of a measuring run opens no episode:
+/// it has a fixed time, and cannot be repeated later in a run.
+fn begun_part_of_episode(at: Duration, script: &[Step], schedule: &Schedule) -> Option<Range<usize>> {
+    let end = schedule.faults.partition_point(|fault| fault.start_time() < at);
+    let first = script.get(..end)?.iter().rposition(|step| step.calm().is_some())?;
+    Some(first..end)
 }

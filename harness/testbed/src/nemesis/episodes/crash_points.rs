@@ -26,11 +26,40 @@ const MAX_STALL: Duration = Duration::from_millis(300);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CrashPoint {
     pub event: FileEvent,
-    /// One of [`FaultKind::CRASHES`], or [`FaultKind::Disk`] if the call fails and the crash comes later.
-    pub kind: FaultKind,
+    pub accident: Accident,
     /// Set if the node is the only one in both the quorum before the crash and that after it. That needs an odd number
     /// of nodes, and at least three.
     pub decides_quorum: bool,
+}
+
+/// What happens at the call of a crash point.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Accident {
+    /// Its node crashes, by one of [`FaultKind::CRASHES`].
+    Crash(FaultKind),
+    /// The call fails, and all nodes crash later.
+    Error(ErrorForm),
+}
+
+/// The ways in which a call fails. Only one that nodes make all the time has all of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ErrorForm {
+    /// It soon works again, so that the node builds on what the error has left.
+    Brief,
+    /// The same at the followers, whose writes mostly take another way through the code than those of the leader.
+    AtFollowers,
+    /// It fails until the crash, since the next write of a key would hide that the last one was lost.
+    Lasting,
+}
+
+impl Accident {
+    /// Returns the kind of the fault at the call.
+    pub fn kind(self) -> FaultKind {
+        match self {
+            Accident::Crash(kind) => kind,
+            Accident::Error(_) => FaultKind::Disk,
+        }
+    }
 }
 
 /// The way in which an episode gets to the call of a crash point.
@@ -39,7 +68,7 @@ pub struct WayToCall<'a> {
     pub route: Route<'a>,
     /// The usual time from one such call of a node to its next.
     pub interval: Duration,
-    pub victim: Victim,
+    pub manner: Manner,
 }
 
 /// The faults that make a node come to a call.
@@ -53,13 +82,13 @@ pub enum Route<'a> {
     Approach(&'a Approach),
 }
 
-/// The choice of the node that crashes.
+/// The two ways in which a node is hit at a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Victim {
-    /// A node is chosen beforehand. Its call is held for a moment before the crash, in which its other threads go on.
-    Chosen,
+pub enum Manner {
+    /// A node is chosen beforehand, and its other threads go on while its call is held for a moment.
+    Lingering,
     /// The first node that makes the call crashes at once. Some calls are made in one role only.
-    FirstToCall,
+    Sudden,
 }
 
 /// Brings about the occasion on which nodes make a call, and crashes one that makes it.
@@ -78,9 +107,9 @@ pub(super) fn draw(sketch: &mut Sketch<'_>, point: &CrashPoint, mut way: WayToCa
     }
 
     let call = lead_to_call(sketch, point, way, &node);
-    match point.kind {
-        FaultKind::Disk => fail(sketch, point.event.call, call, way),
-        kind => crash(sketch, kind, call, way, &node),
+    match point.accident {
+        Accident::Error(form) => fail(sketch, point.event.call, call, form),
+        Accident::Crash(kind) => crash(sketch, kind, call, way, &node),
     }
 
     if point.decides_quorum {
@@ -101,7 +130,7 @@ fn lead_to_call(sketch: &mut Sketch<'_>, point: &CrashPoint, way: WayToCall<'_>,
         Route::Occasion(Occasion::Calm) => sketch.palette.scale.election.div_duration_f64(way.interval) as u64,
         _ => 0,
     };
-    let only_node = (way.victim == Victim::Chosen).then(|| node.to_owned());
+    let only_node = (way.manner == Manner::Lingering).then(|| node.to_owned());
     let call = Trigger::File(FileStop { event: point.event.clone(), node: only_node, nth: 1 + passed });
 
     let occasion = match way.route {
@@ -135,9 +164,8 @@ fn mildest_crash(sketch: &Sketch<'_>) -> FaultKind {
 }
 
 /// Lets a call fail. Later all nodes have to start from their disks.
-fn fail(sketch: &mut Sketch<'_>, kind: FileCall, call: Wait, way: WayToCall<'_>) {
-    // The next write of a key hides that the last one was lost, so routine calls also go on failing until the crash.
-    let lasts = matches!(way.route, Route::Occasion(Occasion::Calm)) && way.victim == Victim::Chosen;
+fn fail(sketch: &mut Sketch<'_>, kind: FileCall, call: Wait, form: ErrorForm) {
+    let lasts = form == ErrorForm::Lasting;
     let delay = 2 * sketch.recovery();
 
     // A full disk is the more common error, but spares the routine writes into blocks that a file has already.
@@ -146,8 +174,12 @@ fn fail(sketch: &mut Sketch<'_>, kind: FileCall, call: Wait, way: WayToCall<'_>)
         _ if lasts => DiskDefect::WriteError,
         _ => DiskDefect::Full,
     };
-    let hold = if lasts { delay + SHORT_DOWNTIME / 2 } else { SHORT_DOWNTIME };
-    sketch.push(call, DiskFault { targets: Targets::AtTrigger, trouble }.into(), hold);
+    let (targets, hold) = match form {
+        ErrorForm::Brief => (Targets::AtTrigger, SHORT_DOWNTIME),
+        ErrorForm::AtFollowers => (Targets::Followers, delay / 4),
+        ErrorForm::Lasting => (Targets::AtTrigger, delay + SHORT_DOWNTIME / 2),
+    };
+    sketch.push(call, DiskFault { targets, trouble }.into(), hold);
 
     // What an fsync has failed to save stays in the page cache until the power fails.
     let needs_power = kind == FileCall::Fsync && sketch.has(FaultKind::Power);
@@ -161,7 +193,7 @@ fn crash(sketch: &mut Sketch<'_>, kind: FaultKind, call: Wait, way: WayToCall<'_
         Route::QuickRestart | Route::Approach(_) => SHORT_DOWNTIME,
     };
 
-    if way.victim == Victim::FirstToCall {
+    if way.manner == Manner::Sudden {
         let crash = sketch.fault_on(kind, &Targets::AtTrigger);
         return sketch.push(call, crash, downtime);
     }
@@ -192,7 +224,12 @@ fn cause(sketch: &mut Sketch<'_>, occasion: Occasion, node: &str) -> Option<(Fau
 impl fmt::Display for CrashPoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let node = if self.decides_quorum { "the node that decides the quorum" } else { "a node" };
-        let error = if self.kind == FaultKind::Disk { " error" } else { "" };
-        write!(f, "{}{error} when {node} {}", self.kind, self.event)
+        match self.accident {
+            Accident::Crash(kind) => write!(f, "{kind}")?,
+            Accident::Error(ErrorForm::Brief) => f.write_str("disk error")?,
+            Accident::Error(ErrorForm::AtFollowers) => f.write_str("disk error at the followers")?,
+            Accident::Error(ErrorForm::Lasting) => f.write_str("lasting disk error")?,
+        }
+        write!(f, " when {node} {}", self.event)
     }
 }

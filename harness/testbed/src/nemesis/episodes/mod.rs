@@ -24,7 +24,7 @@ use super::{FaultSelector, Step, Trigger};
 use crate::fault::targets::KnownRoles;
 use crate::fault::{BackendKind, FaultKind};
 pub use approach::{Approach, episode_at};
-pub use crash_points::{CrashPoint, Route, Victim, WayToCall};
+pub use crash_points::{Accident, CrashPoint, ErrorForm, Manner, Route, WayToCall};
 use cues::{Cue, Cues, Occasion};
 pub use message_faults::MessagePoint;
 use sketch::Sketch;

@@ -220,10 +220,7 @@ fn breakdown(sketch: &mut Sketch<'_>) {
     let stall = sketch.elections(10, 150);
     sketch.push(opening, forms::stalled_disk(targets), 2 * stall);
 
-    let crash = sketch.crash(&Targets::All);
-    let hold = sketch.brief();
-    sketch.push(Trigger::Previous(stall).into(), crash, hold);
-    sketch.end_with_last_step(sketch.steps.len() - 2, Duration::ZERO);
+    end_with_crash(sketch, sketch.steps.len() - 1, Trigger::Previous(stall).into());
 }
 
 /// The clients go away, and later the idle cluster crashes. Under load, the next write flushes or repairs what the last
@@ -246,10 +243,15 @@ fn lull(sketch: &mut Sketch<'_>) {
         moment = begin_procedure(sketch, moment);
     }
 
+    end_with_crash(sketch, cut, moment);
+}
+
+/// Adds a crash of all nodes, until which the fault of an earlier step lasts.
+fn end_with_crash(sketch: &mut Sketch<'_>, step: usize, moment: Wait) {
     let crash = sketch.crash(&Targets::All);
     let hold = sketch.brief();
     sketch.push(moment, crash, hold);
-    sketch.end_with_last_step(cut, Duration::ZERO);
+    sketch.end_with_last_step(step, Duration::ZERO);
 }
 
 /// Adds one of the palette's procedures, and draws a moment during it or just after it.

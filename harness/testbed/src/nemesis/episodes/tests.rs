@@ -70,10 +70,10 @@ fn every_drawn_step_is_valid_for_its_backend_and_cluster() {
 }
 
 /// Draws the episode of a kill after a rename, among five nodes.
-fn crash_at_rename(decides_quorum: bool, occasion: Occasion, victim: Victim, seed: u64) -> Vec<Step> {
+fn crash_at_rename(decides_quorum: bool, occasion: Occasion, manner: Manner, seed: u64) -> Vec<Step> {
     let event = FileEvent { moment: Moment::After, call: FileCall::Rename, file: FilePattern::known("snapshot") };
-    let point = CrashPoint { event, kind: FaultKind::Kill, decides_quorum };
-    let way = WayToCall { route: Route::Occasion(occasion), interval: Duration::from_secs(1), victim };
+    let point = CrashPoint { event, accident: Accident::Crash(FaultKind::Kill), decides_quorum };
+    let way = WayToCall { route: Route::Occasion(occasion), interval: Duration::from_secs(1), manner };
 
     let faults = FaultSelector::all(BackendKind::Processes, None);
     palette(&faults, 5, BackendKind::Processes, &Cues::default()).crash_at(
@@ -88,8 +88,8 @@ fn every_step_of_a_crash_point_is_valid() {
     let names: Vec<String> = (1..=5).map(|id| format!("n{id}")).collect();
     for seed in 0..100 {
         for occasion in [Occasion::Calm, Occasion::Loss, Occasion::Restart, Occasion::Rejoin, Occasion::Action] {
-            for victim in [Victim::Chosen, Victim::FirstToCall] {
-                let steps = crash_at_rename(seed % 2 == 0, occasion, victim, seed);
+            for manner in [Manner::Lingering, Manner::Sudden] {
+                let steps = crash_at_rename(seed % 2 == 0, occasion, manner, seed);
                 let checked = steps.iter().try_for_each(|step| step.check(BackendKind::Processes, None, &names));
                 assert_eq!((checked, split(&steps).count()), (Ok(()), 1), "seed {seed}: {steps:?}");
             }
@@ -109,8 +109,12 @@ fn a_call_fails_at_the_end_of_the_faults_that_have_once_led_to_it() {
     let approach = Approach { steps: earlier.clone(), in_force: Vec::new(), cue, nth: 1, wait: SCALE.election };
 
     let event = FileEvent { moment: Moment::Before, call: FileCall::Fsync, file: FilePattern::known("snapshot") };
-    let way = WayToCall { route: Route::Approach(&approach), interval: SCALE.election, victim: Victim::FirstToCall };
-    let steps = palette.crash_at(&CrashPoint { event, kind: FaultKind::Disk, decides_quorum: false }, way, &mut rng);
+    let way = WayToCall { route: Route::Approach(&approach), interval: SCALE.election, manner: Manner::Sudden };
+    let steps = palette.crash_at(
+        &CrashPoint { event, accident: Accident::Error(ErrorForm::Brief), decides_quorum: false },
+        way,
+        &mut rng,
+    );
 
     let Some([error, crash]) = steps.strip_prefix(&earlier[..]) else { panic!("{steps:?}") };
     assert_eq!((Cue::of(&error.when), error.fault.kind()), (Some(approach.cue), FaultKind::Disk));
@@ -121,7 +125,7 @@ fn a_call_fails_at_the_end_of_the_faults_that_have_once_led_to_it() {
 fn a_crash_point_follows_the_restart_that_leads_to_its_call() {
     let rename = Cue::File(FileCall::Rename, "snapshot".to_owned());
     for seed in 0..100 {
-        let steps = crash_at_rename(false, Occasion::Restart, Victim::FirstToCall, seed);
+        let steps = crash_at_rename(false, Occasion::Restart, Manner::Sudden, seed);
 
         let [restart, crash] = &steps[..] else { panic!("seed {seed}: {steps:?}") };
         assert!(restart.fault.kind().about().keeps_down, "seed {seed}: {restart}");
@@ -133,7 +137,7 @@ fn a_crash_point_follows_the_restart_that_leads_to_its_call() {
 #[test]
 fn the_node_that_decides_a_quorum_of_five_comes_back_with_two_that_were_down() {
     for seed in 0..100 {
-        let steps = crash_at_rename(true, Occasion::Calm, Victim::Chosen, seed);
+        let steps = crash_at_rename(true, Occasion::Calm, Manner::Lingering, seed);
         let [minority, _, crash, rest] = &steps[..] else { panic!("seed {seed}: {steps:?}") };
 
         let down = minority.fault.node_names();

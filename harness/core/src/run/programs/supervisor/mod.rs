@@ -23,7 +23,7 @@ use grudge_world::{End, FunctionRecord, Halt, Record, Settings, Trace, World};
 use nix::mount::{MsFlags, mount};
 use nix::sys::stat::{Mode, umask};
 
-use super::order::{GIVEN_UP, Order, Report};
+use super::order::{Order, Report};
 use super::{DIGESTS, FOLDER_INSIDE, INPUTS, REPORT};
 
 /// The file that gets what the guest writes to standard error.
@@ -79,7 +79,7 @@ pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
     let record = world.record().map_err(anyhow::Error::from)?;
 
     let tool_has_succeeded = match (&end, &order.inspection) {
-        (Ok(End::Stopped), Some(inspection)) => {
+        (Ok(Some(End::Stopped)), Some(inspection)) => {
             Some(inspection::run(&mut world, folder, inspection, divergence_so_far)?)
         }
         _ => None,
@@ -92,9 +92,13 @@ pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
     let errors = fs::read_to_string(files.join(GUEST_ERRORS)).unwrap_or_default();
     fs::remove_file(files.join(GUEST_ERRORS)).context("cannot remove a file of the run")?;
     let halt = match &end {
-        Ok(End::Exited(status)) if !status.success() => return Err(failure_of_guest(status.code(), &errors, &record)),
-        Ok(End::Tick) if interrupt::requested() => Some(format!("{GIVEN_UP}, since its search has ended")),
-        Ok(End::Tick) => Some(format!("{GIVEN_UP}, since its programs were so busy that its time hardly passed")),
+        Ok(Some(End::Exited(status))) if !status.success() => {
+            return Err(failure_of_guest(status.code(), &errors, &record));
+        }
+        Ok(None) if interrupt::requested() => Some("the run was given up, since its search has ended".to_owned()),
+        Ok(None) => {
+            Some("the run was given up, since its programs were so busy that its time hardly passed".to_owned())
+        }
         Ok(_) => None,
         Err(halt @ Halt::Failed { .. }) => return Err(anyhow!("{halt}").into()),
         Err(halt) => Some(halt.to_string()),
@@ -102,7 +106,8 @@ pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
 
     store::write(&files.join(INPUTS), inputs(&record, &program).as_bytes())?;
     let divergence = record.divergence.as_ref().map(ToString::to_string);
-    let report = Report { record: summary(&record), halt, divergence, tool_has_succeeded };
+    let record = WorldRecord { is_given_up: matches!(end, Ok(None)), ..summary(&record) };
+    let report = Report { record, halt, divergence, tool_has_succeeded };
     store::write(&files.join(REPORT), &serde_json::to_vec(&report).context("cannot write the report")?)?;
     Ok(Exit::Valid)
 }
@@ -124,8 +129,8 @@ fn show_folder(folder: &Path) -> anyhow::Result<()> {
     Ok(mount(Some(source.as_str()), FOLDER_INSIDE, nothing, MsFlags::MS_BIND, nothing)?)
 }
 
-/// Returns [`End::Tick`] for a run that is given up.
-fn run_to_end(world: &mut World, patience: Option<Duration>) -> Result<End, Halt> {
+/// Returns none for a run that is given up.
+fn run_to_end(world: &mut World, patience: Option<Duration>) -> Result<Option<End>, Halt> {
     let mut is_interrupted = false;
     let mut milestone = Duration::ZERO;
     let mut last_progress = Instant::now();
@@ -138,14 +143,14 @@ fn run_to_end(world: &mut World, patience: Option<Duration>) -> Result<End, Halt
 
         match world.run()? {
             End::Tick if patience.is_some_and(|it| interrupt::requested() || last_progress.elapsed() > it) => {
-                return Ok(End::Tick);
+                return Ok(None);
             }
             End::Tick if interrupt::requested() && !is_interrupted => {
                 is_interrupted = true;
                 world.interrupt_harness()?;
             }
             End::Tick => {}
-            end => return Ok(end),
+            end => return Ok(Some(end)),
         }
     }
 }
@@ -231,11 +236,13 @@ pub(crate) fn examine() -> CapabilityState {
 
     let degraded = |why: String, remedy: &str| CapabilityState::Degraded { why, remedy: remedy.to_owned() };
     match tried() {
-        Ok(End::Exited(status)) if status.success() => CapabilityState::Ok(match grudge_world::can_trap_cpuid() {
-            true => "programs run in deterministic time".to_owned(),
-            false => "programs run in deterministic time, unless they use `rdrand`: `cpuid` cannot be trapped here"
-                .to_owned(),
-        }),
+        Ok(Some(End::Exited(status))) if status.success() => {
+            CapabilityState::Ok(match grudge_world::can_trap_cpuid() {
+                true => "programs run in deterministic time".to_owned(),
+                false => "programs run in deterministic time, unless they use `rdrand`: `cpuid` cannot be trapped here"
+                    .to_owned(),
+            })
+        }
         Ok(end) => degraded(format!("a simulated program has failed: {end:?}"), "use `grudge test`, and report this"),
         Err(halt) => {
             degraded(halt.to_string(), "allow ptrace and seccomp (`docker run --privileged`), on Linux 5.6 or newer")
