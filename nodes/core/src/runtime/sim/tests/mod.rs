@@ -33,8 +33,8 @@ enum Flaw {
     Panics,
     /// A restart drops the last value.
     Forgets,
-    /// The leader takes the lead anew at every tick.
-    Restless,
+    /// The leader reports its role only once. Otherwise it does at every tick, by which tests count these.
+    ReportsOnce,
 }
 
 #[derive(Clone, Debug)]
@@ -100,7 +100,7 @@ impl Replica for Toy {
             Input::Tick if now >= self.wake => {
                 self.wake = now + Duration::from_millis(20);
                 if self.leads() || self.config.flaw == Flaw::AllLead {
-                    if !self.has_led || self.config.flaw == Flaw::Restless {
+                    if !self.has_led || self.config.flaw != Flaw::ReportsOnce {
                         out.push(Output::Event(ReplicaEvent::Leading { epoch: 1 }));
                     }
                     self.has_led = true;
@@ -431,13 +431,13 @@ fn await_stable_roles(flaw: Flaw) -> Result<(), Violation> {
 
 #[test]
 fn an_idle_cluster_that_keeps_electing_is_a_violation() {
-    let violation = await_stable_roles(Flaw::Restless).expect_err("the elections never end");
+    let violation = await_stable_roles(Flaw::None).expect_err("it takes the lead at every tick");
     assert_eq!(violation.kind, ViolationKind::Unfinished);
 }
 
 #[test]
 fn an_idle_cluster_may_elect_once() {
-    await_stable_roles(Flaw::None).expect("the leader stays");
+    await_stable_roles(Flaw::ReportsOnce).expect("the leader stays");
 }
 
 #[test]
