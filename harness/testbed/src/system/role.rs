@@ -102,6 +102,12 @@ impl System {
         self.roles_of(id).rev().find_map(|role| role.clients).unwrap_or(true)
     }
 
+    /// Returns true if its nodes differ at most in how they are started, as a founder and those that join it do.
+    #[must_use]
+    pub fn has_equal_nodes(&self) -> bool {
+        self.roles.iter().all(|role| role.name.is_none() && role.clients != Some(false))
+    }
+
     /// Returns the roles with names in a cluster of so many nodes. Several entries may have one name.
     pub(crate) fn named_roles(&self, nodes: usize) -> Vec<NamedRole> {
         let names = distinct(self.roles.iter().filter_map(|role| role.name.as_deref()).collect());
@@ -151,6 +157,12 @@ mod tests {
         for text in ["1", "2-3", "2-"] {
             assert_eq!(NodeRange::try_from(text.to_owned()).map(String::from).as_deref(), Ok(text));
         }
+    }
+
+    #[test]
+    fn nodes_are_equal_unless_they_are_shards_or_another_service() {
+        let is_equal = |name| System::named(name).expect("it is built in").has_equal_nodes();
+        assert_eq!(["etcd", "postgres", "patroni", "redis-cluster"].map(is_equal), [true, true, false, false]);
     }
 
     #[test]

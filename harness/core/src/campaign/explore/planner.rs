@@ -148,7 +148,8 @@ pub(super) struct Planner {
     longest: Duration,
     /// The tests that come before all others, the first one last: those that failed in earlier searches, and rehearsals.
     prepared: Vec<TestSpec>,
-    /// The tests of parameters. They take turns with the tour, since a slow system would spend its budget on them.
+    /// The tests of parameters and of the leader, the first one last. They take turns with the tour, since a slow system
+    /// would spend its budget on them.
     scouts: Vec<TestSpec>,
     /// The number of tests of the tour so far.
     legs: u64,
@@ -176,16 +177,18 @@ impl Planner {
 
         let crashes = if has_in_tour(Mechanism::CrashPoints, without) { space.crashes_at_calls() } else { Vec::new() };
         let effects = if has_in_tour(Mechanism::Messages, without) { space.message_effects() } else { Vec::new() };
-        let has_quorums = space.system.roles.is_empty() && space.fewest_nodes() >= 3 && space.fewest_nodes() % 2 == 1;
+        let has_quorums = space.system.has_equal_nodes() && space.fewest_nodes() >= 3 && space.fewest_nodes() % 2 == 1;
         let errors = if crashes.is_empty() { Vec::new() } else { space.errors_at_calls() };
 
         let mut rng = ChaCha8Rng::seed_from_u64(space.base().seed);
         let mut prepared = Vec::new();
         let mut scouts = Vec::new();
         if !crashes.is_empty() {
-            prepared.extend(scouts::of_rare_work(&space, log.medians().scale(space.base()), &mut rng));
+            let scale = log.medians().scale(space.base());
+            prepared.extend(scouts::of_rare_work(&space, scale, &mut rng));
             if !without.contains(&Mechanism::Settings) {
                 scouts = scouts::of_parameters(&space, &mut rng);
+                scouts.extend(scouts::of_leader(&space, scale, &mut rng));
             }
         }
 

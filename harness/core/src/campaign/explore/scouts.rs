@@ -1,5 +1,5 @@
-//! The first tests of a search of programs, which look for the calls on files that only another setting or a rare
-//! occasion brings about.
+//! The first tests of a search of programs, which look for what only another setting or a rare occasion brings about,
+//! such as further calls on files.
 //!
 //! Such a search may end before chance has combined a parameter's value with enough undisturbed work.
 
@@ -18,6 +18,7 @@ use super::space::SearchSpace;
 /// The most tests of parameters. Further values are left to chance, and to later searches.
 const MAX_SCOUTS: usize = 6;
 const LENGTH: Duration = Duration::from_secs(12);
+const ATTEMPTS_IN_RECOVERY: i32 = 3;
 
 /// Returns a plain test for each value of a parameter. Most of it is calm, and then one node is restarted.
 pub(super) fn of_parameters(space: &SearchSpace, rng: &mut ChaCha8Rng) -> Vec<TestSpec> {
@@ -55,4 +56,23 @@ pub(super) fn of_rare_work(space: &SearchSpace, scale: TimeScale, rng: &mut ChaC
         tests.push(space.fitted_to_script(TestSpec { script, ..plain.clone() }, estimate));
     }
     tests
+}
+
+/// Returns the test in which the leader meets each plain outage, if the search has any.
+pub(super) fn of_leader(space: &SearchSpace, scale: TimeScale, rng: &mut ChaCha8Rng) -> Option<TestSpec> {
+    let mut plain = TestSpec { nodes: space.fewest_nodes(), record_files: true, ..space.plain_test() };
+    let cues = Cues::default();
+    let palette = space.palette(&plain, scale, &cues);
+
+    let script = palette.leader_outages(rng);
+    let estimate = palette.length(&script);
+    let outage = script.last()?.hold?;
+
+    // In other tests clients give up sooner, and miss what a node answers when it is back. The liveness phase must
+    // still have room for several attempts.
+    if !space.is_fixed() {
+        let patience = SignedDuration::try_from(outage + 2 * scale.recovery()).ok()?;
+        plain.timeout = plain.timeout.max(patience.min(plain.recovery / ATTEMPTS_IN_RECOVERY));
+    }
+    Some(space.fitted_to_script(TestSpec { script, ..plain }, estimate))
 }

@@ -8,6 +8,7 @@ mod approach;
 mod crash_points;
 pub mod cues;
 mod forms;
+mod leader_outages;
 mod message_faults;
 mod patterns;
 mod rehearsals;
@@ -125,6 +126,13 @@ impl Palette<'_> {
             sketch.into_steps()
         });
         scripts.into_iter().filter(|script| !script.is_empty()).collect()
+    }
+
+    /// Draws the script in which the leader meets each plain outage. It is empty if the palette has none.
+    pub fn leader_outages(self, rng: &mut ChaCha8Rng) -> Vec<Step> {
+        let mut sketch = Sketch::new(Palette { scale: self.scale.rounded(), ..self }, rng);
+        leader_outages::draw(&mut sketch);
+        sketch.into_steps()
     }
 
     /// Draws the episode of a crash point.

@@ -174,3 +174,21 @@ fn each_order_of_magnitude_is_drawn_about_as_often() {
     }
     assert!(counts.iter().all(|count| (900..1_100).contains(count)), "{counts:?}");
 }
+
+fn leader_outages(kinds: &[FaultKind], nodes: usize) -> Vec<FaultKind> {
+    let faults: Vec<_> = kinds.iter().copied().map(FaultSelector::Any).collect();
+    let cues = Cues::default();
+    let palette = palette(&faults, nodes, BackendKind::Processes, &cues);
+    palette.leader_outages(&mut ChaCha8Rng::seed_from_u64(1)).iter().map(|step| step.fault.kind()).collect()
+}
+
+#[test]
+fn the_leader_meets_only_the_outages_of_the_palette() {
+    let kinds = leader_outages(&[FaultKind::Kill, FaultKind::Pause, FaultKind::Clock], 3);
+    assert_eq!(kinds, [FaultKind::Kill, FaultKind::Pause, FaultKind::Pause]);
+}
+
+#[test]
+fn a_single_node_gets_no_outages_of_a_leader() {
+    assert_eq!(leader_outages(&[FaultKind::Kill, FaultKind::Pause], 1), []);
+}
