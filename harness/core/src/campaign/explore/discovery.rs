@@ -7,6 +7,7 @@ use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store::RunFolder;
 
 use super::recording::Essence;
+use super::storage_faults::StorageFaults;
 use crate::campaign::symptom::Symptom;
 use crate::run::FinishedRun;
 
@@ -16,8 +17,8 @@ pub(super) struct Discovery {
     pub(super) symptoms: Vec<Symptom>,
     /// All symptoms of the run.
     pub(super) all_symptoms: Vec<Symptom>,
-    /// Set if a fault may have taken writes away. The same symptom without such a fault is another discovery.
-    pub(super) has_lossy_fault: bool,
+    /// For programs, the same symptom without one of these is another discovery.
+    pub(super) storage_faults: StorageFaults,
     pub(super) spec: TestSpec,
     pub(super) schedule: Schedule,
     pub(super) folder: RunFolder,
@@ -41,13 +42,13 @@ impl Discovery {
     ) -> Discovery {
         assert!(!symptoms.is_empty(), "a discovery has something new");
 
-        let has_lossy_fault = essence.has_lossy_fault();
+        let storage_faults = StorageFaults::of(&essence.schedule);
         let Essence { spec, schedule, symptoms: all_symptoms, .. } = essence;
         let moment = run.results.moment();
         Discovery {
             symptoms,
             all_symptoms,
-            has_lossy_fault,
+            storage_faults,
             spec,
             schedule,
             folder: run.folder,

@@ -36,6 +36,7 @@ mod scouts;
 mod search;
 mod snapshots;
 mod space;
+mod storage_faults;
 mod summary;
 mod timeline;
 mod tour;

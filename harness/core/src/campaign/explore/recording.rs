@@ -76,12 +76,6 @@ pub(super) struct Essence {
 }
 
 impl Essence {
-    /// Returns true if a fault may have taken writes away that a node had not synced.
-    pub(super) fn has_lossy_fault(&self) -> bool {
-        let mut injected = self.schedule.faults.iter().filter_map(|fault| fault.done.as_ref());
-        injected.any(|fault| fault.kind().loses_writes())
-    }
-
     /// Estimates the work that a run of this test takes up to a time and a little beyond; at least 1.
     pub(super) fn cost_until(&self, at: Duration) -> u64 {
         (self.pace * (at + TIME_BEYOND_MOMENT).as_secs_f64() / HAPPENINGS_PER_COST) as u64 + 1

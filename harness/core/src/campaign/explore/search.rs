@@ -18,6 +18,7 @@ use super::measure::{MeasuringRun, MissedElection, Survey};
 use super::planner::Planner;
 use super::queue::{Knowledge, Queue};
 use super::recording::{Essence, Recording};
+use super::storage_faults::StorageFaults;
 use super::{Exploration, Progress};
 use crate::campaign::symptom::Symptom;
 use crate::lab::{Budget, Campaign, Halt, HaltCause, Job, Lab, Trial};
@@ -171,11 +172,14 @@ impl<'a> Search<'a> {
         self.coverage.add(&essence, is_new);
         self.keep_if_new_doubt(&mut essence);
 
-        // A program that never syncs its files must not hide that it loses data by a mere kill.
-        let is_mild = self.planner.space.abilities().runs_programs && !essence.has_lossy_fault();
-        let comparable = || self.discoveries.iter().filter(|discovery| !is_mild || !discovery.has_lossy_fault);
+        let runs_programs = self.planner.space.abilities().runs_programs;
+        let storage_faults = StorageFaults::of(&essence.schedule);
+        let explains = |discovery: &Discovery, symptom: &Symptom| {
+            symptom.is_among(&discovery.symptoms)
+                && (!runs_programs || discovery.storage_faults.may_explain(&storage_faults))
+        };
 
-        let is_known = |symptom: &&Symptom| comparable().any(|discovery| symptom.is_among(&discovery.symptoms));
+        let is_known = |symptom: &&Symptom| self.discoveries.iter().any(|discovery| explains(discovery, symptom));
         let new: Vec<_> = essence.symptoms.iter().filter(|symptom| !is_known(symptom)).cloned().collect();
 
         if let Some(failed) = essence.failed.take().filter(|_| !new.is_empty()) {
@@ -185,11 +189,10 @@ impl<'a> Search<'a> {
             self.planner.corpus.add_failure(&essence.spec);
             self.save_corpus()?;
             self.discoveries.push(Discovery::new(new, essence, run, self.coverage.runs, ended - self.began));
-        } else if let Some(symptom) = essence.symptoms.first() {
-            let alike = self.discoveries.iter_mut().filter(|discovery| symptom.is_among(&discovery.symptoms));
-            if let Some(discovery) = alike.min_by_key(|discovery| discovery.has_lossy_fault == is_mild) {
-                discovery.runs += 1;
-            }
+        } else if let Some(symptom) = essence.symptoms.first()
+            && let Some(discovery) = self.discoveries.iter_mut().find(|discovery| explains(discovery, symptom))
+        {
+            discovery.runs += 1;
         }
 
         if self.saved.elapsed() > SAVE_INTERVAL {
