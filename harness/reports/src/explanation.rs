@@ -118,8 +118,9 @@ impl Explanation {
                 wrong_step.iter().flat_map(WrongStep::lines).chain(curves.iter().flat_map(Curve::lines)).collect()
             }
             Explanation::Needs { whole, parts } => {
-                let lines = parts.iter().map(|need| {
-                    format!("{}: `{}`; without it {} fail", need.conclusion(*whole), need.part, need.without)
+                let lines = parts.iter().map(|need| match need.without.runs {
+                    0 => format!("not tried: {}", need.part),
+                    _ => format!("{}: `{}`; without it {} fail", need.conclusion(*whole), need.part, need.without),
                 });
                 [format!("with all parts, {whole} runs fail")].into_iter().chain(lines).collect()
             }

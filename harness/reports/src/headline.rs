@@ -36,7 +36,7 @@ impl Results {
         // What went wrong with a system that does not recover is its first refusal, not its last.
         match is_liveness {
             true => events.iter().find(|event| event.error.is_some()),
-            false => wrong_answer(events),
+            false => wrong_answer(events, Finding::of(triage::decisive(&self.judgements)?).anomaly()),
         }
     }
 
@@ -149,11 +149,16 @@ impl Results {
 
 /// Returns the answer to the observation that began last. It contradicts what had completed by then, while an
 /// operation that began earlier may well end later. If none has succeeded, it is the last event.
-pub fn wrong_answer(events: &[Event]) -> Option<&Event> {
+pub fn wrong_answer<'a>(events: &'a [Event], anomaly: Option<&str>) -> Option<&'a Event> {
     let beginning = |at: usize| events[..at].iter().rposition(|earlier| earlier.process == events[at].process);
-    let answers = (0..events.len()).filter(|at| events[*at].kind == Kind::Ok);
-    let latest = answers.max_by_key(|at| (!UPDATES.contains(&events[*at].f.as_str()), beginning(*at)));
-    latest.map(|at| &events[at]).or(events.last())
+    let mut answers: Vec<usize> = (0..events.len()).filter(|at| events[*at].kind == Kind::Ok).collect();
+    answers.sort_by_cached_key(|at| (!UPDATES.contains(&events[*at].f.as_str()), beginning(*at)));
+
+    // The last read of a stale element of a set is right: it proves that the element was not lost.
+    if anomaly == Some("stale") {
+        answers.pop();
+    }
+    answers.last().map(|at| &events[*at]).or(events.last())
 }
 
 /// Names an anomaly, with the key, the node and the time of the event that shows it.
@@ -216,7 +221,15 @@ mod tests {
         let file = "process,type,f,value,node\n1,invoke,cas,\"[1,2]\",n2\n5,invoke,read,,n3\n5,ok,read,2,n3\n\
                     0,invoke,read,,n1\n0,ok,read,1,n1\n1,ok,cas,\"[1,2]\",n2\n";
         let events = csv::read(file.as_bytes()).0.events;
-        assert_eq!(wrong_answer(&events).and_then(|event| event.node.as_deref()), Some("n1"));
+        assert_eq!(wrong_answer(&events, None).and_then(|event| event.node.as_deref()), Some("n1"));
+    }
+
+    #[test]
+    fn the_wrong_answer_about_a_stale_element_is_the_one_that_lacks_it() {
+        let file = "process,type,f,value,node\n0,invoke,add,1,n1\n0,ok,add,1,n1\n1,invoke,read,,n2\n1,ok,read,[],n2\n\
+                    2,invoke,read,,n3\n2,ok,read,[1],n3\n";
+        let events = csv::read(file.as_bytes()).0.events;
+        assert_eq!(wrong_answer(&events, Some("stale")).and_then(|event| event.node.as_deref()), Some("n2"));
     }
 
     #[test]
