@@ -387,7 +387,7 @@ impl<const FAST: bool> Service for SingleDecree<FAST> {
         }
     }
 
-    /// Checks P2b (§2.2).
+    /// Checks P2b (§2.2). It misses a quorum that needs the proposer's own earlier vote, which the step has replaced.
     fn audit_step(&self, me: NodeId, cluster: &[(NodeId, &Self)]) -> Audit {
         for (key, attempt) in &self.attempts {
             let ProposerPhase::Accepting(decree, _) = &attempt.phase else { continue };

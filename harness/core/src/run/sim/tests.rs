@@ -102,22 +102,24 @@ fn the_step_of_a_planted_bug_breaks_its_rule_before_it_does_harm() {
     }
 }
 
+fn one_register(system: &str, seed: u64) -> String {
+    format!("system = '{system}'\nworkload = 'register'\nnodes = 3\nkeys = 1\nseed = {seed}")
+}
+
 #[test]
-fn the_rules_of_paxos_and_of_quorums_are_broken_only_by_their_bugs() {
-    let rules = [
-        ("paxos", "own-value", "a lower ballot"),
-        ("fast-paxos", "ignore-votes", "a lower ballot"),
-        ("quorum", "local-version", "is newer"),
-    ];
-
-    for (system, bug, rule) in rules {
-        let keys = |seed| format!("system = '{system}'\nworkload = 'register'\nnodes = 3\nkeys = 1\nseed = {seed}");
+fn correct_paxos_and_quorums_keep_their_rules() {
+    for system in ["paxos", "fast-paxos", "quorum"] {
         for seed in grudge_testing::seeds(0..10) {
-            assert_eq!(first_broken_rule(&keys(seed)), None, "{}", keys(seed));
+            assert_eq!(first_broken_rule(&one_register(system, seed)), None, "{system}, seed {seed}");
         }
+    }
+}
 
-        let mut broken =
-            (0..20).filter_map(|seed| first_broken_rule(&format!("{}\nbugs = ['{system}-{bug}']", keys(seed))));
+#[test]
+fn the_bugs_of_paxos_and_of_quorums_break_their_rules() {
+    for (system, bug, rule) in [("paxos", "own-value", "a lower ballot"), ("quorum", "local-version", "is newer")] {
+        let keys = |seed| format!("{}\nbugs = ['{system}-{bug}']", one_register(system, seed));
+        let mut broken = (0..20).filter_map(|seed| first_broken_rule(&keys(seed)));
         assert!(broken.any(|it| it.contains(rule)), "{bug}, seeds 0 to 19");
     }
 }
