@@ -119,3 +119,18 @@ fn a_watch_that_is_set_again_fires_if_it_has_missed_a_change() {
     assert_eq!([judge(10, 1), judge(11, 0)], ["valid"; 2]);
     assert_eq!([judge(10, 0), judge(11, 1)], ["missed event", "extra event"]);
 }
+
+#[test]
+fn a_watch_that_is_set_again_need_not_betray_a_hidden_znode() {
+    let judge = |events| {
+        let acl = vec![Grant { to: Grantee::Anyone, perms: Permission::Admin as i32 }];
+        let mut script = Script::new();
+        script.create(A, 11, Create { acl, ..znode("/t/a") });
+        script.resume(B, 11, 2);
+
+        let lists = WatchLists { zxid: 10, missing: vec!["/t/a".to_owned()], ..WatchLists::default() };
+        script.reply(B, Request::SetWatches(lists), Reply { zxid: 11, events, answer: Answer::Done });
+        script.judge()
+    };
+    assert_eq!([vec![], vec![event(Created, "/t/a")]].map(judge), ["valid"; 2]);
+}

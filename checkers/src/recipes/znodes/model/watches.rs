@@ -128,6 +128,10 @@ impl Watches {
 
         let mut group = Group::default();
         let mut restore = |path: &str, watch, missed: Option<Change>| match missed {
+            // ZooKeeper 3.9.6 keeps a change from a client that may not read the znode, here too.
+            Some(change) if tree.get(path).is_ok_and(|znode| !self.caller.may(Permission::Read, &znode.acl)) => {
+                group.optional.push(event(change, path));
+            }
             Some(change) => group.required.push(event(change, path)),
             None => self.arm(path, watch),
         };
