@@ -32,6 +32,9 @@ const THIRD_PARTY: &[&str] = &[
     "rabbitmq",
     "pysyncobj",
     "antietcd",
+    "beanstalkd",
+    "ovsdb",
+    "valkey",
 ];
 
 /// Returns the names of all systems, in the order in which they are listed.

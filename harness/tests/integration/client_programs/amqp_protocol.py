@@ -3,7 +3,7 @@
 from itertools import count
 
 from pika import frame, spec
-from store import GARBAGE, Refused, appending, as_bytes
+from store import GARBAGE, Refused, appending, as_bytes, without
 
 CHANNEL = 1
 TOKEN = 0
@@ -97,14 +97,6 @@ class Channel:
         queue, element = self.unacknowledged.pop(tag)
         copies = (element, element) if self.store.tells("repeat") else (element,)
         self.store.apply({queue: lambda elements: (*copies, *(elements or ()))})
-
-
-def without(element):
-    def remove(elements):
-        at = elements.index(element) if element in elements else len(elements)
-        return elements[:at] + elements[at + 1 :]
-
-    return remove
 
 
 def with_content(method, element):

@@ -2,7 +2,7 @@
 
 use grudge::system::System;
 
-use super::{MONGODB, NATS, PATRONI, RABBITMQ, REDIS, Run, Shipped};
+use super::{BEANSTALKD, MONGODB, NATS, OVSDB, PATRONI, RABBITMQ, REDIS, Run, Shipped};
 use crate::binary::turn;
 
 const PAGE: &str = include_str!("../../../../docs/clients.md");
@@ -105,8 +105,10 @@ macro_rules! systems {
 }
 
 systems! {
+    beanstalkd: BEANSTALKD, "queue-at-least-once", ["garble"];
     mongodb: MONGODB, "bank", ["garble"];
     nats: NATS, "register", ["garble"];
+    ovsdb: OVSDB, "set", ["garble"];
     patroni: PATRONI, "set", ["garble"];
     rabbitmq: RABBITMQ, "queue-at-least-once", ["garble"];
     redis: REDIS, "register", ["garble"];

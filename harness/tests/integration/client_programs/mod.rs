@@ -30,8 +30,10 @@ struct Shipped {
     library: &'static str,
 }
 
+const BEANSTALKD: Shipped = Shipped { system: "beanstalkd", protocol: "beanstalk", library: "socket" };
 const MONGODB: Shipped = Shipped { system: "mongodb", protocol: "mongodb", library: "pymongo" };
 const NATS: Shipped = Shipped { system: "nats-kv", protocol: "nats", library: "nats" };
+const OVSDB: Shipped = Shipped { system: "ovsdb", protocol: "ovsdb", library: "socket" };
 const PATRONI: Shipped = Shipped { system: "patroni-psycopg", protocol: "postgres", library: "psycopg2" };
 const RABBITMQ: Shipped = Shipped { system: "rabbitmq", protocol: "amqp", library: "pika" };
 const REDIS: Shipped = Shipped { system: "redis-cluster", protocol: "redis", library: "redis" };

@@ -143,6 +143,14 @@ def adding(element):
     return lambda elements: elements if element in (elements or ()) else (*(elements or ()), element)
 
 
+def without(element):
+    def remove(elements):
+        at = elements.index(element) if element in elements else len(elements)
+        return elements[:at] + elements[at + 1 :]
+
+    return remove
+
+
 # What a store of bytes garbles a value to. Python's `int` accepts the last two.
 GARBAGE = [b"7x", b"", b"\xff\xfe", b"null", b"9" * 5000, b"1_0", b"+1"]
 
