@@ -94,6 +94,32 @@ enum ProposerPhase {
     BackingOff,
 }
 
+impl Attempt {
+    /// Checks it against those of `count` acceptors that are up and in its instance.
+    fn audit(&self, me: NodeId, acceptors: &BTreeMap<NodeId, &Acceptor>, count: usize) -> Audit {
+        match &self.phase {
+            // An acceptor casts no further vote until it gets a proposal of this ballot or a higher one.
+            ProposerPhase::Preparing(promises) => {
+                let mut bound = acceptors.iter().filter(|(_, acceptor)| acceptor.promised == self.ballot);
+                let knows_votes = bound.all(|(node, it)| promises.get(node).is_none_or(|vote| *vote == it.vote));
+                ensure(me, knows_votes, "a proposer counts each vote of a lower ballot that a promise reports")
+            }
+
+            // This is P2b (§2.2).
+            ProposerPhase::Accepting(decree, _) => {
+                let votes = acceptors.values().filter_map(|acceptor| acceptor.vote.as_ref());
+                let mut rivals = votes.filter(|vote| vote.ballot < self.ballot && vote.decree != *decree);
+
+                let supporters = |rival| acceptors.values().filter(|acceptor| acceptor.supports(rival)).count();
+                let are_lost = rivals.all(|rival| supporters(rival) < quorum(rival.ballot, count));
+                ensure(me, are_lost, "a proposal has the value that a lower ballot may have chosen")
+            }
+
+            ProposerPhase::BackingOff => Ok(()),
+        }
+    }
+}
+
 /// Returns the number of votes that choose a value in a ballot.
 fn quorum(ballot: Ballot, nodes: usize) -> usize {
     let majority = nodes / 2 + 1;
@@ -387,22 +413,14 @@ impl<const FAST: bool> Service for SingleDecree<FAST> {
         }
     }
 
-    /// Checks P2b (§2.2). It misses a quorum that needs the proposer's own earlier vote, which the step has replaced.
     fn audit_step(&self, me: NodeId, cluster: &[(NodeId, &Self)]) -> Audit {
         for (key, attempt) in &self.attempts {
-            let ProposerPhase::Accepting(decree, _) = &attempt.phase else { continue };
-
             let instance = self.acceptors[key].chosen.instance;
             let nodes = cluster.iter().filter(|(node, _)| self.roles.is_acceptor(*node));
-            let acceptors =
-                nodes.filter_map(|(_, it)| it.acceptors.get(key)).filter(|it| it.chosen.instance == instance);
+            let states = nodes.filter_map(|(node, it)| Some((*node, it.acceptors.get(key)?)));
 
-            let votes = acceptors.clone().filter_map(|acceptor| acceptor.vote.as_ref());
-            for rival in votes.filter(|vote| vote.ballot < attempt.ballot && vote.decree != *decree) {
-                let supporters = acceptors.clone().filter(|acceptor| acceptor.supports(rival)).count();
-                let is_lost = supporters < quorum(rival.ballot, self.roles.acceptors().len());
-                ensure(me, is_lost, "a proposal has the value that a lower ballot may have chosen")?;
-            }
+            let acceptors = states.filter(|(_, it)| it.chosen.instance == instance).collect();
+            attempt.audit(me, &acceptors, self.roles.acceptors().len())?;
         }
         Ok(())
     }

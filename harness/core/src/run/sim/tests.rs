@@ -117,7 +117,13 @@ fn correct_paxos_and_quorums_keep_their_rules() {
 
 #[test]
 fn the_bugs_of_paxos_and_of_quorums_break_their_rules() {
-    for (system, bug, rule) in [("paxos", "own-value", "a lower ballot"), ("quorum", "local-version", "is newer")] {
+    let rules = [
+        ("paxos", "own-value", "a lower ballot"),
+        ("fast-paxos", "ignore-votes", "a lower ballot"),
+        ("quorum", "local-version", "is newer"),
+    ];
+
+    for (system, bug, rule) in rules {
         let keys = |seed| format!("{}\nbugs = ['{system}-{bug}']", one_register(system, seed));
         let mut broken = (0..20).filter_map(|seed| first_broken_rule(&keys(seed)));
         assert!(broken.any(|it| it.contains(rule)), "{bug}, seeds 0 to 19");
