@@ -29,8 +29,7 @@ struct Episode {
 
 /// Returns the last episodes before the violation one by one, the latest first, and then all of them together.
 pub(super) fn suspects(original: &Original<'_>) -> Vec<TestSpec> {
-    let is_before = |fault: &&RecordedFault| original.moment.is_none_or(|moment| fault.start <= moment);
-    let steps: Vec<Step> = original.schedule.faults.iter().take_while(is_before).map(RecordedFault::as_drawn).collect();
+    let steps: Vec<Step> = original.early_faults().map(RecordedFault::as_drawn).collect();
 
     let mut first = 0;
     let mut all = Vec::new();

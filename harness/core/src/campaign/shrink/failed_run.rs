@@ -6,7 +6,7 @@ use std::time::Duration;
 use grudge_reports::Results;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::finding::Findings;
-use grudge_testbed::nemesis::schedule::{ReplayTrigger, TargetMode};
+use grudge_testbed::nemesis::schedule::{RecordedFault, ReplayTrigger, TargetMode};
 use grudge_testbed::nemesis::{Schedule, Trigger};
 use grudge_testbed::spec::{self, TestSpec};
 use grudge_testbed::store::RunFolder;
@@ -22,6 +22,19 @@ pub(crate) struct Original<'a> {
     pub(crate) schedule: &'a Schedule,
     /// The second at which its violation showed, if that is known.
     pub(crate) moment: Option<f64>,
+}
+
+impl Original<'_> {
+    /// Returns the faults that began before its violation showed.
+    pub(super) fn early_faults(&self) -> impl Iterator<Item = &RecordedFault> {
+        self.schedule.faults.iter().take_while(|fault| self.moment.is_none_or(|moment| fault.start <= moment))
+    }
+
+    /// Returns its test without the later steps of its script, if it has any.
+    pub(super) fn up_to_violation(&self) -> Option<TestSpec> {
+        let (early, late) = self.spec.script.split_at_checked(self.early_faults().count())?;
+        (!late.is_empty()).then(|| TestSpec { script: early.to_vec(), ..self.spec.clone() })
+    }
 }
 
 /// A failed run, from its folder.

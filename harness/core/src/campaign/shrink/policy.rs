@@ -49,19 +49,17 @@ pub(super) struct Policy {
     tolerance: u32,
     /// Set if the first run starts although it cannot end in time.
     pub(super) always_runs_once: bool,
-    /// Set if the smallest candidate then loses each fault without which any of these seeds fails. Until then it has
-    /// kept those that only make its failure more frequent, and a reader would take them for its cause.
-    pub(super) pruning: Option<Seeds>,
+    /// The seeds of the last stages. In each, the smallest candidate loses every fault without which any of them fails.
+    /// Until then it has kept those that only make its failure more frequent, and a reader would take them for its cause.
+    pub(super) pruning: &'static [Seeds],
     pub(super) confirmation: Confirmation,
 }
 
 /// What is done with the smallest candidate, which may have failed by luck.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Confirmation {
-    /// It is run with so many seeds by which it was not chosen.
-    OtherSeeds { count: u32 },
-    /// The same, as far as there is time left.
-    OtherSeedsInTime { count: u32 },
+    /// It is run with so many seeds by which it was not chosen. Unless they may overrun the time limit, that ends them.
+    OtherSeeds { count: u32, may_overrun: bool },
     /// It is run again, and so are larger candidates if it seldom fails. Time is kept back for that.
     FurtherRuns,
     /// Unless it has failed in every try, its steps are repeated more often.
@@ -77,7 +75,8 @@ impl Policy {
             (Origin::Search, true) if !abilities.is_cheap => Policy::by_few_seeds(),
             (Origin::Search, true) => Policy {
                 trusts_original: true,
-                pruning: Some(Seeds::OwnAndLowest { count: PRUNING_SEEDS }),
+                // The first stage takes one run for each candidate, and so gets through a long script in little time.
+                pruning: &[Seeds::Own { tries: 1 }, Seeds::OwnAndLowest { count: PRUNING_SEEDS }],
                 ..Policy::by_seeds(SEEDS_IN_A_SEARCH)
             },
             (Origin::Search, false) => Policy::by_comparison(),
@@ -97,8 +96,8 @@ impl Policy {
             enough: Some((count / ENOUGH_ONE_IN).max(1)),
             tolerance: 0,
             always_runs_once: false,
-            pruning: None,
-            confirmation: Confirmation::OtherSeeds { count: MEASURING_SEEDS },
+            pruning: &[],
+            confirmation: Confirmation::OtherSeeds { count: MEASURING_SEEDS, may_overrun: true },
         }
     }
 
@@ -111,7 +110,7 @@ impl Policy {
             passes: &passes::COARSE,
             drops_missed_steps: true,
             enough: Some(2),
-            confirmation: Confirmation::OtherSeedsInTime { count: FEW_SEEDS + 1 },
+            confirmation: Confirmation::OtherSeeds { count: FEW_SEEDS + 1, may_overrun: false },
             ..Policy::by_seeds(FEW_SEEDS)
         }
     }
@@ -128,7 +127,7 @@ impl Policy {
             enough: Some(1),
             tolerance: 0,
             always_runs_once: true,
-            pruning: None,
+            pruning: &[],
             confirmation: Confirmation::FurtherRuns,
         }
     }
@@ -146,17 +145,15 @@ impl Policy {
             enough: None,
             tolerance: 1,
             always_runs_once: false,
-            pruning: None,
+            pruning: &[],
             confirmation: Confirmation::MoreRounds,
         }
     }
 
-    /// Changes to the rules of the pruning. Returns false if there is none.
-    pub(super) fn begin_pruning(&mut self) -> bool {
-        let Some(seeds) = self.pruning.take() else { return false };
+    /// Changes to the rules of a stage of the pruning.
+    pub(super) fn prune_with(&mut self, seeds: Seeds) {
         self.seeds = seeds;
         self.enough = Some(1);
-        true
     }
 
     /// Returns how often a candidate must fail to replace a test that has failed so often.

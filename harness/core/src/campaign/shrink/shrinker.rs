@@ -69,7 +69,7 @@ impl Shrinker {
         original: &Original<'_>,
         on_smaller: &dyn Fn(&TestSpec),
     ) -> Result<SearchEnd, Failure> {
-        let Policy { starts, trusts_original, passes, .. } = self.policy;
+        let Policy { starts, trusts_original, passes, pruning, .. } = self.policy;
         let starts = starts(original);
 
         let mut search = ShrinkSearch::new(self, on_smaller);
@@ -81,23 +81,34 @@ impl Shrinker {
         let mut smallest = failing.map(|failing| search.shrink_by(passes, failing));
         let mut tried = search.tried;
 
-        if self.policy.begin_pruning() {
+        self.time.pruning_reserve = Duration::ZERO;
+        for seeds in pruning {
+            self.policy.prune_with(*seeds);
+
             let mut search = ShrinkSearch::new(self, on_smaller);
             search.tried = tried;
             smallest = smallest.map(|smallest| search.isolate(smallest));
             tried = search.tried;
         }
 
-        // Even the original becomes the result only by a run of its own.
         if trusts_original && self.accepted.is_empty() {
-            let trial = self.lab.run_one(original.spec.clone())?;
-            if self.goal.is_met_by(&trial) {
-                self.accept(Accepted { trial, tries: Reliability::EXACT, checked_tries: Reliability::EXACT });
-            }
+            self.accept_original(original)?;
         }
 
         let length = smallest.as_ref().or(starts.first()).map_or(SignedDuration::ZERO, |test| test.time);
         Ok(SearchEnd { tried, has_reproduced: !self.accepted.is_empty(), is_out_of_time: self.out_of_time(length) })
+    }
+
+    /// Falls back on the original test, if possible without its last steps. Even that needs a run of its own.
+    fn accept_original(&mut self, original: &Original<'_>) -> Result<(), Failure> {
+        for test in original.up_to_violation().into_iter().chain([original.spec.clone()]) {
+            let trial = self.lab.run_one(test)?;
+            if self.goal.is_met_by(&trial) {
+                self.accept(Accepted { trial, tries: Reliability::EXACT, checked_tries: Reliability::EXACT });
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Returns what the search has seen of the smallest candidate without each of its parts.
@@ -118,11 +129,9 @@ impl Shrinker {
         let Some(smallest) = self.accepted.pop() else { return Ok(None) };
 
         let small = match self.policy.confirmation {
-            Confirmation::OtherSeeds { count } => {
-                self.with_other_seeds(smallest, count, Budget::UNLIMITED, on_measuring)?
-            }
-            Confirmation::OtherSeedsInTime { count } => {
-                self.with_other_seeds(smallest, count, self.time.budget, on_measuring)?
+            Confirmation::OtherSeeds { count, may_overrun } => {
+                let budget = if may_overrun { Budget::UNLIMITED } else { self.time.budget };
+                self.with_other_seeds(smallest, count, budget, on_measuring)?
             }
             Confirmation::FurtherRuns => self.most_reliable(smallest, on_measuring),
             Confirmation::MoreRounds => self.with_enough_rounds(smallest, on_measuring)?,

@@ -12,12 +12,16 @@ use crate::lab::{Abilities, Budget};
 
 /// At most one in so many parts of the budget is kept back for further runs of the result.
 const MEASURING_PART: u32 = 2;
+/// One in so many parts of the budget is kept back for the pruning, if there is one.
+const PRUNING_PART: u32 = 3;
 
 /// Decides whether a run may still start.
 pub(super) struct TimeLimit {
     pub(super) budget: Budget,
     abilities: Abilities,
     max_reserve: Duration,
+    /// The time that is kept back until the pruning begins.
+    pub(super) pruning_reserve: Duration,
     /// Set if the next run starts although it cannot end in time.
     has_free_run: bool,
     /// The time that the smallest candidate has taken, with the start and the end of its cluster.
@@ -31,6 +35,7 @@ impl TimeLimit {
             budget: Budget::of(time),
             abilities,
             max_reserve: if has_reserve { time / MEASURING_PART } else { Duration::ZERO },
+            pruning_reserve: if policy.pruning.is_empty() { Duration::ZERO } else { time / PRUNING_PART },
             has_free_run: policy.always_runs_once,
             last_run: Duration::ZERO,
         }
@@ -50,7 +55,7 @@ impl TimeLimit {
             _ => spec::to_std(length).max(self.last_run),
         };
         let reserve = (self.last_run * RELIABLE.runs).min(self.max_reserve);
-        self.budget.fits(run + reserve)
+        self.budget.fits(run + reserve + self.pruning_reserve)
     }
 
     /// Returns the same for a run that then starts.
