@@ -61,6 +61,10 @@ BUDGETS = {"sim": 60, "real": 300, "museum": 900}
 # A simulated campaign is limited by its processor time. On a busy machine it may take so many times as long.
 SLOWDOWN = 30
 
+# A search in which another defect has the row's finding goes on for so long. It keeps later runs with that finding only
+# if their circumstances differ.
+SECONDS_WHILE_HIDDEN = 300
+
 # The interval between two looks at the runs that a search has kept.
 POLL_SECONDS = 0.5
 
@@ -207,6 +211,7 @@ class KeptRuns:
         self.grudge = grudge
         self.row = row
         self.store = store
+        self.began = time.monotonic()
         # For each run with the row's finding, whether the row's defect is its cause.
         self.hits: dict[Path, bool] = {}
 
@@ -218,7 +223,8 @@ class KeptRuns:
     def is_settled(self) -> bool:
         """Returns true after a hit, or once another defect hides the row's. Only crashes are told apart by their words."""
         hides = any(not name.startswith("processes") for run in self.hits for name in findings_of(self.row, run))
-        return hides or any(self.hits.values())
+        is_late = time.monotonic() - self.began > SECONDS_WHILE_HIDDEN
+        return (hides and is_late) or any(self.hits.values())
 
 
 def search_row(campaign: Campaign, kept: KeptRuns) -> dict[str, Any]:

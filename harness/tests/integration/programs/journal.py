@@ -11,7 +11,10 @@ BLOCK = 4096
 
 mode = Path(__file__).with_name("mode").read_text()
 path = Path(sys.argv[2], "journal")
-stored = path.read_bytes() if path.exists() else b""
+try:
+    stored = path.read_bytes()
+except OSError if mode == "ignores a failed read" else FileNotFoundError:
+    stored = b""
 
 # Only the last record may be torn.
 records = [stored[at : at + BLOCK] for at in range(0, len(stored), BLOCK)]

@@ -69,6 +69,21 @@ fn only_a_server_that_ignores_a_failed_fsync_fails_at_the_errors_of_its_calls() 
 }
 
 #[test]
+fn only_a_server_that_ignores_a_failed_read_fails_when_it_starts_on_a_bad_disk() {
+    for (mode, code) in [("ignores a failed read", 1), ("", 0)] {
+        let Some(checkout) = Checkout::with_server(JOURNAL, mode) else { return };
+        checkout.run(&format!("{} --runs 6 --until-failure --shrink 0s", SEARCH.replace("kill", "kill,disk")), code);
+    }
+}
+
+#[test]
+fn a_loss_in_an_idle_cluster_is_not_hidden_by_one_under_load() {
+    let Some(checkout) = Checkout::new("buffered") else { return };
+    let line = format!("{} --runs 2 --shrink 0s", SEARCH.replace("kill", "kill,partition"));
+    assert_has(&checkout.run(&line, 1), "also after a crash under load");
+}
+
+#[test]
 fn an_action_that_never_works_is_left_out_with_its_error() {
     let Some(checkout) = Checkout::with_server(JOURNAL, "") else { return };
     let action = "patience = '2s'\nactions.tidy.run = ['sh', '-c', 'echo no such command >&2; false']";

@@ -120,7 +120,7 @@ impl Coverage {
 
         self.runs_with_failover += u64::from(essence.leader_changes > 0);
         for warning in &essence.warnings {
-            let first = || Setback { runs: 0, example: warning.sentence.clone(), run: None };
+            let first = || Setback::like(warning.sentence.clone());
             self.warnings.entry(warning.topic.clone()).or_insert_with(first).runs += 1;
         }
         if let Some(outage) = &essence.excused_outage {
@@ -208,8 +208,12 @@ impl Coverage {
 }
 
 impl Setback {
+    fn like(example: String) -> Setback {
+        Setback { runs: 0, example, run: None }
+    }
+
     fn count(all: &mut BTreeMap<String, Setback>, reason: &str) {
         let example = || shortened(reason.lines().next().unwrap_or_default(), MAX_REASON);
-        all.entry(first_words(reason)).or_insert_with(|| Setback { runs: 0, example: example(), run: None }).runs += 1;
+        all.entry(first_words(reason)).or_insert_with(|| Setback::like(example())).runs += 1;
     }
 }

@@ -14,8 +14,8 @@ use grudge_testbed::spec::require::Require;
 use grudge_testbed::store;
 use serde::Serialize;
 
+use super::circumstances::Circumstances;
 use super::discovery::Discovery;
-use super::storage_faults::StorageFaults;
 use super::{Exploration, Progress, real_runs};
 use crate::campaign::explain::odds;
 use crate::campaign::shrink::attempts::Attempts;
@@ -52,7 +52,7 @@ pub(super) struct Sign {
     /// The folder of the first.
     pub(super) run: String,
     #[serde(skip)]
-    pub(super) storage_faults: StorageFaults,
+    pub(super) circumstances: Circumstances,
 }
 
 /// A shrunk test.
@@ -92,7 +92,7 @@ pub(super) fn of(
 ) -> Result<Vec<Defect>, Failure> {
     // The first sign of a defect gets the small test, which says more if it needs no loss of writes.
     if lab.abilities().runs_programs {
-        discoveries.sort_by_key(|discovery| discovery.storage_faults.count());
+        discoveries.sort_by_key(|discovery| discovery.circumstances.weight());
     }
 
     let mut defects: Vec<Defect> = Vec::new();
@@ -165,7 +165,7 @@ impl Sign {
             seconds: discovery.after.as_secs_f64(),
             runs: discovery.runs,
             run: store::relative(discovery.folder.path()),
-            storage_faults: discovery.storage_faults.clone(),
+            circumstances: discovery.circumstances.clone(),
         }
     }
 }

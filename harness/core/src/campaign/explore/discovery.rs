@@ -6,8 +6,8 @@ use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store::RunFolder;
 
+use super::circumstances::Circumstances;
 use super::recording::Essence;
-use super::storage_faults::StorageFaults;
 use crate::campaign::symptom::Symptom;
 use crate::run::FinishedRun;
 
@@ -18,7 +18,7 @@ pub(super) struct Discovery {
     /// All symptoms of the run.
     pub(super) all_symptoms: Vec<Symptom>,
     /// For programs, the same symptom without one of these is another discovery.
-    pub(super) storage_faults: StorageFaults,
+    pub(super) circumstances: Circumstances,
     pub(super) spec: TestSpec,
     pub(super) schedule: Schedule,
     pub(super) folder: RunFolder,
@@ -42,13 +42,12 @@ impl Discovery {
     ) -> Discovery {
         assert!(!symptoms.is_empty(), "a discovery has something new");
 
-        let storage_faults = StorageFaults::of(&essence.schedule);
-        let Essence { spec, schedule, symptoms: all_symptoms, .. } = essence;
+        let Essence { spec, schedule, symptoms: all_symptoms, circumstances, .. } = essence;
         let moment = run.results.moment();
         Discovery {
             symptoms,
             all_symptoms,
-            storage_faults,
+            circumstances,
             spec,
             schedule,
             folder: run.folder,

@@ -342,7 +342,7 @@ impl<'a> Campaign for Survey<'a> {
 
         let mut recording = Recording::of(trial)?;
         recording.spec.record_files = self.space.base().record_files;
-        if let Some(failed) = recording.failed.as_mut().filter(|_| !recording.symptoms.is_empty()) {
+        if let Some(failed) = recording.trial.as_mut().filter(|_| !recording.symptoms.is_empty()) {
             failed.preserve(self.store)?;
         }
 

@@ -1,6 +1,8 @@
 //! Draws the next test of a search: a new one, or a variation of a test of the corpus.
 
 use std::collections::BTreeMap;
+use std::iter::Cycle;
+use std::ops::Range;
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -8,7 +10,7 @@ use grudge_checkers::history::Kind;
 use grudge_testbed::cluster::Observation;
 use grudge_testbed::fault::FaultKind;
 use grudge_testbed::nemesis::episodes::cues::{Cue, Cues, Occasion};
-use grudge_testbed::nemesis::episodes::{self, Palette, Tempo, TimeScale};
+use grudge_testbed::nemesis::episodes::{self, Drill, Palette, Tempo, TimeScale};
 use grudge_testbed::nemesis::{FaultSelector, FaultSet, Step, TimeRange, Trigger};
 use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
@@ -54,6 +56,11 @@ const TESTS_BETWEEN_LATER_LEGS: u32 = 7;
 const SPARE_SCRIPT_PART: u32 = 4;
 /// No episode is added to a script of so many steps, however long its run is and however short they are.
 const MAX_STEPS: usize = 1_000;
+
+/// The drills whose outcome is a matter of luck: what a loss of power spares, who is elected, and who is hit.
+const RECURRING_DRILLS: [Drill; 3] = [Drill::IdleCrashes, Drill::Succession, Drill::HardStart];
+/// Each of them is one in so many of the tests between those of the tour.
+const DRILL_PERIOD: usize = 16;
 
 /// Tests that are variations. Most are new, since a variation only goes on from a moment that is known.
 const VARIATION: Chance = Chance::new(1, 4);
@@ -153,6 +160,8 @@ pub(super) struct Planner {
     scouts: Vec<TestSpec>,
     /// The number of tests of the tour so far.
     legs: u64,
+    /// The position of the next test in the period of the recurring drills, if the search has those.
+    drill_turns: Option<Cycle<Range<usize>>>,
     rng: ChaCha8Rng,
 }
 
@@ -183,12 +192,17 @@ impl Planner {
         let mut rng = ChaCha8Rng::seed_from_u64(space.base().seed);
         let mut prepared = Vec::new();
         let mut scouts = Vec::new();
+        let mut drill_turns = None;
         if !crashes.is_empty() {
             let scale = log.medians().scale(space.base());
-            prepared.extend(scouts::of_rare_work(&space, scale, &mut rng));
+            let rehearsals = [Drill::Maintenance, Drill::CatchUp].into_iter();
+            prepared.extend(rehearsals.filter_map(|drill| scouts::of_drill(drill, &space, scale, &mut rng)));
+            prepared.reverse();
+
             if !without.contains(&Mechanism::Settings) {
                 scouts = scouts::of_parameters(&space, &mut rng);
-                scouts.extend(scouts::of_leader(&space, scale, &mut rng));
+                scouts.extend(scouts::of_drill(Drill::LeaderOutages, &space, scale, &mut rng));
+                drill_turns = (!space.is_of_front_ends()).then(|| (0..DRILL_PERIOD).cycle());
             }
         }
 
@@ -199,6 +213,7 @@ impl Planner {
             prepared,
             scouts,
             legs: 0,
+            drill_turns,
             snapshots: SnapshotIntervals::default(),
             actions: KnownActions::default(),
             operations: BTreeMap::new(),
@@ -326,7 +341,7 @@ impl Planner {
             && self.tour.has_calls()
         {
             // It may have kept the other actions from being rehearsed.
-            self.prepared.extend(scouts::of_rare_work(&self.space, self.scale(), &mut self.rng).pop());
+            self.prepared.extend(scouts::of_drill(Drill::Maintenance, &self.space, self.scale(), &mut self.rng));
         }
     }
 
@@ -386,8 +401,15 @@ impl Planner {
         }
 
         self.since_tour = self.since_tour.saturating_add(1);
-        let spec = self.scouts.pop().or_else(|| self.follow_lead()).unwrap_or_else(|| self.fresh_or_variation());
-        Plan { spec, visits: Vec::new() }
+        let spec = self.scouts.pop().or_else(|| self.drill_if_due()).or_else(|| self.follow_lead());
+        Plan { spec: spec.unwrap_or_else(|| self.fresh_or_variation()), visits: Vec::new() }
+    }
+
+    /// Draws the next of the recurring drills, if it is their turn.
+    fn drill_if_due(&mut self) -> Option<TestSpec> {
+        let drill = *RECURRING_DRILLS.get(self.drill_turns.as_mut()?.next()?)?;
+        let spec = scouts::of_drill(drill, &self.space, self.scale(), &mut self.rng)?;
+        Some(TestSpec { seed: self.next_seed(), ..spec })
     }
 
     /// Draws a test for the most urgent points of the tour, with the settings under which their places were seen.
@@ -396,10 +418,10 @@ impl Planner {
         let record_files = self.tour.has_calls() || self.space.base().record_files;
         let mut spec = TestSpec { seed: self.next_seed(), record_files, ..settings.to_spec(&self.space) };
 
-        // In most workloads the next write hides that the last one was lost. A set shows each loss, but makes no garbage.
+        // A workload that shows each loss makes no garbage, and so no calls that remove any.
         self.legs += 1;
-        if self.tour.has_calls() && self.legs.is_multiple_of(2) && self.space.workloads.iter().any(|it| it == "set") {
-            spec = self.space.if_supported(TestSpec { workload: "set".to_owned(), ..spec.clone() }).unwrap_or(spec);
+        if self.tour.has_calls() && self.legs.is_multiple_of(2) {
+            spec = self.space.showing_each_loss(spec);
         }
 
         let length = self.length(&spec);

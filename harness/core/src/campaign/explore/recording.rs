@@ -13,6 +13,7 @@ use grudge_workloads::check::FailureClass;
 
 use super::actions::FailedAction;
 use super::behaviour::Behaviour;
+use super::circumstances::Circumstances;
 use super::occasions::{self, Sample, Sighting};
 use super::recovery::{self, Recovery};
 use super::snapshots;
@@ -43,8 +44,9 @@ pub(super) struct Recording {
     pub(super) failed_action: Option<FailedAction>,
     pub(super) halt: Option<Halt>,
     doubt: Option<String>,
+    circumstances: Circumstances,
     /// The run itself if it has symptoms or was not checked, so that it can be kept.
-    pub(super) failed: Option<Trial>,
+    pub(super) trial: Option<Trial>,
 }
 
 /// The essence of a run.
@@ -52,6 +54,8 @@ pub(super) struct Essence {
     pub(super) spec: TestSpec,
     pub(super) schedule: Schedule,
     pub(super) symptoms: Vec<Symptom>,
+    /// They are noted only if it has symptoms.
+    pub(super) circumstances: Circumstances,
     /// The reason why its operations were not checked, if they were not.
     pub(super) doubt: Option<String>,
     pub(super) warnings: Vec<Warning>,
@@ -72,7 +76,7 @@ pub(super) struct Essence {
     /// The number of things that have happened at its nodes, for each second of its main phase.
     pace: f64,
     /// The run itself if it has symptoms or was not checked, so that it can be kept.
-    pub(super) failed: Option<Trial>,
+    pub(super) trial: Option<Trial>,
 }
 
 impl Essence {
@@ -95,7 +99,13 @@ impl Recording {
 
         let history = trial.history()?;
         let symptoms = Symptom::of_trial(&trial);
+        let circumstances = match symptoms.is_empty() {
+            true => Circumstances::default(),
+            false => Circumstances::of(&schedule, &history.events, &timeline),
+        };
+
         let mut recording = Recording {
+            circumstances,
             spec: trial.spec.clone(),
             judgements: trial.judgements().to_vec(),
             leader_changes: trial.leader_changes(),
@@ -107,13 +117,13 @@ impl Recording {
             recoveries: Recovery::all(&history, &schedule, &timeline),
             halt: trial.halt(),
             failed_action: FailedAction::of(&trial, &schedule),
-            failed: None,
+            trial: None,
             schedule,
             timeline,
         };
 
         if !recording.symptoms.is_empty() || recording.doubt.is_some() {
-            recording.failed = Some(trial);
+            recording.trial = Some(trial);
         }
         Ok(recording)
     }
@@ -158,7 +168,8 @@ impl Recording {
             spec: self.spec,
             schedule: self.schedule,
             symptoms: self.symptoms,
-            failed: self.failed,
+            trial: self.trial,
+            circumstances: self.circumstances,
         }
     }
 }

@@ -4,14 +4,12 @@ use std::ops::Range;
 use std::time::Duration;
 
 use grudge_checkers::history::{Event, History, Kind, Process};
-use grudge_testbed::cluster::{Observation, ObservedRole};
 use grudge_testbed::fault::Fault;
 use grudge_testbed::nemesis::Schedule;
-use grudge_testbed::nemesis::episodes::cues::Cue;
 use grudge_testbed::nemesis::schedule::RecordedFault;
 
 use super::measurements::Measurements;
-use super::timeline::{Happening, What};
+use super::timeline::Happening;
 
 /// What has happened from the beginning of a fault in a healthy cluster until the next fault.
 pub(super) struct Recovery {
@@ -57,8 +55,7 @@ impl Recovery {
         let served = accepted.and_then(|accepted| at_victims.find(|time| *time >= accepted));
 
         let mut during = timeline.iter().take_while(|happening| began.is_none_or(|began| happening.at <= began));
-        let elected =
-            during.find(|it| matches!(it.what, What::Cue(Cue::Observed(Observation::Role(ObservedRole::Leader)))));
+        let elected = during.find(|it| it.is_election());
         let election = elected.map(|elected| elected.at - Duration::from_secs_f64(fault.start));
         Recovery { fault: fault.drawn.clone(), election, began, accepted, served }
     }
@@ -83,11 +80,11 @@ pub(super) fn successes(events: &[Event]) -> impl Iterator<Item = &Event> {
 }
 
 /// Returns the items of these times, from a list that is sorted by time.
-fn within<'a, T>(items: &'a [T], times: &Range<Duration>, time: fn(&T) -> Duration) -> &'a [T] {
+pub(super) fn within<'a, T>(items: &'a [T], times: &Range<Duration>, time: fn(&T) -> Duration) -> &'a [T] {
     let later = &items[items.partition_point(|item| time(item) < times.start)..];
     &later[..later.partition_point(|item| time(item) < times.end)]
 }
 
-fn time_of(event: &Event) -> Duration {
+pub(super) fn time_of(event: &Event) -> Duration {
     Duration::from_nanos(event.time)
 }

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use grudge_testbed::nemesis::episodes::TimeScale;
 use grudge_testbed::nemesis::episodes::cues::Cues;
+use grudge_testbed::nemesis::episodes::{Drill, TimeScale};
 use grudge_testbed::nemesis::{Step, Trigger};
 use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
@@ -27,7 +27,7 @@ pub(super) fn of_parameters(space: &SearchSpace, rng: &mut ChaCha8Rng) -> Vec<Te
     let length = space.given_time().unwrap_or(LENGTH);
     let script = vec![Step::new(Trigger::Calm(length * 3 / 4), crash, length / 20)];
     let time = SignedDuration::try_from(length).unwrap_or_default();
-    let plain = TestSpec { time, script, nodes: space.fewest_nodes(), record_files: true, ..space.plain_test() };
+    let plain = TestSpec { time, script, ..plain_test(space, space.fewest_nodes()) };
 
     let settings = space.parameters.iter().flat_map(|(name, values)| values.iter().map(move |value| (name, value)));
 
@@ -44,35 +44,31 @@ pub(super) fn of_parameters(space: &SearchSpace, rng: &mut ChaCha8Rng) -> Vec<Te
     tests
 }
 
-/// Returns the tests in which nodes stop, start, catch up and are maintained, the first one last.
-pub(super) fn of_rare_work(space: &SearchSpace, scale: TimeScale, rng: &mut ChaCha8Rng) -> Vec<TestSpec> {
-    let plain = TestSpec { nodes: space.fewest_nodes(), record_files: true, ..space.plain_test() };
-    let cues = Cues::default();
-    let palette = space.palette(&plain, scale, &cues);
+/// Returns the test of a drill in the smallest cluster that it fits, unless the search lacks its faults or its nodes.
+pub(super) fn of_drill(drill: Drill, space: &SearchSpace, scale: TimeScale, rng: &mut ChaCha8Rng) -> Option<TestSpec> {
+    let nodes = space.nodes.iter().map(|(nodes, _)| *nodes).filter(|nodes| *nodes >= drill.min_nodes()).min()?;
+    let mut test = plain_test(space, nodes);
 
-    let mut tests = Vec::new();
-    for script in palette.rehearsals(rng).into_iter().rev() {
-        let estimate = palette.length(&script);
-        tests.push(space.fitted_to_script(TestSpec { script, ..plain.clone() }, estimate));
+    let cues = Cues::default();
+    let palette = space.palette(&test, scale, &cues);
+    test.script = palette.drill(drill, rng);
+
+    let estimate = palette.length(&test.script);
+    let last_outage = test.script.last()?.hold?;
+
+    match drill {
+        // In other tests clients give up sooner, and miss what a node answers when it is back. The liveness phase must
+        // still have room for several attempts.
+        Drill::LeaderOutages if !space.is_fixed() => {
+            let patience = SignedDuration::try_from(last_outage + 2 * scale.recovery()).ok()?;
+            test.timeout = test.timeout.max(patience.min(test.recovery / ATTEMPTS_IN_RECOVERY));
+        }
+        Drill::IdleCrashes | Drill::Succession | Drill::HardStart => test = space.showing_each_loss(test),
+        _ => {}
     }
-    tests
+    Some(space.fitted_to_script(test, estimate))
 }
 
-/// Returns the test in which the leader meets each plain outage, if the search has any.
-pub(super) fn of_leader(space: &SearchSpace, scale: TimeScale, rng: &mut ChaCha8Rng) -> Option<TestSpec> {
-    let mut plain = TestSpec { nodes: space.fewest_nodes(), record_files: true, ..space.plain_test() };
-    let cues = Cues::default();
-    let palette = space.palette(&plain, scale, &cues);
-
-    let script = palette.leader_outages(rng);
-    let estimate = palette.length(&script);
-    let outage = script.last()?.hold?;
-
-    // In other tests clients give up sooner, and miss what a node answers when it is back. The liveness phase must
-    // still have room for several attempts.
-    if !space.is_fixed() {
-        let patience = SignedDuration::try_from(outage + 2 * scale.recovery()).ok()?;
-        plain.timeout = plain.timeout.max(patience.min(plain.recovery / ATTEMPTS_IN_RECOVERY));
-    }
-    Some(space.fitted_to_script(TestSpec { script, ..plain }, estimate))
+fn plain_test(space: &SearchSpace, nodes: usize) -> TestSpec {
+    TestSpec { nodes, record_files: true, ..space.plain_test() }
 }

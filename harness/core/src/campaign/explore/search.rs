@@ -18,7 +18,6 @@ use super::measure::{MeasuringRun, MissedElection, Survey};
 use super::planner::Planner;
 use super::queue::{Knowledge, Queue};
 use super::recording::{Essence, Recording};
-use super::storage_faults::StorageFaults;
 use super::{Exploration, Progress};
 use crate::campaign::symptom::Symptom;
 use crate::lab::{Budget, Campaign, Halt, HaltCause, Job, Lab, Trial};
@@ -173,16 +172,15 @@ impl<'a> Search<'a> {
         self.keep_if_new_doubt(&mut essence);
 
         let runs_programs = self.planner.space.abilities().runs_programs;
-        let storage_faults = StorageFaults::of(&essence.schedule);
         let explains = |discovery: &Discovery, symptom: &Symptom| {
             symptom.is_among(&discovery.symptoms)
-                && (!runs_programs || discovery.storage_faults.may_explain(&storage_faults))
+                && (!runs_programs || discovery.circumstances.may_explain(&essence.circumstances))
         };
 
         let is_known = |symptom: &&Symptom| self.discoveries.iter().any(|discovery| explains(discovery, symptom));
         let new: Vec<_> = essence.symptoms.iter().filter(|symptom| !is_known(symptom)).cloned().collect();
 
-        if let Some(failed) = essence.failed.take().filter(|_| !new.is_empty()) {
+        if let Some(failed) = essence.trial.take().filter(|_| !new.is_empty()) {
             let run = failed.keep(self.store)?;
             (self.settings.on_progress)(Progress::Kept { run: &store::relative(run.folder.path()) });
 
@@ -212,7 +210,7 @@ impl<'a> Search<'a> {
         let doubt = essence.doubt.as_ref().filter(|_| essence.symptoms.is_empty() && !interrupt::requested());
         let Some(setback) = doubt.and_then(|doubt| self.coverage.new_doubt(doubt)) else { return };
 
-        match essence.failed.take().map(|trial| trial.keep(self.store)).transpose() {
+        match essence.trial.take().map(|trial| trial.keep(self.store)).transpose() {
             Ok(run) => setback.run = run.map(|run| store::relative(run.folder.path())),
             Err(failure) => tracing::warn!("an inconclusive run could not be kept: {failure}"),
         }

@@ -28,6 +28,8 @@ use crate::lab::Abilities;
 
 /// Workloads that show most defects of replication, beside the system's own. They get most of the runs.
 const MAIN_WORKLOADS: [&str; 3] = ["set", "set-eventual", "reconfig"];
+/// The workload that only adds data.
+const GROWING_WORKLOAD: &str = "set";
 /// Workloads that each test another part of a server. The rest mostly use those parts in other ways.
 const BASIC_WORKLOADS: [&str; 10] =
     ["lease", "watch", "session", "multi", "lock", "log", "list-append", "container", "ttl", "persistent-watch"];
@@ -552,7 +554,13 @@ impl SearchSpace {
         (rate / slowness.clamp(1.0, MAX_SLOWDOWN)).ceil()
     }
 
-    pub(super) fn if_supported(&self, spec: TestSpec) -> Option<TestSpec> {
+    /// Gives a test a workload in which no later write hides that one was lost, if the search has such a workload.
+    pub(super) fn showing_each_loss(&self, spec: TestSpec) -> TestSpec {
+        let set = self.workloads.iter().find(|name| *name == GROWING_WORKLOAD);
+        set.and_then(|name| self.if_supported(TestSpec { workload: name.clone(), ..spec.clone() })).unwrap_or(spec)
+    }
+
+    fn if_supported(&self, spec: TestSpec) -> Option<TestSpec> {
         spec.workload_over(self.system.client_binding()).ok()?;
         Some(spec)
     }

@@ -193,10 +193,10 @@ impl SearchReport {
         ];
 
         let mut seen: Vec<String> = Vec::new();
-        for Sign { symptoms, run, storage_faults, .. } in signs {
-            // A finding is kept again only with other faults of storage, and the run with the fewest comes first.
+        for Sign { symptoms, run, circumstances, .. } in signs {
+            // A finding is kept again only under other circumstances, and the run with the fewest comes first.
             if seen.contains(&symptoms[0].to_string()) {
-                lines.push(format!("  also after {storage_faults}, perhaps for another reason: {run}"));
+                lines.push(format!("  also after {circumstances}, perhaps for another reason: {run}"));
             }
 
             let new: Vec<String> = symptoms.iter().map(ToString::to_string).filter(|it| !seen.contains(it)).collect();

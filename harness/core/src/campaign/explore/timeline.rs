@@ -28,6 +28,13 @@ pub(super) struct Happening {
     pub(super) what: What,
 }
 
+impl Happening {
+    /// Returns true if its node has become leader.
+    pub(super) fn is_election(&self) -> bool {
+        matches!(self.what, What::Cue(Cue::Observed(Observation::Role(ObservedRole::Leader))))
+    }
+}
+
 /// The kinds of [`Happening`].
 pub(super) enum What {
     Cue(Cue),

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use grudge_linux::disk::FileCall;
 use grudge_testbed::nemesis::episodes::cues::Occasion;
 use grudge_testbed::nemesis::episodes::{Accident, CrashPoint, Manner, Palette, Route, WayToCall};
 use grudge_testbed::nemesis::{Schedule, Step};
@@ -16,7 +17,7 @@ use serde::Serialize;
 
 use super::drawn_test::DrawnTest;
 use super::occasions::Sighting;
-use super::tour_point::{Place, TourFaults, TourPoint};
+use super::tour_point::{Place, Purpose, TourFaults, TourPoint};
 use crate::campaign::suite::shard::Shard;
 
 /// The most places that have points, and the most that wait for their second sighting.
@@ -37,6 +38,8 @@ pub(super) struct Tour {
     earlier: Attempts,
     seen_once: Vec<Place>,
     places: Vec<KnownPlace>,
+    /// The calls among those places, by the pattern of their files.
+    calls_on_files: BTreeMap<String, Vec<FileCall>>,
     stations: Vec<Station>,
 }
 
@@ -106,7 +109,15 @@ pub(super) struct MessageReport {
 
 impl Tour {
     pub(super) fn new(faults: TourFaults, shard: Shard, earlier: Attempts) -> Tour {
-        Tour { faults, shard, earlier, seen_once: Vec::new(), places: Vec::new(), stations: Vec::new() }
+        Tour {
+            faults,
+            shard,
+            earlier,
+            seen_once: Vec::new(),
+            places: Vec::new(),
+            calls_on_files: BTreeMap::new(),
+            stations: Vec::new(),
+        }
     }
 
     /// Notes a place of a run with these settings.
@@ -127,6 +138,10 @@ impl Tour {
 
         let points = self.faults.points_at(&seen.place, seen.occasion);
         if !points.is_empty() && self.places.len() < MAX_PLACES {
+            if let Place::Call(call, file) = &seen.place {
+                self.calls_on_files.entry(file.clone()).or_default().push(*call);
+            }
+
             self.add_stations(points, seen.place.hash() as usize);
             self.places.push(KnownPlace::new(seen, settings));
         }
@@ -175,7 +190,7 @@ impl Tour {
         let takes_all = !self.has_open_points();
         let mut due: Vec<usize> =
             (0..self.stations.len()).filter(|it| takes_all || self.stations[*it].is_open()).collect();
-        due.sort_by_key(|index| self.rank(&self.stations[*index]));
+        due.sort_by_cached_key(|index| self.rank(&self.stations[*index]));
 
         let settings_of = |index: &usize| &self.places[self.stations[*index].place].settings;
         let settings = settings_of(due.first()?);
@@ -190,11 +205,27 @@ impl Tour {
 
         // A place has two routes, and is put off once both have failed.
         let put_off = place.misses / 2;
-        let is_routine = self.faults.has_quorums && place.seen.occasion == Occasion::Calm;
 
         // Among equals, the calls that were seen last are the rarest, and so the least tested.
         let rarity = if place.seen.place.is_call() { station.place } else { 0 };
-        (station.all_attempts().saturating_add(put_off), station.point.drawbacks(is_routine), Reverse(rarity))
+        (
+            station.all_attempts().saturating_add(put_off),
+            station.point.drawbacks(self.purpose(&place.seen)),
+            Reverse(rarity),
+        )
+    }
+
+    fn purpose(&self, seen: &Sighting) -> Purpose {
+        let Place::Call(_, file) = &seen.place else { return Purpose::Other };
+        let has = |call| self.calls_on_files.get(file).is_some_and(|calls| calls.contains(&call));
+
+        if seen.occasion == Occasion::Calm {
+            if self.faults.has_quorums { Purpose::Routine } else { Purpose::Other }
+        } else if has(FileCall::Unlink) && !has(FileCall::Fsync) && !has(FileCall::Rename) {
+            Purpose::Scratch
+        } else {
+            Purpose::Other
+        }
     }
 
     /// Draws the episode of a point.
@@ -208,7 +239,8 @@ impl Tour {
                 let route = self.route(station);
 
                 // The attempts take turns in how they hit the node.
-                let lingers = station.all_attempts().is_multiple_of(2) && !matches!(route, Route::Approach(_));
+                let lingers =
+                    station.all_attempts().is_multiple_of(2) && !matches!(route, Route::Approach(_) | Route::CatchUp);
                 let manner = if lingers { Manner::Lingering } else { Manner::Sudden };
                 palette.crash_at(point, WayToCall { route, interval: interval.min(MAX_INTERVAL), manner }, rng)
             }
@@ -219,10 +251,15 @@ impl Tour {
         let KnownPlace { seen, follows_approach, misses, .. } = &self.places[station.place];
         let is_first_try = station.all_attempts() == 0 && *misses == 0;
 
+        let TourPoint::Crash(CrashPoint { accident, decides_quorum: false, .. }) = station.point else {
+            return Route::Occasion(seen.occasion);
+        };
+
+        // The crash that decides the quorum comes in a calm cluster already. But only a leader may make the call.
+        let is_routine_crash = matches!(accident, Accident::Crash(_)) && self.purpose(seen) == Purpose::Routine;
+
         match &seen.approach {
-            _ if !matches!(&station.point, TourPoint::Crash(point) if !point.decides_quorum) => {
-                Route::Occasion(seen.occasion)
-            }
+            _ if is_routine_crash && station.misses == 0 => Route::CatchUp,
             Some(approach) if *follows_approach => Route::Approach(approach),
             _ if seen.occasion == Occasion::Restart && is_first_try => Route::QuickRestart,
             _ => Route::Occasion(seen.occasion),
@@ -234,7 +271,7 @@ impl Tour {
         // An approach may have steps that were given up in its own run, too.
         let approach = match self.route(&self.stations[id.0]) {
             Route::Approach(approach) => approach.steps.len(),
-            Route::Occasion(_) | Route::QuickRestart => 0,
+            Route::Occasion(_) | Route::QuickRestart | Route::CatchUp => 0,
         };
 
         let station = &mut self.stations[id.0];
@@ -323,7 +360,6 @@ impl Station {
 
 #[cfg(test)]
 mod tests {
-    use grudge_linux::disk::FileCall;
     use grudge_testbed::fault::FaultKind;
 
     use super::*;
@@ -393,6 +429,20 @@ mod tests {
 
         let lossy: Vec<bool> = stations.iter().map(|id| tour.stations[id.0].point.is_lossy()).collect();
         assert_eq!(lossy, [false; 4]);
+    }
+
+    #[test]
+    fn a_file_that_is_only_created_and_removed_waits_for_the_others() {
+        let faults = TourFaults { crashes: vec![FaultKind::Kill], ..TourFaults::default() };
+        let mut tour = Tour::new(faults, Shard::WHOLE, Attempts::new());
+
+        for (call, file) in [(FileCall::Fsync, "log"), (FileCall::Create, "lock"), (FileCall::Unlink, "lock")] {
+            let place = Place::Call(call, file.to_owned());
+            let seen =
+                Sighting { place, occasion: Occasion::Restart, approach: None, recurs: true, interval: MAX_INTERVAL };
+            tour.learn(seen, &DrawnTest::of(&example_test()));
+        }
+        assert_eq!(visit(&mut tour, true), "kill when a node is about to fsync `log`");
     }
 
     #[test]

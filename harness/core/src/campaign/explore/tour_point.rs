@@ -65,10 +65,12 @@ impl TourFaults {
             }
         }
 
-        let fits = |form: &&ErrorForm| is_common(call) && (**form == ErrorForm::Brief || occasion == Occasion::Calm);
-        for &form in self.errors.iter().filter(fits) {
+        for &form in self.errors.iter().filter(|form| **form == ErrorForm::Brief || occasion == Occasion::Calm) {
             let event = FileEvent { moment: Moment::Before, call, file: file.clone() };
-            points.push(TourPoint::Crash(CrashPoint { event, accident: Accident::Error(form), decides_quorum: false }));
+            let point = CrashPoint { event, accident: Accident::Error(form), decides_quorum: false };
+            if point.is_at_common_call() {
+                points.push(TourPoint::Crash(point));
+            }
         }
         points
     }
@@ -89,47 +91,60 @@ impl Place {
     }
 }
 
+/// The part that a call plays in the life of a node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// A node makes it all the time, and so takes part in a quorum by it.
+    Routine,
+    /// Its file is removed again, and is never synced or renamed. A lock file is an example.
+    Scratch,
+    Other,
+}
+
 /// The reasons to try a point later than others, the weightiest first.
 #[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Drawbacks {
-    /// A crash that decides the quorum shows nearly all that one alone does, but takes long. That pays only at the calls
-    /// by which a node takes part in the quorum.
-    has_second_best_quorum: bool,
-    /// The moment before a call is much like that after the last one. Data is most at risk before it is written or
-    /// synced, and a folder after a name has changed.
-    has_second_best_moment: bool,
+    /// The round in which it has its turn, from 0.
+    round: u8,
     is_lossy: bool,
     is_common: bool,
-    /// A rename mostly commits a change that has taken several calls.
     is_no_rename: bool,
 }
 
 impl TourPoint {
-    /// Returns a key by which the most promising point comes first. `is_routine` is set if a calm cluster comes to it.
-    pub(super) fn drawbacks(&self, is_routine: bool) -> Drawbacks {
-        let TourPoint::Crash(CrashPoint { event, decides_quorum, accident }) = self else {
+    /// Returns a key by which the most promising point comes first.
+    pub(super) fn drawbacks(&self, purpose: Purpose) -> Drawbacks {
+        let TourPoint::Crash(point) = self else {
             return Drawbacks { is_common: true, is_no_rename: true, ..Drawbacks::default() };
         };
 
-        let best_moment = if is_common(event.call) { Moment::Before } else { Moment::After };
-        Drawbacks {
-            has_second_best_quorum: *decides_quorum != is_routine && matches!(accident, Accident::Crash(_)),
-            has_second_best_moment: event.moment != best_moment,
-            is_lossy: self.is_lossy(),
-            is_common: is_common(event.call),
-            is_no_rename: event.call != FileCall::Rename,
-        }
+        // A rename mostly commits a change that has taken several calls, so both its moments matter. Otherwise the moment
+        // before a call is much like that after the last one: data is most at risk before it is written or synced, and a
+        // folder after a name has changed.
+        let is_rename = point.event.call == FileCall::Rename;
+        let is_common = point.is_at_common_call();
+        let has_best_moment = is_rename || point.event.moment == if is_common { Moment::Before } else { Moment::After };
+
+        // A crash that decides the quorum takes long. That pays at routine calls, and may pay at a rename.
+        let for_quorum = match (purpose, point.decides_quorum) {
+            _ if matches!(point.accident, Accident::Error(_)) => 0,
+            (Purpose::Routine, decides) => u8::from(!decides),
+            (_, false) => 0,
+            (_, true) if is_rename => 1,
+            (_, true) => 3,
+        };
+        let for_moment = if has_best_moment { 0 } else { 2 };
+        let for_file = if purpose == Purpose::Scratch { 2 } else { 0 };
+
+        let is_lossy = self.is_lossy();
+        let round = for_quorum + for_moment + for_file + u8::from(is_lossy);
+        Drawbacks { round, is_lossy, is_common, is_no_rename: !is_rename }
     }
 
     /// Returns true if it may take writes away. A system that does not survive that would hide its other defects.
     pub(super) fn is_lossy(&self) -> bool {
         matches!(self, TourPoint::Crash(point) if point.accident.kind().loses_writes())
     }
-}
-
-/// Returns true for the calls between which a crash at a random time mostly comes, unlike those that replace a file.
-fn is_common(call: FileCall) -> bool {
-    matches!(call, FileCall::Write | FileCall::Fsync)
 }
 
 impl fmt::Display for TourPoint {

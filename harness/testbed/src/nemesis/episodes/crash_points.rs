@@ -12,15 +12,16 @@ use grudge_linux::disk::{FileCall, FileEvent};
 use rand::seq::{IndexedRandom, SliceRandom};
 
 use super::cues::Occasion;
-use super::rehearsals::SHORT_DOWNTIME;
-use super::sketch::{Sketch, Wait, named};
-use super::{Approach, rounded};
+use super::sketch::{SHORT_DOWNTIME, Sketch, Wait, named};
+use super::{Approach, log_uniform, rounded};
 use crate::cluster::FileStop;
 use crate::fault::{DiskDefect, DiskFault, Fault, FaultKind, Targets};
 use crate::nemesis::Trigger;
 
 /// The longest time for which a call is held before its crash. A busy machine delays a thread for as long.
 const MAX_STALL: Duration = Duration::from_millis(300);
+/// The most writes or fsyncs that a node may make before it is crashed in its catch-up. The first belong to its start.
+const MAX_CALLS_IN_CATCH_UP: u64 = 16;
 
 /// A crash at a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +31,13 @@ pub struct CrashPoint {
     /// Set if the node is the only one in both the quorum before the crash and that after it. That needs an odd number
     /// of nodes, and at least three.
     pub decides_quorum: bool,
+}
+
+impl CrashPoint {
+    /// Returns true at the calls between which a crash at a random time mostly comes, unlike those that replace a file.
+    pub fn is_at_common_call(&self) -> bool {
+        matches!(self.event.call, FileCall::Write | FileCall::Fsync)
+    }
 }
 
 /// What happens at the call of a crash point.
@@ -78,6 +86,8 @@ pub enum Route<'a> {
     Occasion(Occasion),
     /// A restart right after the last episode. That costs little, since few operations are served in between.
     QuickRestart,
+    /// The node catches up with the others. It then makes its routine calls from other code, and in another order.
+    CatchUp,
     /// Those that have led to it in an earlier run. They leave no choice of the node, nor of the quorum.
     Approach(&'a Approach),
 }
@@ -126,11 +136,16 @@ pub(super) fn draw(sketch: &mut Sketch<'_>, point: &CrashPoint, mut way: WayToCa
 /// Adds the faults that lead to a call, if it needs any. Returns the wait for that call.
 fn lead_to_call(sketch: &mut Sketch<'_>, point: &CrashPoint, way: WayToCall<'_>, node: &str) -> Wait {
     // A frequent call passes a few times, so that the cluster has done some work in its present state.
+    let calls_in_election = sketch.palette.scale.election.div_duration_f64(way.interval) as u64;
     let passed = match way.route {
-        Route::Occasion(Occasion::Calm) => sketch.palette.scale.election.div_duration_f64(way.interval) as u64,
+        Route::Occasion(Occasion::Calm) => calls_in_election,
+        Route::CatchUp if point.is_at_common_call() && calls_in_election > 0 => {
+            log_uniform(sketch.rng, 1, calls_in_election.min(MAX_CALLS_IN_CATCH_UP))
+        }
         _ => 0,
     };
-    let only_node = (way.manner == Manner::Lingering).then(|| node.to_owned());
+    let is_chosen = way.manner == Manner::Lingering || matches!(way.route, Route::CatchUp);
+    let only_node = is_chosen.then(|| node.to_owned());
     let call = Trigger::File(FileStop { event: point.event.clone(), node: only_node, nth: 1 + passed });
 
     let occasion = match way.route {
@@ -138,6 +153,10 @@ fn lead_to_call(sketch: &mut Sketch<'_>, point: &CrashPoint, way: WayToCall<'_>,
         Route::Approach(approach) => {
             sketch.steps.clone_from(&approach.steps);
             return sketch.wait_for(call, rounded(approach.wait));
+        }
+        Route::CatchUp => {
+            sketch.leave_behind(node, mildest_crash(sketch));
+            return sketch.wait_for(call, 2 * (way.interval + sketch.recovery()));
         }
         Route::QuickRestart => {
             let crash = sketch.fault_on(mildest_crash(sketch), &named(node));
@@ -190,7 +209,7 @@ fn fail(sketch: &mut Sketch<'_>, kind: FileCall, call: Wait, form: ErrorForm) {
 fn crash(sketch: &mut Sketch<'_>, kind: FaultKind, call: Wait, way: WayToCall<'_>, node: &str) {
     let downtime = match way.route {
         Route::Occasion(_) => sketch.palette.scale.election / 2,
-        Route::QuickRestart | Route::Approach(_) => SHORT_DOWNTIME,
+        Route::QuickRestart | Route::CatchUp | Route::Approach(_) => SHORT_DOWNTIME,
     };
 
     if way.manner == Manner::Sudden {

@@ -7,11 +7,10 @@
 mod approach;
 mod crash_points;
 pub mod cues;
+mod drills;
 mod forms;
-mod leader_outages;
 mod message_faults;
 mod patterns;
-mod rehearsals;
 mod relay;
 mod sketch;
 mod unmeasured;
@@ -27,9 +26,14 @@ use crate::fault::{BackendKind, FaultKind};
 pub use approach::{Approach, episode_at};
 pub use crash_points::{Accident, CrashPoint, ErrorForm, Manner, Route, WayToCall};
 use cues::{Cue, Cues, Occasion};
+pub use drills::Drill;
 pub use message_faults::MessagePoint;
 use sketch::Sketch;
 pub(crate) use unmeasured::{Outline, UnmeasuredEpisodes};
+
+/// A cluster that has served no client for so long is idle. Systems that sync their files by the clock mostly do so
+/// every second.
+pub const IDLE_AFTER: Duration = Duration::from_secs(2);
 
 /// The times by which a system lives. Faults are drawn in these units.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,20 +122,10 @@ impl Palette<'_> {
         sketch.into_steps()
     }
 
-    /// Draws the scripts that make nodes do their rare work undisturbed.
-    pub fn rehearsals(self, rng: &mut ChaCha8Rng) -> Vec<Vec<Step>> {
-        let scripts = rehearsals::ALL.map(|draw| {
-            let mut sketch = Sketch::new(Palette { scale: self.scale.rounded(), ..self }, rng);
-            draw(&mut sketch);
-            sketch.into_steps()
-        });
-        scripts.into_iter().filter(|script| !script.is_empty()).collect()
-    }
-
-    /// Draws the script in which the leader meets each plain outage. It is empty if the palette has none.
-    pub fn leader_outages(self, rng: &mut ChaCha8Rng) -> Vec<Step> {
+    /// Draws the script of a drill. It is empty if the palette lacks the faults or the nodes for it.
+    pub fn drill(self, drill: Drill, rng: &mut ChaCha8Rng) -> Vec<Step> {
         let mut sketch = Sketch::new(Palette { scale: self.scale.rounded(), ..self }, rng);
-        leader_outages::draw(&mut sketch);
+        drill.draw(&mut sketch);
         sketch.into_steps()
     }
 

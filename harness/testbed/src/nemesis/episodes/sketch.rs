@@ -26,6 +26,9 @@ const OUTAGES: [(FaultKind, Weight); 7] = [
     (FaultKind::Disk, Weight { fast: 1, slow: 2 }),
 ];
 
+/// The time for which a node stays down if only its start matters.
+pub(super) const SHORT_DOWNTIME: Duration = Duration::from_millis(100);
+
 /// The trigger of a step, with its time limit.
 pub(super) struct Wait {
     when: Trigger,
@@ -208,6 +211,16 @@ impl<'a> Sketch<'a> {
         self.steps[index].anyway = true;
     }
 
+    /// Keeps a node down while all others restart. They can then bring it up to date only from their files.
+    pub(super) fn leave_behind(&mut self, node: &str, crash: FaultKind) {
+        let recovery = self.recovery();
+        let absence = self.fault_on(crash, &named(node));
+        self.push(Trigger::Calm(recovery).into(), absence, 2 * recovery);
+
+        let restart = self.fault_on(crash, &Targets::All);
+        self.push(Trigger::Previous(recovery * 3 / 2).into(), restart, SHORT_DOWNTIME);
+    }
+
     /// Draws the name of a node.
     pub(super) fn node(&mut self) -> String {
         format!("n{}", self.rng.random_range(1..=self.palette.nodes))
@@ -276,6 +289,12 @@ impl<'a> Sketch<'a> {
     /// Returns the faults of the palette that an operator performs on purpose.
     pub(super) fn procedures(&self) -> Vec<&'a FaultSelector> {
         self.palette.faults.iter().filter(|selector| is_procedure(selector.kind())).collect()
+    }
+
+    /// Draws a fault for each action of the palette.
+    pub(super) fn actions(&mut self) -> Vec<Fault> {
+        let actions = self.palette.faults.iter().filter(|selector| selector.kind() == FaultKind::Action);
+        actions.map(|action| self.fault_of(action)).collect()
     }
 
     /// Draws any fault of the palette, in any of its forms.

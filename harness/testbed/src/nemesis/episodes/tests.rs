@@ -104,7 +104,7 @@ fn a_call_fails_at_the_end_of_the_faults_that_have_once_led_to_it() {
     let palette = palette(&faults, 3, BackendKind::Processes, &cues);
     let mut rng = ChaCha8Rng::seed_from_u64(1);
 
-    let earlier = palette.rehearsals(&mut rng).pop().expect("a node can fall behind")[..2].to_vec();
+    let earlier = palette.drill(Drill::CatchUp, &mut rng)[..2].to_vec();
     let cue = Cue::File(FileCall::Fsync, "snapshot".to_owned());
     let approach = Approach { steps: earlier.clone(), in_force: Vec::new(), cue, nth: 1, wait: SCALE.election };
 
@@ -175,20 +175,33 @@ fn each_order_of_magnitude_is_drawn_about_as_often() {
     assert!(counts.iter().all(|count| (900..1_100).contains(count)), "{counts:?}");
 }
 
-fn leader_outages(kinds: &[FaultKind], nodes: usize) -> Vec<FaultKind> {
+fn kinds_in(drill: Drill, kinds: &[FaultKind], nodes: usize) -> Vec<FaultKind> {
     let faults: Vec<_> = kinds.iter().copied().map(FaultSelector::Any).collect();
     let cues = Cues::default();
     let palette = palette(&faults, nodes, BackendKind::Processes, &cues);
-    palette.leader_outages(&mut ChaCha8Rng::seed_from_u64(1)).iter().map(|step| step.fault.kind()).collect()
+    palette.drill(drill, &mut ChaCha8Rng::seed_from_u64(1)).iter().map(|step| step.fault.kind()).collect()
 }
 
 #[test]
 fn the_leader_meets_only_the_outages_of_the_palette() {
-    let kinds = leader_outages(&[FaultKind::Kill, FaultKind::Pause, FaultKind::Clock], 3);
+    let kinds = kinds_in(Drill::LeaderOutages, &[FaultKind::Kill, FaultKind::Pause, FaultKind::Clock], 3);
     assert_eq!(kinds, [FaultKind::Kill, FaultKind::Pause, FaultKind::Pause]);
 }
 
 #[test]
 fn a_single_node_gets_no_outages_of_a_leader() {
-    assert_eq!(leader_outages(&[FaultKind::Kill, FaultKind::Pause], 1), []);
+    assert_eq!(kinds_in(Drill::LeaderOutages, &[FaultKind::Kill, FaultKind::Pause], 1), []);
+}
+
+#[test]
+fn an_idle_cluster_gets_the_hardest_crash_of_the_palette() {
+    assert_eq!(kinds_in(Drill::IdleCrashes, &FaultKind::CRASHES, 1), [FaultKind::Partition, FaultKind::Power]);
+    assert_eq!(kinds_in(Drill::IdleCrashes, &[FaultKind::Kill], 1), [FaultKind::Partition, FaultKind::Kill]);
+    assert_eq!(kinds_in(Drill::IdleCrashes, &[FaultKind::Pause], 1), []);
+}
+
+#[test]
+fn a_succession_needs_a_majority_without_two_nodes() {
+    assert_eq!(kinds_in(Drill::Succession, &[FaultKind::Kill], 5), [FaultKind::Kill; 3]);
+    assert_eq!(kinds_in(Drill::Succession, &[FaultKind::Kill], 4), []);
 }

@@ -1,11 +1,10 @@
-//! A script in which the leader meets each plain outage once. There are few of them, but a search of slow programs may
-//! end before it has drawn them all.
+//! A script in which the leader meets each plain outage once.
 
 use std::time::Duration;
 
-use super::sketch::Sketch;
 use crate::fault::{FaultKind, Targets};
 use crate::nemesis::Trigger;
+use crate::nemesis::episodes::sketch::Sketch;
 
 /// The ways in which a leader loses touch with its quorum, although its process lives on.
 const OUTAGES: [(FaultKind, Targets); 4] = [
@@ -18,10 +17,9 @@ const OUTAGES: [(FaultKind, Targets); 4] = [
 /// A node that is down for so long is back before the others miss it.
 const UNNOTICED_DOWNTIME: Duration = Duration::from_millis(10);
 
-/// Adds no step if the palette has none of these outages.
 pub(super) fn draw(sketch: &mut Sketch<'_>) {
     let outages: Vec<_> = OUTAGES.into_iter().filter(|(kind, _)| sketch.has(*kind)).collect();
-    if outages.is_empty() || sketch.palette.nodes < 2 || !sketch.palette.roles.leader {
+    if outages.is_empty() || !sketch.palette.roles.leader {
         return;
     }
 

@@ -1,0 +1,53 @@
+//! Drills: scripts of plain situations that every cluster meets sooner or later. There are few of them, but a search of
+//! slow programs may end before it has drawn them by chance.
+
+mod hard_start;
+mod idle_crashes;
+mod leader_outages;
+mod rehearsals;
+mod succession;
+
+use super::sketch::Sketch;
+
+/// A kind of script.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Drill {
+    /// A node restarts, and an operator performs each action.
+    Maintenance,
+    /// A node catches up with others that have restarted.
+    CatchUp,
+    /// The leader meets each plain outage.
+    LeaderOutages,
+    /// All nodes crash when their clients have been away for a while.
+    IdleCrashes,
+    /// A node catches up with a leader that has had to catch up itself.
+    Succession,
+    /// A node starts while its disk fails.
+    HardStart,
+}
+
+impl Drill {
+    /// Returns the size of the smallest cluster in which it makes sense.
+    pub fn min_nodes(self) -> usize {
+        match self {
+            Drill::Maintenance | Drill::IdleCrashes | Drill::HardStart => 1,
+            Drill::LeaderOutages => 2,
+            Drill::CatchUp => 3,
+            // A majority goes on while two nodes are away.
+            Drill::Succession => 5,
+        }
+    }
+
+    /// Adds no step if the palette lacks its faults or its nodes.
+    pub(super) fn draw(self, sketch: &mut Sketch<'_>) {
+        match self {
+            _ if sketch.palette.nodes < self.min_nodes() => {}
+            Drill::Maintenance => rehearsals::maintenance(sketch),
+            Drill::CatchUp => rehearsals::catch_up(sketch),
+            Drill::LeaderOutages => leader_outages::draw(sketch),
+            Drill::IdleCrashes => idle_crashes::draw(sketch),
+            Drill::Succession => succession::draw(sketch),
+            Drill::HardStart => hard_start::draw(sketch),
+        }
+    }
+}
