@@ -1,6 +1,6 @@
 //! Holds a call of a node on one of its files, so that a fault can hit exactly there.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::{Condvar, Mutex, MutexGuard};
@@ -95,24 +95,43 @@ impl Watch {
     }
 }
 
+/// The most new names of renamed files that are remembered. Random names would have no end.
+const MAX_NEW_NAMES: usize = 1_000;
+
 /// The calls of a disk since they were last taken. None are counted until they are first asked for.
 #[derive(Debug, Default)]
-pub(super) struct CallCounts(Option<BTreeMap<(FileCall, String), u64>>);
+pub(super) struct CallCounts {
+    counts: Option<BTreeMap<(FileCall, String), u64>>,
+    /// The patterns of the names that renames have given.
+    new_names: BTreeSet<String>,
+}
 
 impl CallCounts {
     pub(super) fn is_counting(&self) -> bool {
-        self.0.is_some()
+        self.counts.is_some()
     }
 
     pub(super) fn count(&mut self, call: FileCall, files: &[PathBuf]) {
-        if let (Some(counts), Some(file)) = (&mut self.0, files.first()) {
-            *counts.entry((call, FilePattern::text_for(file))).or_default() += 1;
+        let (Some(counts), Some(file)) = (&mut self.counts, files.first()) else { return };
+        let mut name = FilePattern::text_for(file);
+
+        // A trigger fires at either name of a rename. If a file is renamed twice, only its last name means the second.
+        if let (FileCall::Rename, [_, to]) = (call, files) {
+            let new_name = FilePattern::text_for(to);
+            if self.new_names.contains(&name) {
+                name.clone_from(&new_name);
+            }
+            if self.new_names.len() < MAX_NEW_NAMES {
+                self.new_names.insert(new_name);
+            }
         }
+
+        *counts.entry((call, name)).or_default() += 1;
     }
 
     /// Takes the counts, and counts from now on.
     pub(super) fn take(&mut self) -> Vec<CallCount> {
-        let counts = self.0.replace(BTreeMap::new()).unwrap_or_default();
+        let counts = self.counts.replace(BTreeMap::new()).unwrap_or_default();
         counts.into_iter().map(|((call, file), count)| CallCount { call, file, count }).collect()
     }
 }
@@ -219,5 +238,21 @@ impl Gate {
         let outcome = state.held.take().and_then(|held| held.outcome);
         self.opened.notify_all();
         outcome.unwrap_or(Ok(()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_renames_of_a_file_are_counted_under_names_that_tell_them_apart() {
+        let mut counts = CallCounts::default();
+        counts.take();
+
+        for names in [["data/part", "data/whole"], ["data/whole", "data/db"]] {
+            counts.count(FileCall::Rename, &names.map(PathBuf::from));
+        }
+        assert_eq!(Vec::from_iter(counts.take().into_iter().map(|it| it.file)), ["data/db", "data/part"]);
     }
 }
