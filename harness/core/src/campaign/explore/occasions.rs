@@ -40,6 +40,13 @@ pub(super) struct Sighting {
     pub(super) interval: Duration,
 }
 
+impl Sighting {
+    /// Returns true if it has taken more than a plain crash to get to its place.
+    pub(super) fn needs_approach(&self) -> bool {
+        self.approach.as_ref().is_some_and(|approach| !approach.is_plain_crash())
+    }
+}
+
 /// All happenings at one place.
 struct Tally<'a> {
     first: &'a Happening,

@@ -14,7 +14,7 @@ use grudge_testbed::nemesis::episodes::{self, Drill, Palette, Tempo, TimeScale};
 use grudge_testbed::nemesis::{FaultSelector, FaultSet, Step, TimeRange, Trigger};
 use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
@@ -89,6 +89,8 @@ const FAST_WITH_ONLY_WORKLOAD: Chance = Chance::new(2, 6);
 const CHEAP_MAIN_WORKLOAD: Chance = Chance::new(50, 100);
 /// The same for costly runs, of which a search has only a few dozen.
 const COSTLY_MAIN_WORKLOAD: Chance = Chance::new(65, 100);
+/// The same beside crash points and drills, which take most of those runs and mostly have a main workload themselves.
+const MAIN_WORKLOAD_BESIDE_CRASH_POINTS: Chance = Chance::new(25, 100);
 
 /// Those of the other runs that draw from the whole API. Few requests of a server are sent by any other workload.
 const API_WORKLOAD: Chance = Chance::new(2, 5);
@@ -128,6 +130,18 @@ fn detects_failures(spec: &TestSpec) -> bool {
     spec.workload_info().is_some_and(|info| info.detection_time(spec.nodes).is_some())
 }
 
+/// Returns the workloads that a search with few runs must not leave to chance, the first one last.
+fn first_workloads(space: &SearchSpace, rng: &mut ChaCha8Rng) -> Vec<String> {
+    if space.abilities().is_cheap || space.is_of_front_ends() || space.workloads.len() == 1 {
+        return Vec::new();
+    }
+
+    let mut workloads = space.basic_workloads();
+    workloads.shuffle(rng);
+    workloads.extend(space.api_workload().map(|info| info.name.to_owned()));
+    workloads
+}
+
 /// A test, with the points of the tour that it is meant for.
 pub(super) struct Plan {
     pub(super) spec: TestSpec,
@@ -158,6 +172,8 @@ pub(super) struct Planner {
     /// The tests of parameters and of the leader, the first one last. They take turns with the tour, since a slow system
     /// would spend its budget on them.
     scouts: Vec<TestSpec>,
+    /// The workloads that each get a test before the others are drawn, the first one last.
+    untried_workloads: Vec<String>,
     /// The number of tests of the tour so far.
     legs: u64,
     /// The position of the next test in the period of the recurring drills, if the search has those.
@@ -210,6 +226,7 @@ impl Planner {
         prepared.extend(failures.map(|test| test.to_spec(&space)));
 
         Planner {
+            untried_workloads: first_workloads(&space, &mut rng),
             prepared,
             scouts,
             legs: 0,
@@ -609,9 +626,16 @@ impl Planner {
 
     /// Returns one of the main workloads, that of the whole API, one of the basic ones, or the next of all in turn.
     fn next_workload(&mut self) -> String {
-        let main = if self.space.abilities().is_cheap { CHEAP_MAIN_WORKLOAD } else { COSTLY_MAIN_WORKLOAD };
+        let main = match self.space.abilities().is_cheap {
+            true => CHEAP_MAIN_WORKLOAD,
+            false if self.tour.has_calls() && self.tour.has_open_points() => MAIN_WORKLOAD_BESIDE_CRASH_POINTS,
+            false => COSTLY_MAIN_WORKLOAD,
+        };
+
         let favourites = if !self.space.is_of_front_ends() && main.draw(&mut self.rng) {
             self.space.main_workloads()
+        } else if let Some(untried) = self.untried_workloads.pop() {
+            vec![untried]
         } else if let Some(api) = self.space.api_workload().filter(|_| API_WORKLOAD.draw(&mut self.rng)) {
             vec![api.name.to_owned()]
         } else if !self.space.is_of_front_ends() && self.rng.random() {

@@ -223,6 +223,8 @@ impl Tour {
             if self.faults.has_quorums { Purpose::Routine } else { Purpose::Other }
         } else if has(FileCall::Unlink) && !has(FileCall::Fsync) && !has(FileCall::Rename) {
             Purpose::Scratch
+        } else if seen.needs_approach() {
+            Purpose::Rare
         } else {
             Purpose::Other
         }
@@ -342,7 +344,7 @@ impl Tour {
 
 impl KnownPlace {
     fn new(seen: Sighting, settings: &DrawnTest) -> KnownPlace {
-        let follows_approach = seen.approach.as_ref().is_some_and(|approach| !approach.is_plain_crash());
+        let follows_approach = seen.needs_approach();
         KnownPlace { seen, settings: settings.clone(), misses: 0, follows_approach }
     }
 }

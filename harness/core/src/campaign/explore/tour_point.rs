@@ -98,6 +98,8 @@ pub(super) enum Purpose {
     Routine,
     /// Its file is removed again, and is never synced or renamed. A lock file is an example.
     Scratch,
+    /// Only particular faults are known to lead to it, and these leave no choice of the quorum.
+    Rare,
     Other,
 }
 
@@ -130,7 +132,7 @@ impl TourPoint {
             _ if matches!(point.accident, Accident::Error(_)) => 0,
             (Purpose::Routine, decides) => u8::from(!decides),
             (_, false) => 0,
-            (_, true) if is_rename => 1,
+            (Purpose::Other, true) if is_rename => 1,
             (_, true) => 3,
         };
         let for_moment = if has_best_moment { 0 } else { 2 };
