@@ -40,6 +40,8 @@ pub struct Record {
     pub divergence: Option<Divergence>,
     /// The first call that has failed here, and that any Linux would have made.
     pub refusal: Option<Refusal>,
+    /// The first thread that has lost seconds because it was taken for one that polls.
+    pub slowdown: Option<Place>,
 }
 
 /// A call that the world has refused in the hope that its program can do without it.
@@ -94,6 +96,7 @@ pub(crate) struct Recorder {
     expected: Option<BufReader<File>>,
     pub divergence: Option<Divergence>,
     refusal: Option<Refusal>,
+    slowdown: Option<Place>,
     trace: Option<(Range<Duration>, BufWriter<File>)>,
     /// The first error of a file.
     error: Option<io::Error>,
@@ -111,6 +114,7 @@ impl Recorder {
             expected: settings.expected.take().map(BufReader::new),
             divergence: None,
             refusal: None,
+            slowdown: None,
             trace: settings.trace.take().map(|trace| (trace.times, BufWriter::new(trace.file))),
             error: None,
         }
@@ -163,6 +167,7 @@ impl Recorder {
             inputs: std::mem::take(&mut self.inputs),
             divergence: self.divergence.clone(),
             refusal: self.refusal.clone(),
+            slowdown: self.slowdown.clone(),
         })
     }
 }
@@ -207,6 +212,13 @@ impl World {
             self.recorder.refusal = Some(Refusal { what, place: self.place(call.thread) });
         }
         error.into()
+    }
+
+    /// Records that a thread has been far slower than on Linux.
+    pub(crate) fn note_slowdown(&mut self, id: ThreadId) {
+        if self.recorder.slowdown.is_none() {
+            self.recorder.slowdown = Some(self.place(id));
+        }
     }
 
     /// Lists a call that has ended or begins to wait, if its time is among those of the trace.

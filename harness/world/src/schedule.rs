@@ -26,6 +26,8 @@ const CALL_TIME: Duration = Duration::from_micros(1);
 /// that never waits would otherwise need ten real seconds for each simulated one.
 const BUSY_CALLS: u32 = 20_000;
 const BUSY_CALL_TIME: Duration = Duration::from_micros(50);
+/// After so many calls that has cost a thread two seconds. It may have had real work, such as a long log to replay.
+const SLOWED_CALLS: u32 = BUSY_CALLS + 40_000;
 
 /// The calls in a row that may find nothing to do before the thread is put to sleep. Its sleep grows with each further
 /// one by the first of these times, up to the second.
@@ -308,6 +310,9 @@ impl World {
             ..BUSY_CALLS => CALL_TIME,
             _ => BUSY_CALL_TIME,
         };
+        if !is_harness && thread.busy_calls == SLOWED_CALLS {
+            self.note_slowdown(id);
+        }
         self.spend(id, time);
 
         if !is_harness {

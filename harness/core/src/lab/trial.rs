@@ -69,8 +69,8 @@ pub(crate) struct Halt {
 pub(crate) enum HaltCause {
     /// Its campaign has lost its [patience](super::Study::patience).
     GivenUp,
-    /// A node has given up after its world had refused a call. That may be a defect of either.
-    RefusedCall,
+    /// A node has given up after its world had refused a call, or slowed it down. That may be a defect of either.
+    Handicap,
     /// A program has done something that its world cannot simulate.
     Limit,
 }
@@ -180,7 +180,7 @@ impl Trial {
 
         let cause = match &stored.run.results.environment.world {
             Some(world) if world.is_given_up => HaltCause::GivenUp,
-            Some(world) if world.refusal.is_some() => HaltCause::RefusedCall,
+            Some(world) if world.refusal.is_some() || world.slowdown.is_some() => HaltCause::Handicap,
             _ => HaltCause::Limit,
         };
         Some(Halt { cause, reason: reason.to_owned() })

@@ -141,6 +141,19 @@ fn a_search_in_which_such_a_server_gives_up_does_not_pass() {
 }
 
 #[test]
+fn a_server_that_is_slowed_down_in_a_long_recovery_is_not_accused() {
+    let Some(checkout) = Checkout::new("synced") else { return };
+    let replay = "import os\nif os.path.exists('data/log'):\n    log = os.open('data/log', os.O_RDONLY)\n    \
+                  for _ in range(1_000_000): os.fstat(log)\n";
+    checkout.write("server.py", &format!("{replay}{}", checkout.read("server.py")));
+    checkout.write("mine.toml", &format!("{SYSTEM}patience = '3s'"));
+
+    let line =
+        "sim mine.toml --faults kill --fault-gap 1s --fault-hold 1s --time 3s --recovery 2s --concurrency 2 --seed 1";
+    assert_has(&checkout.run(line, 2), "the simulation has slowed down thread");
+}
+
+#[test]
 fn a_name_that_the_disk_keeps_for_a_loss_of_power_is_no_link() {
     let Some(checkout) = Checkout::new("synced") else { return };
     let check = "import os\nfile = os.open('data/old', os.O_CREAT)\nos.unlink('data/old')\n\

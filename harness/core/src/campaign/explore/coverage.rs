@@ -127,7 +127,7 @@ impl Coverage {
             Setback::count(&mut self.not_recovered, outage);
         }
 
-        self.has_excused_run |= essence.halt.as_ref().is_some_and(|halt| halt.cause == HaltCause::RefusedCall);
+        self.has_excused_run |= essence.halt.as_ref().is_some_and(|halt| halt.cause == HaltCause::Handicap);
 
         // Faults count only in a run that could have shown their effect.
         if let Some(doubt) = &essence.doubt {

@@ -71,7 +71,7 @@ impl SearchReport {
         } else if lacks_named_fault {
             Some("a fault that --faults names cannot be injected here, and was left out")
         } else if self.coverage.has_excused_run {
-            Some("a node has given up after the simulation had refused one of its calls; search with --real")
+            Some("a node has given up after the simulation had refused a call or slowed it down; search with --real")
         } else if self.lacks_failover() {
             Some("no node replaced a leader that was cut off, so failover was not tested in all runs")
         } else if drawn == 0 {

@@ -149,7 +149,7 @@ impl<'a> Search<'a> {
             self.stop_preempting_after(spec);
         }
 
-        let may_hide_defect = halt.cause == HaltCause::RefusedCall;
+        let may_hide_defect = halt.cause == HaltCause::Handicap;
         let is_frequent = self.halts >= MAX_HALTS && self.halts * MAX_HALTS > self.coverage.drawn_runs();
         if (is_frequent || may_hide_defect) && self.settings.has_fallback && self.discoveries.is_empty() {
             self.obstacle = Some(halt.reason.clone());

@@ -14,9 +14,9 @@
 //! The caller needs no sandbox, so any number of runs can be made from the threads of one process.
 
 mod environment;
+mod handicaps;
 mod inputs;
 pub(crate) mod order;
-mod refusal;
 #[cfg(all(feature = "programs", target_arch = "x86_64"))]
 pub(crate) mod supervisor;
 
@@ -238,7 +238,10 @@ fn results_of(spec: &TestSpec, folder: &RunFolder, started: Timestamp, report: R
     };
 
     if let Some(refusal) = &report.record.refusal {
-        results = refusal::qualify(results, refusal);
+        results = handicaps::after_refusal(results, refusal);
+    }
+    if let Some(slowdown) = &report.record.slowdown {
+        results = handicaps::after_slowdown(results, slowdown);
     }
 
     // The guest's clock and paths mean nothing outside.

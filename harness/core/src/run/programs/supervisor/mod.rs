@@ -185,6 +185,10 @@ fn summary(record: &Record) -> WorldRecord {
         processors: record.processors,
         traps_cpuid: record.traps_cpuid,
         refusal: record.refusal.as_ref().map(ToString::to_string),
+        slowdown: record
+            .slowdown
+            .as_ref()
+            .map(|place| format!("the simulation has slowed down {place}, as it never waited")),
         ..WorldRecord::default()
     }
 }
