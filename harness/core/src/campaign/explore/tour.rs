@@ -208,11 +208,8 @@ impl Tour {
 
         // Among equals, the calls that were seen last are the rarest, and so the least tested.
         let rarity = if place.seen.place.is_call() { station.place } else { 0 };
-        (
-            station.all_attempts().saturating_add(put_off),
-            station.point.drawbacks(self.purpose(&place.seen)),
-            Reverse(rarity),
-        )
+        let drawbacks = station.point.drawbacks(self.purpose(&place.seen));
+        (station.all_attempts().saturating_add(put_off), drawbacks, Reverse(rarity))
     }
 
     fn purpose(&self, seen: &Sighting) -> Purpose {
@@ -257,7 +254,7 @@ impl Tour {
             return Route::Occasion(seen.occasion);
         };
 
-        // The crash that decides the quorum comes in a calm cluster already. But only a leader may make the call.
+        // The crash that decides the quorum covers a calm cluster. If this one misses, only a leader may make the call.
         let is_routine_crash = matches!(accident, Accident::Crash(_)) && self.purpose(seen) == Purpose::Routine;
 
         match &seen.approach {

@@ -101,12 +101,15 @@ impl Shrinker {
 
     /// Falls back on the original test, if possible without its last steps. Even that needs a run of its own.
     fn accept_original(&mut self, original: &Original<'_>) -> Result<(), Failure> {
-        for test in original.up_to_violation().into_iter().chain([original.spec.clone()]) {
-            let trial = self.lab.run_one(test)?;
-            if self.goal.is_met_by(&trial) {
-                self.accept(Accepted { trial, tries: Reliability::EXACT, checked_tries: Reliability::EXACT });
-                break;
-            }
+        // The shorter one may be refused, since a fault of it may last until one of the steps that it lacks.
+        let shorter = original.up_to_violation().and_then(|test| self.lab.run_one(test).ok());
+        let trial = match shorter.filter(|trial| self.goal.is_met_by(trial)) {
+            Some(trial) => trial,
+            None => self.lab.run_one(original.spec.clone())?,
+        };
+
+        if self.goal.is_met_by(&trial) {
+            self.accept(Accepted { trial, tries: Reliability::EXACT, checked_tries: Reliability::EXACT });
         }
         Ok(())
     }
