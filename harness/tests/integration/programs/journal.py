@@ -13,7 +13,9 @@ mode = Path(__file__).with_name("mode").read_text()
 path = Path(sys.argv[2], "journal")
 try:
     stored = path.read_bytes()
-except OSError if mode == "ignores a failed read" else FileNotFoundError:
+except OSError as error:
+    if mode != "ignores a failed read" and not isinstance(error, FileNotFoundError):
+        raise
     stored = b""
 
 # Only the last record may be torn.
