@@ -35,6 +35,7 @@ use crate::generator::{Build, Generator, Next, SharedReads, Worker};
 use crate::integrity::Freshness;
 use crate::keys::{KeyPool, OpenKey};
 use crate::operation::Invocation;
+use crate::second_reads::SecondReads;
 use crate::workload::{Behaviour, Options, RETRY_PAUSE, Setup, WorkloadInfo};
 
 pub(crate) const SETS: WorkloadInfo = WorkloadInfo {
@@ -137,6 +138,7 @@ pub(crate) fn phases(spec: CollectionSpec, options: &Options) -> (AppendOnlyGene
         pool,
         put: LIVENESS_VALUES,
         reads: options.shared_reads(),
+        second_reads: SecondReads::new(options.nodes().min(options.workers), options.settling_time() / 4),
         max_reads: spec.max_final_reads * options.workers_per_node(),
         open: BTreeMap::new(),
         local_after: options.settling_time(),
@@ -193,6 +195,7 @@ pub(crate) struct CollectionRecovery {
     pool: KeyPool,
     put: u64,
     reads: SharedReads<usize>,
+    second_reads: SecondReads,
     /// The most collections that are read at one node.
     max_reads: usize,
     open: BTreeMap<Worker, PendingOperations>,
@@ -225,10 +228,11 @@ impl Generator<Invocation> for CollectionRecovery {
             return Next::Op(Invocation::new(self.spec.put).on(key.to_string()).with(self.put));
         }
 
-        match self.reads.next(now, worker, || self.pool.keys_by_urgency(self.max_reads)) {
-            Some(key) => Next::Op(Invocation::new(self.spec.reads[0]).on(key.to_string())),
-            None => Next::Done,
-        }
+        let key = match self.reads.next(now, worker, || self.pool.keys_by_urgency(self.max_reads)) {
+            Some(key) => Next::Op(*key),
+            None => self.second_reads.next(now, worker),
+        };
+        key.map(|key| Invocation::new(self.spec.reads[0]).on(key.to_string()))
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
@@ -238,7 +242,9 @@ impl Generator<Invocation> for CollectionRecovery {
         match (event.kind, event.f == READ_LOCAL) {
             (Kind::Ok, false) if event.f == self.spec.put => pending.put = None,
             (Kind::Ok, false) => {
-                self.reads.finish(now, worker);
+                if let Some(key) = self.reads.finish(now, worker).filter(|_| self.spec.put == SET.put) {
+                    self.second_reads.record(worker, key, event.value.as_array().map_or(0, Vec::len));
+                }
             }
             (Kind::Fail | Kind::Info, true) => pending.local_reads.clear(),
             (Kind::Fail | Kind::Info, false) if now >= pending.local_from && self.spec.reads.contains(&READ_LOCAL) => {
@@ -348,15 +354,18 @@ mod tests {
         let mut history = simulate(&mut main.limit(1500), workers, |now, _, invocation| memory.answer(now, invocation));
         let rest = simulate(&mut liveness, workers, |now, _, invocation| memory.answer(now, invocation));
 
-        // Processes of the first part are not taken up again.
+        append(&mut history, rest);
+        history
+    }
+
+    /// Processes of the first part are not taken up again.
+    fn append(history: &mut History, rest: History) {
         for mut event in rest.events {
             if let grudge_checkers::history::Process::Client(process) = &mut event.process {
                 *process += 1_000_000;
             }
             history.events.push(event);
         }
-
-        history
     }
 
     fn verdicts(checks: fn() -> Vec<Check>, history: &History) -> Vec<Verdict> {
@@ -392,6 +401,24 @@ mod tests {
                 assert!(witness.events.len() <= 8, "{bug:?}, seed {seed}: {witness}");
             }
         }
+    }
+
+    #[test]
+    fn an_unacknowledged_element_that_only_one_node_has_is_found() {
+        let options = Options { workers: 2, nodes: Some(2), keys: Some(1), ..Options::default() };
+        let (main, mut liveness) = phases(SET, &options);
+        let latency = Duration::from_millis(1);
+
+        let mut history = simulate(&mut main.limit(5), 1, |_, _, _| (latency, Outcome::info("timeout")));
+        let rest = simulate(&mut liveness, 2, |_, worker, invocation| match (invocation.f, worker) {
+            ("add", _) => (latency, Outcome::ok(invocation.value.clone(), None)),
+            (_, Worker(0)) => (latency, Outcome::ok(json!([]), None)),
+            _ => (5 * latency, Outcome::ok(json!([1]), None)),
+        });
+        append(&mut history, rest);
+
+        let verdict = verdicts(check_sets, &history).remove(0);
+        assert!(verdict.reason().is_some_and(|reason| reason.starts_with("lost: 1 ")), "{verdict}");
     }
 
     #[test]

@@ -36,6 +36,7 @@ pub mod registry;
 #[cfg(test)]
 #[path = "../tests/schema/mod.rs"]
 mod schema;
+mod second_reads;
 mod session;
 mod set_eventual;
 mod sweep;

@@ -68,6 +68,18 @@ pub enum Next<T> {
     Done,
 }
 
+impl<T> Next<T> {
+    /// Converts the operation, if there is one.
+    pub(crate) fn map<U>(self, convert: impl FnOnce(T) -> U) -> Next<U> {
+        match self {
+            Next::Op(operation) => Next::Op(convert(operation)),
+            Next::At(time) => Next::At(time),
+            Next::Wait => Next::Wait,
+            Next::Done => Next::Done,
+        }
+    }
+}
+
 /// A source of work.
 pub trait Generator<T>: Send {
     /// Tells a free worker what to do.
