@@ -26,14 +26,15 @@ const CALL_TIME: Duration = Duration::from_micros(1);
 /// that never waits would otherwise need ten real seconds for each simulated one.
 const BUSY_CALLS: u32 = 20_000;
 const BUSY_CALL_TIME: Duration = Duration::from_micros(50);
-/// After so many calls that has cost a thread two seconds. It may have had real work, such as a long log to replay.
-const SLOWED_CALLS: u32 = BUSY_CALLS + 40_000;
 
 /// The calls in a row that may find nothing to do before the thread is put to sleep. Its sleep grows with each further
 /// one by the first of these times, up to the second.
 const IDLE_CALLS: u32 = 16;
 const IDLE_STEP: Duration = Duration::from_micros(10);
 const MAX_IDLE_SLEEP: Duration = Duration::from_millis(1);
+
+/// A thread that loses so much time in these two ways may have had real work, such as a long log to replay.
+const NOTABLE_SLOWDOWN: Duration = Duration::from_secs(2);
 
 /// The threads that can run.
 pub(crate) struct Scheduler {
@@ -236,7 +237,9 @@ impl World {
 
         let idle_calls = thread.idle_calls;
         if let Some(beyond) = idle_calls.checked_sub(IDLE_CALLS) {
-            self.suspend(id, Some(self.now + (IDLE_STEP * (beyond + 1)).min(MAX_IDLE_SLEEP)));
+            let sleep = (IDLE_STEP * (beyond + 1)).min(MAX_IDLE_SLEEP);
+            self.count_lost_time(id, sleep);
+            self.suspend(id, Some(self.now + sleep));
         } else if call.number == Sysno::sched_yield {
             self.make_ready(id);
         }
@@ -250,7 +253,10 @@ impl World {
         if !std::mem::replace(&mut self.state(call).has_waited, true) {
             self.trace_call(call, Outcome::Wait(wait));
         }
-        self.thread_mut(call.thread).busy_calls = 0;
+
+        let thread = self.thread_mut(call.thread);
+        thread.busy_calls = 0;
+        thread.lost_time = Duration::ZERO;
         self.suspend(call.thread, until);
     }
 
@@ -310,8 +316,8 @@ impl World {
             ..BUSY_CALLS => CALL_TIME,
             _ => BUSY_CALL_TIME,
         };
-        if !is_harness && thread.busy_calls == SLOWED_CALLS {
-            self.note_slowdown(id);
+        if time == BUSY_CALL_TIME {
+            self.count_lost_time(id, time);
         }
         self.spend(id, time);
 
@@ -319,6 +325,15 @@ impl World {
             self.record_call(id);
         }
         Ok(())
+    }
+
+    fn count_lost_time(&mut self, id: ThreadId, time: Duration) {
+        let thread = self.thread_mut(id);
+        thread.lost_time += time;
+
+        if thread.lost_time >= NOTABLE_SLOWDOWN && !self.is_harness(self.machine_of(id)) {
+            self.note_slowdown(id);
+        }
     }
 
     /// Lets time pass in which a thread uses the processor.

@@ -142,9 +142,21 @@ fn a_search_in_which_such_a_server_gives_up_does_not_pass() {
 
 #[test]
 fn a_server_that_is_slowed_down_in_a_long_recovery_is_not_accused() {
+    assert_slow_recovery_is_excused("os.fstat(log)");
+}
+
+#[test]
+fn a_server_that_yields_after_each_record_of_a_long_recovery_is_not_accused() {
+    assert_slow_recovery_is_excused("os.sched_yield()");
+}
+
+/// Kills a server that makes a call a million times when it restarts.
+fn assert_slow_recovery_is_excused(call: &str) {
     let Some(checkout) = Checkout::new("synced") else { return };
-    let replay = "import os\nif os.path.exists('data/log'):\n    log = os.open('data/log', os.O_RDONLY)\n    \
-                  for _ in range(1_000_000): os.fstat(log)\n";
+    let replay = format!(
+        "import os\nif os.path.exists('data/log'):\n    log = os.open('data/log', os.O_RDONLY)\n    \
+                  for _ in range(1_000_000): {call}\n"
+    );
     checkout.write("server.py", &format!("{replay}{}", checkout.read("server.py")));
     checkout.write("mine.toml", &format!("{SYSTEM}patience = '3s'"));
 

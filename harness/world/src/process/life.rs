@@ -87,6 +87,7 @@ impl World {
             is_to_be_stopped: false,
             busy_calls: 0,
             idle_calls: 0,
+            lost_time: Duration::ZERO,
             cpu_time: Duration::ZERO,
         };
 

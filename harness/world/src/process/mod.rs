@@ -110,6 +110,8 @@ pub(crate) struct Thread {
     /// Its calls since it has last waited, and the last of them in a row that have found nothing to do.
     pub busy_calls: u32,
     pub idle_calls: u32,
+    /// The time by which it has been slowed down since it has last waited.
+    pub lost_time: Duration,
     pub cpu_time: Duration,
 }
 

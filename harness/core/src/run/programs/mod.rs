@@ -227,7 +227,12 @@ fn world_file(folder: &RunFolder, name: &str) -> PathBuf {
 
 /// Completes the results that the guest has written. A world that has halted gets a summary of its operations
 /// so far, and no verdict.
-fn results_of(spec: &TestSpec, folder: &RunFolder, started: Timestamp, report: Report) -> Result<Results, Failure> {
+fn results_of(spec: &TestSpec, folder: &RunFolder, started: Timestamp, mut report: Report) -> Result<Results, Failure> {
+    // A slowdown explains only a late recovery, which a world that has halted does not check.
+    if report.halt.is_some() {
+        report.record.slowdown = None;
+    }
+
     let mut results = match report.halt {
         None => Results::read(folder)?,
         Some(halt) => {
