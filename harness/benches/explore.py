@@ -168,7 +168,10 @@ def is_expected(row: str, run: Path) -> bool:
     """Returns true if a run has a finding of a row, with the row's evidence in a log."""
     described = description_of(row)
     logs = [log.read_text(errors="replace") for log in run.glob("nodes/*/log")]
-    required = (described[key] for key in ("evidence", "precondition") if key in described)
+    required = [described[key] for key in ("evidence", "precondition") if key in described]
+
+    # A script knows which of ZooKeeper's servers it leaves behind, but a search may choose any.
+    required = [re.sub(r"(?<=peer sid: )\d+", "", text) for text in required]
     has_evidence = all(any(re.search(text, log) for log in logs) for text in required)
     return bool(findings_of(row, run)) and has_evidence
 
