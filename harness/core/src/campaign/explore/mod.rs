@@ -41,6 +41,7 @@ mod summary;
 mod timeline;
 mod tour;
 mod tour_point;
+mod workload_choice;
 
 use std::collections::BTreeSet;
 use std::fs;

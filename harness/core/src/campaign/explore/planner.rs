@@ -1,8 +1,6 @@
 //! Draws the next test of a search: a new one, or a variation of a test of the corpus.
 
 use std::collections::BTreeMap;
-use std::iter::Cycle;
-use std::ops::Range;
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -14,7 +12,6 @@ use grudge_testbed::nemesis::episodes::{self, Drill, Palette, Tempo, TimeScale};
 use grudge_testbed::nemesis::{FaultSelector, FaultSet, Step, TimeRange, Trigger};
 use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
-use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
@@ -29,11 +26,12 @@ use super::measurements::MeasurementLog;
 use super::occasions::Sample;
 use super::recording::Essence;
 use super::recovery::Recovery;
-use super::scouts;
+use super::scouts::{self, Scouts};
 use super::snapshots::SnapshotIntervals;
 use super::space::{LeftOut, SearchSpace};
 use super::tour::{Tour, Visit};
 use super::tour_point::TourFaults;
+use super::workload_choice::WorkloadChoice;
 use crate::campaign::suite::shard::Shard;
 use crate::lab::Abilities;
 
@@ -57,11 +55,6 @@ const SPARE_SCRIPT_PART: u32 = 4;
 /// No episode is added to a script of so many steps, however long its run is and however short they are.
 const MAX_STEPS: usize = 1_000;
 
-/// The drills whose outcome is a matter of luck: what a loss of power spares, who is elected, and who is hit.
-const RECURRING_DRILLS: [Drill; 3] = [Drill::IdleCrashes, Drill::Succession, Drill::HardStart];
-/// Each of them is one in so many of the tests between those of the tour.
-const DRILL_PERIOD: usize = 16;
-
 /// Tests that are variations. Most are new, since a variation only goes on from a moment that is known.
 const VARIATION: Chance = Chance::new(1, 4);
 /// Tests that follow a lead, as long as there is one to a rare site.
@@ -84,16 +77,6 @@ const FAST_WITH_MAIN_WORKLOAD: Chance = Chance::new(5, 6);
 const FAST_WITH_OTHER_WORKLOAD: Chance = Chance::new(1, 6);
 /// The same for the only workload of a search, which has to serve both purposes.
 const FAST_WITH_ONLY_WORKLOAD: Chance = Chance::new(2, 6);
-
-/// Cheap runs that have a main workload. There are enough runs for the rest to go round all others.
-const CHEAP_MAIN_WORKLOAD: Chance = Chance::new(50, 100);
-/// The same for costly runs, of which a search has only a few dozen.
-const COSTLY_MAIN_WORKLOAD: Chance = Chance::new(65, 100);
-/// The same beside crash points and drills, which take most of those runs and mostly have a main workload themselves.
-const MAIN_WORKLOAD_BESIDE_CRASH_POINTS: Chance = Chance::new(25, 100);
-
-/// Those of the other runs that draw from the whole API. Few requests of a server are sent by any other workload.
-const API_WORKLOAD: Chance = Chance::new(2, 5);
 
 /// A part of the search that can be switched off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
@@ -130,18 +113,6 @@ fn detects_failures(spec: &TestSpec) -> bool {
     spec.workload_info().is_some_and(|info| info.detection_time(spec.nodes).is_some())
 }
 
-/// Returns the workloads that a search with few runs must not leave to chance, the first one last.
-fn first_workloads(space: &SearchSpace, rng: &mut ChaCha8Rng) -> Vec<String> {
-    if space.abilities().is_cheap || space.is_of_front_ends() || space.workloads.len() == 1 {
-        return Vec::new();
-    }
-
-    let mut workloads = space.basic_workloads();
-    workloads.shuffle(rng);
-    workloads.extend(space.api_workload().map(|info| info.name.to_owned()));
-    workloads
-}
-
 /// A test, with the points of the tour that it is meant for.
 pub(super) struct Plan {
     pub(super) spec: TestSpec,
@@ -164,20 +135,14 @@ pub(super) struct Planner {
     pub(super) tour: Tour,
     /// The number of tests since the last one of the tour.
     since_tour: u32,
-    shard: Shard,
     /// The limit for the length of a run.
     longest: Duration,
     /// The tests that come before all others, the first one last: those that failed in earlier searches, and rehearsals.
     prepared: Vec<TestSpec>,
-    /// The tests of parameters and of the leader, the first one last. They take turns with the tour, since a slow system
-    /// would spend its budget on them.
-    scouts: Vec<TestSpec>,
-    /// The workloads that each get a test before the others are drawn, the first one last.
-    untried_workloads: Vec<String>,
+    scouts: Scouts,
+    workloads: WorkloadChoice,
     /// The number of tests of the tour so far.
     legs: u64,
-    /// The position of the next test in the period of the recurring drills, if the search has those.
-    drill_turns: Option<Cycle<Range<usize>>>,
     rng: ChaCha8Rng,
 }
 
@@ -207,8 +172,7 @@ impl Planner {
 
         let mut rng = ChaCha8Rng::seed_from_u64(space.base().seed);
         let mut prepared = Vec::new();
-        let mut scouts = Vec::new();
-        let mut drill_turns = None;
+        let mut scouts = Scouts::default();
         if !crashes.is_empty() {
             let scale = log.medians().scale(space.base());
             let rehearsals = [Drill::Maintenance, Drill::CatchUp].into_iter();
@@ -216,9 +180,7 @@ impl Planner {
             prepared.reverse();
 
             if !without.contains(&Mechanism::Settings) {
-                scouts = scouts::of_parameters(&space, &mut rng);
-                scouts.extend(scouts::of_drill(Drill::LeaderOutages, &space, scale, &mut rng));
-                drill_turns = (!space.is_of_front_ends()).then(|| (0..DRILL_PERIOD).cycle());
+                scouts = Scouts::new(&space, scale, &mut rng);
             }
         }
 
@@ -226,11 +188,10 @@ impl Planner {
         prepared.extend(failures.map(|test| test.to_spec(&space)));
 
         Planner {
-            untried_workloads: first_workloads(&space, &mut rng),
+            workloads: WorkloadChoice::new(&space, shard, corpus.turns, &mut rng),
             prepared,
             scouts,
             legs: 0,
-            drill_turns,
             snapshots: SnapshotIntervals::default(),
             actions: KnownActions::default(),
             operations: BTreeMap::new(),
@@ -238,7 +199,6 @@ impl Planner {
             functions: Functions::default(),
             tour: Tour::new(TourFaults { crashes, errors, has_quorums, effects }, shard, corpus.tour.clone()),
             since_tour: TESTS_BETWEEN_LATER_LEGS,
-            shard,
             longest: space.given_time().unwrap_or(longest),
             rng,
             without: without.to_vec(),
@@ -376,8 +336,9 @@ impl Planner {
         }
     }
 
-    /// Adds the measurements and the account of the tour to the corpus, for the next search.
+    /// Adds the measurements, and how far the workloads and the tour have got, to the corpus, for the next search.
     pub(super) fn update_corpus(&mut self) {
+        self.corpus.turns = self.workloads.turns();
         self.corpus.tour.extend(self.tour.attempts());
         if !self.space.abilities().is_cheap {
             self.corpus.keep_measurements(&self.space, self.log.medians());
@@ -410,7 +371,11 @@ impl Planner {
             true => 1 + u32::from(self.space.is_of_front_ends()),
             false => TESTS_BETWEEN_LATER_LEGS,
         };
+
+        // The calls that another setting brings about are worth more than the lesser points at those that are known.
+        let yields = self.scouts.has_parameters_left() && !self.tour.has_urgent_points();
         if self.since_tour >= pause
+            && !yields
             && let Some(plan) = self.leg_of_tour()
         {
             self.since_tour = 0;
@@ -418,15 +383,8 @@ impl Planner {
         }
 
         self.since_tour = self.since_tour.saturating_add(1);
-        let spec = self.scouts.pop().or_else(|| self.drill_if_due()).or_else(|| self.follow_lead());
+        let spec = self.scouts.next(&self.space, self.scale(), &mut self.rng).or_else(|| self.follow_lead());
         Plan { spec: spec.unwrap_or_else(|| self.fresh_or_variation()), visits: Vec::new() }
-    }
-
-    /// Draws the next of the recurring drills, if it is their turn.
-    fn drill_if_due(&mut self) -> Option<TestSpec> {
-        let drill = *RECURRING_DRILLS.get(self.drill_turns.as_mut()?.next()?)?;
-        let spec = scouts::of_drill(drill, &self.space, self.scale(), &mut self.rng)?;
-        Some(TestSpec { seed: self.next_seed(), ..spec })
     }
 
     /// Draws a test for the most urgent points of the tour, with the settings under which their places were seen.
@@ -535,7 +493,8 @@ impl Planner {
 
         let mut spec = self.space.plain_test();
         if !is_plain {
-            let workload = self.next_workload();
+            let has_crash_points = self.tour.has_calls() && self.tour.has_open_points();
+            let workload = self.workloads.next(&self.space, has_crash_points, &mut self.rng);
             spec = self.space.draw_settings(workload, self.scale(), &mut self.rng);
         }
         spec.seed = self.next_seed();
@@ -622,35 +581,6 @@ impl Planner {
             FAST_WITH_OTHER_WORKLOAD
         };
         if fast.draw(&mut self.rng) { Tempo::Fast } else { Tempo::Slow }
-    }
-
-    /// Returns one of the main workloads, that of the whole API, one of the basic ones, or the next of all in turn.
-    fn next_workload(&mut self) -> String {
-        let main = match self.space.abilities().is_cheap {
-            true => CHEAP_MAIN_WORKLOAD,
-            false if self.tour.has_calls() && self.tour.has_open_points() => MAIN_WORKLOAD_BESIDE_CRASH_POINTS,
-            false => COSTLY_MAIN_WORKLOAD,
-        };
-
-        let favourites = if !self.space.is_of_front_ends() && main.draw(&mut self.rng) {
-            self.space.main_workloads()
-        } else if let Some(untried) = self.untried_workloads.pop() {
-            vec![untried]
-        } else if let Some(api) = self.space.api_workload().filter(|_| API_WORKLOAD.draw(&mut self.rng)) {
-            vec![api.name.to_owned()]
-        } else if !self.space.is_of_front_ends() && self.rng.random() {
-            self.space.basic_workloads()
-        } else {
-            Vec::new()
-        };
-        if let Some(workload) = favourites.choose(&mut self.rng) {
-            return workload.clone();
-        }
-
-        // The turns go on where the last search has stopped.
-        let turn = self.shard.item_of_round(self.corpus.turns);
-        self.corpus.turns += 1;
-        self.space.workloads[turn % self.space.workloads.len()].clone()
     }
 
     pub(super) fn next_seed(&mut self) -> u64 {

@@ -3,13 +3,16 @@
 //!
 //! Such a search may end before chance has combined a parameter's value with enough undisturbed work.
 
+use std::iter::Cycle;
+use std::ops::Range;
 use std::time::Duration;
 
 use grudge_testbed::nemesis::episodes::cues::Cues;
-use grudge_testbed::nemesis::episodes::{Drill, TimeScale};
+use grudge_testbed::nemesis::episodes::{Drill, DrillAim, TimeScale};
 use grudge_testbed::nemesis::{Step, Trigger};
 use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
+use rand::RngExt;
 use rand::seq::IteratorRandom;
 use rand_chacha::ChaCha8Rng;
 
@@ -20,8 +23,47 @@ const MAX_SCOUTS: usize = 6;
 const LENGTH: Duration = Duration::from_secs(12);
 const ATTEMPTS_IN_RECOVERY: i32 = 3;
 
+/// The drills whose outcome is a matter of luck: what a loss of power spares, who is elected, and who is hit.
+const RECURRING_DRILLS: [Drill; 4] = [Drill::IdleCrashes, Drill::Succession, Drill::HardStart, Drill::Interruptions];
+/// Each of them is one in so many of the tests between those of the tour.
+const DRILL_PERIOD: usize = 16;
+
+/// The tests that take turns with the tour, since a slow system would otherwise spend its budget on them.
+#[derive(Default)]
+pub(super) struct Scouts {
+    of_parameters: Vec<TestSpec>,
+    of_leader: Option<TestSpec>,
+    /// The position of the next test in the period of the recurring drills, if the search has those.
+    drill_turns: Option<Cycle<Range<usize>>>,
+}
+
+impl Scouts {
+    pub(super) fn new(space: &SearchSpace, scale: TimeScale, rng: &mut ChaCha8Rng) -> Scouts {
+        Scouts {
+            of_parameters: of_parameters(space, rng),
+            of_leader: of_drill(Drill::LeaderOutages, space, scale, rng),
+            drill_turns: (!space.is_of_front_ends()).then(|| (0..DRILL_PERIOD).cycle()),
+        }
+    }
+
+    pub(super) fn has_parameters_left(&self) -> bool {
+        !self.of_parameters.is_empty()
+    }
+
+    /// Returns the next test, if one is due.
+    pub(super) fn next(&mut self, space: &SearchSpace, scale: TimeScale, rng: &mut ChaCha8Rng) -> Option<TestSpec> {
+        if let Some(test) = self.of_parameters.pop().or_else(|| self.of_leader.take()) {
+            return Some(test);
+        }
+
+        let drill = *RECURRING_DRILLS.get(self.drill_turns.as_mut()?.next()?)?;
+        let test = of_drill(drill, space, scale, rng)?;
+        Some(TestSpec { seed: u64::from(rng.random::<u32>()), ..test })
+    }
+}
+
 /// Returns a plain test for each value of a parameter. Most of it is calm, and then one node is restarted.
-pub(super) fn of_parameters(space: &SearchSpace, rng: &mut ChaCha8Rng) -> Vec<TestSpec> {
+fn of_parameters(space: &SearchSpace, rng: &mut ChaCha8Rng) -> Vec<TestSpec> {
     let Some(crash) = space.crash() else { return Vec::new() };
 
     let length = space.given_time().unwrap_or(LENGTH);
@@ -56,15 +98,15 @@ pub(super) fn of_drill(drill: Drill, space: &SearchSpace, scale: TimeScale, rng:
     let estimate = palette.length(&test.script);
     let last_outage = test.script.last()?.hold?;
 
-    match drill {
+    match drill.aim() {
         // In other tests clients give up sooner, and miss what a node answers when it is back. The liveness phase must
         // still have room for several attempts.
-        Drill::LeaderOutages if !space.is_fixed() => {
+        DrillAim::LateAnswers if !space.is_fixed() => {
             let patience = SignedDuration::try_from(last_outage + 2 * scale.recovery()).ok()?;
             test.timeout = test.timeout.max(patience.min(test.recovery / ATTEMPTS_IN_RECOVERY));
         }
-        Drill::IdleCrashes | Drill::Succession | Drill::HardStart => test = space.showing_each_loss(test),
-        _ => {}
+        DrillAim::Losses => test = space.showing_each_loss(test),
+        DrillAim::LateAnswers | DrillAim::RareWork => {}
     }
     Some(space.fitted_to_script(test, estimate))
 }

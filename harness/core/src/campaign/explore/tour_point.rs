@@ -98,6 +98,8 @@ pub(super) enum Purpose {
     Routine,
     /// Its file is removed again, and is never synced or renamed. A lock file is an example.
     Scratch,
+    /// It prepares a file that is renamed later. A crash just before that rename mostly has the same effect.
+    Draft,
     /// Only particular faults are known to lead to it, and these leave no choice of the quorum.
     Rare,
     Other,
@@ -111,6 +113,12 @@ pub(super) struct Drawbacks {
     is_lossy: bool,
     is_common: bool,
     is_no_rename: bool,
+}
+
+impl Drawbacks {
+    pub(super) fn is_of_first_round(&self) -> bool {
+        self.round == 0
+    }
 }
 
 impl TourPoint {
@@ -127,18 +135,22 @@ impl TourPoint {
         let is_common = point.is_at_common_call();
         let has_best_moment = is_rename || point.event.moment == if is_common { Moment::Before } else { Moment::After };
 
-        // A crash that decides the quorum takes long. That pays at routine calls, and may pay at a rename.
+        // A crash that decides the quorum takes long. That pays at routine calls, and may pay at a rename. A loss of power
+        // is just as telling at a node that catches up, since that has the most to save.
+        let is_lossy = self.is_lossy();
         let for_quorum = match (purpose, point.decides_quorum) {
             _ if matches!(point.accident, Accident::Error(_)) => 0,
-            (Purpose::Routine, decides) => u8::from(!decides),
+            (Purpose::Routine, decides) => u8::from(!decides && !is_lossy),
             (_, false) => 0,
             (Purpose::Other, true) if is_rename => 1,
             (_, true) => 3,
         };
         let for_moment = if has_best_moment { 0 } else { 2 };
-        let for_file = if purpose == Purpose::Scratch { 2 } else { 0 };
+        let for_file = match (purpose, point.accident) {
+            (Purpose::Scratch, _) | (Purpose::Draft, Accident::Crash(_)) => 2,
+            _ => 0,
+        };
 
-        let is_lossy = self.is_lossy();
         let round = for_quorum + for_moment + for_file + u8::from(is_lossy);
         Drawbacks { round, is_lossy, is_common, is_no_rename: !is_rename }
     }

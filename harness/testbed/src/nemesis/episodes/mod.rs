@@ -26,7 +26,7 @@ use crate::fault::{BackendKind, FaultKind};
 pub use approach::{Approach, episode_at};
 pub use crash_points::{Accident, CrashPoint, ErrorForm, Manner, Route, WayToCall};
 use cues::{Cue, Cues, Occasion};
-pub use drills::Drill;
+pub use drills::{Drill, DrillAim};
 pub use message_faults::MessagePoint;
 use sketch::Sketch;
 pub(crate) use unmeasured::{Outline, UnmeasuredEpisodes};

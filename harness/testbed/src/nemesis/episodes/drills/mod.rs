@@ -3,6 +3,7 @@
 
 mod hard_start;
 mod idle_crashes;
+mod interruptions;
 mod leader_outages;
 mod rehearsals;
 mod succession;
@@ -24,13 +25,34 @@ pub enum Drill {
     Succession,
     /// A node starts while its disk fails.
     HardStart,
+    /// A node is killed in the middle of an operator's action, or of its shutdown.
+    Interruptions,
+}
+
+/// What a drill is meant to show. That decides which clients suit it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DrillAim {
+    /// The work that nodes seldom do, such as the removal of garbage.
+    RareWork,
+    /// The answers that a node gives after an outage to the requests that have waited for it.
+    LateAnswers,
+    /// Writes that are lost.
+    Losses,
 }
 
 impl Drill {
+    pub fn aim(self) -> DrillAim {
+        match self {
+            Drill::Maintenance | Drill::CatchUp | Drill::Interruptions => DrillAim::RareWork,
+            Drill::LeaderOutages => DrillAim::LateAnswers,
+            Drill::IdleCrashes | Drill::Succession | Drill::HardStart => DrillAim::Losses,
+        }
+    }
+
     /// Returns the size of the smallest cluster in which it makes sense.
     pub fn min_nodes(self) -> usize {
         match self {
-            Drill::Maintenance | Drill::IdleCrashes | Drill::HardStart => 1,
+            Drill::Maintenance | Drill::IdleCrashes | Drill::HardStart | Drill::Interruptions => 1,
             Drill::LeaderOutages => 2,
             Drill::CatchUp => 3,
             // A majority goes on while two nodes are away.
@@ -48,6 +70,7 @@ impl Drill {
             Drill::IdleCrashes => idle_crashes::draw(sketch),
             Drill::Succession => succession::draw(sketch),
             Drill::HardStart => hard_start::draw(sketch),
+            Drill::Interruptions => interruptions::draw(sketch),
         }
     }
 }
