@@ -28,6 +28,7 @@ use grudge_checkers::verdict::Verdict;
 use grudge_checkers::{pairs, set};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use serde_json::Value;
 
 use crate::check::Check;
 use crate::client::Program;
@@ -241,11 +242,14 @@ impl Generator<Invocation> for CollectionRecovery {
 
         match (event.kind, event.f == READ_LOCAL) {
             (Kind::Ok, false) if event.f == self.spec.put => pending.put = None,
-            (Kind::Ok, false) => {
-                if let Some(key) = self.reads.finish(now, worker).filter(|_| self.spec.put == SET.put) {
-                    self.second_reads.record(worker, key, event.value.as_array().map_or(0, Vec::len));
+            (Kind::Ok, false) => match self.reads.finish(now, worker) {
+                Some(key) if self.spec.put == SET.put => {
+                    let elements = event.value.as_array().into_iter().flatten().filter_map(Value::as_u64);
+                    self.second_reads.record(worker, key, elements.collect());
                 }
-            }
+                Some(_) => {}
+                None => self.second_reads.finish(worker),
+            },
             (Kind::Fail | Kind::Info, true) => pending.local_reads.clear(),
             (Kind::Fail | Kind::Info, false) if now >= pending.local_from && self.spec.reads.contains(&READ_LOCAL) => {
                 pending.local_from = now + LOCAL_READS_PAUSE;
@@ -263,7 +267,7 @@ impl Generator<Invocation> for CollectionRecovery {
 mod tests {
     use grudge_checkers::history::History;
     use grudge_checkers::verdict::Verdict;
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
     use crate::check::check_all;

@@ -1,9 +1,9 @@
-//! Repeats the last read of a set at a node that has shown fewer elements than another.
+//! Repeats the last read of a set at a node that lacks an element which another has shown.
 //!
 //! An addition with an unknown outcome may take effect at any time, also between the last reads of two nodes. Only a read
 //! that begins after the element was seen can prove that its node lacks it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::generator::{Next, Worker};
@@ -11,11 +11,17 @@ use crate::generator::{Next, Worker};
 pub(crate) struct SecondReads {
     /// The number of nodes that are read.
     nodes: usize,
-    /// The time for which a worker waits for the answers of the other nodes, which may never come.
+    /// The time for which a worker waits for the answers of the other nodes, and for its own second ones.
     patience: Duration,
-    /// The number of elements in each node's answer, by the key of the set.
-    sizes: BTreeMap<usize, Vec<usize>>,
+    answers: BTreeMap<usize, Answers>,
     readers: BTreeMap<Worker, Reader>,
+}
+
+/// The first answers of the nodes for one set.
+#[derive(Default)]
+struct Answers {
+    count: usize,
+    union: BTreeSet<u64>,
 }
 
 /// A worker that has made last reads.
@@ -28,31 +34,41 @@ struct Reader {
 
 impl SecondReads {
     pub(crate) fn new(nodes: usize, patience: Duration) -> SecondReads {
-        SecondReads { nodes, patience, sizes: BTreeMap::new(), readers: BTreeMap::new() }
+        SecondReads { nodes, patience, answers: BTreeMap::new(), readers: BTreeMap::new() }
     }
 
     /// Notes the first answer of a worker's node for a set.
-    pub(crate) fn record(&mut self, worker: Worker, key: usize, size: usize) {
-        self.sizes.entry(key).or_default().push(size);
-        self.readers.entry(worker).or_default().sizes.insert(key, size);
+    pub(crate) fn record(&mut self, worker: Worker, key: usize, elements: BTreeSet<u64>) {
+        self.readers.entry(worker).or_default().sizes.insert(key, elements.len());
+
+        let answers = self.answers.entry(key).or_default();
+        answers.count += 1;
+        answers.union.extend(elements);
     }
 
-    /// Returns the key of a set that a worker has to read again. Each gets one attempt.
+    /// Returns the key of a set that a worker has to read again.
     pub(crate) fn next(&mut self, now: Duration, worker: Worker) -> Next<usize> {
         let Some(reader) = self.readers.get_mut(&worker) else { return Next::Done };
         let deadline = *reader.deadline.get_or_insert(now + self.patience);
 
-        while let Some(own) = reader.sizes.first_entry() {
-            let all = &self.sizes[own.key()];
-            if all.iter().any(|size| size > own.get()) {
-                return Next::Op(own.remove_entry().0);
+        while let Some(own) = reader.sizes.first_entry().filter(|_| now < deadline) {
+            let answers = &self.answers[own.key()];
+            if answers.union.len() > *own.get() {
+                return Next::Op(*own.key());
             }
-            if all.len() < self.nodes && now < deadline {
+            if answers.count < self.nodes {
                 return Next::At(deadline);
             }
             own.remove();
         }
         Next::Done
+    }
+
+    /// Notes that this read has succeeded.
+    pub(crate) fn finish(&mut self, worker: Worker) {
+        if let Some(reader) = self.readers.get_mut(&worker) {
+            reader.sizes.pop_first();
+        }
     }
 }
 
@@ -62,25 +78,36 @@ mod tests {
 
     const PATIENCE: Duration = Duration::from_secs(3);
 
-    /// Returns the reads of two nodes, after the first workers have seen these sizes of set 7.
-    fn after(sizes: &[usize]) -> SecondReads {
+    /// Returns the reads of two nodes, after the first workers have seen these elements in set 7.
+    fn after(answers: &[&[u64]]) -> SecondReads {
         let mut reads = SecondReads::new(2, PATIENCE);
-        for (worker, size) in sizes.iter().enumerate() {
-            reads.record(Worker(worker), 7, *size);
+        for (worker, elements) in answers.iter().enumerate() {
+            reads.record(Worker(worker), 7, elements.iter().copied().collect());
         }
         reads
     }
 
+    fn next_of_both(reads: &mut SecondReads) -> [Next<usize>; 2] {
+        [0, 1].map(|worker| reads.next(Duration::ZERO, Worker(worker)))
+    }
+
     #[test]
-    fn only_the_node_with_fewer_elements_is_read_again_and_only_once() {
-        let mut reads = after(&[19, 25]);
-        let next = [0, 0, 1].map(|worker| reads.next(Duration::ZERO, Worker(worker)));
-        assert_eq!(next, [Next::Op(7), Next::Done, Next::Done]);
+    fn only_the_node_that_lacks_an_element_is_read_again() {
+        assert_eq!(next_of_both(&mut after(&[&[1], &[1, 2]])), [Next::Op(7), Next::Done]);
+    }
+
+    #[test]
+    fn a_second_read_is_repeated_until_it_has_succeeded() {
+        let mut reads = after(&[&[1], &[2]]);
+        assert_eq!(next_of_both(&mut reads), [Next::Op(7), Next::Op(7)]);
+
+        reads.finish(Worker(0));
+        assert_eq!(next_of_both(&mut reads), [Next::Done, Next::Op(7)]);
     }
 
     #[test]
     fn a_node_that_does_not_answer_holds_the_others_up_only_for_a_while() {
-        let mut reads = after(&[19]);
+        let mut reads = after(&[&[1]]);
         let next = [Duration::ZERO, PATIENCE].map(|now| reads.next(now, Worker(0)));
         assert_eq!(next, [Next::At(PATIENCE), Next::Done]);
     }
