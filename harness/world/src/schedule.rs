@@ -36,6 +36,24 @@ const MAX_IDLE_SLEEP: Duration = Duration::from_millis(1);
 /// A thread that loses so much time in these two ways may have had real work, such as a long log to replay.
 const NOTABLE_SLOWDOWN: Duration = Duration::from_secs(2);
 
+/// The time by which a thread has been slowed down. All other time is deducted from it, since many threads spin briefly
+/// before each wait.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Lag {
+    amount: Duration,
+    /// The end of the last delay.
+    since: Duration,
+}
+
+impl Lag {
+    /// Adds a delay that begins now, and returns the new amount.
+    fn add(&mut self, delay: Duration, now: Duration) -> Duration {
+        self.amount = self.amount.saturating_sub(now.saturating_sub(self.since)) + delay;
+        self.since = now + delay;
+        self.amount
+    }
+}
+
 /// The threads that can run.
 pub(crate) struct Scheduler {
     rng: ChaCha8Rng,
@@ -229,6 +247,9 @@ impl World {
 
         self.trace_call(call, outcome);
         self.leave_futex(id);
+        if call.number == Sysno::listen {
+            self.note_server(id);
+        }
 
         let thread = self.thread_mut(id);
         thread.call = None;
@@ -253,10 +274,7 @@ impl World {
         if !std::mem::replace(&mut self.state(call).has_waited, true) {
             self.trace_call(call, Outcome::Wait(wait));
         }
-
-        let thread = self.thread_mut(call.thread);
-        thread.busy_calls = 0;
-        thread.lost_time = Duration::ZERO;
+        self.thread_mut(call.thread).busy_calls = 0;
         self.suspend(call.thread, until);
     }
 
@@ -328,10 +346,10 @@ impl World {
     }
 
     fn count_lost_time(&mut self, id: ThreadId, time: Duration) {
-        let thread = self.thread_mut(id);
-        thread.lost_time += time;
+        let now = self.now;
+        let lag = self.thread_mut(id).lag.add(time, now);
 
-        if thread.lost_time >= NOTABLE_SLOWDOWN && !self.is_harness(self.machine_of(id)) {
+        if lag >= NOTABLE_SLOWDOWN && !self.is_harness(self.machine_of(id)) {
             self.note_slowdown(id);
         }
     }

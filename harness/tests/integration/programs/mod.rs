@@ -150,12 +150,17 @@ fn a_server_that_yields_after_each_record_of_a_long_recovery_is_not_accused() {
     assert_slow_recovery_is_excused("os.sched_yield()");
 }
 
+#[test]
+fn a_server_that_sleeps_between_the_batches_of_a_long_recovery_is_not_accused() {
+    assert_slow_recovery_is_excused("os.fstat(log) if record % 50_000 else time.sleep(0.001)");
+}
+
 /// Kills a server that makes a call a million times when it restarts.
 fn assert_slow_recovery_is_excused(call: &str) {
     let Some(checkout) = Checkout::new("synced") else { return };
     let replay = format!(
-        "import os\nif os.path.exists('data/log'):\n    log = os.open('data/log', os.O_RDONLY)\n    \
-                  for _ in range(1_000_000): {call}\n"
+        "import os, time\nif os.path.exists('data/log'):\n    log = os.open('data/log', os.O_RDONLY)\n    \
+                  for record in range(1_000_000): {call}\n"
     );
     checkout.write("server.py", &format!("{replay}{}", checkout.read("server.py")));
     checkout.write("mine.toml", &format!("{SYSTEM}patience = '3s'"));

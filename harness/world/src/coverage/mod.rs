@@ -185,6 +185,13 @@ impl World {
         Some(LoadedCode { program: index, address, since: self.history_time() })
     }
 
+    /// Notes that a thread listens for connections. A small server may enter no new function once the run has begun.
+    pub(crate) fn note_server(&mut self, id: ThreadId) {
+        if let Some((loaded, coverage)) = self.process(self.thread(id).process).code.zip(self.coverage.as_mut()) {
+            coverage.programs[loaded.program].is_server = true;
+        }
+    }
+
     /// Returns true if the running thread has stopped at a breakpoint. It then stands before its function again.
     pub(crate) fn pass_breakpoint(&mut self, id: ThreadId, stop: Stop) -> Result<bool, Halt> {
         if stop != Stop::Signal(libc::SIGTRAP) {

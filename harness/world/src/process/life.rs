@@ -22,6 +22,7 @@ use super::{NamespaceId, Process, ProcessId, Thread, ThreadId, ThreadState};
 use crate::descriptor::Table;
 use crate::halt::Halt;
 use crate::machine::MachineId;
+use crate::schedule::Lag;
 use crate::tracee::{self, Image, Registers, Stop, Tracee};
 use crate::wait::Source;
 use crate::world::World;
@@ -87,7 +88,7 @@ impl World {
             is_to_be_stopped: false,
             busy_calls: 0,
             idle_calls: 0,
-            lost_time: Duration::ZERO,
+            lag: Lag::default(),
             cpu_time: Duration::ZERO,
         };
 

@@ -17,6 +17,7 @@ use crate::descriptor::{Description, Table};
 use crate::halt::Halt;
 use crate::machine::MachineId;
 use crate::running::Spin;
+use crate::schedule::Lag;
 use crate::time::Entry;
 use crate::tracee::{Image, Registers, Tracee};
 use crate::world::World;
@@ -110,8 +111,7 @@ pub(crate) struct Thread {
     /// Its calls since it has last waited, and the last of them in a row that have found nothing to do.
     pub busy_calls: u32,
     pub idle_calls: u32,
-    /// The time by which it has been slowed down since it has last waited.
-    pub lost_time: Duration,
+    pub lag: Lag,
     pub cpu_time: Duration,
 }
 
