@@ -72,6 +72,9 @@ pub(super) struct SmallTest {
     pub(super) real_tries: Option<Tries>,
     #[serde(skip)]
     pub(super) has_real_counterpart: bool,
+    /// Set if the shrinking has ended before it had tried all its candidates.
+    #[serde(skip)]
+    pub(super) is_out_of_time: bool,
     pub(super) explanation: Option<Explanation>,
     #[serde(skip)]
     pub(super) spec: TestSpec,
@@ -195,9 +198,9 @@ impl SmallTest {
 
         // The defect is reported with or without a small test.
         let original = Original { spec: &spec, schedule: &discovery.schedule, moment: discovery.moment };
-        if let Err(failure) = shrinker.search(&original, &|_| {}) {
-            tracing::warn!("{symptom} could not be shrunk: {failure}");
-        }
+        let end = shrinker.search(&original, &|_| {});
+        let end = end.inspect_err(|failure| tracing::warn!("{symptom} could not be shrunk: {failure}"));
+        let is_out_of_time = end.is_ok_and(|end| end.is_out_of_time);
 
         let needs = shrinker.needs();
         let Some(small) = shrinker.confirm(&|_| {})? else { return Ok(None) };
@@ -231,6 +234,7 @@ impl SmallTest {
             difference,
             real_tries,
             has_real_counterpart,
+            is_out_of_time,
             explanation,
             spec,
             reliability,

@@ -206,10 +206,12 @@ impl SearchReport {
             lines.push(format!("  seen with it, or caused by the same faults: {}", names(&seen[1..])));
         }
 
+        let real = if self.simulated { "" } else { " --real" };
+        let shrink = |run: &str| format!("{} shrink {}{real}", program::name(), quoted(run));
+
         let Some(small) = small else {
-            let real = if self.simulated { "" } else { " --real" };
-            let advice = format!("{} shrink {}{real}", program::name(), quoted(&first.run));
-            lines.push(format!("  no smaller test has shown it in the time for shrinking; try: {advice}"));
+            lines
+                .push(format!("  no smaller test has shown it in the time for shrinking; try: {}", shrink(&first.run)));
             if number > 1 {
                 lines.push("  it may be a further sign of an earlier defect".to_owned());
             }
@@ -234,6 +236,9 @@ impl SearchReport {
 
         if let Some(Repeat::Group { times, .. }) = small.spec.script.last().and_then(|step| step.repeat) {
             lines.push(format!("    all of that {times} times"));
+        }
+        if small.is_out_of_time && small.spec.script.len() > 1 {
+            lines.push(format!("  the time ran out, so it may need fewer faults; try: {}", shrink(&small.run)));
         }
 
         match small.real_tries {

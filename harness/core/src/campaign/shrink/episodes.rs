@@ -1,5 +1,8 @@
-//! Tests that repeat one episode of a run. Each repetition is another chance, so they fail more often than it did.
+//! Tests with fewer episodes than a run had. Those that repeat one episode fail more often than the run did, since each
+//! repetition is another chance.
 
+use std::iter;
+use std::ops::Range;
 use std::time::Duration;
 
 use grudge_testbed::nemesis::schedule::RecordedFault;
@@ -7,7 +10,7 @@ use grudge_testbed::nemesis::{Step, Trigger, episodes};
 use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
 
-use super::{Original, omissions};
+use super::{Original, omissions, passes};
 
 /// The number of the last episodes before the violation that are tried alone. Its damage may take a while to show.
 const SUSPECTS: usize = 3;
@@ -48,7 +51,27 @@ pub(super) fn suspects(original: &Original<'_>) -> Vec<TestSpec> {
     suspects
 }
 
-/// Returns such a test with more rounds, and the time for them.
+/// Returns true if a test has more episodes than are tried alone.
+pub(super) fn are_many(test: &TestSpec) -> bool {
+    episodes::split(&test.script).count() > SUSPECTS
+}
+
+/// Keeps only the last episode, or removes a half or a quarter of them.
+pub(super) fn fewer(test: &TestSpec) -> Vec<TestSpec> {
+    let all: Vec<&[Step]> = episodes::split(&test.script).collect();
+    let count = all.len();
+    if count < 2 {
+        return Vec::new();
+    }
+
+    let parts = |size: usize| (0..count).step_by(size).map(move |first| first..count.min(first + size));
+    let cuts = iter::once(0..count - 1).chain(parts(count.div_ceil(2))).chain(parts(count.div_ceil(4)));
+
+    let without = |cut: Range<usize>| [&all[..cut.start], &all[cut.end..]].concat().concat();
+    passes::distinct(cuts).into_iter().map(|cut| TestSpec { script: without(cut), ..test.clone() }).collect()
+}
+
+/// Returns a test of [`suspects`] with more rounds, and the time for them.
 pub(super) fn with_more_rounds(test: &TestSpec) -> TestSpec {
     let rounds = omissions::rounds(&test.script) * usize::from(MORE_ROUNDS);
     let script = omissions::in_rounds(test.script.clone(), rounds);
@@ -105,6 +128,25 @@ mod tests {
 
         let longer = with_more_rounds(test);
         assert_eq!((omissions::rounds(&longer.script), longer.time.as_secs()), (15, 60));
+    }
+
+    #[test]
+    fn two_distant_episodes_of_twelve_are_isolated_in_few_tries() {
+        let step = |seconds| toml::from_str(&format!("when.calm = '{seconds}s'\nfault.kill = 'one'")).expect("a step");
+        let guilty: [Step; 2] = [2, 8].map(step);
+
+        let mut test = TestSpec { script: (1..=12).map(step).collect(), ..example_test() };
+        let mut tries = 0;
+        let mut fails = |candidate: &TestSpec| {
+            tries += 1;
+            guilty.iter().all(|step| candidate.script.contains(step))
+        };
+        while let Some(smaller) = fewer(&test).into_iter().find(&mut fails) {
+            test = smaller;
+        }
+
+        assert_eq!(test.script, guilty);
+        assert!(tries < 24, "{tries}");
     }
 
     #[test]

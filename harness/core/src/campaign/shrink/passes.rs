@@ -289,7 +289,7 @@ fn rounder_durations(time: Duration) -> Vec<Duration> {
 }
 
 /// Removes duplicates and keeps the order.
-fn distinct<T: PartialEq>(values: impl IntoIterator<Item = T>) -> Vec<T> {
+pub(super) fn distinct<T: PartialEq>(values: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut distinct = Vec::new();
     for value in values {
         if !distinct.contains(&value) {

@@ -33,6 +33,8 @@ pub(crate) enum Origin {
 
 /// The rules of one shrinking.
 pub(super) struct Policy {
+    /// Set if a script of many episodes first loses those without which it still fails with its own seed.
+    pub(super) thins_out: bool,
     /// Lists the tests of which one has to fail before anything is removed.
     pub(super) starts: fn(&Original<'_>) -> Vec<TestSpec>,
     /// Set if the original test is known to fail here with its seed, so that it serves if none of those does.
@@ -96,6 +98,7 @@ impl Policy {
             enough: Some((count / ENOUGH_ONE_IN).max(1)),
             tolerance: 0,
             always_runs_once: false,
+            thins_out: false,
             pruning: &[],
             confirmation: Confirmation::OtherSeeds { count: MEASURING_SEEDS, may_overrun: true },
         }
@@ -107,6 +110,7 @@ impl Policy {
         Policy {
             starts: episodes::suspects,
             trusts_original: true,
+            thins_out: true,
             passes: &passes::COARSE,
             drops_missed_steps: true,
             enough: Some(2),
@@ -127,6 +131,7 @@ impl Policy {
             enough: Some(1),
             tolerance: 0,
             always_runs_once: true,
+            thins_out: false,
             pruning: &[],
             confirmation: Confirmation::FurtherRuns,
         }
@@ -145,6 +150,7 @@ impl Policy {
             enough: None,
             tolerance: 1,
             always_runs_once: false,
+            thins_out: false,
             pruning: &[],
             confirmation: Confirmation::MoreRounds,
         }

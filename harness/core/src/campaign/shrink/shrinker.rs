@@ -70,10 +70,18 @@ impl Shrinker {
         on_smaller: &dyn Fn(&TestSpec),
     ) -> Result<SearchEnd, Failure> {
         let Policy { starts, trusts_original, passes, pruning, .. } = self.policy;
-        let starts = starts(original);
+
+        let thinned = self.thin_out(original, on_smaller);
+        let starts = match self.last_failure() {
+            None => starts(original),
+            Some(last) if episodes::are_many(&last.spec) => {
+                starts(&Original { spec: &last.spec, schedule: &last.schedule()?, moment: None })
+            }
+            Some(_) => Vec::new(),
+        };
 
         let mut search = ShrinkSearch::new(self, on_smaller);
-        let mut failing = search.reproduce_by(&starts)?;
+        let mut failing = search.reproduce_by(&starts)?.or(thinned);
         if failing.is_none() && trusts_original {
             failing = Some(original.spec.clone());
         }
@@ -97,6 +105,20 @@ impl Shrinker {
 
         let length = smallest.as_ref().or(starts.first()).map_or(SignedDuration::ZERO, |test| test.time);
         Ok(SearchEnd { tried, has_reproduced: !self.accepted.is_empty(), is_out_of_time: self.out_of_time(length) })
+    }
+
+    /// Removes whole episodes from a long script, with one run for each candidate. Returns none if it has removed none.
+    fn thin_out(&mut self, original: &Original<'_>, on_smaller: &dyn Fn(&TestSpec)) -> Option<TestSpec> {
+        let test = original.up_to_violation().unwrap_or_else(|| original.spec.clone());
+        if !self.policy.thins_out || !episodes::are_many(&test) {
+            return None;
+        }
+
+        let usual = std::mem::replace(&mut self.policy.seeds, Seeds::Own { tries: 1 });
+        ShrinkSearch::new(self, on_smaller).shrink_by(&[episodes::fewer], test);
+        self.policy.seeds = usual;
+
+        self.last_failure().map(|trial| trial.spec.clone())
     }
 
     /// Falls back on the original test, if possible without its last steps. Even that needs a run of its own.

@@ -96,6 +96,9 @@ impl fmt::Display for Reliability {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{FAILED_IN}{} runs", self.tries())?;
         match self {
+            Reliability::Exact { other_seeds: Tries { runs: 0, .. } } => {
+                f.write_str(" with its seed, which repeats exactly")
+            }
             Reliability::Exact { other_seeds } => {
                 write!(f, " with its seed, which repeats exactly, and with {other_seeds} other seeds")
             }
