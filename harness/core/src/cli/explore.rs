@@ -146,11 +146,11 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
 fn search(exploration: &Exploration<'_>, request: SearchRequest) -> Result<SearchReport, Failure> {
     match exploration.run(request.clone())? {
         SearchEnd::Report(report) => Ok(*report),
-        SearchEnd::Obstacle { reason, took } => {
+        SearchEnd::Obstacle { obstacle, took } => {
             let fallback = Exploration {
                 backend: BackendKind::Processes,
                 has_fallback: false,
-                obstacle: Some(&reason),
+                obstacle: Some(&obstacle),
                 // A world may take half a minute to give up on a loop, which must not cost a short search all its runs.
                 budget: exploration.budget.saturating_sub(took).max(exploration.budget / 2),
                 ..*exploration

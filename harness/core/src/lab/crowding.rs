@@ -21,6 +21,11 @@ pub(super) fn excuse_timeouts(judgements: &mut [CheckRecord]) {
     }
 }
 
+/// Returns the reason with which a run was excused in that way, if it was.
+pub(crate) fn excuse(judgements: &[CheckRecord]) -> Option<&str> {
+    judgements.iter().filter_map(|record| record.verdict.reason()).find(|reason| *reason == CROWDED)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

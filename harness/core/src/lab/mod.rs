@@ -8,7 +8,7 @@ mod abilities;
 mod budget;
 mod child;
 mod clusters;
-mod crowding;
+pub(crate) mod crowding;
 mod installations;
 mod load;
 mod sequence;

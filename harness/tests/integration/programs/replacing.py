@@ -46,4 +46,7 @@ class Handler(BaseHTTPRequestHandler):
         pass
 
 
-HTTPServer((sys.argv[1], 8000), Handler).serve_forever()
+server = HTTPServer((sys.argv[1], 8000), Handler)
+while mode == "spins after a crash in a write" and state.with_suffix(".new").exists():
+    os.sched_yield()
+server.serve_forever()

@@ -77,6 +77,15 @@ fn only_a_server_that_ignores_a_failed_read_fails_when_it_starts_on_a_bad_disk()
 }
 
 #[test]
+fn a_spin_that_the_simulation_excuses_is_found_by_the_first_test_on_real_processes() {
+    let Some(checkout) = Checkout::with_server(REPLACING, "spins after a crash in a write") else { return };
+    let report = checkout.search("--runs 2 --recovery 5s --overtime 5s --until-failure --shrink 0s", &[1]);
+
+    let count = |key: &str| report["coverage"][key].as_u64().expect(key);
+    assert!(report["simulated"] == false && count("runs") <= count("measuring-runs") + 1, "{report}");
+}
+
+#[test]
 fn a_loss_in_an_idle_cluster_is_not_hidden_by_one_under_load() {
     let Some(checkout) = Checkout::new("buffered") else { return };
     let line = format!("{} --runs 2 --shrink 0s", SEARCH.replace("kill", "kill,partition"));

@@ -122,7 +122,7 @@ impl FrontEnds {
                 self.rounds.push(report.folder);
                 self.defects.extend(report.defects);
             }
-            Ok(SearchEnd::Obstacle { reason, .. }) => self.obstacle = Some(reason),
+            Ok(SearchEnd::Obstacle { obstacle, .. }) => self.obstacle = Some(obstacle.reason),
             Err(failure) => self.obstacle = Some(first_line(&failure.to_string()).to_owned()),
         }
     }

@@ -53,6 +53,7 @@ use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::names::shortened;
 use grudge_testbed::console::{interrupt, program};
 use grudge_testbed::fault::BackendKind;
+use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store;
 use jiff::Timestamp;
 
@@ -84,7 +85,7 @@ pub(crate) struct Exploration<'a> {
     /// Set if the caller has another world for a system that does not work in this one.
     pub(crate) has_fallback: bool,
     /// The reason why another world was given up for this one.
-    pub(crate) obstacle: Option<&'a str>,
+    pub(crate) obstacle: Option<&'a Obstacle>,
     /// The request for the [programs](front_ends) of a system that is searched as state machines.
     pub(crate) as_programs: Option<&'a AsPrograms>,
     pub(crate) shard: Option<Shard>,
@@ -110,14 +111,21 @@ pub(crate) enum SearchEnd {
     Report(Box<SearchReport>),
     /// The system does not work in its world, which has taken this much of the budget to show.
     Obstacle {
-        reason: String,
+        obstacle: Obstacle,
         took: Duration,
     },
 }
 
-impl SearchEnd {
-    fn obstacle(reason: &str, took: Duration) -> SearchEnd {
-        SearchEnd::Obstacle { reason: shortened(first_line(reason), MAX_REASON), took }
+/// The reason why a system has to be searched in another world.
+pub(crate) struct Obstacle {
+    reason: String,
+    /// A test that has failed, perhaps only because of its world.
+    excused: Option<Box<TestSpec>>,
+}
+
+impl Obstacle {
+    fn new(reason: &str) -> Obstacle {
+        Obstacle { reason: shortened(first_line(reason), MAX_REASON), excused: None }
     }
 }
 
@@ -140,9 +148,6 @@ struct Searched<'a> {
     lacks_named_fault: bool,
 }
 
-/// The reason why a system has to be searched in another world.
-struct Obstacle(String);
-
 impl Exploration<'_> {
     /// Searches, and writes the report to a new folder of the store. Ctrl-C ends it early.
     pub(crate) fn run(&self, request: SearchRequest) -> Result<SearchEnd, Failure> {
@@ -150,7 +155,9 @@ impl Exploration<'_> {
         let seed = request.base.seed;
 
         let space = match SearchSpace::new(self.for_own_shard(request), self.backend) {
-            Err(refusal) if self.has_fallback => return Ok(SearchEnd::obstacle(&refusal.to_string(), Duration::ZERO)),
+            Err(refusal) if self.has_fallback => {
+                return Ok(SearchEnd::Obstacle { obstacle: Obstacle::new(&refusal.to_string()), took: Duration::ZERO });
+            }
             space => space?,
         };
         self.prepare(&space)?;
@@ -167,10 +174,10 @@ impl Exploration<'_> {
         let mut lab = Lab::new(self.backend, self.jobs, Folders::Temporary(family));
         let searched = match self.search(space, corpus, corpus_file, &mut lab, &folder, began)? {
             Ok(searched) => searched,
-            Err(Obstacle(reason)) => {
+            Err(obstacle) => {
                 // The folder stays if it has a run that has failed.
                 drop(fs::remove_dir(&folder));
-                return Ok(SearchEnd::obstacle(&reason, began.elapsed()));
+                return Ok(SearchEnd::Obstacle { obstacle, took: began.elapsed() });
             }
         };
 
@@ -188,7 +195,7 @@ impl Exploration<'_> {
         let mut report = SearchReport {
             system: planner.space.base().system.to_string(),
             simulated: lab.abilities().repeats_exactly,
-            not_simulated: self.obstacle.map(str::to_owned),
+            not_simulated: self.obstacle.map(|obstacle| obstacle.reason.clone()),
             shard: self.shard,
             merged_corpora,
             measuring_seconds: searched.measuring.as_secs_f64(),
@@ -229,8 +236,8 @@ impl Exploration<'_> {
             space.system.install()?;
             space.system.installed()?;
         }
-        if let Some(obstacle) = self.obstacle {
-            tracing::warn!("the search uses real processes, since the simulation fails: {obstacle}");
+        if let Some(Obstacle { reason, .. }) = self.obstacle {
+            tracing::warn!("the search uses real processes, since the simulation fails: {reason}");
         }
         Ok(())
     }
@@ -249,7 +256,7 @@ impl Exploration<'_> {
         let mut survey = Survey::new(&space, folder, self);
         survey.take(lab, known)?;
         if let Some(reason) = survey.obstacle {
-            return Ok(Err(Obstacle(reason)));
+            return Ok(Err(Obstacle::new(&reason)));
         }
 
         let measuring = began.elapsed();
@@ -265,10 +272,13 @@ impl Exploration<'_> {
         let planner = Planner::new(space, log, corpus, &without, self.budget / LONGEST_RUN_PART, self.own_shard());
         let mut search = Search::new(self, announcer, planner, folder, corpus_file, began);
         search.learn_from_survey(runs)?;
-        let front_ends = FrontEnds::interleave(self, &mut search, lab, folder)?;
+        search.repeat_excused(lab)?;
 
-        if let Some(reason) = search.obstacle.take().filter(|_| search.discoveries.is_empty()) {
-            return Ok(Err(Obstacle(reason)));
+        let front_ends = FrontEnds::interleave(self, &mut search, lab, folder)?;
+        search.repeat_excused(lab)?;
+
+        if let Some(obstacle) = search.obstacle.take().filter(|_| search.discoveries.is_empty()) {
+            return Ok(Err(obstacle));
         }
         if known.election.is_some() {
             missed_election = search.confirm_failover(lab)?;

@@ -19,7 +19,7 @@ use super::recovery::{self, Recovery};
 use super::snapshots;
 use super::timeline::{self, Happening};
 use crate::campaign::symptom::{self, Symptom};
-use crate::lab::{Halt, Job, Study, Trial};
+use crate::lab::{Halt, Job, Study, Trial, crowding};
 use crate::run::runner::caveats::Warning;
 
 /// A test that is made of a moment goes on after it, so this much more time counts towards its cost.
@@ -58,6 +58,8 @@ pub(super) struct Essence {
     pub(super) circumstances: Circumstances,
     /// The reason why its operations were not checked, if they were not.
     pub(super) doubt: Option<String>,
+    /// Set if it has not recovered, and other runs may be to blame.
+    pub(super) was_crowded: bool,
     pub(super) warnings: Vec<Warning>,
     pub(super) leader_changes: u64,
     /// The reason why it did not recover, if its test does not count that.
@@ -149,9 +151,12 @@ impl Recording {
             }
         }
 
+        let crowding = crowding::excuse(&self.judgements).filter(|_| self.symptoms.is_empty());
+
         Essence {
             excused_outage: outage.and_then(|record| record.verdict.reason()).map(str::to_owned),
-            doubt: self.doubt,
+            doubt: crowding.map(str::to_owned).or(self.doubt),
+            was_crowded: crowding.is_some(),
             warnings: Warning::all(&self.judgements),
             leader_changes: self.leader_changes,
             behaviour,

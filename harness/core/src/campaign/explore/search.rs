@@ -18,7 +18,7 @@ use super::measure::{MeasuringRun, MissedElection, Survey};
 use super::planner::Planner;
 use super::queue::{Knowledge, Queue};
 use super::recording::{Essence, Recording};
-use super::{Exploration, Progress};
+use super::{Exploration, Obstacle, Progress};
 use crate::campaign::symptom::Symptom;
 use crate::lab::{Budget, Campaign, Halt, HaltCause, Job, Lab, Trial};
 use crate::run::client_programs;
@@ -35,6 +35,8 @@ const MAX_FAILED_STARTS: u32 = 2;
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 /// A run of programs that hardly advances is waited for at least so long.
 const MIN_PATIENCE: Duration = Duration::from_secs(30);
+/// The most tests of crowded runs that are repeated alone. That takes time beyond the budget.
+const MAX_CROWDED: usize = 2;
 
 /// A search that is under way.
 pub(super) struct Search<'a> {
@@ -62,7 +64,9 @@ pub(super) struct Search<'a> {
     /// The number of runs that the world could not finish.
     halts: u64,
     /// The reason why the search has to move to another world, if there is one to fall back on.
-    pub(super) obstacle: Option<String>,
+    pub(super) obstacle: Option<Obstacle>,
+    /// The tests whose failure was put down to a simulation, or to other runs on the machine.
+    excused: Vec<TestSpec>,
 }
 
 impl<'a> Search<'a> {
@@ -93,6 +97,7 @@ impl<'a> Search<'a> {
             knowledge: None,
             halts: 0,
             obstacle: None,
+            excused: Vec::from_iter(settings.obstacle.and_then(|obstacle| obstacle.excused.as_deref().cloned())),
         }
     }
 
@@ -133,6 +138,34 @@ impl<'a> Search<'a> {
         Ok(missed)
     }
 
+    /// Runs the tests that were excused again, each alone. A node that spins for ever brings about its own excuse: a
+    /// simulation slows it down, and on real processes it keeps the machine busy.
+    pub(super) fn repeat_excused(&mut self, lab: &mut Lab) -> Result<(), Failure> {
+        for spec in std::mem::take(&mut self.excused) {
+            if !self.discoveries.is_empty() || interrupt::requested() {
+                break;
+            }
+
+            match lab.run_one(spec.clone()).and_then(Recording::of) {
+                Ok(recording) => self.take(recording.into_essence(self.planner.scale(), &self.planner.cues))?,
+                Err(failure) => self.fail(&spec, failure)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Counts a run that is no measurement, and learns from it.
+    fn take(&mut self, essence: Essence) -> Result<(), Failure> {
+        let has_fault = essence.schedule.faults.iter().any(|fault| fault.done.is_some());
+        self.coverage.runs_with_faults += u64::from(has_fault && essence.doubt.is_none());
+
+        if let Some(halt) = essence.halt.as_ref().filter(|_| !interrupt::requested()) {
+            self.note_halt(halt, &essence.spec);
+        }
+        self.planner.correct_times(&essence.recoveries);
+        self.learn(essence, Instant::now())
+    }
+
     /// Leaves preemptions out once a test with them has halted. A thread may spin for ever while another is preempted.
     fn stop_preempting_after(&mut self, halted: &TestSpec) {
         let space = &mut self.planner.space;
@@ -152,13 +185,17 @@ impl<'a> Search<'a> {
         let may_hide_defect = halt.cause == HaltCause::Handicap;
         let is_frequent = self.halts >= MAX_HALTS && self.halts * MAX_HALTS > self.coverage.drawn_runs();
         if (is_frequent || may_hide_defect) && self.settings.has_fallback && self.discoveries.is_empty() {
-            self.obstacle = Some(halt.reason.clone());
+            let excused = may_hide_defect.then(|| Box::new(spec.clone()));
+            self.obstacle.get_or_insert_with(|| Obstacle { excused, ..Obstacle::new(&halt.reason) });
         }
     }
 
     /// Learns from a run, and keeps it if it is the first with a symptom.
     fn learn(&mut self, mut essence: Essence, ended: Instant) -> Result<(), Failure> {
         self.planner.learn(&mut essence);
+        if essence.was_crowded && self.excused.len() < MAX_CROWDED {
+            self.excused.push(essence.spec.clone());
+        }
 
         // The user need not hear of an option that the search has chosen.
         if self.planner.space.base().value_size.is_none() {
@@ -270,17 +307,8 @@ impl<'a> Campaign for Search<'a> {
             self.planner.tour.conclude(visit, checked.map(|essence| &essence.schedule));
         }
 
-        let has_fault = checked.is_some_and(|essence| essence.schedule.faults.iter().any(|fault| fault.done.is_some()));
-        self.coverage.runs_with_faults += u64::from(has_fault);
-
         match outcome {
-            Ok(essence) => {
-                if let Some(halt) = essence.halt.as_ref().filter(|_| !interrupt::requested()) {
-                    self.note_halt(halt, &essence.spec);
-                }
-                self.planner.correct_times(&essence.recoveries);
-                self.learn(essence, Instant::now())?;
-            }
+            Ok(essence) => self.take(essence)?,
             Err(failure) => self.fail(&job.spec, failure)?,
         }
 
