@@ -29,6 +29,8 @@ struct Answers {
 struct Reader {
     /// The sizes that it has seen, by key, as long as it may have to read those sets again.
     sizes: BTreeMap<usize, usize>,
+    /// The key of its second read that has not succeeded yet.
+    begun: Option<usize>,
     deadline: Option<Duration>,
 }
 
@@ -50,24 +52,28 @@ impl SecondReads {
     pub(crate) fn next(&mut self, now: Duration, worker: Worker) -> Next<usize> {
         let Some(reader) = self.readers.get_mut(&worker) else { return Next::Done };
         let deadline = *reader.deadline.get_or_insert(now + self.patience);
+        let has_time = now < deadline;
 
-        while let Some(own) = reader.sizes.first_entry().filter(|_| now < deadline) {
-            let answers = &self.answers[own.key()];
-            if answers.union.len() > *own.get() {
-                return Next::Op(*own.key());
-            }
-            if answers.count < self.nodes {
-                return Next::At(deadline);
-            }
-            own.remove();
+        if let Some(key) = reader.begun.filter(|_| has_time) {
+            return Next::Op(key);
         }
-        Next::Done
+
+        // What is known to differ is read after the deadline, too, unless the node has stopped answering.
+        let differing = reader.sizes.iter().find(|(key, size)| self.answers[*key].union.len() > **size);
+        if let Some((&key, _)) = differing.filter(|_| reader.begun.is_none()) {
+            reader.sizes.remove(&key);
+            reader.begun = Some(key);
+            return Next::Op(key);
+        }
+
+        reader.sizes.retain(|key, _| has_time && self.answers[key].count < self.nodes);
+        if reader.sizes.is_empty() { Next::Done } else { Next::At(deadline) }
     }
 
     /// Notes that this read has succeeded.
     pub(crate) fn finish(&mut self, worker: Worker) {
         if let Some(reader) = self.readers.get_mut(&worker) {
-            reader.sizes.pop_first();
+            reader.begun = None;
         }
     }
 }
@@ -103,6 +109,13 @@ mod tests {
 
         reads.finish(Worker(0));
         assert_eq!(next_of_both(&mut reads), [Next::Done, Next::Op(7)]);
+    }
+
+    #[test]
+    fn a_set_that_differs_does_not_wait_for_one_whose_answers_are_missing() {
+        let mut reads = after(&[&[1], &[1, 2]]);
+        reads.record(Worker(0), 3, BTreeSet::new());
+        assert_eq!(reads.next(Duration::ZERO, Worker(0)), Next::Op(7));
     }
 
     #[test]

@@ -22,7 +22,6 @@ use super::{NamespaceId, Process, ProcessId, Thread, ThreadId, ThreadState};
 use crate::descriptor::Table;
 use crate::halt::Halt;
 use crate::machine::MachineId;
-use crate::schedule::Lag;
 use crate::tracee::{self, Image, Registers, Stop, Tracee};
 use crate::wait::Source;
 use crate::world::World;
@@ -88,7 +87,6 @@ impl World {
             is_to_be_stopped: false,
             busy_calls: 0,
             idle_calls: 0,
-            lag: Lag::default(),
             cpu_time: Duration::ZERO,
         };
 

@@ -17,7 +17,6 @@ use crate::descriptor::{Description, Table};
 use crate::halt::Halt;
 use crate::machine::MachineId;
 use crate::running::Spin;
-use crate::schedule::Lag;
 use crate::time::Entry;
 use crate::tracee::{Image, Registers, Tracee};
 use crate::world::World;
@@ -111,7 +110,6 @@ pub(crate) struct Thread {
     /// Its calls since it has last waited, and the last of them in a row that have found nothing to do.
     pub busy_calls: u32,
     pub idle_calls: u32,
-    pub lag: Lag,
     pub cpu_time: Duration,
 }
 
