@@ -56,7 +56,7 @@ pub struct WorldRecord {
     /// The first call that the world has refused, although Linux would have made it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refusal: Option<String>,
-    /// The first thread that the world has slowed down by seconds, since it never waited.
+    /// The first thread that the world has slowed down by seconds, since it hardly waited.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slowdown: Option<String>,
     /// Set if a search has not waited for the end of the run.

@@ -33,11 +33,11 @@ const IDLE_CALLS: u32 = 16;
 const IDLE_STEP: Duration = Duration::from_micros(10);
 const MAX_IDLE_SLEEP: Duration = Duration::from_millis(1);
 
-/// A thread that loses so much time in these two ways may have had real work, such as a long log to replay.
+/// A node that loses so much time in these two ways may have had real work, such as a long log to replay.
 const NOTABLE_SLOWDOWN: Duration = Duration::from_secs(2);
 
-/// The time by which a thread has been slowed down. All other time is deducted from it, since many threads spin briefly
-/// before each wait.
+/// The time in which any thread of a machine was being slowed down. All other time is deducted from it, since many
+/// threads spin briefly before each wait.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Lag {
     amount: Duration,
@@ -48,8 +48,11 @@ pub(crate) struct Lag {
 impl Lag {
     /// Adds a delay that begins now, and returns the new amount.
     fn add(&mut self, delay: Duration, now: Duration) -> Duration {
-        self.amount = self.amount.saturating_sub(now.saturating_sub(self.since)) + delay;
-        self.since = now + delay;
+        let begin = now.max(self.since);
+        let end = begin.max(now + delay);
+
+        self.amount = self.amount.saturating_sub(begin - self.since) + (end - begin);
+        self.since = end;
         self.amount
     }
 }
@@ -346,10 +349,10 @@ impl World {
     }
 
     fn count_lost_time(&mut self, id: ThreadId, time: Duration) {
-        let now = self.now;
-        let lag = self.thread_mut(id).lag.add(time, now);
+        let machine = self.machine_of(id);
+        let lag = self.machines[machine.0].lag.add(time, self.now);
 
-        if lag >= NOTABLE_SLOWDOWN && !self.is_harness(self.machine_of(id)) {
+        if lag >= NOTABLE_SLOWDOWN && !self.is_harness(machine) {
             self.note_slowdown(id);
         }
     }

@@ -15,6 +15,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::net::Host;
 use crate::priorities::Priorities;
 use crate::process::ThreadId;
+use crate::schedule::Lag;
 use crate::settings::Settings;
 use crate::time::Clocks;
 
@@ -87,6 +88,7 @@ pub(crate) struct Machine {
     /// The model of its disk, if faults can hit that.
     pub disk: Option<SimulatedDisk>,
     pub stall: Option<Stall>,
+    pub lag: Lag,
     /// Present while a fault schedules its threads.
     pub priorities: Option<Priorities>,
     /// The numbers of the threads and of the files that it has had.
@@ -117,6 +119,7 @@ impl Machine {
             disk_rng: Stream::Disk(id).of(settings.seed),
             disk: None,
             stall: None,
+            lag: Lag::default(),
             priorities: None,
             threads: 0,
             inodes: 0,

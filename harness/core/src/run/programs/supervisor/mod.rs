@@ -188,7 +188,7 @@ fn summary(record: &Record) -> WorldRecord {
         slowdown: record
             .slowdown
             .as_ref()
-            .map(|place| format!("the simulation has slowed down {place}, as it never waited")),
+            .map(|place| format!("the simulation has slowed down {place}, as it hardly waited")),
         ..WorldRecord::default()
     }
 }
