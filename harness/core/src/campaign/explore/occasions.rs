@@ -8,7 +8,10 @@ use grudge_linux::disk::FileCall;
 use grudge_testbed::cluster::Observation;
 use grudge_testbed::fault::FaultKind;
 use grudge_testbed::nemesis::episodes::cues::{Cue, Occasion};
-use grudge_testbed::nemesis::episodes::{Approach, TimeScale};
+use grudge_testbed::nemesis::episodes::{Approach, TimeScale, episode_at};
+use grudge_testbed::nemesis::schedule::RecordedFault;
+use grudge_testbed::nemesis::{Schedule, Trigger};
+use grudge_testbed::spec::TestSpec;
 
 use super::recording::Recording;
 use super::timeline::{Happening, What};
@@ -16,6 +19,8 @@ use super::tour_point::Place;
 
 /// Roles that the nodes took before the run are reported at its beginning, so its calm begins only at this time.
 const CALM_BEGINS: Duration = Duration::from_millis(150);
+/// Calls on files are recorded in batches, and so up to this much after they were made.
+const RECORDING_DELAY: Duration = Duration::from_millis(110);
 /// An occasion lasts for so many recoveries, each an election and a restart, since one may take longer than measured.
 const RECOVERIES_PER_OCCASION: u32 = 2;
 /// The calls on a file with a random name mostly come within this time, and then never again.
@@ -34,6 +39,8 @@ pub(super) struct Sighting {
     pub(super) occasion: Occasion,
     /// The faults that have first led to a call, unless it came in a calm cluster.
     pub(super) approach: Option<Approach>,
+    /// The test of its run, up to the episode of that approach. If runs repeat exactly, the two lead to the call again.
+    pub(super) prelude: Option<TestSpec>,
     /// Set if several nodes have come to it, or one for longer than a temporary file lasts.
     pub(super) recurs: bool,
     /// The mean time after which a node that comes to it does so again. Calls in quick succession count once.
@@ -80,16 +87,44 @@ pub(super) fn sightings(run: &Recording, samples: &[Sample]) -> Vec<Sighting> {
         let cue = if let What::Cue(cue) = &first.what { Some(cue) } else { None };
         let occasion = cue.map_or(Occasion::Calm, |cue| likeliest_occasion(cue, samples));
         let caused = cue.filter(|_| call.is_some() && occasion != Occasion::Calm);
+        let at = if caused.is_some() { time_of_call(first.at, &run.schedule) } else { first.at };
+        let episode = caused.and_then(|_| episode_at(at, &run.spec.script, &run.schedule));
 
         sightings.push(Sighting {
             place: call.map_or_else(|| Place::Message(name.to_owned()), |call| Place::Call(call, name.to_owned())),
             occasion,
-            approach: caused.and_then(|cue| Approach::to(cue, &[first.at], &run.spec.script, &run.schedule)),
+            approach: caused.and_then(|cue| Approach::to(cue, &[at], &run.spec.script, &run.schedule)),
+            prelude: episode.map(|it| TestSpec { script: run.spec.script[..it.start].to_vec(), ..run.spec.clone() }),
             recurs: nodes.len() > 1 || last - first.at > LIFE_OF_TEMPORARY_FILE,
             interval: length * nodes.len() as u32 / count,
         });
     }
     sightings
+}
+
+/// Returns the latest time at which a recorded call may have been made. If a node was stopped at a call just before the
+/// record, that fault has followed the call, and is no way to it.
+fn time_of_call(recorded: Duration, schedule: &Schedule) -> Duration {
+    let at_calls = schedule.faults.iter().filter(|fault| matches!(fault.when, Trigger::File(_)));
+    let stops = at_calls.filter(|fault| {
+        fault.done.as_ref().is_some_and(|done| done.kind().is_crash() || done.kind() == FaultKind::Stall)
+    });
+
+    let batch = recorded.saturating_sub(RECORDING_DELAY)..recorded;
+    stops.map(RecordedFault::start_time).find(|start| batch.contains(start)).unwrap_or(recorded)
+}
+
+/// Removes the calls on files that belong to the first start of the nodes, which lasts until an operation has succeeded.
+/// A server may open its port before its files, and those calls would be taken for its routine.
+pub(super) fn drop_calls_of_first_start(timeline: &mut Vec<Happening>, first_success: Duration) {
+    let end = first_fault(timeline).min(first_success + RECORDING_DELAY);
+    timeline.retain(|happening| happening.at >= end || !matches!(happening.what, What::Cue(Cue::File(..))));
+}
+
+/// Returns the time at which the first fault has begun, or the end of all time.
+fn first_fault(timeline: &[Happening]) -> Duration {
+    let first = timeline.iter().find(|happening| matches!(happening.what, What::FaultBegan(_)));
+    first.map_or(Duration::MAX, |fault| fault.at)
 }
 
 /// Returns the kind of occasion of which the largest share has shown a cue. What a healthy node does needs none.
@@ -122,8 +157,7 @@ pub(super) fn samples(timeline: &[Happening], scale: TimeScale) -> Vec<Sample> {
         Sample { occasion, cues: distinct.into_iter().cloned().collect() }
     };
 
-    let first_fault = timeline.iter().find(|happening| matches!(happening.what, What::FaultBegan(_)));
-    let calm = CALM_BEGINS..first_fault.map_or(Duration::MAX, |fault| fault.at);
+    let calm = CALM_BEGINS..first_fault(timeline);
     let mut samples = vec![sample(Occasion::Calm, calm, None)];
 
     let window = RECOVERIES_PER_OCCASION * scale.recovery();
@@ -144,4 +178,31 @@ pub(super) fn samples(timeline: &[Happening], scale: TimeScale) -> Vec<Sample> {
         samples.push(sample(occasion, at..at + window, only_node));
     }
     samples
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_that_is_recorded_just_after_a_crash_point_came_before_it() {
+        let text = "[[fault]]\nstart = 1.0\nwhen.before = 'rename'\ndrawn.kill = 'here'\ndone.kill.nodes = ['n1']";
+        let schedule = toml::from_str(text).expect("a schedule");
+
+        let times =
+            [950, 1_050, 1_200].map(|millis| time_of_call(Duration::from_millis(millis), &schedule).as_millis());
+        assert_eq!(times, [950, 1_000, 1_200]);
+    }
+
+    #[test]
+    fn a_call_before_the_first_success_is_no_routine() {
+        let call = |seconds| {
+            let what = What::Cue(Cue::File(FileCall::Write, "log".to_owned()));
+            Happening { at: Duration::from_secs(seconds), node: 0, what }
+        };
+        let mut timeline = Vec::from([1, 2, 3].map(call));
+
+        drop_calls_of_first_start(&mut timeline, Duration::from_secs(2));
+        assert_eq!(Vec::from_iter(timeline.iter().map(|it| it.at.as_secs())), [3]);
+    }
 }

@@ -29,7 +29,7 @@ use super::recovery::Recovery;
 use super::scouts::{self, Scouts};
 use super::snapshots::SnapshotIntervals;
 use super::space::{LeftOut, SearchSpace};
-use super::tour::{Tour, Visit};
+use super::tour::{StationId, Tour, Visit};
 use super::tour_point::TourFaults;
 use super::workload_choice::WorkloadChoice;
 use crate::campaign::suite::shard::Shard;
@@ -284,6 +284,7 @@ impl Planner {
             if seen.place.is_call() {
                 // Its steps may name nodes that the smallest cluster lacks.
                 seen.approach.take_if(|_| settings != smallest);
+                seen.prelude.take_if(|_| seen.approach.is_none() || !self.space.abilities().repeats_exactly);
                 self.tour.learn(seen, &smallest);
             } else if !detects_failures(&essence.spec) {
                 self.tour.learn(seen, &settings);
@@ -389,7 +390,12 @@ impl Planner {
 
     /// Draws a test for the most urgent points of the tour, with the settings under which their places were seen.
     fn leg_of_tour(&mut self) -> Option<Plan> {
-        let (settings, stations) = self.tour.next_leg()?;
+        let (settings, mut stations) = self.tour.next_leg()?;
+        if let Some(plan) = self.leg_after_prelude(stations[0]) {
+            return Some(plan);
+        }
+        stations.retain(|station| self.tour.prelude(*station).is_none());
+
         let record_files = self.tour.has_calls() || self.space.base().record_files;
         let mut spec = TestSpec { seed: self.next_seed(), record_files, ..settings.to_spec(&self.space) };
 
@@ -421,6 +427,19 @@ impl Planner {
         if self.tour.has_calls() && !self.space.is_fixed() {
             spec.rate = spec.rate.map(|rate| rate.max(MIN_RATE_AT_CRASH_POINTS));
         }
+
+        let estimate = palette.length(&spec.script);
+        Some(Plan { spec: self.space.fitted_to_script(spec, estimate), visits })
+    }
+
+    /// Draws the test for a point that only the repetition of an earlier run is sure to reach, if it is such a point.
+    fn leg_after_prelude(&mut self, station: StationId) -> Option<Plan> {
+        let mut spec = self.tour.prelude(station)?.clone();
+        let palette = self.space.palette(&spec, self.scale_of(&spec), &self.cues);
+
+        let first = spec.script.len();
+        spec.script.extend(self.tour.episode(station, palette, &mut self.rng));
+        let visits = vec![self.tour.set_out(station, first..spec.script.len())];
 
         let estimate = palette.length(&spec.script);
         Some(Plan { spec: self.space.fitted_to_script(spec, estimate), visits })

@@ -45,6 +45,8 @@ pub(super) struct Recording {
     pub(super) halt: Option<Halt>,
     doubt: Option<String>,
     circumstances: Circumstances,
+    /// The time of the first operation that has succeeded, or zero.
+    first_success: Duration,
     /// The run itself if it has symptoms or was not checked, so that it can be kept.
     pub(super) trial: Option<Trial>,
 }
@@ -117,6 +119,7 @@ impl Recording {
             functions: trial.functions(),
             acknowledged: recovery::successes(&history.events).count() as u64,
             recoveries: Recovery::all(&history, &schedule, &timeline),
+            first_success: recovery::successes(&history.events).next().map(recovery::time_of).unwrap_or_default(),
             halt: trial.halt(),
             failed_action: FailedAction::of(&trial, &schedule),
             trial: None,
@@ -136,7 +139,9 @@ impl Recording {
         Duration::from_secs_f64(ends.fold(self.spec.time.as_secs_f64(), f64::max))
     }
 
-    pub(super) fn into_essence(self, scale: TimeScale, cues: &Cues) -> Essence {
+    pub(super) fn into_essence(mut self, scale: TimeScale, cues: &Cues) -> Essence {
+        occasions::drop_calls_of_first_start(&mut self.timeline, self.first_success);
+
         let outage = self.judgements.iter().find(|it| it.finding && it.class == Some(FailureClass::Liveness));
         let snapshot_every = snapshots::interval(&self);
         let samples = occasions::samples(&self.timeline, scale);

@@ -12,6 +12,7 @@ use grudge_linux::disk::FileCall;
 use grudge_testbed::nemesis::episodes::cues::Occasion;
 use grudge_testbed::nemesis::episodes::{Accident, CrashPoint, Manner, Palette, Route, WayToCall};
 use grudge_testbed::nemesis::{Schedule, Step};
+use grudge_testbed::spec::TestSpec;
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
@@ -49,8 +50,18 @@ struct KnownPlace {
     settings: DrawnTest,
     /// The runs that have waited for it in vain since it last came.
     misses: u32,
-    /// Set if its approach is a surer way to it than any fault that causes its occasion.
-    follows_approach: bool,
+    /// What the next test for it repeats.
+    repetition: Repetition,
+}
+
+/// The part of the run of a sighting that a test repeats. The more it does, the surer and the costlier is its call.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Repetition {
+    /// It has any fault that causes the occasion.
+    Nothing,
+    Approach,
+    /// It has the same seed and all the same faults, and so also the same luck.
+    WholeRun,
 }
 
 /// A point with its account.
@@ -75,7 +86,7 @@ pub(super) struct StationId(usize);
 pub(super) struct Visit {
     station: StationId,
     steps: Range<usize>,
-    follows_approach: bool,
+    repetition: Repetition,
 }
 
 /// The points of one kind, as the report has them.
@@ -124,7 +135,7 @@ impl Tour {
     pub(super) fn learn(&mut self, seen: Sighting, settings: &DrawnTest) {
         if let Some(index) = self.places.iter().position(|known| known.seen.place == seen.place) {
             if self.is_better_way(index, &seen) {
-                self.places[index] = KnownPlace::new(seen, settings);
+                self.places[index].replace_sighting(seen, settings);
             }
             return;
         }
@@ -154,7 +165,7 @@ impl Tour {
         let is_surer = known.misses > 0 && (seen.interval < known.seen.interval || seen.approach.is_some());
 
         let steps = |seen: &Sighting| seen.approach.as_ref().map_or(usize::MAX, |approach| approach.steps.len());
-        let is_shorter = known.follows_approach && steps(seen) < steps(&known.seen);
+        let is_shorter = known.repetition != Repetition::Nothing && steps(seen) < steps(&known.seen);
 
         // What a message does depends on the workload, so its later laps have the settings of later runs.
         let is_done = || self.stations.iter().all(|station| station.place != place || station.hits > 0);
@@ -208,7 +219,7 @@ impl Tour {
     fn rank(&self, station: &Station) -> impl Ord + use<> {
         let place = &self.places[station.place];
 
-        // A place has two routes, and is put off once both have failed.
+        // A place is put off once two routes to it have failed.
         let put_off = place.misses / 2;
 
         // Among equals, the calls that were seen last are the rarest, and so the least tested.
@@ -237,6 +248,16 @@ impl Tour {
         }
     }
 
+    /// Returns the test whose script the episode of a point has to continue, if no other will do.
+    pub(super) fn prelude(&self, StationId(index): StationId) -> Option<&TestSpec> {
+        let station = &self.stations[index];
+        let place = &self.places[station.place];
+
+        // After a hit, the same run again would show nothing new.
+        let is_needed = place.repetition == Repetition::WholeRun && station.hits == 0;
+        place.seen.prelude.as_ref().filter(|_| is_needed && matches!(self.route(station), Route::Approach(_)))
+    }
+
     /// Draws the episode of a point.
     pub(super) fn episode(&self, StationId(index): StationId, palette: Palette<'_>, rng: &mut ChaCha8Rng) -> Vec<Step> {
         let station = &self.stations[index];
@@ -257,7 +278,7 @@ impl Tour {
     }
 
     fn route(&self, station: &Station) -> Route<'_> {
-        let KnownPlace { seen, follows_approach, misses, .. } = &self.places[station.place];
+        let KnownPlace { seen, repetition, misses, .. } = &self.places[station.place];
         let is_first_try = station.all_attempts() == 0 && *misses == 0;
 
         let TourPoint::Crash(CrashPoint { accident, decides_quorum: false, .. }) = station.point else {
@@ -269,7 +290,7 @@ impl Tour {
 
         match &seen.approach {
             _ if is_routine_crash && station.misses == 0 => Route::CatchUp,
-            Some(approach) if *follows_approach => Route::Approach(approach),
+            Some(approach) if *repetition != Repetition::Nothing => Route::Approach(approach),
             _ if seen.occasion == Occasion::Restart && is_first_try => Route::QuickRestart,
             _ => Route::Occasion(seen.occasion),
         }
@@ -283,6 +304,12 @@ impl Tour {
             Route::Occasion(_) | Route::QuickRestart | Route::CatchUp => 0,
         };
 
+        let repetition = match self.prelude(id) {
+            Some(_) => Repetition::WholeRun,
+            None if approach > 0 => Repetition::Approach,
+            None => Repetition::Nothing,
+        };
+
         let station = &mut self.stations[id.0];
         station.attempts += 1;
 
@@ -294,7 +321,7 @@ impl Tour {
             TourPoint::Crash(_) => episode.start + approach..episode.end,
             TourPoint::Message(_) => episode.start..episode.start + 1,
         };
-        Visit { station: id, steps, follows_approach: approach > 0 }
+        Visit { station: id, steps, repetition }
     }
 
     /// Notes what has become of a visit. There is no schedule if its run was not checked.
@@ -312,8 +339,12 @@ impl Tour {
             place.misses += 1;
         }
 
-        // After a miss, the other route has its turn.
-        place.follows_approach = visit.follows_approach == has_hit;
+        place.repetition = match visit.repetition {
+            same if has_hit => same,
+            Repetition::Nothing | Repetition::Approach if place.seen.prelude.is_some() => Repetition::WholeRun,
+            Repetition::Nothing => Repetition::Approach,
+            Repetition::Approach | Repetition::WholeRun => Repetition::Nothing,
+        };
     }
 
     /// Returns the attempts of all searches that have ended.
@@ -351,8 +382,18 @@ impl Tour {
 
 impl KnownPlace {
     fn new(seen: Sighting, settings: &DrawnTest) -> KnownPlace {
-        let follows_approach = seen.needs_approach();
-        KnownPlace { seen, settings: settings.clone(), misses: 0, follows_approach }
+        let repetition = if seen.needs_approach() { Repetition::Approach } else { Repetition::Nothing };
+        KnownPlace { seen, settings: settings.clone(), misses: 0, repetition }
+    }
+
+    /// A call that has needed luck so far will need it after the faults of the new sighting, too.
+    fn replace_sighting(&mut self, seen: Sighting, settings: &DrawnTest) {
+        let needs_luck = self.misses > 0 || self.repetition == Repetition::WholeRun;
+        *self = KnownPlace::new(seen, settings);
+
+        if needs_luck && self.seen.prelude.is_some() {
+            self.repetition = Repetition::WholeRun;
+        }
     }
 }
 
@@ -370,13 +411,16 @@ impl Station {
 #[cfg(test)]
 mod tests {
     use grudge_testbed::fault::FaultKind;
+    use grudge_testbed::nemesis::episodes::Approach;
+    use grudge_testbed::nemesis::episodes::cues::Cue;
 
     use super::*;
     use crate::campaign::example_test;
 
     fn show_rename(tour: &mut Tour, recurs: bool) {
         let place = Place::Call(FileCall::Rename, "data/dump".to_owned());
-        let seen = Sighting { place, occasion: Occasion::Calm, approach: None, recurs, interval: MAX_INTERVAL };
+        let seen =
+            Sighting { place, occasion: Occasion::Calm, approach: None, prelude: None, recurs, interval: MAX_INTERVAL };
         tour.learn(seen, &DrawnTest::of(&example_test()));
     }
 
@@ -447,8 +491,14 @@ mod tests {
 
         for (call, file) in [(FileCall::Fsync, "log"), (FileCall::Create, "lock"), (FileCall::Unlink, "lock")] {
             let place = Place::Call(call, file.to_owned());
-            let seen =
-                Sighting { place, occasion: Occasion::Restart, approach: None, recurs: true, interval: MAX_INTERVAL };
+            let seen = Sighting {
+                place,
+                occasion: Occasion::Restart,
+                approach: None,
+                prelude: None,
+                recurs: true,
+                interval: MAX_INTERVAL,
+            };
             tour.learn(seen, &DrawnTest::of(&example_test()));
         }
         assert_eq!(visit(&mut tour, true), "kill when a node is about to fsync `log`");
@@ -472,6 +522,34 @@ mod tests {
         let visit = tour.set_out(StationId(lone), 0..1);
         tour.conclude(visit, None);
         assert!(matches!(tour.route(&tour.stations[lone]), Route::Occasion(Occasion::Calm)));
+    }
+
+    #[test]
+    fn after_a_miss_the_whole_run_of_the_sighting_is_repeated() {
+        let script: [Step; 1] = [toml::from_str("when.calm = '1s'\nfault.kill = 'one'").expect("a step")];
+        let schedule =
+            toml::from_str("[[fault]]\nstart = 1.0\nwhen.calm = '1s'\ndrawn.kill = 'one'").expect("a schedule");
+        let seen = Sighting {
+            place: Place::Call(FileCall::Rename, "dump".to_owned()),
+            occasion: Occasion::Restart,
+            approach: Approach::to(
+                &Cue::File(FileCall::Rename, "dump".to_owned()),
+                &[MAX_INTERVAL],
+                &script,
+                &schedule,
+            ),
+            prelude: Some(example_test()),
+            recurs: true,
+            interval: MAX_INTERVAL,
+        };
+
+        let faults = TourFaults { crashes: vec![FaultKind::Kill], ..TourFaults::default() };
+        let mut tour = Tour::new(faults, Shard::WHOLE, Attempts::new());
+        tour.learn(seen, &DrawnTest::of(&example_test()));
+        assert_eq!(tour.prelude(StationId(0)), None);
+
+        visit(&mut tour, false);
+        assert_eq!(tour.prelude(StationId(0)), Some(&example_test()));
     }
 
     #[test]
