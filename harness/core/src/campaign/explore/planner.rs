@@ -137,7 +137,8 @@ pub(super) struct Planner {
     since_tour: u32,
     /// The limit for the length of a run.
     longest: Duration,
-    /// The tests that come before all others, the first one last: those that failed in earlier searches, and rehearsals.
+    /// The tests that come before all others, the first one last: those that failed in earlier searches, the first scouts,
+    /// and rehearsals.
     prepared: Vec<TestSpec>,
     scouts: Scouts,
     workloads: WorkloadChoice,
@@ -181,6 +182,7 @@ impl Planner {
 
             if !without.contains(&Mechanism::Settings) {
                 scouts = Scouts::new(&space, scale, &mut rng);
+                prepared.extend(scouts.take_first());
             }
         }
 
@@ -372,11 +374,7 @@ impl Planner {
             true => 1 + u32::from(self.space.is_of_front_ends()),
             false => TESTS_BETWEEN_LATER_LEGS,
         };
-
-        // The calls that another setting brings about are worth more than the lesser points at those that are known.
-        let yields = self.scouts.has_parameters_left() && !self.tour.has_urgent_points();
         if self.since_tour >= pause
-            && !yields
             && let Some(plan) = self.leg_of_tour()
         {
             self.since_tour = 0;

@@ -46,8 +46,9 @@ impl Scouts {
         }
     }
 
-    pub(super) fn has_parameters_left(&self) -> bool {
-        !self.of_parameters.is_empty()
+    /// Takes the tests that come before the tour, which would otherwise begin without their calls.
+    pub(super) fn take_first(&mut self) -> Vec<TestSpec> {
+        self.of_parameters.split_off(self.of_parameters.len().saturating_sub(MAX_SCOUTS / 2))
     }
 
     /// Returns the next test, if one is due.

@@ -18,7 +18,7 @@ use serde::Serialize;
 
 use super::drawn_test::DrawnTest;
 use super::occasions::Sighting;
-use super::tour_point::{Drawbacks, Place, Purpose, TourFaults, TourPoint};
+use super::tour_point::{Place, Purpose, TourFaults, TourPoint};
 use crate::campaign::suite::shard::Shard;
 
 /// The most places that have points, and the most that wait for their second sighting.
@@ -196,11 +196,6 @@ impl Tour {
         self.stations.iter().any(Station::is_open)
     }
 
-    /// Returns true if one of those is a point of the first round.
-    pub(super) fn has_urgent_points(&self) -> bool {
-        self.stations.iter().any(|station| station.is_open() && self.drawbacks(station).is_of_first_round())
-    }
-
     /// Returns the settings of the next test, and the points that these lead to, the most urgent first.
     pub(super) fn next_leg(&self) -> Option<(DrawnTest, Vec<StationId>)> {
         let takes_all = !self.has_open_points();
@@ -224,11 +219,8 @@ impl Tour {
 
         // Among equals, the calls that were seen last are the rarest, and so the least tested.
         let rarity = if place.seen.place.is_call() { station.place } else { 0 };
-        (station.all_attempts().saturating_add(put_off), self.drawbacks(station), Reverse(rarity))
-    }
-
-    fn drawbacks(&self, station: &Station) -> Drawbacks {
-        station.point.drawbacks(self.purpose(&self.places[station.place].seen))
+        let drawbacks = station.point.drawbacks(self.purpose(&place.seen));
+        (station.all_attempts().saturating_add(put_off), drawbacks, Reverse(rarity))
     }
 
     fn purpose(&self, seen: &Sighting) -> Purpose {
@@ -502,15 +494,6 @@ mod tests {
             tour.learn(seen, &DrawnTest::of(&example_test()));
         }
         assert_eq!(visit(&mut tour, true), "kill when a node is about to fsync `log`");
-    }
-
-    #[test]
-    fn only_the_kills_that_decide_the_quorum_are_urgent_at_a_routine_rename() {
-        let mut tour = tour("1/1", Attempts::new());
-        let urgent: Vec<_> = std::iter::from_fn(|| tour.has_urgent_points().then(|| visit(&mut tour, true))).collect();
-
-        let moments = ["has renamed", "is about to rename"];
-        assert_eq!(urgent, moments.map(|it| format!("kill when the node that decides the quorum {it} `data/dump`")));
     }
 
     #[test]

@@ -115,12 +115,6 @@ pub(super) struct Drawbacks {
     is_no_rename: bool,
 }
 
-impl Drawbacks {
-    pub(super) fn is_of_first_round(&self) -> bool {
-        self.round == 0
-    }
-}
-
 impl TourPoint {
     /// Returns a key by which the most promising point comes first.
     pub(super) fn drawbacks(&self, purpose: Purpose) -> Drawbacks {
