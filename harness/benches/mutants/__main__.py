@@ -22,6 +22,7 @@ from pathlib import Path
 import labels
 from build import Build
 from labels import Kind, Label
+from results import Results
 from runs import NONE, CalmRun, Mutated, Result, Search, mutated
 from sites import Mutant, all_mutants
 
@@ -66,10 +67,20 @@ def print_table(searches: dict[Mutant, Search]) -> None:
 
 def search(binary: Path, mutants: dict[Mutant, int], options: argparse.Namespace) -> None:
     arguments = ["--seed", str(options.seed), *(["--without", options.without] if options.without else [])]
+    results = Results(options.results)
+
+    def outcome_of(name: str, number: int, system: str) -> Search:
+        if name in results.earlier:
+            return results.earlier[name]
+
+        with mutated(binary) as grudge:
+            outcome = grudge.search(number, [system, *arguments], options.budget)
+
+        results.add(name, outcome)
+        return outcome
 
     def search_for(mutant: Mutant) -> Search:
-        with mutated(binary) as grudge:
-            outcome = grudge.search(mutants[mutant], [mutant.area.system, *arguments], options.budget)
+        outcome = outcome_of(mutant.id, mutants[mutant], mutant.area.system)
 
         result = f"{outcome.result.value} {outcome.seconds:.1f} s"
         line = result if options.unseen else f"{mutant.id} {result} [{outcome.finding}] {mutant}"
@@ -77,8 +88,7 @@ def search(binary: Path, mutants: dict[Mutant, int], options: argparse.Namespace
         return outcome
 
     def control(system: str) -> None:
-        with mutated(binary) as grudge:
-            outcome = grudge.search(NONE, [system, *arguments], options.budget)
+        outcome = outcome_of(system, NONE, system)
         assert outcome.result != Result.FOUND, f"the search of {system} fails without a mutant: {outcome.finding}"
 
     with ThreadPoolExecutor(options.jobs) as pool:
@@ -98,6 +108,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="searches at a time")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--without", help="parts of the search to switch off")
+    parser.add_argument("--results", type=Path, default=Path(os.devnull), help="a file from which to continue")
     return parser.parse_args()
 
 

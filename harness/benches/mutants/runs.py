@@ -104,7 +104,8 @@ class Mutated:
 
     def run(self, arguments: list[str], seconds: int) -> Ended:
         """Runs a command for at most so many seconds of processor time."""
-        limits = ["prlimit", "--core=0", f"--cpu={seconds}:{seconds + 1}", f"--data={MAX_MEMORY}"]
+        # The kernel's limit counts ticks, and comes too early on a busy machine. It is only for what `wait` cannot see.
+        limits = ["prlimit", "--core=0", f"--cpu={2 * seconds}", f"--data={MAX_MEMORY}"]
 
         with tempfile.TemporaryDirectory(dir=self.path.parent, ignore_cleanup_errors=True) as name:
             folder = Path(name)
