@@ -24,7 +24,7 @@ const LENGTH: Duration = Duration::from_secs(12);
 const ATTEMPTS_IN_RECOVERY: i32 = 3;
 
 /// The drills whose outcome is a matter of luck: what a loss of power spares, who is elected, and who is hit.
-const RECURRING_DRILLS: [Drill; 4] = [Drill::IdleCrashes, Drill::Succession, Drill::HardStart, Drill::Interruptions];
+const RECURRING_DRILLS: [Drill; 3] = [Drill::IdleCrashes, Drill::Succession, Drill::HardStart];
 /// Each of them is one in so many of the tests between those of the tour.
 const DRILL_PERIOD: usize = 16;
 

@@ -205,10 +205,3 @@ fn a_succession_needs_a_majority_without_two_nodes() {
     assert_eq!(kinds_in(Drill::Succession, &[FaultKind::Kill], 5), [FaultKind::Kill; 3]);
     assert_eq!(kinds_in(Drill::Succession, &[FaultKind::Kill], 4), []);
 }
-
-#[test]
-fn only_a_palette_with_kills_interrupts_a_shutdown() {
-    let both = [FaultKind::Stop, FaultKind::Kill];
-    assert_eq!(kinds_in(Drill::Interruptions, &both, 1), both.repeat(3));
-    assert_eq!(kinds_in(Drill::Interruptions, &[FaultKind::Stop, FaultKind::Power], 1), []);
-}

@@ -3,7 +3,6 @@
 
 mod hard_start;
 mod idle_crashes;
-mod interruptions;
 mod leader_outages;
 mod rehearsals;
 mod succession;
@@ -25,8 +24,6 @@ pub enum Drill {
     Succession,
     /// A node starts while its disk fails.
     HardStart,
-    /// A node is killed in the middle of an operator's action, or of its shutdown.
-    Interruptions,
 }
 
 /// What a drill is meant to show. That decides which clients suit it.
@@ -43,7 +40,7 @@ pub enum DrillAim {
 impl Drill {
     pub fn aim(self) -> DrillAim {
         match self {
-            Drill::Maintenance | Drill::CatchUp | Drill::Interruptions => DrillAim::RareWork,
+            Drill::Maintenance | Drill::CatchUp => DrillAim::RareWork,
             Drill::LeaderOutages => DrillAim::LateAnswers,
             Drill::IdleCrashes | Drill::Succession | Drill::HardStart => DrillAim::Losses,
         }
@@ -52,7 +49,7 @@ impl Drill {
     /// Returns the size of the smallest cluster in which it makes sense.
     pub fn min_nodes(self) -> usize {
         match self {
-            Drill::Maintenance | Drill::IdleCrashes | Drill::HardStart | Drill::Interruptions => 1,
+            Drill::Maintenance | Drill::IdleCrashes | Drill::HardStart => 1,
             Drill::LeaderOutages => 2,
             Drill::CatchUp => 3,
             // A majority goes on while two nodes are away.
@@ -70,7 +67,6 @@ impl Drill {
             Drill::IdleCrashes => idle_crashes::draw(sketch),
             Drill::Succession => succession::draw(sketch),
             Drill::HardStart => hard_start::draw(sketch),
-            Drill::Interruptions => interruptions::draw(sketch),
         }
     }
 }
