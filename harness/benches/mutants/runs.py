@@ -28,6 +28,9 @@ MAX_MEMORY = 4 << 30
 
 POLL_SECONDS = 0.05
 
+# The exit codes of a search that was interrupted, was given bad arguments, or was killed.
+NO_RESULT = {2, 254, -signal.SIGKILL}
+
 
 @dataclass(frozen=True)
 class Ended:
@@ -106,6 +109,8 @@ class Mutated:
         """Runs a command for at most so many seconds of processor time."""
         # The kernel's limit counts ticks, and comes too early on a busy machine. It is only for what `wait` cannot see.
         limits = ["prlimit", "--core=0", f"--cpu={2 * seconds}", f"--data={MAX_MEMORY}"]
+        # It must not outlive the benchmark.
+        limits += ["setpriv", "--pdeathsig=KILL"]
 
         with tempfile.TemporaryDirectory(dir=self.path.parent, ignore_cleanup_errors=True) as name:
             folder = Path(name)
@@ -141,6 +146,10 @@ class Mutated:
         self.choose(number)
         options = ["--budget", "24h", "--jobs", "1", "--until-failure", "--shrink", "0s", "--fresh", "--json"]
         ended = self.run(["explore", *arguments, *options], seconds)
+
+        # A search that was stopped from outside, or could not begin, says nothing about its mutant.
+        if ended.code in NO_RESULT and ended.seconds < seconds:
+            raise RuntimeError(f"a search has ended with the code {ended.code} after {ended.seconds:.0f} s")
 
         # The simulations of programs are processes of their own, whose time counts, too.
         if ended.code != 1 or ended.seconds > seconds:
