@@ -139,7 +139,7 @@ pub(crate) fn phases(spec: CollectionSpec, options: &Options) -> (AppendOnlyGene
         pool,
         put: LIVENESS_VALUES,
         reads: options.shared_reads(),
-        second_reads: SecondReads::new(options.nodes().min(options.workers), options.settling_time() / 4),
+        second_reads: SecondReads::new(options.nodes_with_workers(), options.settling_time() / 4),
         max_reads: spec.max_final_reads * options.workers_per_node(),
         open: BTreeMap::new(),
         local_after: options.settling_time(),

@@ -49,7 +49,7 @@ impl FinalReads {
         plan: impl FnOnce() -> Vec<Invocation> + Send + 'static,
         agree: impl Fn(&[Value]) -> bool + Send + 'static,
     ) -> FinalReads {
-        let nodes = options.nodes().min(options.workers);
+        let nodes = options.nodes_with_workers();
         FinalReads {
             plan: Some(Box::new(plan)),
             agree: Box::new(agree),

@@ -207,6 +207,11 @@ impl Options {
         self.nodes.unwrap_or(1).max(1)
     }
 
+    /// Returns the number of nodes that have a worker, and so can be read.
+    pub(crate) fn nodes_with_workers(&self) -> usize {
+        self.nodes().min(self.workers)
+    }
+
     /// Returns the level that transactions have to satisfy.
     pub(crate) fn level(&self) -> Isolation {
         self.consistency.or(self.usual_consistency).unwrap_or(self.clients.isolation.unwrap_or_default().promise())

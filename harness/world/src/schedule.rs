@@ -250,9 +250,6 @@ impl World {
 
         self.trace_call(call, outcome);
         self.leave_futex(id);
-        if call.number == Sysno::listen {
-            self.note_server(id);
-        }
 
         let thread = self.thread_mut(id);
         thread.call = None;

@@ -39,7 +39,7 @@ impl Behaviour {
         }
 
         let max_loss = options.max_loss.or(setup.is_ephemeral.then_some(MaxLoss::Any));
-        let read_nodes = options.nodes().min(options.workers);
+        let read_nodes = options.nodes_with_workers();
         let unread = options.nodes() - read_nodes;
         let repeats = reads == Freshness::MayBeStale && max_loss != Some(MaxLoss::Any);
         let ledger = if repeats { Some(Ledger::new(shape, read_nodes)) } else { None };

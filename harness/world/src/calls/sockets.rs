@@ -125,6 +125,8 @@ impl World {
     }
 
     pub(super) fn listen(&mut self, call: &Call) -> CallResult {
+        self.note_server(call.thread);
+
         let Some(socket) = self.socket_of(call) else { return Ok(Outcome::Pass) };
         self.network.listen(socket, call.int(1))?;
         Ok(Outcome::DONE)

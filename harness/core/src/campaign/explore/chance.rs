@@ -21,3 +21,8 @@ impl Chance {
         rng.random_ratio(self.cases, self.of)
     }
 }
+
+/// Draws the seed of a test. It has 32 bits, so that it is short enough to type.
+pub(super) fn draw_seed(rng: &mut ChaCha8Rng) -> u64 {
+    u64::from(rng.random::<u32>())
+}

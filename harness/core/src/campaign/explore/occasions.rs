@@ -16,11 +16,10 @@ use grudge_testbed::spec::TestSpec;
 use super::recording::Recording;
 use super::timeline::{Happening, What};
 use super::tour_point::Place;
+use crate::run::runner::file_recorder::RECORDING_DELAY;
 
 /// Roles that the nodes took before the run are reported at its beginning, so its calm begins only at this time.
 const CALM_BEGINS: Duration = Duration::from_millis(150);
-/// Calls on files are recorded in batches, and so up to this much after they were made.
-const RECORDING_DELAY: Duration = Duration::from_millis(110);
 /// An occasion lasts for so many recoveries, each an election and a restart, since one may take longer than measured.
 const RECOVERIES_PER_OCCASION: u32 = 2;
 /// The calls on a file with a random name mostly come within this time, and then never again.
@@ -118,7 +117,8 @@ fn time_of_call(recorded: Duration, schedule: &Schedule) -> Duration {
 /// A server may open its port before its files, and those calls would be taken for its routine.
 pub(super) fn drop_calls_of_first_start(timeline: &mut Vec<Happening>, first_success: Duration) {
     let end = first_fault(timeline).min(first_success + RECORDING_DELAY);
-    timeline.retain(|happening| happening.at >= end || !matches!(happening.what, What::Cue(Cue::File(..))));
+    let early = timeline.partition_point(|happening| happening.at < end);
+    timeline.extract_if(..early, |happening| matches!(happening.what, What::Cue(Cue::File(..)))).for_each(drop);
 }
 
 /// Returns the time at which the first fault has begun, or the end of all time.

@@ -17,7 +17,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
 use super::actions::{FailedAction, KnownActions};
-use super::chance::Chance;
+use super::chance::{Chance, draw_seed};
 use super::corpus::{Corpus, Entry};
 use super::drawn_test::DrawnTest;
 use super::feedback::{Feedback, Lead};
@@ -190,7 +190,7 @@ impl Planner {
         prepared.extend(failures.map(|test| test.to_spec(&space)));
 
         Planner {
-            workloads: WorkloadChoice::new(&space, shard, corpus.turns, &mut rng),
+            workloads: WorkloadChoice::new(&space, shard, &mut rng),
             prepared,
             scouts,
             legs: 0,
@@ -339,9 +339,8 @@ impl Planner {
         }
     }
 
-    /// Adds the measurements, and how far the workloads and the tour have got, to the corpus, for the next search.
+    /// Adds the measurements, and how far the tour has got, to the corpus, for the next search.
     pub(super) fn update_corpus(&mut self) {
-        self.corpus.turns = self.workloads.turns();
         self.corpus.tour.extend(self.tour.attempts());
         if !self.space.abilities().is_cheap {
             self.corpus.keep_measurements(&self.space, self.log.medians());
@@ -511,7 +510,7 @@ impl Planner {
         let mut spec = self.space.plain_test();
         if !is_plain {
             let has_crash_points = self.tour.has_calls() && self.tour.has_open_points();
-            let workload = self.workloads.next(&self.space, has_crash_points, &mut self.rng);
+            let workload = self.workloads.next(&self.space, has_crash_points, &mut self.corpus.turns, &mut self.rng);
             spec = self.space.draw_settings(workload, self.scale(), &mut self.rng);
         }
         spec.seed = self.next_seed();
@@ -601,6 +600,6 @@ impl Planner {
     }
 
     pub(super) fn next_seed(&mut self) -> u64 {
-        u64::from(self.rng.random::<u32>())
+        draw_seed(&mut self.rng)
     }
 }

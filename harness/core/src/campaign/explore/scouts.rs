@@ -12,10 +12,10 @@ use grudge_testbed::nemesis::episodes::{Drill, DrillAim, TimeScale};
 use grudge_testbed::nemesis::{Step, Trigger};
 use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
-use rand::RngExt;
 use rand::seq::IteratorRandom;
 use rand_chacha::ChaCha8Rng;
 
+use super::chance::draw_seed;
 use super::space::SearchSpace;
 
 /// The most tests of parameters. Further values are left to chance, and to later searches.
@@ -59,7 +59,7 @@ impl Scouts {
 
         let drill = *RECURRING_DRILLS.get(self.drill_turns.as_mut()?.next()?)?;
         let test = of_drill(drill, space, scale, rng)?;
-        Some(TestSpec { seed: u64::from(rng.random::<u32>()), ..test })
+        Some(TestSpec { seed: draw_seed(rng), ..test })
     }
 }
 

@@ -22,12 +22,10 @@ pub(super) struct WorkloadChoice {
     /// The workloads that each get a test before the others are drawn, the first one last.
     untried: Vec<String>,
     shard: Shard,
-    /// The number of workloads that this search and the earlier ones have taken in turn.
-    turns: usize,
 }
 
 impl WorkloadChoice {
-    pub(super) fn new(space: &SearchSpace, shard: Shard, turns: usize, rng: &mut ChaCha8Rng) -> WorkloadChoice {
+    pub(super) fn new(space: &SearchSpace, shard: Shard, rng: &mut ChaCha8Rng) -> WorkloadChoice {
         let mut untried = Vec::new();
 
         // A search with few runs must not leave these to chance.
@@ -36,15 +34,18 @@ impl WorkloadChoice {
             untried.shuffle(rng);
             untried.extend(space.api_workload().map(|info| info.name.to_owned()));
         }
-        WorkloadChoice { untried, shard, turns }
-    }
-
-    pub(super) fn turns(&self) -> usize {
-        self.turns
+        WorkloadChoice { untried, shard }
     }
 
     /// Returns one of the main workloads, that of the whole API, one of the basic ones, or the next of all in turn.
-    pub(super) fn next(&mut self, space: &SearchSpace, has_crash_points: bool, rng: &mut ChaCha8Rng) -> String {
+    /// `turns` counts the last kind, over this search and the earlier ones.
+    pub(super) fn next(
+        &mut self,
+        space: &SearchSpace,
+        has_crash_points: bool,
+        turns: &mut usize,
+        rng: &mut ChaCha8Rng,
+    ) -> String {
         let main = match space.abilities().is_cheap {
             true => CHEAP_MAIN_WORKLOAD,
             false if has_crash_points => MAIN_WORKLOAD_BESIDE_CRASH_POINTS,
@@ -66,8 +67,8 @@ impl WorkloadChoice {
             return workload.clone();
         }
 
-        let turn = self.shard.item_of_round(self.turns);
-        self.turns += 1;
+        let turn = self.shard.item_of_round(*turns);
+        *turns += 1;
         space.workloads[turn % space.workloads.len()].clone()
     }
 }

@@ -13,6 +13,8 @@ use tokio::time::{Instant, sleep};
 
 /// Interval between two requests for the calls.
 const READ_INTERVAL: Duration = Duration::from_millis(100);
+/// A call is recorded up to this much after it was made: one interval, and the time that a request takes.
+pub(crate) const RECORDING_DELAY: Duration = READ_INTERVAL.saturating_add(Duration::from_millis(10));
 
 /// Writes the calls to the file at `path`, until the future is dropped.
 pub(super) async fn record(cluster: &Arc<dyn Backend>, path: &Path, start: Instant) -> Result<Infallible> {

@@ -33,7 +33,7 @@ mod exchange_journal;
 #[cfg(test)]
 pub(super) mod fake_register;
 mod fatal_lines;
-mod file_recorder;
+pub(crate) mod file_recorder;
 mod held_locks;
 pub(crate) mod history_file;
 pub(crate) mod interpreter;
