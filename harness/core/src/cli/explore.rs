@@ -15,7 +15,9 @@ use jiff::SignedDuration;
 
 use super::heading;
 use super::spec_args::SpecArgs;
-use crate::campaign::explore::{AsPrograms, Exploration, Mechanism, Progress, SearchEnd, SearchReport, SearchRequest};
+use crate::campaign::explore::{
+    AsPrograms, Exploration, Mechanism, Obstacle, Progress, SearchEnd, SearchReport, SearchRequest,
+};
 use crate::campaign::suite::shard::Shard;
 use crate::run::{programs, sim};
 
@@ -120,7 +122,6 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
     let exploration = Exploration {
         backend,
         has_fallback: backend == BackendKind::Programs && !args.programs,
-        obstacle: None,
         as_programs: has_programs.then_some(&as_programs),
         shard: args.shard,
         merge: &args.merge,
@@ -135,7 +136,7 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
         on_progress: &|progress| show(&status, &progress),
     };
 
-    let report = search(&exploration, request)?;
+    let report = search(&exploration, request, None)?;
     drop(status);
 
     terminal::print(&if args.json { report.to_json()? } else { terminal::escaped(&report.summary()) });
@@ -143,19 +144,22 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
 }
 
 /// Searches in the world of the settings, or else on real processes in the time that is left.
-fn search(exploration: &Exploration<'_>, request: SearchRequest) -> Result<SearchReport, Failure> {
-    match exploration.run(request.clone())? {
+fn search(
+    exploration: &Exploration<'_>,
+    request: SearchRequest,
+    obstacle: Option<Obstacle>,
+) -> Result<SearchReport, Failure> {
+    match exploration.run(request.clone(), obstacle)? {
         SearchEnd::Report(report) => Ok(*report),
         SearchEnd::Obstacle { obstacle, took } => {
             let fallback = Exploration {
                 backend: BackendKind::Processes,
                 has_fallback: false,
-                obstacle: Some(&obstacle),
                 // A world may take half a minute to give up on a loop, which must not cost a short search all its runs.
                 budget: exploration.budget.saturating_sub(took).max(exploration.budget / 2),
                 ..*exploration
             };
-            search(&fallback, request)
+            search(&fallback, request, Some(obstacle))
         }
     }
 }

@@ -60,6 +60,7 @@ pub(crate) enum Observations {
 }
 
 /// The early end of a run, for which its system is not to blame.
+#[derive(Clone)]
 pub(crate) struct Halt {
     pub(crate) cause: HaltCause,
     pub(crate) reason: String,

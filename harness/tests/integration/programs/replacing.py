@@ -4,6 +4,7 @@ import ctypes
 import itertools
 import json
 import os
+import signal
 import sys
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
@@ -12,6 +13,11 @@ mode = Path(__file__).with_name("mode").read_text()
 state = Path(sys.argv[2], "state")
 values = json.loads(state.read_text()) if state.exists() else {}
 requests = itertools.count()
+
+
+def ask_for_queue():
+    """The simulation has no message queues. This one does not exist, so nothing is left on a real machine."""
+    ctypes.CDLL(None).msgget(0x67727564, 0)
 
 
 def save():
@@ -33,9 +39,8 @@ class Handler(BaseHTTPRequestHandler):
         self.answer(200, "")
 
     def answer(self, status, body):
-        # The simulation has no message queues. This one does not exist, so nothing is left on a real machine.
         if mode == f"asks for a queue at request {next(requests)}":
-            ctypes.CDLL(None).msgget(0x67727564, 0)
+            ask_for_queue()
 
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
@@ -47,6 +52,11 @@ class Handler(BaseHTTPRequestHandler):
 
 
 server = HTTPServer((sys.argv[1], 8000), Handler)
-while mode == "spins after a crash in a write" and state.with_suffix(".new").exists():
-    os.sched_yield()
+if mode.endswith("after a crash in a write") and state.with_suffix(".new").exists():
+    if "asks for a queue" in mode:
+        ask_for_queue()
+    if "hangs" in mode:
+        signal.pause()
+    while "spins" in mode:
+        os.sched_yield()
 server.serve_forever()

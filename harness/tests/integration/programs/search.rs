@@ -76,13 +76,32 @@ fn only_a_server_that_ignores_a_failed_read_fails_when_it_starts_on_a_bad_disk()
     }
 }
 
-#[test]
-fn a_spin_that_the_simulation_excuses_is_found_by_the_first_test_on_real_processes() {
-    let Some(checkout) = Checkout::with_server(REPLACING, "spins after a crash in a write") else { return };
+fn assert_is_found_by_the_first_test_on_real_processes(mode: &str) {
+    let Some(checkout) = Checkout::with_server(REPLACING, mode) else { return };
     let report = checkout.search("--runs 2 --recovery 5s --overtime 5s --until-failure --shrink 0s", &[1]);
 
     let count = |key: &str| report["coverage"][key].as_u64().expect(key);
     assert!(report["simulated"] == false && count("runs") <= count("measuring-runs") + 1, "{report}");
+}
+
+/// The simulation excuses the run, or gives it up on a slow machine.
+#[test]
+fn a_spin_is_found_on_real_processes() {
+    assert_is_found_by_the_first_test_on_real_processes("spins after a crash in a write");
+}
+
+#[test]
+fn a_defect_in_a_rare_run_that_the_simulation_cannot_finish_is_found_on_real_processes() {
+    assert_is_found_by_the_first_test_on_real_processes("asks for a queue and hangs after a crash in a write");
+}
+
+#[test]
+fn a_rare_run_that_the_simulation_cannot_finish_does_not_move_the_search_of_a_correct_server() {
+    let Some(checkout) = Checkout::with_server(REPLACING, "asks for a queue after a crash in a write") else { return };
+    let report = checkout.search("--runs 1", &[2]);
+
+    assert_eq!(report["simulated"], true);
+    assert_has(&report["coverage"]["inconclusive"].to_string(), "`msgget`");
 }
 
 #[test]

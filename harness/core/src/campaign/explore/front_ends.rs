@@ -97,7 +97,7 @@ impl FrontEnds {
 
             let seconds_before = settings.budget.saturating_sub(round.budget).as_secs_f64();
             let runs_before = search.coverage.runs + all.runs;
-            all.add(round.run(request), &mut search.coverage);
+            all.add(round.run(request, None), &mut search.coverage);
 
             for sign in all.defects.iter_mut().flat_map(|defect| &mut defect.signs) {
                 sign.seconds += seconds_before;

@@ -20,6 +20,7 @@ mod coverage;
 mod defects;
 mod discovery;
 mod drawn_test;
+mod fallback;
 mod feedback;
 mod front_ends;
 mod functions;
@@ -48,24 +49,23 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use grudge_reports::first_line;
 use grudge_testbed::console::exit::Failure;
-use grudge_testbed::console::names::shortened;
 use grudge_testbed::console::{interrupt, program};
 use grudge_testbed::fault::BackendKind;
-use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store;
 use jiff::Timestamp;
 
 use super::suite::shard::Shard;
-use super::symptom::{MAX_REASON, Symptom};
+use super::symptom::Symptom;
 use crate::lab::{Budget, Folders, Lab};
 use corpus::Corpus;
+pub(crate) use fallback::Obstacle;
 pub(crate) use front_ends::AsPrograms;
 use front_ends::FrontEnds;
 use measure::{MissedElection, Survey};
 pub(crate) use planner::Mechanism;
 use planner::Planner;
+use recording::Recording;
 pub(crate) use report::SearchReport;
 use search::Search;
 pub(crate) use space::LeftOut;
@@ -84,8 +84,6 @@ pub(crate) struct Exploration<'a> {
     pub(crate) backend: BackendKind,
     /// Set if the caller has another world for a system that does not work in this one.
     pub(crate) has_fallback: bool,
-    /// The reason why another world was given up for this one.
-    pub(crate) obstacle: Option<&'a Obstacle>,
     /// The request for the [programs](front_ends) of a system that is searched as state machines.
     pub(crate) as_programs: Option<&'a AsPrograms>,
     pub(crate) shard: Option<Shard>,
@@ -116,25 +114,21 @@ pub(crate) enum SearchEnd {
     },
 }
 
-/// The reason why a system has to be searched in another world.
-pub(crate) struct Obstacle {
-    reason: String,
-    /// A test that has failed, perhaps only because of its world.
-    excused: Option<Box<TestSpec>>,
-}
-
-impl Obstacle {
-    fn new(reason: &str) -> Obstacle {
-        Obstacle { reason: shortened(first_line(reason), MAX_REASON), excused: None }
-    }
-}
-
 /// News of a search.
 pub(crate) enum Progress<'a> {
     Searching { runs: u64, sites: usize, findings: usize },
     Found { symptom: &'a Symptom, workload: &'a str },
     Kept { run: &'a str },
     Shrinking { symptom: &'a Symptom },
+}
+
+/// What a search takes over from earlier ones.
+struct Earlier {
+    corpus: Corpus,
+    /// The file of the corpus, unless that is not kept.
+    corpus_file: Option<PathBuf>,
+    /// A failing run of a test that the simulation could not judge.
+    failure: Option<Box<Recording>>,
 }
 
 /// What a search has found out, before its discoveries are shrunk.
@@ -150,7 +144,9 @@ struct Searched<'a> {
 
 impl Exploration<'_> {
     /// Searches, and writes the report to a new folder of the store. Ctrl-C ends it early.
-    pub(crate) fn run(&self, request: SearchRequest) -> Result<SearchEnd, Failure> {
+    ///
+    /// `obstacle` is that of the world that was tried first, if this is not it.
+    pub(crate) fn run(&self, request: SearchRequest, obstacle: Option<Obstacle>) -> Result<SearchEnd, Failure> {
         let started = Timestamp::now();
         let seed = request.base.seed;
 
@@ -160,7 +156,12 @@ impl Exploration<'_> {
             }
             space => space?,
         };
-        self.prepare(&space)?;
+        install(&space)?;
+
+        let not_simulated = obstacle.as_ref().map(|obstacle| obstacle.reason.clone());
+        if let Some(reason) = &not_simulated {
+            tracing::warn!("the search uses real processes, since the simulation fails: {reason}");
+        }
 
         let began = Instant::now();
         let family = self.store.join(self.name(&space));
@@ -172,7 +173,8 @@ impl Exploration<'_> {
         let merged_corpora = corpus_file.as_deref().map_or(0, |own| corpus.merge_stores(own, self.merge));
 
         let mut lab = Lab::new(self.backend, self.jobs, Folders::Temporary(family));
-        let searched = match self.search(space, corpus, corpus_file, &mut lab, &folder, began)? {
+        let earlier = Earlier { corpus, corpus_file, failure: obstacle.and_then(|obstacle| obstacle.failure) };
+        let searched = match self.search(space, earlier, &mut lab, &folder, began)? {
             Ok(searched) => searched,
             Err(obstacle) => {
                 // The folder stays if it has a run that has failed.
@@ -195,7 +197,7 @@ impl Exploration<'_> {
         let mut report = SearchReport {
             system: planner.space.base().system.to_string(),
             simulated: lab.abilities().repeats_exactly,
-            not_simulated: self.obstacle.map(|obstacle| obstacle.reason.clone()),
+            not_simulated,
             shard: self.shard,
             merged_corpora,
             measuring_seconds: searched.measuring.as_secs_f64(),
@@ -230,24 +232,11 @@ impl Exploration<'_> {
         request
     }
 
-    /// Installs the system, and says if this is not the world that was tried first.
-    fn prepare(&self, space: &SearchSpace) -> Result<(), Failure> {
-        if space.abilities().runs_programs {
-            space.system.install()?;
-            space.system.installed()?;
-        }
-        if let Some(Obstacle { reason, .. }) = self.obstacle {
-            tracing::warn!("the search uses real processes, since the simulation fails: {reason}");
-        }
-        Ok(())
-    }
-
     /// Measures the system, and runs tests until the search is over. Those that fail are kept in `folder`.
     fn search<'a>(
         &'a self,
         mut space: SearchSpace,
-        corpus: Corpus,
-        corpus_file: Option<PathBuf>,
+        Earlier { corpus, corpus_file, failure }: Earlier,
         lab: &mut Lab,
         folder: &'a Path,
         began: Instant,
@@ -272,12 +261,14 @@ impl Exploration<'_> {
         let planner = Planner::new(space, log, corpus, &without, self.budget / LONGEST_RUN_PART, self.own_shard());
         let mut search = Search::new(self, announcer, planner, folder, corpus_file, began);
         search.learn_from_survey(runs)?;
-        search.repeat_excused(lab)?;
+        if let Some(failure) = failure {
+            search.take_recording(*failure)?;
+        }
 
         let front_ends = FrontEnds::interleave(self, &mut search, lab, folder)?;
-        search.repeat_excused(lab)?;
+        search.repeat_crowded(lab)?;
 
-        if let Some(obstacle) = search.obstacle.take().filter(|_| search.discoveries.is_empty()) {
+        if let Some(obstacle) = search.find_obstacle(lab) {
             return Ok(Err(obstacle));
         }
         if known.election.is_some() {
@@ -310,4 +301,12 @@ impl Exploration<'_> {
         let prefix = if space.abilities().runs_programs { "" } else { space.backend.folder_prefix() };
         format!("explore-{prefix}{}", space.system.name)
     }
+}
+
+fn install(space: &SearchSpace) -> Result<(), Failure> {
+    if space.abilities().runs_programs {
+        space.system.install()?;
+        space.system.installed()?;
+    }
+    Ok(())
 }

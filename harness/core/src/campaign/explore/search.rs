@@ -14,17 +14,16 @@ use grudge_testbed::store;
 use super::announcer::Announcer;
 use super::coverage::Coverage;
 use super::discovery::Discovery;
+use super::fallback::{self, Halts, Obstacle};
 use super::measure::{MeasuringRun, MissedElection, Survey};
 use super::planner::Planner;
 use super::queue::{Knowledge, Queue};
 use super::recording::{Essence, Recording};
-use super::{Exploration, Obstacle, Progress};
+use super::{Exploration, Progress};
 use crate::campaign::symptom::Symptom;
 use crate::lab::{Budget, Campaign, Halt, HaltCause, Job, Lab, Trial};
 use crate::run::client_programs;
 
-/// The search moves to another world once this one has failed to finish so many runs, and one in so many of all.
-const MAX_HALTS: u64 = 3;
 /// The search ends when so many more tests have failed to start than have been run. A few that fail at its
 /// beginning say nothing about the rest.
 const MAX_EXCESS_FAILURES: u64 = 32;
@@ -61,12 +60,10 @@ pub(super) struct Search<'a> {
     queue: Queue,
     /// What was known when the test that has last begun was drawn.
     knowledge: Option<Arc<Knowledge>>,
-    /// The number of runs that the world could not finish.
-    halts: u64,
-    /// The reason why the search has to move to another world, if there is one to fall back on.
-    pub(super) obstacle: Option<Obstacle>,
-    /// The tests whose failure was put down to a simulation, or to other runs on the machine.
-    excused: Vec<TestSpec>,
+    /// They are noted only if there is another world to fall back on.
+    halts: Halts,
+    /// The tests whose failure was put down to other runs on the machine.
+    crowded: Vec<TestSpec>,
 }
 
 impl<'a> Search<'a> {
@@ -95,9 +92,8 @@ impl<'a> Search<'a> {
             failed_starts: BTreeMap::new(),
             queue: Queue::default(),
             knowledge: None,
-            halts: 0,
-            obstacle: None,
-            excused: Vec::from_iter(settings.obstacle.and_then(|obstacle| obstacle.excused.as_deref().cloned())),
+            halts: Halts::default(),
+            crowded: Vec::new(),
         }
     }
 
@@ -138,20 +134,30 @@ impl<'a> Search<'a> {
         Ok(missed)
     }
 
-    /// Runs the tests that were excused again, each alone. A node that spins for ever brings about its own excuse: a
-    /// simulation slows it down, and on real processes it keeps the machine busy.
-    pub(super) fn repeat_excused(&mut self, lab: &mut Lab) -> Result<(), Failure> {
-        for spec in std::mem::take(&mut self.excused) {
+    /// Returns the reason why the search has to go on in another world. One that has found a defect never has to.
+    pub(super) fn find_obstacle(&mut self, lab: &Lab) -> Option<Obstacle> {
+        if self.discoveries.is_empty() { std::mem::take(&mut self.halts).into_obstacle(lab) } else { None }
+    }
+
+    /// Runs the tests of crowded runs again, each alone. A node that spins for ever keeps the machine busy, and so
+    /// brings about its own excuse.
+    pub(super) fn repeat_crowded(&mut self, lab: &mut Lab) -> Result<(), Failure> {
+        for spec in std::mem::take(&mut self.crowded) {
             if !self.discoveries.is_empty() || interrupt::requested() {
                 break;
             }
 
             match lab.run_one(spec.clone()).and_then(Recording::of) {
-                Ok(recording) => self.take(recording.into_essence(self.planner.scale(), &self.planner.cues))?,
+                Ok(recording) => self.take_recording(recording)?,
                 Err(failure) => self.fail(&spec, failure)?,
             }
         }
         Ok(())
+    }
+
+    /// Counts a run that did not come from the queue, and learns from it.
+    pub(super) fn take_recording(&mut self, recording: Recording) -> Result<(), Failure> {
+        self.take(recording.into_essence(self.planner.scale(), &self.planner.cues))
     }
 
     /// Counts a run that is no measurement, and learns from it.
@@ -169,32 +175,25 @@ impl<'a> Search<'a> {
     /// Leaves preemptions out once a test with them has halted. A thread may spin for ever while another is preempted.
     fn stop_preempting_after(&mut self, halted: &TestSpec) {
         let space = &mut self.planner.space;
-        let was_preempted = halted.script.iter().any(|step| step.fault.kind() == FaultKind::Preempt);
-
-        if was_preempted && !space.is_named(FaultKind::Preempt) && space.kinds().len() > 1 {
+        if fallback::has_preemptions(halted) && !space.is_named(FaultKind::Preempt) && space.kinds().len() > 1 {
             space.remove_faults(&[FaultKind::Preempt], "the simulation could not finish a run with it");
         }
     }
 
     fn note_halt(&mut self, halt: &Halt, spec: &TestSpec) {
-        self.halts += 1;
         if halt.cause == HaltCause::Limit {
             self.stop_preempting_after(spec);
         }
-
-        let may_hide_defect = halt.cause == HaltCause::Handicap;
-        let is_frequent = self.halts >= MAX_HALTS && self.halts * MAX_HALTS > self.coverage.drawn_runs();
-        if (is_frequent || may_hide_defect) && self.settings.has_fallback && self.discoveries.is_empty() {
-            let excused = may_hide_defect.then(|| Box::new(spec.clone()));
-            self.obstacle.get_or_insert_with(|| Obstacle { excused, ..Obstacle::new(&halt.reason) });
+        if self.settings.has_fallback && self.discoveries.is_empty() {
+            self.halts.add(halt, spec, self.coverage.drawn_runs());
         }
     }
 
     /// Learns from a run, and keeps it if it is the first with a symptom.
     fn learn(&mut self, mut essence: Essence, ended: Instant) -> Result<(), Failure> {
         self.planner.learn(&mut essence);
-        if essence.was_crowded && self.excused.len() < MAX_CROWDED {
-            self.excused.push(essence.spec.clone());
+        if essence.was_crowded && self.crowded.len() < MAX_CROWDED {
+            self.crowded.push(essence.spec.clone());
         }
 
         // The user need not hear of an option that the search has chosen.
@@ -324,6 +323,6 @@ impl<'a> Campaign for Search<'a> {
 
         // How long simulated programs will take is not known beforehand, so their last runs are given up.
         let is_late = self.planner.space.abilities().simulates_programs() && !self.budget.fits(Duration::ZERO);
-        has_found_enough || is_late || self.obstacle.is_some()
+        has_found_enough || is_late || self.halts.ends_simulation()
     }
 }
