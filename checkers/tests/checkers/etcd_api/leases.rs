@@ -68,6 +68,15 @@ fn a_renewal_beside_a_second_grant_may_be_about_that() {
 }
 
 #[test]
+fn a_slow_renewal_may_be_about_a_grant_that_follows_the_end() {
+    let ended = list(grant(Story::default(), 1).wait(2.0), 1, &[]);
+    let renew = |story: Story| story.ok("lease-keep-alive", json!(LEASE), 1, state(2));
+
+    renew(ended.clone()).overlapping().is("early expiry");
+    renew(grant(ended, 1)).overlapping_last(2).is("valid");
+}
+
+#[test]
 fn a_request_without_an_answer_or_a_wrong_clock_explains_an_early_end() {
     let revoked = with_two_keys().unanswered("lease-revoke", json!(LEASE));
     let removed = with_two_keys().unanswered("delete-range", json!({ "span": { "from": "a" } }));

@@ -66,15 +66,23 @@ impl Story {
     }
 
     /// Moves the call of the last operation before the answer to the one before it, and gives it another process.
-    pub(super) fn overlapping(mut self) -> Story {
-        let process = Process::Client(self.events.len() as u64);
-        let [.., answer, call, end] = &mut self.events[..] else { panic!("there are two operations") };
-        call.process = process;
-        end.process = process;
+    pub(super) fn overlapping(self) -> Story {
+        self.overlapping_last(1)
+    }
 
-        std::mem::swap(&mut answer.index, &mut call.index);
-        std::mem::swap(&mut answer.time, &mut call.time);
-        std::mem::swap(answer, call);
+    /// Does the same for so many operations before it.
+    pub(super) fn overlapping_last(mut self, operations: usize) -> Story {
+        let length = self.events.len();
+        for event in &mut self.events[length - 2..] {
+            event.process = Process::Client(length as u64);
+        }
+
+        for end in (length - 2 * operations..length - 1).rev() {
+            let [.., earlier, call] = &mut self.events[..=end] else { panic!("there are enough operations") };
+            std::mem::swap(&mut earlier.index, &mut call.index);
+            std::mem::swap(&mut earlier.time, &mut call.time);
+            std::mem::swap(earlier, call);
+        }
         self
     }
 

@@ -136,10 +136,9 @@ impl<'c> Life<'c> {
         }
 
         // No renewal succeeds after the end, so one that only overlaps the sighting has come before it, too. That does
-        // not hold if the sighting is a new grant of the number, which the renewal may be about.
-        let is_end_for_good = sighting.is_final() && !matches!(call.request, Request::LeaseGrant(_));
-        let counts = |renewal: &Call<'_>| match is_end_for_good {
-            true => renewal.called() < call.returned(),
+        // not hold if it also overlaps a new grant of the number, which it may be about.
+        let counts = |renewal: &Call<'_>| match sighting.is_final() {
+            true => renewal.called() < call.returned() && self.only_grant(renewal).is_some(),
             false => renewal.precedes(call),
         };
         let promise = self.promise(grant, &counts)?;
