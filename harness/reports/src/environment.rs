@@ -62,6 +62,9 @@ pub struct WorldRecord {
     /// Set if a search has not waited for the end of the run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_given_up: bool,
+    /// Set if the run has ended because a thread kept computing without any system call.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_spun: bool,
     /// Whether another run of the test has had the same digest; absent if there was none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_repeated: Option<bool>,

@@ -176,6 +176,7 @@ fn show(status: &StatusLine, progress: &Progress<'_>) {
             status.above(|| terminal::print_status(&format!("found with {workload}: {symptom}\n")));
         }
         Progress::Kept { run } => status.above(|| terminal::print_status(&format!("  kept: {run}\n"))),
+        Progress::TryingOnRealProcesses => status.set_step("trying an inconclusive test on real processes".to_owned()),
         Progress::Shrinking { symptom } => status.set_step(terminal::escaped(&format!("shrinking: {symptom}"))),
     }
 }

@@ -66,12 +66,15 @@ pub(crate) struct Halt {
     pub(crate) reason: String,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+/// The causes that most likely hide a defect come first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum HaltCause {
-    /// Its campaign has lost its [patience](super::Study::patience).
-    GivenUp,
     /// A node has given up after its world had refused a call, or slowed it down. That may be a defect of either.
     Handicap,
+    /// A thread has kept computing without any system call.
+    Spin,
+    /// Its campaign has lost its [patience](super::Study::patience).
+    GivenUp,
     /// A program has done something that its world cannot simulate.
     Limit,
 }
@@ -181,6 +184,7 @@ impl Trial {
 
         let cause = match &stored.run.results.environment.world {
             Some(world) if world.is_given_up => HaltCause::GivenUp,
+            Some(world) if world.has_spun => HaltCause::Spin,
             Some(world) if world.refusal.is_some() || world.slowdown.is_some() => HaltCause::Handicap,
             _ => HaltCause::Limit,
         };

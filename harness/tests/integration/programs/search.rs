@@ -101,7 +101,7 @@ fn a_rare_run_that_the_simulation_cannot_finish_does_not_move_the_search_of_a_co
     let report = checkout.search("--runs 1", &[2]);
 
     assert_eq!(report["simulated"], true);
-    assert_has(&report["coverage"]["inconclusive"].to_string(), "`msgget`");
+    assert_has(&report["real-tries"].to_string(), "`msgget`");
 }
 
 #[test]

@@ -31,6 +31,7 @@ mod occasions;
 mod planner;
 mod queue;
 mod real_runs;
+mod real_try;
 mod recording;
 mod recovery;
 mod report;
@@ -65,7 +66,7 @@ use front_ends::FrontEnds;
 use measure::{MissedElection, Survey};
 pub(crate) use planner::Mechanism;
 use planner::Planner;
-use recording::Recording;
+use real_try::RealTry;
 pub(crate) use report::SearchReport;
 use search::Search;
 pub(crate) use space::LeftOut;
@@ -119,6 +120,7 @@ pub(crate) enum Progress<'a> {
     Searching { runs: u64, sites: usize, findings: usize },
     Found { symptom: &'a Symptom, workload: &'a str },
     Kept { run: &'a str },
+    TryingOnRealProcesses,
     Shrinking { symptom: &'a Symptom },
 }
 
@@ -127,14 +129,14 @@ struct Earlier {
     corpus: Corpus,
     /// The file of the corpus, unless that is not kept.
     corpus_file: Option<PathBuf>,
-    /// A failing run of a test that the simulation could not judge.
-    failure: Option<Box<Recording>>,
+    obstacle: Option<Obstacle>,
 }
 
 /// What a search has found out, before its discoveries are shrunk.
 struct Searched<'a> {
     search: Search<'a>,
     front_ends: Option<FrontEnds>,
+    real_tries: Vec<RealTry>,
     /// The time that the measurements have taken.
     measuring: Duration,
     missed_election: Option<MissedElection>,
@@ -173,7 +175,7 @@ impl Exploration<'_> {
         let merged_corpora = corpus_file.as_deref().map_or(0, |own| corpus.merge_stores(own, self.merge));
 
         let mut lab = Lab::new(self.backend, self.jobs, Folders::Temporary(family));
-        let earlier = Earlier { corpus, corpus_file, failure: obstacle.and_then(|obstacle| obstacle.failure) };
+        let earlier = Earlier { corpus, corpus_file, obstacle };
         let searched = match self.search(space, earlier, &mut lab, &folder, began)? {
             Ok(searched) => searched,
             Err(obstacle) => {
@@ -198,6 +200,7 @@ impl Exploration<'_> {
             system: planner.space.base().system.to_string(),
             simulated: lab.abilities().repeats_exactly,
             not_simulated,
+            real_tries: searched.real_tries,
             shard: self.shard,
             merged_corpora,
             measuring_seconds: searched.measuring.as_secs_f64(),
@@ -236,13 +239,19 @@ impl Exploration<'_> {
     fn search<'a>(
         &'a self,
         mut space: SearchSpace,
-        Earlier { corpus, corpus_file, failure }: Earlier,
+        Earlier { corpus, corpus_file, obstacle }: Earlier,
         lab: &mut Lab,
         folder: &'a Path,
         began: Instant,
     ) -> Result<Result<Searched<'a>, Obstacle>, Failure> {
         let known = corpus.measurements(&space).unwrap_or_default();
         let mut survey = Survey::new(&space, folder, self);
+
+        let (mut real_tries, failure) = obstacle.map(|it| (it.tries, it.failure)).unwrap_or_default();
+        if let Some(run) = &failure {
+            survey.announcer.announce(&run.symptoms, &[], &run.spec, self.on_progress);
+        }
+
         survey.take(lab, known)?;
         if let Some(reason) = survey.obstacle {
             return Ok(Err(Obstacle::new(&reason)));
@@ -268,15 +277,16 @@ impl Exploration<'_> {
         let front_ends = FrontEnds::interleave(self, &mut search, lab, folder)?;
         search.repeat_crowded(lab)?;
 
-        if let Some(obstacle) = search.find_obstacle(lab) {
-            return Ok(Err(obstacle));
+        match search.try_suspects(lab) {
+            Ok(tries) => real_tries.extend(tries),
+            Err(obstacle) => return Ok(Err(obstacle)),
         }
         if known.election.is_some() {
             missed_election = search.confirm_failover(lab)?;
         }
 
         search.save_corpus()?;
-        Ok(Ok(Searched { search, front_ends, measuring, missed_election, lacks_named_fault }))
+        Ok(Ok(Searched { search, front_ends, real_tries, measuring, missed_election, lacks_named_fault }))
     }
 
     /// Returns the mechanisms that are not used, in their order.

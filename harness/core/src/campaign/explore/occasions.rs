@@ -114,9 +114,10 @@ fn time_of_call(recorded: Duration, schedule: &Schedule) -> Duration {
 }
 
 /// Removes the calls on files that belong to the first start of the nodes, which lasts until an operation has succeeded.
-/// A server may open its port before its files, and those calls would be taken for its routine.
-pub(super) fn drop_calls_of_first_start(timeline: &mut Vec<Happening>, first_success: Duration) {
-    let end = first_fault(timeline).min(first_success + RECORDING_DELAY);
+/// A server may open its port before its files, and those calls would be taken for its routine. If a crash interrupts
+/// them, they would be taken for its recovery.
+pub(super) fn drop_calls_of_first_start(timeline: &mut Vec<Happening>, first_success: Option<Duration>) {
+    let end = first_success.map_or(Duration::MAX, |success| success + RECORDING_DELAY);
     let early = timeline.partition_point(|happening| happening.at < end);
     timeline.extract_if(..early, |happening| matches!(happening.what, What::Cue(Cue::File(..)))).for_each(drop);
 }
@@ -195,14 +196,15 @@ mod tests {
     }
 
     #[test]
-    fn a_call_before_the_first_success_is_no_routine() {
+    fn a_call_before_the_first_success_is_left_out_even_after_a_crash() {
         let call = |seconds| {
             let what = What::Cue(Cue::File(FileCall::Write, "log".to_owned()));
             Happening { at: Duration::from_secs(seconds), node: 0, what }
         };
         let mut timeline = Vec::from([1, 2, 3].map(call));
+        timeline.insert(0, Happening { at: Duration::ZERO, node: 0, what: What::FaultBegan(FaultKind::Kill) });
 
-        drop_calls_of_first_start(&mut timeline, Duration::from_secs(2));
-        assert_eq!(Vec::from_iter(timeline.iter().map(|it| it.at.as_secs())), [3]);
+        drop_calls_of_first_start(&mut timeline, Some(Duration::from_secs(2)));
+        assert_eq!(Vec::from_iter(timeline.iter().map(|it| it.at.as_secs())), [0, 3]);
     }
 }

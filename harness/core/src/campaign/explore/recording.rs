@@ -43,10 +43,11 @@ pub(super) struct Recording {
     pub(super) recoveries: Vec<Recovery>,
     pub(super) failed_action: Option<FailedAction>,
     pub(super) halt: Option<Halt>,
-    doubt: Option<String>,
+    pub(super) doubt: Option<String>,
+    took: Duration,
     circumstances: Circumstances,
-    /// The time of the first operation that has succeeded, or zero.
-    first_success: Duration,
+    /// The time of the first operation that has succeeded.
+    first_success: Option<Duration>,
     /// The run itself if it has symptoms or was not checked, so that it can be kept.
     pub(super) trial: Option<Trial>,
 }
@@ -75,6 +76,8 @@ pub(super) struct Essence {
     pub(super) failed_action: Option<FailedAction>,
     pub(super) halt: Option<Halt>,
     pub(super) acknowledged: u64,
+    /// The time of this machine that it has taken.
+    pub(super) took: Duration,
     /// The length of its main phase.
     pub(super) length: Duration,
     /// The number of things that have happened at its nodes, for each second of its main phase.
@@ -119,8 +122,9 @@ impl Recording {
             functions: trial.functions(),
             acknowledged: recovery::successes(&history.events).count() as u64,
             recoveries: Recovery::all(&history, &schedule, &timeline),
-            first_success: recovery::successes(&history.events).next().map(recovery::time_of).unwrap_or_default(),
+            first_success: recovery::successes(&history.events).next().map(recovery::time_of),
             halt: trial.halt(),
+            took: trial.took,
             failed_action: FailedAction::of(&trial, &schedule),
             trial: None,
             schedule,
@@ -172,6 +176,7 @@ impl Recording {
             recoveries: self.recoveries,
             failed_action: self.failed_action,
             halt: self.halt,
+            took: self.took,
             acknowledged: self.acknowledged,
             pace: self.timeline.len() as f64 / length.as_secs_f64().max(1.0),
             length,

@@ -15,6 +15,7 @@ use super::defects::Defect;
 use super::front_ends::FrontEnds;
 use super::measure::MissedElection;
 use super::measurements::Measurements;
+use super::real_try::RealTry;
 use super::tour::{CrashPointReport, MessageReport};
 use crate::campaign::suite::shard::Shard;
 use crate::run::runner::caveats::NO_FAILOVER;
@@ -28,6 +29,8 @@ pub(crate) struct SearchReport {
     /// The reason why it was not, although that was tried first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) not_simulated: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) real_tries: Vec<RealTry>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) shard: Option<Shard>,
     /// The number of the corpora of other stores that it has taken in.
@@ -72,6 +75,8 @@ impl SearchReport {
             Some("a fault that --faults names cannot be injected here, and was left out")
         } else if self.coverage.has_excused_run {
             Some("a node has given up after the simulation had refused a call or slowed it down; search with --real")
+        } else if self.simulated && self.real_tries.iter().any(RealTry::leaves_spin_open) {
+            Some("a node has spun in a run that real processes did not repeat; see that run, or search with --real")
         } else if self.lacks_failover() {
             Some("no node replaced a leader that was cut off, so failover was not tested in all runs")
         } else if drawn == 0 {

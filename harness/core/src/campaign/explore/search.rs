@@ -18,6 +18,7 @@ use super::fallback::{self, Halts, Obstacle};
 use super::measure::{MeasuringRun, MissedElection, Survey};
 use super::planner::Planner;
 use super::queue::{Knowledge, Queue};
+use super::real_try::RealTry;
 use super::recording::{Essence, Recording};
 use super::{Exploration, Progress};
 use crate::campaign::symptom::Symptom;
@@ -134,9 +135,17 @@ impl<'a> Search<'a> {
         Ok(missed)
     }
 
-    /// Returns the reason why the search has to go on in another world. One that has found a defect never has to.
-    pub(super) fn find_obstacle(&mut self, lab: &Lab) -> Option<Obstacle> {
-        if self.discoveries.is_empty() { std::mem::take(&mut self.halts).into_obstacle(lab) } else { None }
+    /// Gives real processes the tests that the simulation could not judge, unless the search has found a defect.
+    ///
+    /// # Errors
+    /// The search has to go on there.
+    pub(super) fn try_suspects(&mut self, lab: &Lab) -> Result<Vec<RealTry>, Obstacle> {
+        if !self.discoveries.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        self.halts.note_end_of_search(Instant::now());
+        std::mem::take(&mut self.halts).try_suspects(lab, self.settings.on_progress)
     }
 
     /// Runs the tests of crowded runs again, each alone. A node that spins for ever keeps the machine busy, and so
@@ -181,7 +190,7 @@ impl<'a> Search<'a> {
     }
 
     fn note_halt(&mut self, halt: &Halt, spec: &TestSpec) {
-        if halt.cause == HaltCause::Limit {
+        if matches!(halt.cause, HaltCause::Spin | HaltCause::Limit) {
             self.stop_preempting_after(spec);
         }
         if self.settings.has_fallback && self.discoveries.is_empty() {
@@ -292,6 +301,10 @@ impl<'a> Campaign for Search<'a> {
         let (mut job, knowledge) = self.queue.pop(&mut self.planner)?;
         job.study.patience = Some(self.patience);
         self.knowledge = Some(knowledge);
+
+        if self.settings.has_fallback {
+            self.halts.note_begin(&job, Instant::now());
+        }
         Some(job)
     }
 
@@ -302,6 +315,8 @@ impl<'a> Campaign for Search<'a> {
 
     fn absorb(&mut self, job: Job, outcome: Result<Essence, Failure>) -> Result<(), Failure> {
         let checked = outcome.as_ref().ok().filter(|essence| essence.doubt.is_none());
+        self.halts.note_end(&job, checked.map_or(Duration::ZERO, |essence| essence.took));
+
         for visit in self.queue.end(&job) {
             self.planner.tour.conclude(visit, checked.map(|essence| &essence.schedule));
         }

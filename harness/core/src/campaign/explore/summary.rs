@@ -33,6 +33,7 @@ impl SearchReport {
     pub(crate) fn summary(&self) -> String {
         let mut lines = vec![self.header()];
         lines.extend(self.not_simulated.iter().map(|reason| format!("not simulated: {reason}")));
+        lines.extend(self.real_tries.iter().map(ToString::to_string));
         lines.extend(self.advice_on_speed());
         lines.extend([self.measured(), String::new()]);
         lines.extend(self.covered());

@@ -106,7 +106,11 @@ pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
 
     store::write(&files.join(INPUTS), inputs(&record, &program).as_bytes())?;
     let divergence = record.divergence.as_ref().map(ToString::to_string);
-    let record = WorldRecord { is_given_up: matches!(end, Ok(None)), ..summary(&record) };
+    let record = WorldRecord {
+        is_given_up: matches!(end, Ok(None)),
+        has_spun: matches!(end, Err(Halt::Spinning { .. })),
+        ..summary(&record)
+    };
     let report = Report { record, halt, divergence, tool_has_succeeded };
     store::write(&files.join(REPORT), &serde_json::to_vec(&report).context("cannot write the report")?)?;
     Ok(Exit::Valid)
