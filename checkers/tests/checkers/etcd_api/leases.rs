@@ -77,6 +77,17 @@ fn a_slow_renewal_may_be_about_a_grant_that_follows_the_end() {
 }
 
 #[test]
+fn an_unanswered_grant_explains_a_number_that_is_granted_again() {
+    let listed = list(Story::default().unanswered("lease-grant", json!({ "ttl": 2 })), 1, &[LEASE]);
+    grant(listed.wait(3.0), 1).is("valid");
+}
+
+#[test]
+fn an_unanswered_grant_explains_no_earlier_lease() {
+    list(Story::default(), 1, &[LEASE]).unanswered("lease-grant", json!({ "ttl": 2 })).is("phantom lease");
+}
+
+#[test]
 fn a_request_without_an_answer_or_a_wrong_clock_explains_an_early_end() {
     let revoked = with_two_keys().unanswered("lease-revoke", json!(LEASE));
     let removed = with_two_keys().unanswered("delete-range", json!({ "span": { "from": "a" } }));

@@ -3,7 +3,7 @@
 //! A lease exists from its grant to its revocation or expiry. It does not expire before its time has passed since the
 //! call of its last renewal, and when it ends, its keys go with it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::etcd::check::Known;
@@ -91,6 +91,16 @@ impl<'c> Life<'c> {
             states: Vec::new(),
             absences: Vec::new(),
         }
+    }
+
+    /// Takes one of the grants that may have made any lease, if its own do not explain all its uses.
+    pub(super) fn claim_grant(&mut self, unnumbered: &mut BTreeMap<Position, &'c Call<'c>>) {
+        let unexplained = self.uses.iter().filter(|call| self.phantom(call).is_some());
+        let Some(first_use) = unexplained.map(|call| call.returned()).min() else { return };
+
+        // The latest one that will do leaves the most choice to other leases.
+        let latest = unnumbered.range(..first_use).next_back().map(|(called, _)| *called);
+        self.grants.extend(latest.and_then(|called| unnumbered.remove(&called)));
     }
 
     pub(super) fn check(&self, circumstances: &Circumstances<'c>, findings: &mut Findings) {

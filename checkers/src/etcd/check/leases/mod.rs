@@ -20,7 +20,7 @@ const LONG_ENOUGH: i64 = 60;
 pub(super) struct Leases<'c> {
     lives: BTreeMap<LeaseId, Life<'c>>,
     /// The grants without an answer that left the number to the server. Each may have made a lease that nobody knows.
-    unnumbered: Vec<&'c Call<'c>>,
+    unnumbered: BTreeMap<Position, &'c Call<'c>>,
 }
 
 impl<'c> Leases<'c> {
@@ -51,12 +51,9 @@ impl<'c> Leases<'c> {
             writes: calls.iter().filter(|call| call.has_written()).collect(),
         };
 
-        let mut unnumbered = self.unnumbered.iter();
-        for life in self.lives.values() {
-            let is_unknown = life.grants.is_empty() && !life.uses.is_empty();
-            if !(is_unknown && unnumbered.next().is_some()) {
-                life.check(&circumstances, findings);
-            }
+        for life in self.lives.values_mut() {
+            life.claim_grant(&mut self.unnumbered);
+            life.check(&circumstances, findings);
         }
     }
 
@@ -113,7 +110,9 @@ impl<'c> Leases<'c> {
             (Ending::Refused(Refusal::TtlTooLarge), _) if grant.ttl > MAX_TTL => {}
             (Ending::Refused(_), _) => findings.add(Finding::new(Anomaly::WrongRefusal, call, "the model grants it")),
 
-            _ if grant.lease == 0 => self.unnumbered.push(call),
+            _ if grant.lease == 0 => {
+                self.unnumbered.insert(call.called(), call);
+            }
             _ => self.life(grant.lease).grants.push(call),
         }
     }
