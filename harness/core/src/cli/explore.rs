@@ -21,6 +21,8 @@ use crate::campaign::explore::{
 use crate::campaign::suite::shard::Shard;
 use crate::run::{programs, sim};
 
+const MEASURING: &str = "measuring the system";
+
 const AFTER_HELP: &str = "\
 Examples:
   grudge explore my-system.toml --budget 30m
@@ -118,7 +120,7 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
     let has_programs = backend == BackendKind::Simulation && is_built_in && programs::check_built().is_ok();
 
     interrupt::install_handlers().context("cannot install signal handlers")?;
-    let status = StatusLine::new("measuring the system");
+    let status = StatusLine::new(MEASURING);
     let exploration = Exploration {
         backend,
         has_fallback: backend == BackendKind::Programs && !args.programs,
@@ -166,6 +168,7 @@ fn search(
 
 fn show(status: &StatusLine, progress: &Progress<'_>) {
     match progress {
+        Progress::Measuring => status.set_step(MEASURING.to_owned()),
         Progress::Searching { runs, sites, findings } => status.set_step(format!(
             "{}, {}, {}",
             counted(*runs, "run"),

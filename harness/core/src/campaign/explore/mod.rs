@@ -117,6 +117,7 @@ pub(crate) enum SearchEnd {
 
 /// News of a search.
 pub(crate) enum Progress<'a> {
+    Measuring,
     Searching { runs: u64, sites: usize, findings: usize },
     Found { symptom: &'a Symptom, workload: &'a str },
     Kept { run: &'a str },
@@ -163,6 +164,7 @@ impl Exploration<'_> {
         let not_simulated = obstacle.as_ref().map(|obstacle| obstacle.reason.clone());
         if let Some(reason) = &not_simulated {
             tracing::warn!("the search uses real processes, since the simulation fails: {reason}");
+            (self.on_progress)(Progress::Measuring);
         }
 
         let began = Instant::now();
@@ -252,7 +254,9 @@ impl Exploration<'_> {
             survey.announcer.announce(&run.symptoms, &[], &run.spec, self.on_progress);
         }
 
-        survey.take(lab, known)?;
+        if failure.is_none() || !self.until_failure {
+            survey.take(lab, known)?;
+        }
         if let Some(reason) = survey.obstacle {
             return Ok(Err(Obstacle::new(&reason)));
         }

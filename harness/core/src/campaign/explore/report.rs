@@ -76,7 +76,7 @@ impl SearchReport {
         } else if self.coverage.has_excused_run {
             Some("a node has given up after the simulation had refused a call or slowed it down; search with --real")
         } else if self.simulated && self.real_tries.iter().any(RealTry::leaves_spin_open) {
-            Some("a node has spun in a run that real processes did not repeat; see that run, or search with --real")
+            Some("a node has spun in a run that real processes did not repeat; simulate its test.toml again")
         } else if self.lacks_failover() {
             Some("no node replaced a leader that was cut off, so failover was not tested in all runs")
         } else if drawn == 0 {
