@@ -59,18 +59,27 @@ pub struct WorldRecord {
     /// The first thread that the world has slowed down by seconds, since it hardly waited.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slowdown: Option<String>,
-    /// Set if a search has not waited for the end of the run.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_given_up: bool,
-    /// Set if the run has ended because a thread kept computing without any system call.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_spun: bool,
+    /// The reason why the run has not reached its end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub early_end: Option<EarlyEnd>,
     /// Whether another run of the test has had the same digest; absent if there was none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_repeated: Option<bool>,
     /// The first point at which the two differ, and what may be the reason.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub difference: Option<String>,
+}
+
+/// The reason why a simulation of programs has ended before its test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum EarlyEnd {
+    /// A search has not waited for it.
+    GivenUp,
+    /// A thread kept computing without any system call.
+    Spin,
+    /// A program has needed something that the world lacks.
+    Limit,
 }
 
 impl WorldRecord {

@@ -52,7 +52,7 @@ mod triage;
 
 pub use crash_reason::CrashReason;
 pub use environment::version;
-pub use environment::{Environment, WorldRecord};
+pub use environment::{EarlyEnd, Environment, WorldRecord};
 pub use headline::{first_line, wrong_answer};
 pub use receipt::RecordedReceipt;
 pub use row_result::RowResult;

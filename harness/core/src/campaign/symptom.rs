@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::lab::Trial;
 
 /// The most characters of a reason in a summary, where each has one line.
-pub(super) const MAX_REASON: usize = 300;
+const MAX_REASON: usize = 300;
 
 /// A finding with the first line of its reason.
 #[derive(Clone, Debug, Serialize)]
@@ -51,13 +51,18 @@ impl Symptom {
 
     fn of(record: &CheckRecord) -> Option<Symptom> {
         let Verdict::Invalid { witness } = &record.verdict else { return None };
-        Some(Symptom { finding: Finding::of(record), reason: shortened(first_line(&witness.reason), MAX_REASON) })
+        Some(Symptom { finding: Finding::of(record), reason: brief(&witness.reason) })
     }
 
     /// Returns true if a run with these symptoms shows the same defect, as far as their names tell.
     pub(crate) fn is_among(&self, symptoms: &[Symptom]) -> bool {
         symptoms.iter().any(|other| other.finding.is_same_defect(&self.finding))
     }
+}
+
+/// Shortens a reason to one line of a summary.
+pub(super) fn brief(reason: &str) -> String {
+    shortened(first_line(reason), MAX_REASON)
 }
 
 /// Returns the reason why the operations of a run were not checked, if they were not and it has no symptoms.

@@ -13,7 +13,7 @@ use jiff::Timestamp;
 
 use super::crowding;
 use super::stores::TemporaryStore;
-use grudge_reports::{CheckRecord, FaultSpan, Triage};
+use grudge_reports::{CheckRecord, EarlyEnd, FaultSpan, Triage};
 pub(crate) use grudge_testbed::cluster::role_after;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::fault::FaultKind;
@@ -182,10 +182,12 @@ impl Trial {
         let reason = self.judgements().iter().find(|record| record.checker == programs::CHECK)?.verdict.reason()?;
         let Record::InFolder(stored) = &self.record else { return None };
 
-        let cause = match &stored.run.results.environment.world {
-            Some(world) if world.is_given_up => HaltCause::GivenUp,
-            Some(world) if world.has_spun => HaltCause::Spin,
-            Some(world) if world.refusal.is_some() || world.slowdown.is_some() => HaltCause::Handicap,
+        let world = stored.run.results.environment.world.as_ref()?;
+        let cause = match world.early_end {
+            Some(EarlyEnd::GivenUp) => HaltCause::GivenUp,
+            Some(EarlyEnd::Spin) => HaltCause::Spin,
+            _ if world.refusal.is_some() => HaltCause::Handicap,
+            None if world.slowdown.is_some() => HaltCause::Handicap,
             _ => HaltCause::Limit,
         };
         Some(Halt { cause, reason: reason.to_owned() })

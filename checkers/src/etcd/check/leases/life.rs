@@ -95,6 +95,10 @@ impl<'c> Life<'c> {
 
     /// Takes one of the grants that may have made any lease, if its own do not explain all its uses.
     pub(super) fn claim_grant(&mut self, unnumbered: &mut BTreeMap<Position, &'c Call<'c>>) {
+        if unnumbered.is_empty() {
+            return;
+        }
+
         let unexplained = self.uses.iter().filter(|call| self.phantom(call).is_some());
         let Some(first_use) = unexplained.map(|call| call.returned()).min() else { return };
 

@@ -4,12 +4,10 @@
 
 use std::collections::BTreeSet;
 
-use grudge_reports::first_line;
-use grudge_testbed::console::names::shortened;
 use grudge_testbed::fault::Fault;
 use grudge_testbed::nemesis::Schedule;
 
-use crate::campaign::symptom::MAX_REASON;
+use crate::campaign::symptom::brief;
 use crate::lab::Trial;
 
 /// An action that has failed without any other fault.
@@ -35,7 +33,7 @@ impl FailedAction {
             }
 
             let error = trial.faults().into_iter().find(|span| span.number == number)?.error?;
-            Some(FailedAction { name: action.name.clone(), error: shortened(first_line(&error), MAX_REASON) })
+            Some(FailedAction { name: action.name.clone(), error: brief(&error) })
         })
     }
 }

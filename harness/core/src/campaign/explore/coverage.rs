@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use grudge_testbed::console::exit::Failure;
-use grudge_testbed::console::names::{shortened, value_name};
+use grudge_testbed::console::names::value_name;
 use grudge_testbed::finding::first_words;
 use grudge_testbed::nemesis::episodes::cues::Cue;
 use grudge_testbed::nemesis::points;
@@ -14,7 +14,7 @@ use super::functions::ProgramReport;
 use super::planner::Planner;
 use super::recording::Essence;
 use super::space::LeftOut;
-use crate::campaign::symptom::MAX_REASON;
+use crate::campaign::symptom::brief;
 use crate::lab::HaltCause;
 
 /// The number of the last runs from which the chance of something new is estimated. Earlier ones would
@@ -213,7 +213,7 @@ impl Setback {
     }
 
     fn count(all: &mut BTreeMap<String, Setback>, reason: &str) {
-        let example = || shortened(reason.lines().next().unwrap_or_default(), MAX_REASON);
+        let example = || brief(reason);
         all.entry(first_words(reason)).or_insert_with(|| Setback::like(example())).runs += 1;
     }
 }

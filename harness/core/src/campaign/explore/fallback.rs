@@ -11,8 +11,10 @@ use grudge_testbed::fault::FaultKind;
 use grudge_testbed::spec::TestSpec;
 
 use super::Progress;
-use super::real_try::{RealTry, TryOutcome, brief};
+use super::real_runs;
+use super::real_try::{RealTry, TryOutcome};
 use super::recording::Recording;
+use crate::campaign::symptom::brief;
 use crate::lab::{Halt, HaltCause, Job, Lab};
 
 /// The simulation is left once it has failed to finish so many runs, and one in so many of all.
@@ -115,12 +117,13 @@ impl Halts {
         on_progress: &dyn Fn(Progress<'_>),
     ) -> Result<Vec<RealTry>, Obstacle> {
         let mut tries = Vec::new();
+        let mut real_lab = simulation.real_counterpart();
 
         for Suspect { test, halt } in self.suspects {
-            let Some(mut lab) = simulation.real_counterpart().filter(|_| !interrupt::requested()) else { break };
+            let Some(lab) = real_lab.as_mut().filter(|_| !interrupt::requested()) else { break };
             on_progress(Progress::TryingOnRealProcesses);
 
-            let run = lab.run_one(test).and_then(Recording::of);
+            let run = lab.run_one(real_runs::adapted(test)).and_then(Recording::of);
             let outcome = TryOutcome::of(&run);
             let has_failed = outcome == TryOutcome::Failed;
             tries.push(RealTry::new(&halt, outcome));

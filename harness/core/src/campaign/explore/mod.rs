@@ -250,12 +250,18 @@ impl Exploration<'_> {
         let mut survey = Survey::new(&space, folder, self);
 
         let (mut real_tries, failure) = obstacle.map(|it| (it.tries, it.failure)).unwrap_or_default();
-        if let Some(run) = &failure {
-            survey.announcer.announce(&run.symptoms, &[], &run.spec, self.on_progress);
-        }
+        match &failure {
+            None => survey.take(lab, known)?,
+            Some(run) => {
+                survey.announcer.announce(&run.symptoms, &[], &run.spec, self.on_progress);
 
-        if failure.is_none() || !self.until_failure {
-            survey.take(lab, known)?;
+                // The finding is reported, whatever becomes of the rest of the search.
+                if !self.until_failure
+                    && let Err(error) = survey.take(lab, known)
+                {
+                    tracing::warn!("the system could not be measured on real processes: {error}");
+                }
+            }
         }
         if let Some(reason) = survey.obstacle {
             return Ok(Err(Obstacle::new(&reason)));

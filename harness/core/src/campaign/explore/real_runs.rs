@@ -17,8 +17,7 @@ pub(super) fn of(test: &TestSpec, symptom: &Symptom, lab: &Lab, budget: Budget) 
     let lab = &mut lab.real_counterpart()?;
     let goal = &Goal::Symptom(symptom.clone());
 
-    // Real nodes take longer to start, so the script gets the usual time to finish.
-    let test = TestSpec { overtime: None, record_files: false, ..test.clone() };
+    let test = adapted(TestSpec { record_files: false, ..test.clone() });
     match (Attempts { lab, goal, seeds: Seeds::Near { tries: TRIES }, cutoff: None, budget }).run_one(&test) {
         Ok(outcome) => Some(outcome.checked_tries()).filter(|tries| tries.runs > 0),
         Err(failure) => {
@@ -26,4 +25,9 @@ pub(super) fn of(test: &TestSpec, symptom: &Symptom, lab: &Lab, budget: Budget) 
             None
         }
     }
+}
+
+/// Adapts a simulated test. Real nodes take longer to start, so its script gets the usual time to finish.
+pub(super) fn adapted(test: TestSpec) -> TestSpec {
+    TestSpec { overtime: None, ..test }
 }

@@ -2,13 +2,11 @@
 
 use std::fmt;
 
-use grudge_reports::first_line;
 use grudge_testbed::console::exit::Failure;
-use grudge_testbed::console::names::shortened;
 use serde::Serialize;
 
 use super::recording::Recording;
-use crate::campaign::symptom::MAX_REASON;
+use crate::campaign::symptom::brief;
 use crate::lab::{Halt, HaltCause};
 
 #[derive(Serialize)]
@@ -46,11 +44,6 @@ fn missed_faults(run: &Recording) -> Option<String> {
     let faults = &run.schedule.faults;
     let missed = faults.iter().filter(|fault| fault.done.is_none()).count();
     (missed > 0).then(|| format!("it has missed {missed} of its {} faults", faults.len()))
-}
-
-/// Shortens a reason to one line of the summary.
-pub(super) fn brief(reason: &str) -> String {
-    shortened(first_line(reason), MAX_REASON)
 }
 
 impl RealTry {

@@ -30,7 +30,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use grudge_checkers::history::{History, csv};
 use grudge_checkers::verdict::Verdict;
-use grudge_reports::{CheckRecord, Environment, Results, RowResult, WorldRecord};
+use grudge_reports::{CheckRecord, EarlyEnd, Environment, Results, RowResult, WorldRecord};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
 use grudge_testbed::console::stop::Stop;
@@ -124,7 +124,8 @@ pub(crate) fn study(stop: &Stop, spec: &TestSpec, study: Study, store: &Path) ->
 }
 
 fn may_have_noticed_breakpoints(run: &FinishedRun) -> bool {
-    let is_given_up = run.results.environment.world.as_ref().is_some_and(|world| world.is_given_up);
+    let is_given_up =
+        run.results.environment.world.as_ref().and_then(|world| world.early_end) == Some(EarlyEnd::GivenUp);
     let has_failed = |record: &CheckRecord| {
         matches!(record.verdict, Verdict::Invalid { .. }) || record.checker == CHECK && !is_given_up
     };
@@ -227,12 +228,7 @@ fn world_file(folder: &RunFolder, name: &str) -> PathBuf {
 
 /// Completes the results that the guest has written. A world that has halted gets a summary of its operations
 /// so far, and no verdict.
-fn results_of(spec: &TestSpec, folder: &RunFolder, started: Timestamp, mut report: Report) -> Result<Results, Failure> {
-    // A slowdown explains only a late recovery, which a world that has halted does not check.
-    if report.halt.is_some() {
-        report.record.slowdown = None;
-    }
-
+fn results_of(spec: &TestSpec, folder: &RunFolder, started: Timestamp, report: Report) -> Result<Results, Failure> {
     let mut results = match report.halt {
         None => Results::read(folder)?,
         Some(halt) => {
@@ -245,7 +241,9 @@ fn results_of(spec: &TestSpec, folder: &RunFolder, started: Timestamp, mut repor
     if let Some(refusal) = &report.record.refusal {
         results = handicaps::after_refusal(results, refusal);
     }
-    if let Some(slowdown) = &report.record.slowdown {
+
+    // A slowdown explains only a late recovery, which a world that has halted does not check.
+    if let (Some(slowdown), None) = (&report.record.slowdown, report.record.early_end) {
         results = handicaps::after_slowdown(results, slowdown);
     }
 

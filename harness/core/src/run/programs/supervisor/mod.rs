@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
 use grudge_linux::sandbox::{self, Network};
-use grudge_reports::{Environment, WorldRecord};
+use grudge_reports::{EarlyEnd, Environment, WorldRecord};
 use grudge_testbed::cluster::doctor::CapabilityState;
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::interrupt;
@@ -106,11 +106,13 @@ pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
 
     store::write(&files.join(INPUTS), inputs(&record, &program).as_bytes())?;
     let divergence = record.divergence.as_ref().map(ToString::to_string);
-    let record = WorldRecord {
-        is_given_up: matches!(end, Ok(None)),
-        has_spun: matches!(end, Err(Halt::Spinning { .. })),
-        ..summary(&record)
+    let early_end = match end {
+        Ok(Some(_)) => None,
+        Ok(None) => Some(EarlyEnd::GivenUp),
+        Err(Halt::Spinning { .. }) => Some(EarlyEnd::Spin),
+        Err(_) => Some(EarlyEnd::Limit),
     };
+    let record = WorldRecord { early_end, ..summary(&record) };
     let report = Report { record, halt, divergence, tool_has_succeeded };
     store::write(&files.join(REPORT), &serde_json::to_vec(&report).context("cannot write the report")?)?;
     Ok(Exit::Valid)
