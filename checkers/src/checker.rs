@@ -5,7 +5,7 @@ use std::str::FromStr;
 use crate::diagnosis::{AnomalyName, Diagnosis};
 use crate::gate::{Assumptions, Canonical, Criterion, Pass};
 use crate::history::{Event, History, Tape};
-use crate::integrity::{Durability, Shape, unless_invented};
+use crate::integrity::{Shape, any_shape, unless_invented};
 use crate::jepsen::Workload;
 use crate::judgement::{Checking, Judgement};
 use crate::ladder::{self, Level};
@@ -14,7 +14,6 @@ use crate::model::{Named, Parameters};
 use crate::online::{Reads, Watch};
 use crate::paired::PairedHistory;
 use crate::recipes::Recipe;
-use crate::set::LocalReads;
 use crate::transactions::{self, Promise};
 use crate::verdict::{Verdict, Witness};
 use crate::verify::Proof;
@@ -230,7 +229,7 @@ impl Checker {
         let assumptions = assumptions.clone();
         match self {
             Checker::Linearizable(model) => Method::Model(model),
-            Checker::Set => without_limits(|history| set::diagnose_with_times(history, LocalReads::MayBeStale)),
+            Checker::Set => without_limits(set::diagnose_strictly),
             Checker::Lease => without_limits(lease::diagnose),
             Checker::Holders => Method::Whole(Box::new(|history, limits| holders::diagnose(history, limits.time))),
             Checker::Session => without_limits(session::diagnose),
@@ -250,7 +249,7 @@ impl Checker {
             }
             Checker::Transactions(promise) => Method::Transactions(promise),
             Checker::Recipe(recipe) => without_limits(move |history| recipe.diagnose(history)),
-            Checker::Durability => without_limits(Durability::diagnose_any),
+            Checker::Durability => without_limits(any_shape::diagnose),
         }
     }
 }

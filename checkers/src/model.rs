@@ -165,7 +165,7 @@ impl Told {
     /// Checks whether the history is linearizable by this model; `unknown` if a step could not be computed.
     #[must_use]
     pub fn judge(&self, tape: &dyn Tape, limits: &Limits) -> Judgement {
-        self.confirm(judge_all(linearizability::begin(self.clone(), limits), tape))
+        self.checking(|| self.confirm(judge_all(linearizability::begin(self.clone(), limits), tape)))
     }
 
     /// Withdraws a judgement if a step could not be computed.

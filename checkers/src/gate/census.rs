@@ -229,7 +229,8 @@ impl Census {
             notes.push("no `cas` has failed, so `--failed-cas` had no effect".to_owned());
         }
 
-        let has_default_initial = profile.has_registers && assumptions.initial.is_none();
+        let has_default_initial =
+            profile.assumptions.contains(&Assumption::UnknownInitial) && assumptions.initial.is_none();
         if has_default_initial && assumptions.is_jepsen && (witness.is_some() || self.has_found_zero) {
             notes.push("at first each register held 0; `--initial` names another value, such as null".to_owned());
         }

@@ -160,6 +160,16 @@ impl Criterion {
         Diagnosis::detailed(detail, witness.clone()).name()
     }
 
+    /// Runs a check, as often as a model of the user needs that.
+    pub(crate) fn checking<T>(&self, mut check: impl FnMut() -> T) -> T {
+        if let Criterion::Program(model) = self { model.checking(check) } else { check() }
+    }
+
+    /// Returns true if it goes by the names of clients, and not by their processes.
+    pub(crate) fn needs_client_names(&self) -> bool {
+        matches!(self, Criterion::Program(model) if model.gets_client())
+    }
+
     /// Withdraws a judgement if the user's model has failed to compute a step.
     pub(crate) fn confirm(&self, judgement: Judgement) -> Judgement {
         if let Criterion::Program(model) = self { model.confirm(judgement) } else { judgement }
@@ -198,7 +208,9 @@ pub fn judge(tape: &dyn Tape, request: &Request) -> Result<Judged, Refusal> {
     }
 
     let pass = match criterion {
-        Some(criterion) => Pass::whole(criterion.clone(), tape, &criterion.used(assumptions), limits),
+        Some(criterion) => {
+            criterion.checking(|| Pass::whole(criterion.clone(), tape, &criterion.used(assumptions), limits))
+        }
         None => Pass::guessed(tape, assumptions, limits)?,
     };
 

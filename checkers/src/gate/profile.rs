@@ -37,7 +37,7 @@ pub(crate) struct Profile {
 pub(crate) enum Others {
     /// These change nothing that it checks. Any other one might, so that it leaves the verdict unknown.
     Harmless(&'static [&'static str]),
-    /// None can explain or hide a violation.
+    /// None can explain or hide a violation, or the checker looks for those itself.
     AllHarmless,
 }
 
@@ -125,7 +125,7 @@ impl Profile {
     }
 
     /// Returns the profile of the checks of [`integrity`](crate::integrity).
-    pub(super) fn of_data(shape: Shape) -> Profile {
+    pub(crate) fn of_data(shape: Shape) -> Profile {
         let operations: &[&str] = match shape {
             Shape::Registers | Shape::EventualRegisters => &["read", "write", "cas"],
             Shape::Sets => &["add", "insert", "read", "read-local"],
@@ -144,7 +144,7 @@ impl Profile {
     }
 
     /// Returns true if an operation of this name is checked.
-    pub(super) fn checks(&self, name: &str) -> bool {
+    pub(crate) fn checks(&self, name: &str) -> bool {
         self.operations.is_empty() || self.operations.contains(&name)
     }
 
@@ -182,15 +182,29 @@ impl Checker {
             Checker::Counter => Profile::OF_COUNTERS,
             Checker::Ids => Profile::of(&["generate"]).using(OrderUse::Nothing),
             Checker::Workload(workload) => workload.profile(),
-            Checker::Ladder | Checker::Level(Level::Convergent) => of_level(OrderUse::Both),
+            Checker::Ladder => of_level(OrderUse::Both),
+            // Which reads are the last ones depends on all other operations.
+            Checker::Level(Level::Convergent) => Profile { shows_all: false, ..of_level(OrderUse::Both) },
             Checker::Level(Level::Linearizable) => of_level(OrderUse::RealTime),
             Checker::Level(Level::MonotonicPerUser) => of_level(OrderUse::Both),
             Checker::Level(_) => of_level(OrderUse::Clients),
             Checker::Transactions(promise) => of_transactions(promise),
             Checker::Recipe(recipe) => recipe.profile(),
             Checker::Durability => {
-                let names = &["read", "read-local", "write", "cas", "add", "insert", "txn", "increment"];
-                Profile { others: Others::AllHarmless, ..Profile::of(names).using(OrderUse::Both) }
+                let names = &[
+                    "read",
+                    "read-local",
+                    "write",
+                    "cas",
+                    "add",
+                    "insert",
+                    "txn",
+                    "increment",
+                    "send",
+                    "poll",
+                    "assign",
+                ];
+                Profile { others: Others::AllHarmless, has_registers: true, ..Profile::of(names).using(OrderUse::Both) }
             }
         }
     }

@@ -52,6 +52,11 @@ use serde_json::Value;
 pub(crate) const USED_EXTRAS: [&str; 8] =
     ["user", "snapshot", "final?", "seek-to-beginning?", "rebalance-log", "rules", "left-out", clients::NAME];
 
+/// Returns the form in which a name is compared with the keys of a map. A keyword of EDN has its colon only as a value.
+pub(crate) fn member_name(name: &str) -> &str {
+    name.trim_start_matches(':')
+}
+
 /// One row of a history: the call or the completion of an operation, or an action of the nemesis.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Event {

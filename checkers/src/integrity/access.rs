@@ -6,7 +6,7 @@ use std::slice;
 
 use serde_json::Value;
 
-use crate::history::Operation;
+use crate::history::{Operation, member_name};
 
 /// The form of a workload's operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +41,7 @@ pub enum Key<'h> {
 
 impl<'h> Key<'h> {
     pub(super) fn of_text(text: &'h str) -> Key<'h> {
+        let text = member_name(text);
         let is_canonical = text == "0" || !text.starts_with(['0', '+']);
         text.parse().ok().filter(|_| is_canonical).map_or(Key::Text(text.into()), Key::Number)
     }
@@ -116,6 +117,8 @@ impl Shape {
             "write" if operations.iter().any(is_pair) => Some(Shape::Pairs),
             "write" | "cas" => Some(Shape::Registers),
             "add" | "insert" => Some(Shape::Sets),
+            "send" => Some(Shape::Logs),
+            "txn" if steps(&operation.invoke.value).any(|step| step.f == "send") => Some(Shape::Logs),
             "txn" => Some(Shape::Transactions),
             "increment" => Some(Shape::Counters),
             _ => None,

@@ -11,7 +11,7 @@ use super::access::{Key, Shape};
 use super::tolerance::Tolerance;
 use super::{logs, sums, unique};
 use crate::diagnosis::Diagnosis;
-use crate::history::{Operation, Outcome, Process};
+use crate::history::{Operation, Outcome};
 use crate::paired::PairedHistory;
 use crate::verdict::Witness;
 
@@ -50,19 +50,6 @@ impl Durability {
             shape => unique::audit(shape, history, &unique::last_reads(shape, &finals), &tolerance, self.since),
         };
         audit.diagnosis(self.shape)
-    }
-
-    /// Checks a history whose shape is not known, by the reads after its last fault.
-    pub(crate) fn diagnose_any(history: &PairedHistory<'_>) -> Diagnosis {
-        match Shape::guess(history.operations()) {
-            Some(shape) => {
-                let last_fault = history.events().iter().rfind(|event| event.process == Process::Nemesis);
-                let since = last_fault.map_or(0, |event| event.index);
-                let diagnosis = Durability { since, ..Durability::of(shape) }.diagnose(history);
-                super::unless_invented(diagnosis, shape, history)
-            }
-            None => Diagnosis::unknown("expected `write`, `cas`, `add`, `insert`, `txn` or `increment`, found none"),
-        }
     }
 }
 

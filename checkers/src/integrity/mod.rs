@@ -7,6 +7,7 @@
 //! An isolation level promises none of them. A serial order may put a lost transaction last, or a final read first.
 
 mod access;
+pub(crate) mod any_shape;
 mod durability;
 mod logs;
 mod sums;

@@ -22,7 +22,7 @@ use super::{WorkloadResult, WorkloadViolation, key_text, malformed, unexpected};
 use crate::bounds::{SumBounds, SumChange};
 use crate::diagnosis::ViolationName;
 use crate::gate::{Assumption, Assumptions, Profile};
-use crate::history::{Operation, Outcome};
+use crate::history::{Operation, Outcome, member_name};
 
 pub(super) const PROFILE: Profile = Profile::of(&["transfer", "read", "read-local"])
     .passing_over(&["audit"])
@@ -192,7 +192,9 @@ fn missing_money<'h>(
 /// Returns the accounts of a map, or of a list in which they have numbers.
 fn accounts(value: &Value) -> Option<Vec<(String, &Value)>> {
     match value {
-        Value::Object(accounts) => Some(accounts.iter().map(|(name, balance)| (name.clone(), balance)).collect()),
+        Value::Object(accounts) => {
+            Some(accounts.iter().map(|(name, balance)| (member_name(name).to_owned(), balance)).collect())
+        }
         Value::Array(balances) => Some(balances.iter().enumerate().map(|(at, it)| (at.to_string(), it)).collect()),
         _ => None,
     }

@@ -22,7 +22,7 @@ use self::kafka::LogRules;
 pub use self::kafka::have_messages_ceased;
 use crate::diagnosis::{Diagnosis, ViolationName};
 use crate::gate::{Assumptions, OrderUse, Profile};
-use crate::history::{History, Operation, by_key};
+use crate::history::{History, Operation, by_key, member_name};
 use crate::paired::PairedHistory;
 use crate::verdict::{Verdict, Witness};
 
@@ -174,7 +174,7 @@ fn each_key(history: &PairedHistory<'_>, assumptions: &Assumptions, judge: KeyCh
 
 /// Formats a name or number as a key of a JSON object.
 fn key_text(name: &Value) -> String {
-    name.as_str().map_or_else(|| name.to_string(), str::to_owned)
+    name.as_str().map_or_else(|| name.to_string(), |name| member_name(name).to_owned())
 }
 
 /// Formats the error for an operation that a check does not know.

@@ -178,6 +178,12 @@ impl<'t> Explainer<'_, 't> {
     /// Returns the real-time and reads-from edges of the history graph.
     fn known_steps(&self) -> Vec<CycleStep> {
         let mut graph = HistoryGraph::new(&self.operations);
+
+        // The graph leaves failed calls out, so its numbers would not be those of the calls.
+        if graph.graph().node_count() < self.calls.len() {
+            return Vec::new();
+        }
+
         let mut calls = self.calls.iter().zip(&self.happened);
         graph.add_reads_from(|_| {
             let Some((call, happened)) = calls.next() else { return Access::default() };

@@ -15,6 +15,7 @@ mod decide;
 mod expire;
 mod explain;
 mod key_history;
+mod last_state;
 mod localize;
 mod locks;
 mod minimize;
@@ -33,6 +34,7 @@ use std::time::{Duration, Instant};
 use rustc_hash::FxHashMap;
 
 pub use self::anomaly::anomaly_name;
+pub(crate) use self::last_state::ABRIDGED;
 use crate::by_number;
 use crate::history::{Event, History, HistoryError, Operation, Pairing, Tape};
 use crate::judgement::{Checking, Judgement};

@@ -4,6 +4,7 @@ use super::budget::SharedBudget;
 use super::containers::{self, ContainerContradiction};
 use super::explain::{self, Explanation};
 use super::key_history::{self, KeyHistory, ModelCall};
+use super::last_state::LastState;
 use super::selected_events::SelectedEvents;
 use super::told_calls::ToldCalls;
 use super::{localize, minimize, shrink};
@@ -37,6 +38,12 @@ impl<M: Model> KeyViolation<M> {
 
     /// Reduces the calls to a small counterexample, and explains it.
     pub(super) fn witness(self, tape: &dyn Tape, model: &M, shared: &SharedBudget) -> Witness {
+        let last_state = LastState::of(model, &self.history.init, &self.calls, self.at, shared);
+        if let Some(witness) = last_state.and_then(|last| last.witness(self.key.as_deref(), model, &self.history, tape))
+        {
+            return witness;
+        }
+
         let deadline = shared.deadline();
         let calls = match self.contradiction {
             Some(_) => self.calls,

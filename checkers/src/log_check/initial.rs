@@ -26,9 +26,11 @@ struct KeyValues {
     proven: FxHashSet<Datum>,
     /// The earliest end of a write that has succeeded.
     overwritten: Option<i64>,
+    /// True if a compare-and-set has found another value than it expected, which may be one that no operation names.
+    has_refusal: bool,
 }
 
-/// What the weaker levels call the first value of any key.
+/// The first value of any key, where no operation names it or the level is a weaker one.
 const INITIAL: &str = "what the key held at first";
 
 /// Sets the initial values that the log proves. Returns false if no read could contradict any initial values.
@@ -82,16 +84,18 @@ pub(super) fn set_writes(log: &mut OperationLog, criterion: &Criterion, assumpti
 
     let mut data = Data::default();
     let null = data.intern(&Value::Null);
+    let unnamed = data.intern(&INITIAL.into());
 
     let mut keys: Vec<(String, KeyValues)> = collect(log, criterion, assumptions, &mut data).into_iter().collect();
     keys.sort_by(|(one, _), (other, _)| one.cmp(other));
 
-    for (key, KeyValues { written, found, proven, overwritten, .. }) in keys {
+    for (key, KeyValues { written, found, proven, overwritten, has_refusal, .. }) in keys {
         // A value that nobody wrote can only be the first. Otherwise it is any that was found before it was overwritten.
         let mut values: Vec<Datum> = proven.difference(&written).copied().collect();
         if values.is_empty() {
             let is_early = |start: i64| overwritten.is_none_or(|end| start <= end.saturating_add(skew));
             values = found.iter().filter(|(_, start)| is_early(**start)).map(|(value, _)| *value).collect();
+            values.extend(has_refusal.then_some(unnamed));
         }
 
         // Registers are empty at first, so that needs no write by itself.
@@ -128,6 +132,7 @@ fn collect(
         let has_succeeded = completion.kind == Kind::Ok;
         let values = keys.entry(operation.key().unwrap_or_default().to_owned()).or_default();
         values.operations += 1;
+        values.has_refusal |= model.excludes(&step).is_some();
         if let Some(value) = model.produces(&step) {
             values.written.insert(value);
             if has_succeeded {

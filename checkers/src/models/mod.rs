@@ -26,7 +26,7 @@ use std::hash::Hash;
 pub(crate) use container::AnyContainer;
 pub use container::{Access, Contents, Item, Membership};
 pub use datum::{Data, Datum};
-pub use external::{Question, Steps, Told};
+pub use external::{CallContext, PossibleSteps, Question, Steps, Told, ToldRules};
 pub use fenced::{FencedMutex, FencedOp, FencedState};
 pub use kv::{Kv, KvOp, Text};
 pub use lock::{Holders, Lock, LockOp, Share};

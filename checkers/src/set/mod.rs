@@ -69,7 +69,7 @@ pub fn diagnose(history: &PairedHistory<'_>, local: LocalReads) -> Diagnosis {
 }
 
 /// The same as [`diagnose`], with notes on how long elements were missing.
-pub(crate) fn diagnose_with_times(history: &PairedHistory<'_>, local: LocalReads) -> Diagnosis {
+fn diagnose_with_times(history: &PairedHistory<'_>, local: LocalReads) -> Diagnosis {
     let SetAnalysis { report, anomaly, further, latencies } = match report::of(history, local) {
         Ok(analysis) => analysis,
         Err(reason) => return Diagnosis::unknown(reason),
@@ -86,6 +86,17 @@ pub(crate) fn diagnose_with_times(history: &PairedHistory<'_>, local: LocalReads
         _ => Diagnosis::valid(),
     };
     diagnosis.with_notes(notes)
+}
+
+/// Checks a set as Jepsen's *set-full* does with `:linearizable? true`.
+pub(crate) fn diagnose_strictly(history: &PairedHistory<'_>) -> Diagnosis {
+    let diagnosis = diagnose_with_times(history, LocalReads::MayBeStale);
+    if diagnosis.verdict != Verdict::Valid {
+        return diagnosis;
+    }
+
+    let duplicate = history.operations().iter().find_map(duplicate);
+    duplicate.map_or(diagnosis, |witness| Diagnosis::invalid(Some("duplicate"), witness))
 }
 
 /// Checks a set as Jepsen's *set-full* does by default: stale elements are counted, and are no violation.

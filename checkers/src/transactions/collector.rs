@@ -8,6 +8,7 @@ use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::Kind;
+use super::outline::Outline;
 use super::txn_store::{Key, Micro, MicroAction, NEVER, Position, Txn, TxnRecord, TxnStore, number};
 use crate::by_number;
 use crate::history::{Event, HistoryError, Kind as Ending, Outcome, Process, rules};
@@ -23,6 +24,8 @@ pub(super) struct TxnCollector {
     position: Position,
     /// Error in an event, after which all further events are ignored.
     pub(super) error: Option<String>,
+    /// The first completion that does not answer its call. Later events still count, since they may show a violation.
+    mismatch: Option<String>,
 }
 
 /// An invoked transaction without a completion so far.
@@ -31,13 +34,14 @@ struct PendingTxn {
     txn: Txn,
     index: u64,
     writes: Vec<Micro>,
+    outline: Outline,
 }
 
 impl TxnCollector {
     pub(super) fn new(kind: Kind) -> Self {
         let store = TxnStore::default();
         let open = FxHashMap::default();
-        TxnCollector { kind, store, open, spare: Vec::new(), position: 0, error: None }
+        TxnCollector { kind, store, open, spare: Vec::new(), position: 0, error: None, mismatch: None }
     }
 
     /// Takes the next event. All events after an unreadable one are ignored, so pending transactions remain
@@ -77,13 +81,14 @@ impl TxnCollector {
         self.writes(txn, event, &mut writes)?;
 
         self.store.txns.push(TxnRecord { process, call, ret: NEVER, outcome: Outcome::Info, first: NEVER });
-        self.open.insert(event.process, PendingTxn { txn, index: event.index, writes });
+        self.open
+            .insert(event.process, PendingTxn { txn, index: event.index, writes, outline: Outline::of(&event.value) });
 
         Ok(())
     }
 
     fn end(&mut self, event: &Event, ret: Position) -> Result<(), String> {
-        let Some(PendingTxn { txn, index, mut writes }) = self.open.remove(&event.process) else {
+        let Some(PendingTxn { txn, index, mut writes, outline }) = self.open.remove(&event.process) else {
             let Event { index, process, f, kind, .. } = event.clone();
             return Err(HistoryError::NoCall { index, process, f, kind }.to_string());
         };
@@ -102,8 +107,13 @@ impl TxnCollector {
 
         if result.is_err() {
             // It committed with unknown contents: its requested writes may have been applied.
-            self.open.insert(event.process, PendingTxn { txn, index, writes });
+            self.open.insert(event.process, PendingTxn { txn, index, writes, outline });
             return result;
+        }
+
+        if event.kind == Ending::Ok && self.mismatch.is_none() && !outline.is_answered_by(&event.value) {
+            let problem = format!("it reads or writes other keys than its call, event {index}");
+            self.mismatch = Some(unreadable(event, &problem));
         }
 
         let transaction = &mut self.store.txns[txn as usize];
@@ -168,7 +178,7 @@ impl TxnCollector {
         }
 
         self.store.micros.shrink_to_fit();
-        (self.store, self.error)
+        (self.store, self.error.or(self.mismatch))
     }
 }
 

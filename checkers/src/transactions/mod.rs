@@ -41,6 +41,7 @@ mod isolation;
 mod kind;
 mod links;
 mod lists;
+mod outline;
 mod promise;
 mod reach;
 mod registers;

@@ -32,6 +32,7 @@ mod witness;
 
 use crate::history::{Event, History, Operation, Outcome, Tape};
 use crate::judgement::Judgement;
+use crate::linearizability::ABRIDGED;
 use crate::verdict::Verdict;
 
 pub use brute_force::is_linearizable;
@@ -70,6 +71,7 @@ pub fn verify<R: Replay>(object: &R, tape: &dyn Tape, judgement: &Judgement) -> 
             verify_orders(object, &recorded(tape), &judgement.orders)?;
             Ok(Proof::Orders { operations })
         }
+        Verdict::Invalid { witness } if witness.reason.contains(ABRIDGED) => Ok(Proof::Nothing),
         Verdict::Invalid { witness } => {
             let events = witness.events.len();
             let is_proven = witness::is_proven(object, &recorded(tape), witness, MAX_STEPS)?;

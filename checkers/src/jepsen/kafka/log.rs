@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::super::{WorkloadViolation, key_text, malformed, unexpected};
 use crate::diagnosis::ViolationName;
-use crate::history::{Operation, Outcome};
+use crate::history::{Operation, Outcome, member_name};
 
 /// A message in a step: partition, offset if known, and content.
 #[derive(Clone, Debug)]
@@ -70,6 +70,7 @@ impl<'h> Logs<'h> {
             }
         }
 
+        logs.complete_offsets();
         logs.place();
         Ok(logs)
     }
@@ -87,6 +88,22 @@ impl<'h> Logs<'h> {
         }
 
         Ok(())
+    }
+
+    /// Gives each message without an offset the one that it has in another successful operation.
+    fn complete_offsets(&mut self) {
+        let succeeded = self.batches.iter().filter(|batch| batch.operation.outcome() == Outcome::Ok);
+        let messages = succeeded.flat_map(|batch| batch.sent.iter().chain(batch.polled.iter().flatten()));
+        if messages.clone().all(|message| message.offset.is_some()) {
+            return;
+        }
+
+        let offsets: FxHashMap<_, _> = messages.filter_map(|message| Some((message.name(), message.offset?))).collect();
+        for Batch { sent, polled, .. } in &mut self.batches {
+            for message in sent.iter_mut().chain(polled.iter_mut().flatten()) {
+                message.offset = message.offset.or_else(|| offsets.get(&message.name()).copied());
+            }
+        }
     }
 
     /// Inserts the messages into their logs: first the polled ones, which show the indeterminate transactions that
@@ -222,7 +239,8 @@ impl<'h> Batch<'h> {
                 Some([Value::String(f), Value::Object(found)]) if f == "poll" => {
                     for (key, messages) in found {
                         let messages = messages.as_array().ok_or_else(wrong)?.iter();
-                        let messages: Option<_> = messages.map(|pair| Message::new(key.clone(), pair)).collect();
+                        let messages: Option<_> =
+                            messages.map(|pair| Message::new(member_name(key).to_owned(), pair)).collect();
                         batch.polled.push(messages.ok_or_else(wrong)?);
                     }
                 }

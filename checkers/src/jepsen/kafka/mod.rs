@@ -5,8 +5,8 @@
 //! | `send`, `poll`, `txn` | steps: `["send", key, message]` and `["poll"]` | `["send", key, [offset, message]]` and `["poll", {key: [[offset, message], …]}]` |
 //! | `assign`, `subscribe` | the keys that this process polls from now on | |
 //!
-//! Messages are unique per key. An offset of `null` is unknown; offsets may have gaps. Violations have the names of
-//! Jepsen's test, and the first of these is reported:
+//! Messages are unique per key. An offset of `null` is taken from another operation; offsets may have gaps. Violations
+//! have the names of Jepsen's test, and the first of these is reported:
 //!
 //! - *G1a*: a message was polled that was never sent, or that a failed transaction had sent;
 //! - *inconsistent-offsets*: two messages have the same offset;
@@ -46,8 +46,9 @@ pub(super) enum LogRules {
     Jepsen,
     /// Also an order of the sends of all processes.
     OrderedSends,
-    /// Those of Grudge's workload `log`: ordered sends, of which the last need not be polled. Its clients prove by a
-    /// send that they have recovered, and its check of durability finds messages that are missing at the end.
+    /// Those of Grudge's workload `log`: polls from the beginning, and ordered sends, of which the last need not be
+    /// polled. Its clients prove by a send that they have recovered, and its check of durability finds messages that
+    /// are missing at the end.
     OwnWorkload,
 }
 
@@ -66,7 +67,9 @@ pub(super) fn judge<'h>(
 
     let result = WorkloadResult { checked: logs.polled(), violation, undecided: None };
     Ok(match rules {
-        LogRules::OwnWorkload => result,
+        LogRules::OwnWorkload => {
+            WorkloadResult { violation: result.violation.or_else(|| order::first_polls(&logs)), ..result }
+        }
         _ => WorkloadResult {
             violation: result
                 .violation

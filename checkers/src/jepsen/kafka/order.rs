@@ -55,6 +55,8 @@ struct LastPoll<'a, 'h> {
     operation: Operation<'h>,
     /// True if the partition was assigned again since.
     is_reassigned: bool,
+    /// The first place at which the process may go on. It may or may not poll again what an aborted transaction has.
+    resumes_from: usize,
 }
 
 /// Returns true if an event of the operation has this field, and it is neither false nor an empty list.
@@ -74,20 +76,16 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
         .collect();
 
     let mut positions: FxHashMap<Process, FxHashMap<&str, LastPoll<'_, 'h>>> = FxHashMap::default();
-    for batch in logs.batches.iter().filter(|batch| batch.operation.outcome() != Outcome::Fail) {
+    for batch in &logs.batches {
         let operation = batch.operation;
         let process = batch.operation.process();
         let last = positions.entry(process).or_default();
 
         // A consumer keeps its place in the partitions that stay assigned to it, unless it seeks.
-        if let Some(kept) = batch.assigned() {
+        if let Some(kept) = batch.assigned().filter(|_| operation.outcome() != Outcome::Fail) {
             let seeks = has_field(&operation, "seek-to-beginning?");
             last.retain(|key, _| !seeks && kept.contains(*key));
             last.values_mut().for_each(|poll| poll.is_reassigned = true);
-        }
-
-        if operation.outcome() != Outcome::Ok {
-            continue;
         }
 
         // The system may have reassigned partitions since the last operation.
@@ -104,14 +102,22 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
             for message in step {
                 let Some(offset) = message.offset else { continue };
                 let key = message.key.as_str();
-                let place = places[&(key, offset)];
-                let Some(LastPoll { place: before, message: other, operation: first, is_reassigned }) =
-                    last.insert(key, LastPoll { place, message, operation, is_reassigned: false })
+
+                // A message that only aborted transactions have polled may not be in the log.
+                let Some(&place) = places.get(&(key, offset)) else { continue };
+                let resumes_from = match operation.outcome() {
+                    Outcome::Ok => place + 1,
+                    _ => last.get(key).map_or(0, |poll| poll.resumes_from.min(place)),
+                };
+
+                let Some(previous) =
+                    last.insert(key, LastPoll { place, message, operation, is_reassigned: false, resumes_from })
                 else {
                     continue;
                 };
+                let LastPoll { place: before, message: other, operation: first, is_reassigned, .. } = previous;
                 let (anomaly, how) = match place {
-                    _ if place == before + 1 => continue,
+                    _ if (previous.resumes_from..=before + 1).contains(&place) => continue,
                     0 if is_reassigned && may_rewind => continue,
                     _ if place > before => ("poll-skip", "what lies between them was skipped"),
                     _ => ("nonmonotonic-poll", "the log was not read forward"),
@@ -128,6 +134,50 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
                     name: ViolationName::Anomaly(anomaly),
                     reason,
                     shown: vec![first, operation],
+                });
+            }
+        }
+    }
+
+    None
+}
+
+/// Finds a process that has assigned a new log to itself, and does not get its first message first.
+pub(super) fn first_polls<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>> {
+    // For each log of a process, whether it may have polled a message of it.
+    let mut consumers: FxHashMap<Process, FxHashMap<String, bool>> = FxHashMap::default();
+
+    for batch in logs.batches.iter().filter(|_| !logs.subscribed) {
+        let operation = batch.operation;
+        let has_polled = consumers.entry(operation.process()).or_default();
+        if operation.outcome() != Outcome::Ok {
+            has_polled.values_mut().for_each(|has_polled| *has_polled |= batch.has_poll);
+            continue;
+        }
+
+        if let Some(keys) = batch.assigned() {
+            let earlier = std::mem::take(has_polled);
+            has_polled.extend(keys.iter().map(|key| (key.clone(), earlier.get(key) == Some(&true))));
+        }
+
+        for Message { key, offset, value } in batch.polled.iter().filter_map(|step| step.first()) {
+            let is_first = has_polled.insert(key.clone(), true) == Some(false);
+            let Some((first_offset, (first, by))) = logs.logs.get(key).and_then(|log| log.first_key_value()) else {
+                continue;
+            };
+
+            if is_first && *offset > Some(*first_offset) {
+                let reason = format!(
+                    "poll-skip: process {} polled {key} from its beginning and first got {value} ({}), although {first} \
+                     lies before that ({})",
+                    operation.process(),
+                    operation.events(),
+                    by.events()
+                );
+                return Some(WorkloadViolation {
+                    name: ViolationName::Anomaly("poll-skip"),
+                    reason,
+                    shown: vec![*by, operation],
                 });
             }
         }

@@ -1,13 +1,14 @@
 //! The arguments of `grudge check`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use grudge_checkers::checker::Checker;
 use grudge_checkers::gate::{Assumption, Assumptions, Criterion, Request};
 use grudge_checkers::history::log::{Field, TimeUnit, ValueForm};
 use grudge_checkers::linearizability::Limits;
-use grudge_checkers::model::{FailedCas, NullReads};
+use grudge_checkers::model::{FailedCas, NullReads, ToldRules};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::spec;
 use grudge_testbed::store::bundled;
@@ -52,7 +53,13 @@ pub(in crate::cli) struct CheckArgs {
     /// Check linearizability by a model of your own: a program that gets each operation as a line of JSON with the
     /// state before it, and answers with the state after it; --initial is the first state
     #[arg(long, value_name = "COMMAND", conflicts_with = "model")]
-    model_program: Option<String>,
+    pub(super) model_program: Option<String>,
+    /// Operations of that program that never change the state, as in get,size; the search is faster for knowing them
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "model_program", help_heading = MODEL)]
+    model_reads: Vec<String>,
+    /// What else that program gets, as in key,client
+    #[arg(long, value_name = "WHAT", value_delimiter = ',', requires = "model_program", help_heading = MODEL)]
+    model_gets: Vec<ModelInput>,
     /// Time limit for each history, once it is read; beyond it the verdict is `unknown`
     #[arg(long, value_name = "T", value_parser = spec::parse_duration, default_value = "60s")]
     pub(super) limit: SignedDuration,
@@ -151,6 +158,13 @@ enum FailedCasArg {
     Observe,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum ModelInput {
+    Key,
+    Client,
+    Failures,
+}
+
 impl CheckArgs {
     /// Returns true if all files are one history.
     pub(super) fn merges(&self) -> bool {
@@ -190,24 +204,39 @@ impl CheckArgs {
         !(self.model.is_some() || self.model_program.is_some() || has_assumptions || has_rules || has_input)
     }
 
-    /// Returns a watchdog for its limits. A model of the user has to be ended in an orderly way, and keeps them itself.
-    pub(super) fn watchdog(&self) -> Option<Watchdog> {
-        self.model_program.is_none().then(|| Watchdog::new(self.memory, spec::to_std(self.limit)))
+    pub(super) fn time_limit(&self) -> Duration {
+        spec::to_std(self.limit)
+    }
+
+    /// Returns a watchdog for its limits.
+    pub(super) fn watchdog(&self) -> Watchdog {
+        Watchdog::new(self.memory, self.time_limit())
     }
 
     /// Returns the title of the model, if one is named.
     pub(super) fn title(&self) -> Option<String> {
-        self.model.map(Checker::title)
+        self.model.map(Checker::title).or_else(|| self.model_program.as_ref().map(|_| "linearizable".to_owned()))
     }
 
     /// Returns the question about one history, and starts the user's model if there is one.
     pub(super) fn request(&self, is_jepsen: bool) -> Result<Request, Failure> {
-        let limits = Limits { time: spec::to_std(self.limit), memory: self.memory.unwrap_or(Limits::default().memory) };
-        let program = |command: &String| program::model(command, self.initial.clone().unwrap_or_default(), limits.time);
+        let limits = Limits { time: self.time_limit(), memory: self.memory.unwrap_or(Limits::default().memory) };
+        let program = |command: &String| {
+            program::model(command, self.initial.clone().unwrap_or_default(), self.model_rules(), limits.time)
+        };
         let program = self.model_program.as_ref().map(program).transpose()?;
 
         let criterion = program.map(Criterion::Program).or(self.model.map(Criterion::Checker));
         Ok(Request { criterion, assumptions: self.assumptions(is_jepsen), limits })
+    }
+
+    fn model_rules(&self) -> ToldRules {
+        let mut rules = ToldRules::default();
+        rules.reads.clone_from(&self.model_reads);
+        rules.gets_key = self.model_gets.contains(&ModelInput::Key);
+        rules.gets_client = self.model_gets.contains(&ModelInput::Client);
+        rules.gets_failures = self.model_gets.contains(&ModelInput::Failures);
+        rules
     }
 
     fn assumptions(&self, is_jepsen: bool) -> Assumptions {

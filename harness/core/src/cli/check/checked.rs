@@ -38,7 +38,7 @@ pub(super) struct CheckedHistory {
     /// The peak memory of this process so far, for all files together.
     peak_memory_bytes: u64,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    notes: Vec<String>,
+    pub(super) notes: Vec<String>,
     /// Number of operations that were linearized before the search ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     ordered: Option<usize>,
@@ -54,6 +54,9 @@ pub(super) struct CheckedHistory {
     /// For a log, the table of the counterexample's rows as its files have them.
     #[serde(skip)]
     written_rows: Option<String>,
+    /// True if its values were split into key and value.
+    #[serde(skip)]
+    pub(super) is_keyed: bool,
 }
 
 impl CheckedHistory {
@@ -111,6 +114,7 @@ impl CheckedHistory {
             explaining_skew_seconds: None,
             checks: Vec::new(),
             written_rows: None,
+            is_keyed: false,
         }
     }
 
@@ -118,6 +122,10 @@ impl CheckedHistory {
     pub(super) fn of_log(self, written_rows: String, explaining_skew: Option<Duration>) -> CheckedHistory {
         let explaining_skew_seconds = explaining_skew.map(|skew| skew.as_secs_f64());
         CheckedHistory { written_rows: Some(written_rows), explaining_skew_seconds, ..self }
+    }
+
+    pub(super) fn keyed(self, is_keyed: bool) -> CheckedHistory {
+        CheckedHistory { is_keyed, ..self }
     }
 
     /// Adds the time that the check has taken, and the memory so far.

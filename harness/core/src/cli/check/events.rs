@@ -1,6 +1,6 @@
 //! Checks a file of events in the order of time, while it is read.
 
-use grudge_checkers::gate::{self, Refusal};
+use grudge_checkers::gate::{self, Judged, Refusal};
 use grudge_checkers::history::Recording;
 use grudge_checkers::history::log::written_rows;
 use grudge_checkers::verdict::Verdict;
@@ -20,6 +20,7 @@ pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
     let run = input.run_folder().filter(|_| args.is_plain());
     let request = args.request(recording.is_jepsen())?;
     let mut judged = match (task.timed(|| gate::judge(&recording, &request)), &run) {
+        (Ok(judged), Some(run)) if is_undecided_log(&judged) => return own_checks::check(run, args),
         (Ok(judged), _) => judged,
         (Err(Refusal::NoModel(_)), Some(run)) => return own_checks::check(run, args),
         (Err(refusal), _) => return Err(task.refused(&refusal)),
@@ -50,5 +51,11 @@ pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
     if let Verdict::Invalid { witness } = &mut judged.judgement.verdict {
         witness.reason = witness.reason_with_names();
     }
-    Ok(CheckedHistory::new(task.name(), judged, proof))
+    Ok(CheckedHistory::new(task.name(), judged, proof).keyed(recording.is_keyed()))
+}
+
+/// The workload `log` has the operations of `kafka`, but does not poll its last messages.
+fn is_undecided_log(judged: &Judged) -> bool {
+    let is_kafka = judged.criterion.checker().is_some_and(|checker| checker.name() == "kafka");
+    is_kafka && matches!(judged.judgement.verdict, Verdict::Unknown { .. })
 }

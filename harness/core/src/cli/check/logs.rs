@@ -46,19 +46,19 @@ pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
     request.finds_skew = args.find_skew;
     request.verifies = args.verify;
 
-    let unsplit = task.unsplit_note(log.is_keyed());
+    let is_keyed = log.is_keyed();
 
     // A verification has no limit of time.
     let judge = || log_check::judge(log, &request);
     let mut judged = if args.verify { judge() } else { task.timed(judge) }.map_err(|refusal| task.refused(&refusal))?;
-    judged.judged.judgement.notes.extend(unsplit);
+    judged.judged.judgement.notes.extend(task.unsplit_note(is_keyed));
 
     graph.map(|graph| graph.write(&judged)).transpose()?;
     args.draw.as_deref().map(|folder| draw(folder, task, &judged)).transpose()?;
 
     let rows = table(task, &judged.rows);
     let skew = judged.explaining_skew;
-    Ok(CheckedHistory::new(task.name(), judged.judged, judged.proof).of_log(rows, skew))
+    Ok(CheckedHistory::new(task.name(), judged.judged, judged.proof).of_log(rows, skew).keyed(is_keyed))
 }
 
 pub(super) fn read(task: &Task<'_>, reading: &LogReading) -> Result<OperationLog, Failure> {

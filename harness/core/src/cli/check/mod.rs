@@ -48,6 +48,7 @@ struct Task<'a> {
     status: Option<&'a StatusLine>,
     /// Present if this is the only history, since it ends the program.
     watchdog: Option<Watchdog>,
+    begun: Instant,
 }
 
 pub(super) fn run(args: &CheckArgs) -> Result<Exit, Failure> {
@@ -141,9 +142,16 @@ impl<'a> Task<'a> {
     ) -> Result<Task<'a>, Failure> {
         let input =
             |file: &PathBuf| if store::is_run(file) { HistoryInput::of_run(file) } else { HistoryInput::new(file) };
-        let watchdog = status.and_then(|_| args.watchdog());
+        let watchdog = status.map(|_| args.watchdog());
         let inputs: Vec<HistoryInput> = files.iter().map(input).collect::<Result<_, _>>()?;
-        Ok(Task { args, readings: Readings::new(reading, args, &inputs), inputs, status, watchdog })
+        Ok(Task {
+            args,
+            readings: Readings::new(reading, args, &inputs),
+            inputs,
+            status,
+            watchdog,
+            begun: Instant::now(),
+        })
     }
 
     /// Returns the name of the history in results.
@@ -160,23 +168,49 @@ impl<'a> Task<'a> {
         Survey::of(&self.inputs[file], &self.readings.of_log.mapping)
     }
 
-    fn check(&self) -> Result<CheckedHistory, Failure> {
-        let begun = Instant::now();
+    /// Checks the history. A program of the user may expect whole values where they only look like pairs of key and
+    /// value, so it gets those if it does not accept their halves.
+    fn check(mut self) -> Result<CheckedHistory, Failure> {
+        let mut first = self.check_as_read()?;
+        if !first.is_keyed || self.args.independent.is_some() || self.args.model_program.is_none() {
+            return Ok(first);
+        }
+
+        first.notes.push(
+            "the values were taken for pairs of key and value; `--independent=false` keeps them whole".to_owned(),
+        );
+        if first.verdict == Verdict::Valid || self.begun.elapsed() > self.args.time_limit() / 2 {
+            return Ok(first);
+        }
+
+        self.readings.of_log.keyed = Some(false);
+        self.readings.of_events.keyed = Some(false);
+        let Ok(mut second) = self.check_as_read() else { return Ok(first) };
+        second.notes.push("the model did not accept the values as pairs of key and value, so it got them whole; `--independent=false` says so".to_owned());
+
+        Ok(match (&first.verdict, &second.verdict) {
+            (_, Verdict::Valid) | (Verdict::Unknown { .. }, Verdict::Invalid { .. }) => second,
+            _ => first,
+        })
+    }
+
+    fn check_as_read(&self) -> Result<CheckedHistory, Failure> {
         let check = || if self.is_log() { logs::check(self) } else { events::check(self) };
         match &self.watchdog {
-            Some(watchdog) => watchdog.guard(check, |reason| self.give_up(reason, begun)),
+            Some(watchdog) => watchdog.guard(check, |reason| self.give_up(reason)),
             None => check(),
         }
     }
 
     /// Prints that the verdict is unknown, and ends the program, since a checker cannot be stopped.
-    fn give_up(&self, reason: String, begun: Instant) {
+    fn give_up(&self, reason: String) {
         self.status.map(StatusLine::finish);
         self.inputs.iter().for_each(HistoryInput::remove_copy);
+        program::kill_all();
 
         let title = self.args.title().unwrap_or_else(|| "the inferred model".to_owned());
         let checked = CheckedHistory::bare(self.name(), title, Verdict::Unknown { reason }, 0);
-        let _ = print(&[checked.after(begun.elapsed())], self.args);
+        let _ = print(&[checked.after(self.begun.elapsed())], self.args);
         std::process::exit(Exit::Unknown as i32);
     }
 

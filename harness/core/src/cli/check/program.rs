@@ -4,14 +4,15 @@ use std::io::{BufRead, BufReader, Write};
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use grudge_checkers::model::{Question, Told};
+use grudge_checkers::model::{CallContext, Question, Told, ToldRules};
 use grudge_testbed::console::exit::Failure;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 /// Maximum length of a response in bytes.
@@ -19,6 +20,9 @@ const MAX_ANSWER_BYTES: usize = 16 << 20;
 
 /// The error when the program can no longer be asked.
 const ENDED: &str = "it has ended, or closed its input or output";
+
+/// The process groups of all models that are running.
+static RUNNING: Mutex<Vec<Pid>> = Mutex::new(Vec::new());
 
 /// A running model.
 struct ModelProgram {
@@ -33,27 +37,57 @@ struct ModelProgram {
 ///
 /// # Errors
 /// It cannot be started.
-pub(super) fn model(command: &str, initial: Value, time: Duration) -> Result<Told, Failure> {
+pub(super) fn model(command: &str, initial: Value, rules: ToldRules, time: Duration) -> Result<Told, Failure> {
     let program = ModelProgram::start(command, Instant::now() + time)
         .map_err(|error| Failure::BadArguments(format!("--model-program: cannot start `{command}`: {error}")))?;
 
     let program = Mutex::new(program);
     let name = command.to_owned();
-    let steps = move |question: &Question| {
-        let answer = program.lock().unwrap_or_else(PoisonError::into_inner).ask(question);
-        answer.map_err(|error| format!("the model `{name}` did not answer {}: {error}", line(question)))
+    let gets_key = rules.gets_key;
+    let steps = move |question: &Question, context: &CallContext| {
+        let line = line(question, context, gets_key);
+        let answer = program.lock().unwrap_or_else(PoisonError::into_inner).ask(&line);
+        answer.map_err(|error| format!("the model `{name}` did not answer {line}: {error}"))
     };
-    Ok(Told::new(initial, Arc::new(steps)))
+    Ok(Told::with_rules(initial, rules, Arc::new(steps)))
+}
+
+/// Kills all models, before the program ends without dropping them.
+pub(super) fn kill_all() {
+    for group in running().iter() {
+        let _ = killpg(*group, Signal::SIGKILL);
+    }
+}
+
+fn running() -> MutexGuard<'static, Vec<Pid>> {
+    RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Builds the line of JSON that asks for one step.
-fn line(question: &Question) -> Value {
+fn line(question: &Question, context: &CallContext, gets_key: bool) -> Value {
     let Question { state, f, value, result } = question;
+    let optional = [
+        ("result", result.clone()),
+        ("key", gets_key.then(|| json!(context.key))),
+        ("client", context.client.as_deref().map(Value::from)),
+        ("error", context.failure.as_deref().map(Value::from)),
+    ];
+
     let mut line = json!({ "state": state, "f": f, "value": value });
-    if let Some(result) = result {
-        line["result"] = result.clone();
+    for (name, value) in optional {
+        if let Some(value) = value {
+            line[name] = value;
+        }
     }
     line
+}
+
+/// The answer to a legal step.
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Answer {
+    State(Value),
+    States(Vec<Value>),
 }
 
 impl ModelProgram {
@@ -69,19 +103,25 @@ impl ModelProgram {
         let closed = || std::io::Error::other("its input and output are not there");
         let questions = child.stdin.take().ok_or_else(closed)?;
         let answers = BufReader::new(child.stdout.take().ok_or_else(closed)?);
-        Ok(ModelProgram { child, questions, answers, deadline })
+
+        let program = ModelProgram { child, questions, answers, deadline };
+        running().push(program.group());
+        Ok(program)
     }
 
-    /// Asks for the state after one step. Returns `None` if the step is illegal.
-    fn ask(&mut self, question: &Question) -> Result<Option<Value>, String> {
-        writeln!(self.questions, "{}", line(question)).map_err(|_| ENDED)?;
+    fn group(&self) -> Pid {
+        Pid::from_raw(self.child.id().cast_signed())
+    }
+
+    /// Asks for the states that may follow one step. There are none if the step is illegal.
+    fn ask(&mut self, line: &Value) -> Result<Vec<Value>, String> {
+        self.questions.write_all(format!("{line}\n").as_bytes()).map_err(|_| ENDED)?;
         let answer = self.answer()?;
         match serde_json::from_slice(answer.as_bytes()) {
-            Ok(Value::Null) => Ok(None),
-            Ok(Value::Object(mut answer)) if answer.len() == 1 && answer.contains_key("state") => {
-                Ok(answer.remove("state"))
-            }
-            _ => Err(format!("expected {{\"state\": …}} or null, found `{answer}`")),
+            Ok(None) => Ok(Vec::new()),
+            Ok(Some(Answer::State(state))) => Ok(vec![state]),
+            Ok(Some(Answer::States(states))) => Ok(states),
+            Err(_) => Err(format!("expected {{\"state\": …}}, {{\"states\": […]}} or null, found `{answer}`")),
         }
     }
 
@@ -129,7 +169,8 @@ impl ModelProgram {
 impl Drop for ModelProgram {
     fn drop(&mut self) {
         // It can be killed, since it has nothing to save.
-        let _ = killpg(Pid::from_raw(self.child.id().cast_signed()), Signal::SIGKILL);
+        let _ = killpg(self.group(), Signal::SIGKILL);
+        running().retain(|group| *group != self.group());
         let _ = self.child.wait();
     }
 }
