@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::time_jump::{TimeJump, TimeWatch};
-use super::{Assumption, Assumptions, OrderUse, Profile};
+use super::{Assumption, Assumptions, Profile};
 use crate::history::{Event, Kind, Process, USED_EXTRAS};
 use crate::judgement::Judgement;
 use crate::model::{FailedCas, NullReads};
@@ -128,7 +128,7 @@ impl Census {
 
     /// Returns the place at which the order of the events contradicts their times, if the checker depends on it.
     pub(super) fn time_jump(&self, profile: &Profile) -> Option<TimeJump> {
-        self.times.jump().filter(|_| !matches!(profile.order, OrderUse::Nothing | OrderUse::Clients))
+        self.times.jump().filter(|_| profile.uses_real_time())
     }
 
     /// Lets a judgement stand as far as the checker has looked, and notes what it has left out.

@@ -25,6 +25,7 @@ pub(crate) use census::Census;
 pub(crate) use profile::{OrderUse, Profile};
 pub use run::{RunGate, Scope};
 pub use time_jump::TimeJump;
+pub(crate) use time_jump::TimeWatch;
 
 use crate::checker::Checker;
 use crate::diagnosis::{AnomalyName, Diagnosis};
@@ -325,10 +326,7 @@ impl Pass {
         let Pass { criterion, mut judgement, name, census } = self;
         let time_jump = census.time_jump(&criterion.profile());
         if let Some(TimeJump { index, .. }) = time_jump {
-            let reason = format!(
-                "the events are not in the order of time: by its time, the operation that ends with event {index} came \
-                 before one that stands above it; `--merge` orders them by time"
-            );
+            let reason = TimeJump::reason(&format!("event {index}"));
             judgement = Judgement::bare(Verdict::Unknown { reason }, judgement.operations);
         }
         Judged::new(criterion, judgement, name, time_jump)

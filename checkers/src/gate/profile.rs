@@ -143,6 +143,11 @@ impl Profile {
         Profile { has_registers: true, ..profile }
     }
 
+    /// Returns true if it compares the times of different clients.
+    pub(crate) fn uses_real_time(&self) -> bool {
+        !matches!(self.order, OrderUse::Nothing | OrderUse::Clients)
+    }
+
     /// Returns true if an operation of this name is checked.
     pub(crate) fn checks(&self, name: &str) -> bool {
         self.operations.is_empty() || self.operations.contains(&name)
@@ -163,6 +168,13 @@ impl Checker {
     #[must_use]
     pub fn needs_snapshots(self) -> bool {
         self.profile().needs_snapshots
+    }
+
+    /// Returns true if it can check nothing in a history without versions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needs_versions(self) -> bool {
+        matches!(self, Checker::Session | Checker::Transactions(Promise { inference: Inference::Timestamps, .. }))
     }
 
     pub(crate) fn profile(self) -> Profile {

@@ -18,8 +18,18 @@ pub struct TimeJump {
     pub index: u64,
 }
 
-#[derive(Debug, Default)]
-pub(super) struct TimeWatch {
+impl TimeJump {
+    /// Returns the reason why the verdict is `unknown`, given the name of the completion.
+    pub(crate) fn reason(completion: &str) -> String {
+        format!(
+            "the events are not in the order of time: by its time, the operation that ends with {completion} came \
+             before one that stands above it; `--merge` orders them by time"
+        )
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TimeWatch {
     latest_call: u64,
     /// For each pending call that has stepped back, the latest time of the calls above it.
     stepped_back: FxHashMap<Process, u64>,
@@ -27,7 +37,7 @@ pub(super) struct TimeWatch {
 }
 
 impl TimeWatch {
-    pub(super) fn push(&mut self, event: &Event, position: usize) {
+    pub(crate) fn push(&mut self, event: &Event, position: usize) {
         if event.kind != Kind::Invoke {
             let latest = if self.stepped_back.is_empty() { None } else { self.stepped_back.remove(&event.process) };
 
@@ -47,7 +57,7 @@ impl TimeWatch {
         }
     }
 
-    pub(super) fn jump(&self) -> Option<TimeJump> {
+    pub(crate) fn jump(&self) -> Option<TimeJump> {
         self.jump
     }
 }

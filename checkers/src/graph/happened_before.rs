@@ -134,45 +134,35 @@ impl HappenedBefore {
         HappenedBefore::new(ops.iter().map(|op| *self.interval(*op)).collect(), self.skew, edges)
     }
 
-    /// Returns edges whose paths are the whole order.
-    pub(crate) fn edges(&self) -> Vec<Edge> {
-        let mut by_clock: FxHashMap<u32, Vec<OpId>> = FxHashMap::default();
-        for op in self.ops().filter(|op| self.skew > 0 && self.interval(*op).clock != OWN_CLOCK) {
-            by_clock.entry(self.interval(op).clock).or_default().push(op);
-        }
-
-        let mut edges = self.edges_of_time(self.ops().collect(), self.skew);
-        edges.retain(|edge| self.skew == 0 || !self.has_one_clock([edge.from, edge.to]));
-        edges.extend(by_clock.into_values().flat_map(|ops| self.edges_of_time(ops, 0)));
-
-        for to in self.ops() {
-            let edge = |from: &OpId| Some(Edge { to, from: *from, relation: self.relation(*from, to)? });
-            edges.extend(self.sources(to).iter().filter_map(edge));
-        }
-
-        edges.sort_unstable();
-        edges.dedup();
-        edges
+    /// Returns the order of the same edges with other times, by one clock.
+    pub(crate) fn with_intervals(&self, interval: impl Fn(OpId, Interval) -> Interval) -> HappenedBefore {
+        let intervals = self.ops().map(|op| interval(op, *self.interval(op))).collect();
+        HappenedBefore { intervals, skew: 0, predecessors: self.predecessors.clone() }
     }
 
-    /// Links each operation to those that ended more than `margin` before it, unless that follows from other links.
-    fn edges_of_time(&self, mut ops: Vec<OpId>, margin: i64) -> Vec<Edge> {
-        let end = |op: OpId| self.interval(op).end.saturating_add(margin);
-        let mut by_end = ops.clone();
-        by_end.sort_by_key(|op| end(*op));
-        ops.sort_by_key(|op| self.interval(*op).start);
-
-        let mut ended = by_end.into_iter().peekable();
-        let mut frontier: Vec<OpId> = Vec::new();
-        let mut edges = Vec::new();
-        for to in ops {
-            while let Some(next) = ended.next_if(|op| end(*op) < self.interval(to).start) {
-                frontier.retain(|op| end(*op) >= self.interval(next).start);
-                frontier.push(next);
-            }
-            edges.extend(frontier.iter().map(|from| Edge { to, from: *from, relation: Relation::RealTime }));
+    /// Returns true if one operation comes before another, through any chain. It takes O(n log n) unless one step shows it.
+    pub(crate) fn precedes(&self, first: OpId, second: OpId) -> bool {
+        if self.relation(first, second).is_some() {
+            return true;
         }
-        edges
+        if !self.has_edges() {
+            return false;
+        }
+
+        let mut earlier = Progress::new(self);
+        earlier.finish_earlier(second);
+        earlier.is_done(first)
+    }
+
+    /// Returns true if some operations can take effect in this sequence, and all others somewhere between them.
+    pub(crate) fn allows(&self, sequence: &[OpId]) -> bool {
+        let mut progress = Progress::new(self);
+        sequence.iter().all(|op| {
+            let is_in_time = !progress.is_done(*op);
+            progress.finish_earlier(*op);
+            progress.finish(*op);
+            is_in_time
+        })
     }
 }
 
@@ -240,6 +230,17 @@ impl<'o> Progress<'o> {
 
     pub(crate) fn finish(&mut self, op: OpId) {
         self.is_done[op as usize] = true;
+    }
+
+    /// Finishes all operations that come before this one.
+    fn finish_earlier(&mut self, op: OpId) {
+        let mut open = vec![op];
+        while let Some(later) = open.pop() {
+            while let Some(earlier) = self.waits_for(later) {
+                self.finish(earlier);
+                open.push(earlier);
+            }
+        }
     }
 
     pub(crate) fn undo(&mut self, op: OpId) {

@@ -13,6 +13,7 @@
 //! and edge for edge, and a consistency model is a kind of cycle that it forbids (Adya, "Weak consistency", 1999).
 
 mod check;
+mod explicit;
 mod happened_before;
 mod search;
 
@@ -22,6 +23,7 @@ use petgraph::graph::{DiGraph, NodeIndex};
 use petgraph::visit::EdgeRef;
 use rustc_hash::FxHashMap;
 
+pub(crate) use self::explicit::ExplicitOrder;
 pub(crate) use self::happened_before::{ANY_SKEW, Edge, HappenedBefore, Interval, NEVER, OWN_CLOCK, OpId, Progress};
 pub(crate) use self::search::{Bounds, Found, GAVE_UP, GraphSearch, Objects};
 use crate::history::{Operation, Outcome, Process};

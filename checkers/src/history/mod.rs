@@ -49,8 +49,17 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// The fields beside those of the schema that readers or checkers use.
-pub(crate) const USED_EXTRAS: [&str; 8] =
-    ["user", "snapshot", "final?", "seek-to-beginning?", "rebalance-log", "rules", "left-out", clients::NAME];
+pub(crate) const USED_EXTRAS: [&str; 9] = [
+    "user",
+    "snapshot",
+    "final?",
+    "seek-to-beginning?",
+    "rebalance-log",
+    "rules",
+    "left-out",
+    rules::RESOLUTION,
+    clients::NAME,
+];
 
 /// Returns the form in which a name is compared with the keys of a map. A keyword of EDN has its colon only as a value.
 pub(crate) fn member_name(name: &str) -> &str {

@@ -15,15 +15,39 @@ pub(crate) const SESSIONS: &str = "sessions";
 /// The rules of a history that was converted from a log: the times of its events count, and not their order.
 pub(super) const INTERVALS: &str = "intervals";
 
+/// The rules of a log whose mapping has said that its clients do, or do not, wait for each answer.
+pub(super) const SEQUENTIAL_CLIENTS: &str = "sequential-clients";
+pub(super) const CONCURRENT_CLIENTS: &str = "concurrent-clients";
+
+/// The name of the field with the resolution of all times, in nanoseconds.
+pub(super) const RESOLUTION: &str = "time-resolution";
+
 /// Returns true if the first event of a history names these rules.
 pub(crate) fn are_declared(rules: &str, first: &Event) -> bool {
-    first.extra.iter().any(|(name, value)| name == NAME && value == rules)
+    are_among(rules, &first.extra)
+}
+
+/// Returns true if these fields name the rules. There may be several, with spaces between them.
+pub(super) fn are_among(rules: &str, fields: &[(String, String)]) -> bool {
+    fields.iter().any(|(name, text)| name == NAME && text.split(' ').any(|word| word == rules))
 }
 
 /// Adds the rules to the first event of a history, unless it has some.
 pub(super) fn declare(rules: &str, first: &mut Event) {
     if !first.extra.iter().any(|(name, _)| name == NAME) {
-        first.extra.push((NAME.to_owned(), rules.to_owned()));
+        add(rules, first);
+    }
+}
+
+/// Adds the rules to those that the first event of a history has.
+pub(super) fn add(rules: &str, first: &mut Event) {
+    if are_declared(rules, first) {
+        return;
+    }
+
+    match first.extra.iter_mut().find(|(name, _)| name == NAME) {
+        Some((_, text)) => *text = format!("{text} {rules}"),
+        None => first.extra.push((NAME.to_owned(), rules.to_owned())),
     }
 }
 
@@ -48,5 +72,5 @@ pub(super) fn declarations(first: &Event) -> impl Iterator<Item = &(String, Stri
 
 /// Returns true if a field of this name is about the whole history.
 pub(super) fn is_declaration(name: &str) -> bool {
-    name == NAME || name == UNCHECKED
+    [NAME, UNCHECKED, RESOLUTION].contains(&name)
 }

@@ -164,6 +164,17 @@ fn days(date: &str) -> Option<i64> {
     Some(year * 365 + leap_days + (month * 153 + 2) / 5 + day - 1 - 719_468)
 }
 
+/// Formats nanoseconds since 1970 as a date with a time in whole seconds.
+pub(super) fn date_and_time(nanoseconds: i64) -> String {
+    let seconds = nanoseconds.max(0) / 1_000_000_000;
+    let day = seconds / 86_400;
+
+    let months = (1970..).flat_map(|year| (1..=12).map(move |month| format!("{year}-{month:02}")));
+    let begun = months.map_while(|month| Some((days(&format!("{month}-01")).filter(|first| *first <= day)?, month)));
+    let (first, month) = begun.last().unwrap_or_default();
+    format!("{month}-{:02}T{:02}:{:02}:{:02}Z", day - first + 1, seconds / 3600 % 24, seconds / 60 % 60, seconds % 60)
+}
+
 fn two_digits(text: &str) -> Option<i64> {
     Some(text).filter(|text| text.len() == 2 && text.bytes().all(|byte| byte.is_ascii_digit()))?.parse().ok()
 }

@@ -23,6 +23,7 @@ use crate::verdict::Verdict;
 pub use access::{Found, Key, Shape, Update, Written};
 pub use durability::Durability;
 pub use versions::{VersionScope, versions};
+pub(crate) use written::polled;
 pub use written::written_values;
 
 /// Replaces a `valid` diagnosis if a read shows a value that nobody wrote. Checks that only compare what was read do

@@ -62,7 +62,7 @@ pub fn written_values(shape: Shape, history: &PairedHistory<'_>) -> Diagnosis {
 }
 
 /// Returns each message of a poll.
-fn polled(result: &Value) -> Vec<Found<'_>> {
+pub(crate) fn polled(result: &Value) -> Vec<Found<'_>> {
     let logs = result[0][1].as_object().into_iter().flatten();
     let records = logs.flat_map(|(log, records)| elements(records).iter().map(move |record| (log, record)));
     records.map(|(log, record)| Found { key: Key::of_text(log), values: std::slice::from_ref(&record[1]) }).collect()

@@ -190,7 +190,7 @@ fn missing_money<'h>(
 }
 
 /// Returns the accounts of a map, or of a list in which they have numbers.
-fn accounts(value: &Value) -> Option<Vec<(String, &Value)>> {
+pub(crate) fn accounts(value: &Value) -> Option<Vec<(String, &Value)>> {
     match value {
         Value::Object(accounts) => {
             Some(accounts.iter().map(|(name, balance)| (member_name(name).to_owned(), balance)).collect())

@@ -18,6 +18,7 @@ mod unordered_queue;
 
 use serde_json::Value;
 
+pub(crate) use self::bank::accounts;
 use self::kafka::LogRules;
 pub use self::kafka::have_messages_ceased;
 use crate::diagnosis::{Diagnosis, ViolationName};
@@ -173,7 +174,7 @@ fn each_key(history: &PairedHistory<'_>, assumptions: &Assumptions, judge: KeyCh
 }
 
 /// Formats a name or number as a key of a JSON object.
-fn key_text(name: &Value) -> String {
+pub(crate) fn key_text(name: &Value) -> String {
     name.as_str().map_or_else(|| name.to_string(), |name| member_name(name).to_owned())
 }
 

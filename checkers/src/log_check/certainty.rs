@@ -1,18 +1,17 @@
 //! Tells whether a violation that one possible order of the events shows would show in all of them.
 
-use crate::gate::{OrderUse, Profile};
+use super::trial::Trial;
+use crate::checker::Checker;
+use crate::gate::OrderUse;
 use crate::graph::{HappenedBefore, NEVER, OpId};
-use crate::history::log::{OperationLog, Timeline};
+use crate::history::log::Timeline;
+use crate::ladder::Level;
 use crate::verdict::Verdict;
 
 /// Returns true if all that a timeline claims is known, wherever its counterexample may depend on that.
-pub(super) fn holds(
-    log: &OperationLog,
-    order: &HappenedBefore,
-    timeline: &Timeline<'_>,
-    shown: &[OpId],
-    profile: &Profile,
-) -> bool {
+pub(super) fn holds(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeline<'_>, shown: &[OpId]) -> bool {
+    let log = trial.log;
+    let profile = trial.criterion.profile();
     if profile.order == OrderUse::Durations && order.skew > 0 && !order.has_one_clock(shown.iter().copied()) {
         return false;
     }
@@ -29,11 +28,26 @@ pub(super) fn holds(
     let is_certain = |first: OpId, second: OpId| {
         let is_claimed = returns[first as usize] < calls[second as usize] && order.interval(first).end != NEVER;
         let matters = profile.order != OrderUse::Clients || log.op(first).client == log.op(second).client;
-        !is_claimed || !matters || order.relation(first, second).is_some()
+        !is_claimed
+            || !matters
+            || order.relation(first, second).is_some()
+            || are_independent(trial, first, second)
+            || order.precedes(first, second)
     };
 
     let is_settled = |op: OpId| shown.iter().all(|own| is_certain(*own, op) && is_certain(op, *own));
-    if profile.shows_all { shown.iter().copied().all(is_settled) } else { order.ops().all(is_settled) }
+    if profile.shows_all { shown.iter().copied().all(is_settled) } else { log.ops().all(is_settled) }
+}
+
+/// Returns true if the order of two operations makes no difference to convergence, and that is what is checked.
+fn are_independent(trial: &Trial<'_>, one: OpId, other: OpId) -> bool {
+    if trial.criterion.checker() != Some(Checker::Level(Level::Convergent)) {
+        return false;
+    }
+
+    let [[one, _], [other, _]] = [one, other].map(|op| trial.events(op));
+    let are_at_different_sites = one.node != other.node || one.node.is_none() && one.process != other.process;
+    one.key != other.key || one.f == "read" && other.f == "read" && are_at_different_sites
 }
 
 /// Returns the reason why a violation in one possible order leaves the verdict unknown.

@@ -33,12 +33,26 @@ struct KeyValues {
 /// The first value of any key, where no operation names it or the level is a weaker one.
 const INITIAL: &str = "what the key held at first";
 
-/// Sets the initial values that the log proves. Returns false if no read could contradict any initial values.
-pub(super) fn assume(log: &OperationLog, criterion: &Criterion, assumptions: &mut Assumptions) -> bool {
+/// What a log can show whose initial values are unknown.
+pub(super) struct Visibility {
+    /// False if no read could contradict any initial values.
+    pub(super) can_be_wrong: bool,
+    /// Names the keys that were read and never written. They may be other spellings of keys that were.
+    pub(super) note: Option<String>,
+}
+
+/// Sets the initial values that the log proves.
+pub(super) fn assume(log: &OperationLog, criterion: &Criterion, assumptions: &mut Assumptions) -> Visibility {
     assumptions.initial = Some(Value::Null);
     let mut data = Data::default();
     let keys = collect(log, criterion, assumptions, &mut data);
     let can_be_wrong = keys.values().any(|values| values.operations > 1 && !values.proven.is_empty());
+
+    let unwritten =
+        keys.iter().filter(|(key, values)| values.written.is_empty() && !key.is_empty()).map(|(key, _)| key);
+    let example = unwritten.clone().max_by_key(|key| (key.contains('?'), *key));
+    let note =
+        example.map(|key| format!("keys that were read and never written: {}, such as `{key}`", unwritten.count()));
 
     if criterion.profile().order != OrderUse::RealTime {
         assumptions.initial = Some(INITIAL.into());
@@ -48,7 +62,7 @@ pub(super) fn assume(log: &OperationLog, criterion: &Criterion, assumptions: &mu
             assumptions.first_values.extend(first.map(|first| (key, first)));
         }
     }
-    can_be_wrong
+    Visibility { can_be_wrong, note }
 }
 
 /// Returns the reason why a verdict does not stand with unknown initial values.

@@ -3,19 +3,21 @@
 //!
 //! If intervals describe that order, the checkers read it as any other history. Otherwise linearizability is decided on
 //! the [graph](crate::graph). The other checkers read two histories between which the order lies, one that orders less
-//! and one that orders more, and their verdict is `unknown` where these disagree.
+//! and one that orders more, and where these disagree, the [clocks] are solved for.
 
 mod certainty;
+mod clocks;
+mod coarse;
 mod drawing;
 mod initial;
 mod skew;
 mod trial;
 mod wording;
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::checker::Checker;
-use crate::gate::{Criterion, Judged, OrderUse, Refusal, Request};
+use crate::gate::{Assumptions, Criterion, Judged, OrderUse, Refusal, Request};
 use crate::graph::{ANY_SKEW, Bounds, OpId};
 use crate::guess::Guess;
 use crate::history::Event;
@@ -24,12 +26,16 @@ use crate::judgement::Judgement;
 use crate::model::Named;
 use crate::verdict::Verdict;
 use crate::verify::Proof;
-use trial::{Evidence, Trial};
+pub use clocks::ClockOffset;
+use clocks::ClockQuestion;
+use trial::{Evidence, Outcome, Trial};
 
-/// The most operations of a log for which the skew that would explain a violation is searched unasked.
+/// The most operations of a log for which its offsets, or the skew that would explain it, are searched unasked.
 const MAX_UNASKED: usize = 10_000;
 /// The longest time that is spent on that search unasked.
 const UNASKED_TIME: Duration = Duration::from_secs(2);
+/// The most rows of a counterexample that only pass an order on.
+const MAX_RELAYS: usize = 12;
 
 /// A question about a log.
 #[derive(Clone, Debug, Default)]
@@ -39,6 +45,8 @@ pub struct LogRequest {
     pub request: Request,
     /// The most by which two clocks differ.
     pub clock_skew: Duration,
+    /// The most that a clock gains or loses in a unit of time, below 1. Without it, clocks may jump within the skew.
+    pub clock_drift: Option<f64>,
     /// True if the smallest skew that would explain a violation is searched however long the log is.
     pub finds_skew: bool,
     /// True if the verdict is verified with an independent implementation.
@@ -55,6 +63,8 @@ pub struct JudgedLog {
     pub rows: Vec<RowPlace>,
     /// The smallest skew that would explain a violation, if one was found.
     pub explaining_skew: Option<Duration>,
+    /// Offsets of the clocks under which it is valid, if such were found.
+    pub clock_offsets: Vec<ClockOffset>,
     /// The result of the verification, if one was asked for.
     pub proof: Option<Result<Proof, String>>,
     log: OperationLog,
@@ -68,6 +78,7 @@ pub struct JudgedLog {
 /// No checker fits the log, or the request does not fit the checker.
 pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, Refusal> {
     let skew = i64::try_from(request.clock_skew.as_nanos()).map_or(ANY_SKEW, |skew| skew.min(ANY_SKEW));
+    let skew = log.in_ticks(skew);
     let criterion = criterion(&log, request)?;
     if (skew > 0 || request.finds_skew) && log.has_doubtful_unit() {
         return Err(Refusal::NoTimeUnit);
@@ -79,23 +90,24 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
 
     let mut assumptions = criterion.used(&request.request.assumptions);
     assumptions.is_jepsen |= log.is_jepsen();
-    let can_be_wrong = assumptions.has_unknown_initial.then(|| initial::assume(&log, &criterion, &mut assumptions));
+    let visibility = assumptions.has_unknown_initial.then(|| initial::assume(&log, &criterion, &mut assumptions));
     initial::set_writes(&mut log, &criterion, &assumptions, skew);
 
     let bounds = Bounds::from_now(&request.request.limits);
-    let trial = Trial { log: &log, criterion: &criterion, assumptions: &assumptions, verifies: request.verifies };
-    let mut outcome = trial.run(skew, bounds);
+    let (mut outcome, clock_offsets) = decide(&mut log, &criterion, &assumptions, request, skew, bounds);
     if outcome.lacks_values && !log.unused_columns().is_empty() {
         return Err(Refusal::NoValues(log.unused_columns().to_vec()));
     }
 
-    let verdict = &outcome.judgement.verdict;
-    if let Some(reason) = can_be_wrong.and_then(|can| initial::doubt(verdict, &criterion, &assumptions, can)) {
-        outcome = trial.undecided(reason);
+    if let Some(initial::Visibility { can_be_wrong, note }) = visibility {
+        if let Some(reason) = initial::doubt(&outcome.judgement.verdict, &criterion, &assumptions, can_be_wrong) {
+            outcome = Outcome::of(unknown(reason, &log));
+        }
+        outcome.judgement.notes.extend(note);
     }
 
-    let is_invalid = matches!(outcome.judgement.verdict, Verdict::Invalid { .. });
-    let uses_clocks = !matches!(criterion.profile().order, OrderUse::Nothing | OrderUse::Clients) && log.has_times();
+    let is_invalid = outcome.is_invalid() && !outcome.is_pinned;
+    let uses_clocks = criterion.profile().uses_real_time() && log.has_times();
     let explanation =
         (is_invalid && uses_clocks && (request.finds_skew || log.operation_count() <= MAX_UNASKED)).then(|| {
             let bounds = if request.finds_skew { bounds } else { bounds.within(UNASKED_TIME) };
@@ -108,6 +120,11 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     judgement.operations = judgement.operations.min(log.operation_count());
     let told = explanation.filter(|explanation| request.finds_skew || explanation.is_telling(skew));
     judgement.notes.extend(told.map(|explanation| explanation.to_string()));
+    if is_invalid && skew > 0 && log.has_assumed_clocks() {
+        judgement
+            .notes
+            .push("each file was taken for one clock; `--clocks client` gives one to each client".to_owned());
+    }
     judgement.notes.extend(notes(&log, told.is_some() || uses_clocks && skew > 0));
     if !uses_clocks && (skew > 0 || request.finds_skew) {
         judgement.notes.push(format!("`{}` does not compare the times of different clients", criterion.name()));
@@ -116,13 +133,61 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
 
     Ok(JudgedLog {
         judged: Judged::new(criterion, outcome.judgement, outcome.name, None),
-        rows: outcome.evidence.shown.iter().flat_map(|op| log.rows(*op)).collect(),
+        clock_offsets,
+        rows: outcome
+            .evidence
+            .shown
+            .iter()
+            .chain(outcome.evidence.relays.iter().take(MAX_RELAYS))
+            .flat_map(|op| log.rows(*op))
+            .collect(),
         explaining_skew: explanation.and_then(|explanation| explanation.skew()),
         proof: outcome.proof,
         evidence: outcome.evidence,
         skew,
         log,
     })
+}
+
+/// Returns the verdict as far as the times prove it, and the offsets of the clocks that fit it.
+fn decide(
+    log: &mut OperationLog,
+    criterion: &Criterion,
+    assumptions: &Assumptions,
+    request: &LogRequest,
+    skew: i64,
+    bounds: Bounds,
+) -> (Outcome, Vec<ClockOffset>) {
+    // A model that goes by clients is one of clients that wait for their answers.
+    let goes_by_times = criterion.profile().order == OrderUse::RealTime;
+    log.trust_clients(!goes_by_times);
+
+    let began = Instant::now();
+    let max_drift = request.clock_drift;
+    let trial = Trial { log, criterion, assumptions, verifies: request.verifies, max_drift };
+    let mut outcome = trial.run(skew, bounds.share(if max_drift.is_some() { 0.5 } else { 1.0 }));
+    let took = began.elapsed();
+
+    let mut offsets = Vec::new();
+    if skew > 0 && criterion.profile().uses_real_time() {
+        let unasked = (log.operation_count() <= MAX_UNASKED).then(|| bounds.share(0.5).within(UNASKED_TIME));
+        let bounds = if request.finds_skew || max_drift.is_some() { Some(bounds) } else { unasked };
+        offsets = clocks::account_for(&trial, &mut outcome, &ClockQuestion { skew, bounds });
+    }
+    if !outcome.is_valid() || !goes_by_times {
+        return (outcome, offsets);
+    }
+
+    let mut doubt = coarse::all_overlap(log);
+    if doubt.is_none() && log.has_doubtful_client_order() {
+        log.trust_clients(true);
+        let trial = Trial { log, criterion, assumptions, verifies: false, max_drift };
+        doubt = coarse::unless_clients_overlap(&trial.run(skew, bounds.share(0.5).within(UNASKED_TIME + 2 * took)));
+        log.trust_clients(false);
+    }
+
+    outcome.judgement.notes.extend(coarse::note(log));
+    doubt.map_or((outcome, offsets), |reason| (Outcome::of(unknown(reason, log)), Vec::new()))
 }
 
 /// Returns what the log is judged by.
@@ -164,16 +229,14 @@ fn notes(log: &OperationLog, has_skew: bool) -> Vec<String> {
     if !log.unused_columns().is_empty() {
         notes.push(format!("fields that were not used: {}", log.unused_columns().join(", ")));
     }
-    if let Some(unit) = log.assumed_unit().filter(|_| has_skew) {
-        notes.push(format!("the times were taken for {unit}; `--time-unit` names another unit"));
-    }
+    notes.extend(log.unit_note(has_skew));
     notes
 }
 
 impl Evidence {
-    /// Returns the operations of the counterexample, in increasing order.
+    /// Returns the operations and relays of the counterexample, in increasing order.
     fn sorted(&self) -> Vec<OpId> {
-        let mut ops = self.shown.clone();
+        let mut ops = [&self.shown[..], &self.relays].concat();
         ops.sort_unstable();
         ops
     }

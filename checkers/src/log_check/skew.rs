@@ -40,9 +40,9 @@ pub(super) fn explain(
     let mut valid = None;
     while invalid < most && valid != Some(invalid + 1) {
         let steps = valid.map_or((2 * invalid + 1).min(most), |valid| invalid.midpoint(valid));
-        let verdict = (!bounds.remaining().time.is_zero()).then(|| {
+        let verdict = (!bounds.is_over()).then(|| {
             initial::set_writes(log, criterion, assumptions, steps * step);
-            Trial { log, criterion, assumptions, verifies: false }
+            Trial { log, criterion, assumptions, verifies: false, max_drift: None }
                 .run(steps * step, bounds.share(0.5))
                 .judgement
                 .verdict

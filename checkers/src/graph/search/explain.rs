@@ -7,12 +7,12 @@ use crate::history::Operation;
 use crate::verdict::Witness;
 
 impl GraphSearch<'_> {
-    /// Explains a contradiction, given the numbers of its operations and those operations.
+    /// Explains a contradiction, given the numbers of its operations and then of its relays, and those operations.
     pub(crate) fn witness(&self, ops: &[OpId], operations: &[Operation<'_>]) -> Witness {
         let first_key = operations.first().and_then(Operation::key);
         let key = first_key.filter(|_| operations.iter().all(|operation| operation.key() == first_key));
 
-        let mut by_start: Vec<usize> = (0..ops.len()).collect();
+        let mut by_start: Vec<usize> = (0..operations.len()).collect();
         by_number::sort(&mut by_start, |at| operations[*at].call);
 
         let deeds = by_start.iter().map(|at| {
@@ -32,11 +32,21 @@ impl GraphSearch<'_> {
 
     /// Lists what happened before what, without what follows from the rest.
     fn known_order(&self, ops: &[OpId], operations: &[Operation<'_>], by_start: &[usize]) -> String {
-        let relation = |first: usize, second: usize| self.order.relation(ops[first], ops[second]);
+        let among = self.order.restricted_to(ops);
+        let by_relays =
+            |first, second| (ops.len() > operations.len() && among.precedes(first, second)).then_some(Relation::Cause);
+
+        let nodes = || 0..operations.len() as OpId;
+        let after =
+            |first| nodes().map(|second| among.relation(first, second).or_else(|| by_relays(first, second))).collect();
+        let relations: Vec<Vec<Option<Relation>>> = nodes().map(after).collect();
+
+        let relation = |first: usize, second: usize| relations[first][second];
         let pairs = by_start.iter().flat_map(|first| by_start.iter().map(move |second| (*first, *second)));
 
         let facts = pairs.filter_map(|(first, second)| {
-            let follows = (0..ops.len()).any(|by| relation(first, by).is_some() && relation(by, second).is_some());
+            let follows =
+                (0..operations.len()).any(|by| relation(first, by).is_some() && relation(by, second).is_some());
             let why = match relation(first, second).filter(|_| !follows)? {
                 Relation::Cause => "as its cause",
                 Relation::RealTime if self.order.has_one_clock([ops[first], ops[second]]) => "by the same clock",

@@ -22,11 +22,14 @@ use objects::Role;
 use super::{HappenedBefore, NEVER, OpId};
 use crate::by_number;
 use crate::linearizability::Limits;
+use crate::models::Datum;
 
 /// The most operations of a counterexample.
 const MAX_SHOWN: usize = 24;
 /// The most operations of which the needless ones are removed for a counterexample.
 const MAX_MINIMIZED: usize = 2000;
+/// The number of writes that show whether values repeat.
+const SAMPLE: usize = 2000;
 
 /// The reason of a verdict when the search has given up.
 pub(crate) const GAVE_UP: &str = "no legal order was found that keeps what happened before what, and not all were \
@@ -65,6 +68,10 @@ impl Bounds {
         Bounds { deadline: self.deadline.min(Instant::now() + time), ..self }
     }
 
+    pub(crate) fn is_over(self) -> bool {
+        Instant::now() >= self.deadline
+    }
+
     pub(crate) fn remaining(self) -> Limits {
         Limits { time: self.deadline.saturating_duration_since(Instant::now()), memory: self.memory }
     }
@@ -96,6 +103,31 @@ impl<'o> GraphSearch<'o> {
 
         let part = self.with_sources(self.suspects.clone());
         self.refute(part, bounds).map_or(Found::Nothing, Found::Contradiction)
+    }
+
+    /// Searches a legal order, and no counterexample.
+    pub(crate) fn legal_order(&mut self, bounds: Bounds) -> Found {
+        let deadline = bounds.share(0.2).deadline;
+        let guided = self
+            .objects
+            .register_value()
+            .and_then(|initial| guided::search(self.order, &self.objects, initial, deadline).ok());
+        if let Some(order) = guided.filter(|order| self.objects.is_legal(order)) {
+            return self.without_ineffective(order);
+        }
+
+        let all: Vec<OpId> = self.effective().collect();
+        match exhaustive::search(self.order, &mut self.objects, &all, bounds) {
+            Found::Order(order) => self.without_ineffective(order),
+            Found::Contradiction(_) | Found::Nothing => Found::Nothing,
+        }
+    }
+
+    /// Returns true if most values are written more than once, so that the [quick](Self::quick) search has to guess.
+    pub(crate) fn repeats_values(&self) -> bool {
+        let calls = self.order.ops().map(|op| self.objects.call(op));
+        let written: Vec<Datum> = calls.filter_map(|call| call.produces).take(SAMPLE).collect();
+        2 * FxHashSet::from_iter(&written).len() < written.len()
     }
 
     /// Searches until the history is decided or a limit is reached.
@@ -185,7 +217,12 @@ impl<'o> GraphSearch<'o> {
         let mut before = MAX_MINIMIZED + 1;
         while part.len() < before {
             before = part.len();
-            for op in part.clone().into_iter().rev() {
+
+            // The relays of a long chain are not tried one by one.
+            let operations = part.partition_point(|node| self.objects.is_operation(*node));
+            let candidates = part[..if before - operations > MAX_SHOWN { operations } else { before }].to_vec();
+
+            for op in candidates.into_iter().rev() {
                 if Instant::now() > bounds.deadline || !self.is_needless(op, &part) {
                     continue;
                 }
@@ -198,7 +235,7 @@ impl<'o> GraphSearch<'o> {
             }
         }
 
-        self.is_shown_whole = part.len() <= MAX_SHOWN;
+        self.is_shown_whole = part.partition_point(|node| self.objects.is_operation(*node)) <= MAX_SHOWN;
         let mut shown = if self.is_shown_whole { part } else { dead_end };
         shown.extend(self.late_sources(&shown));
         shown.sort_unstable();

@@ -32,6 +32,9 @@ pub(super) struct Call {
     pub(super) produces: Option<Datum>,
 }
 
+/// What they know of the nodes of an order that have numbers behind those of its operations.
+const RELAY: Call = Call { key: 0, role: Role::Never, is_pure: true, observes: None, produces: None };
+
 /// A model with the operations that it has read.
 trait Steps {
     fn read(&mut self, operation: &Operation<'_>, key: u32) -> Result<Call, String>;
@@ -72,7 +75,12 @@ impl Objects {
     }
 
     pub(super) fn call(&self, op: OpId) -> &Call {
-        &self.calls[op as usize]
+        self.calls.get(op as usize).unwrap_or(&RELAY)
+    }
+
+    /// Returns false for a node that only passes the order on.
+    pub(super) fn is_operation(&self, node: OpId) -> bool {
+        (node as usize) < self.calls.len()
     }
 
     /// Returns the number of keys, of which the first is that of the operations without one.
@@ -145,7 +153,7 @@ impl<M: Model> Steps for ModelSteps<M> {
     }
 
     fn step(&mut self, state: StateId, op: OpId) -> Option<StateId> {
-        let Some(op) = &self.ops[op as usize] else { return Some(state) };
+        let Some(Some(op)) = self.ops.get(op as usize) else { return Some(state) };
         let next = self.model.step(&self.states[state as usize], op)?;
         if self.model.is_pure(op) {
             return Some(state);
@@ -161,7 +169,7 @@ impl<M: Model> Steps for ModelSteps<M> {
     fn is_legal(&self, order: &[OpId], calls: &[Call], keys: usize) -> bool {
         let mut states = vec![self.states[0].clone(); keys];
         order.iter().all(|op| {
-            let Some(step) = &self.ops[*op as usize] else { return true };
+            let Some(Some(step)) = self.ops.get(*op as usize) else { return true };
             let state = &mut states[calls[*op as usize].key as usize];
             self.model.step(state, step).map(|next| *state = next).is_some()
         })

@@ -16,9 +16,9 @@ const MAX_SEARCHED: usize = 64 << 10;
 /// The layout of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::history) struct Layout {
-    pub(super) separator: u8,
+    pub(in crate::history) separator: u8,
     /// Number of lines above the names: a title, comments, `sep=;`.
-    pub(super) lines_above: u64,
+    pub(in crate::history) lines_above: u64,
     /// True if blanks follow the separators, which then belong to no field.
     pub(super) is_spaced: bool,
 }

@@ -28,7 +28,7 @@ use std::io;
 
 pub use super::schema::COLUMNS;
 pub use formula::{guard, unguard};
-pub(super) use layout::find_by as find_layout;
+pub(super) use layout::{Layout, find_by as find_layout};
 pub use reader::CsvReader as Reader;
 pub(super) use rows::{Row, Rows};
 pub use writer::Writer;

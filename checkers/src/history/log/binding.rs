@@ -1,6 +1,9 @@
 //! Finds the column of each field.
 
+use rustc_hash::FxHashMap;
+
 use super::mapping::{Field, Mapping, TimeUnit};
+use super::resolution::MARGIN;
 use super::table::{Columns, TableKind};
 use super::times::unit_of_column;
 use crate::history::{USED_EXTRAS, clients};
@@ -16,9 +19,15 @@ pub(super) struct Binding {
     units: [Option<TimeUnit>; Field::ALL.len()],
     /// The column with the names of clients that were numbered in a conversion.
     pub(super) client_names: Option<usize>,
+    /// The column with the time by which a conversion has widened an operation.
+    pub(super) margins: Option<usize>,
+    /// The columns that the rules of the mapping name.
+    pub(super) of_rules: FxHashMap<String, usize>,
+    /// The columns that have the name of a field, and that the mapping keeps from standing for it.
+    pub(super) switched_off: Vec<usize>,
     /// The columns that no field has, and that checkers read by their names.
     pub(super) extras: Vec<usize>,
-    /// The columns without an effect.
+    /// The columns that no event needs, in increasing order.
     pub(super) unused: Vec<usize>,
     /// The number of the columns.
     pub(super) width: usize,
@@ -26,22 +35,33 @@ pub(super) struct Binding {
 
 impl Binding {
     pub(super) fn new(columns: &Columns, mapping: &Mapping, kind: TableKind) -> Binding {
-        let mut binding = Binding { width: columns.len(), ..Binding::default() };
+        let mut binding = Binding::default();
         for (field, name) in &mapping.columns {
-            binding.places[*field as usize] = place(columns, name);
+            binding.places[*field as usize] = place(columns, name).filter(|_| !name.is_empty());
         }
+        binding.of_rules =
+            mapping.rule_columns().filter_map(|name| Some((name.clone(), place(columns, name)?))).collect();
 
         // A column that the mapping names does not stand for the field of its own name, too.
         let taken = binding.places;
         let free = |name: &&str| place(columns, name).filter(|at| !taken.contains(&Some(*at)));
-        for field in Field::ALL.into_iter().filter(|field| !mapping.columns.contains_key(field)) {
+        for field in Field::ALL {
             let own_name = field.to_string();
             let mut names = [own_name.as_str()].into_iter().chain(other_names(field, kind).iter().copied());
-            binding.places[field as usize] = names.find_map(|name| free(&name));
+            let namesake = names.find_map(|name| free(&name));
+
+            if counts_by_name(field, mapping) {
+                binding.places[field as usize] = namesake;
+            } else {
+                binding.switched_off.extend(namesake);
+            }
         }
 
         // If another column is mapped to `value`, the one of that name is left with the arguments.
-        if binding.get(Field::Argument).is_none() && mapping.columns.contains_key(&Field::Value) {
+        if binding.get(Field::Argument).is_none()
+            && mapping.names(Field::Value)
+            && counts_by_name(Field::Argument, mapping)
+        {
             binding.places[Field::Argument as usize] = free(&"value");
         }
         if binding.get(Field::Id).is_none() && !mapping.columns.contains_key(&Field::After) {
@@ -53,18 +73,47 @@ impl Binding {
             binding.units[field as usize] = stated.or_else(|| unit_of_column(&columns[binding.get(field)?]));
         }
 
-        binding.client_names = columns.get_index_of(clients::NAME);
-        let others =
-            (0..columns.len()).filter(|at| !binding.places.contains(&Some(*at)) && Some(*at) != binding.client_names);
-        let others =
-            others.filter(|at| !columns[*at].trim().is_empty() && !DESCRIPTIONS.contains(&columns[*at].as_str()));
-        (binding.extras, binding.unused) = others.partition(|at| USED_EXTRAS.contains(&columns[*at].as_str()));
+        let by_name = |name| columns.get_index_of(name).filter(|_| !mapping.only_named_columns);
+        binding.client_names = by_name(clients::NAME);
+        binding.margins = by_name(MARGIN);
+        binding.add_others(columns, mapping);
         binding
+    }
+
+    /// Returns true if a column has been added that may have a meaning, so that all have to be bound again.
+    pub(super) fn is_outdated(&self, columns: &Columns, mapping: &Mapping, kind: TableKind) -> bool {
+        let may_count = |column: &str| {
+            let is = |name: &str| is_same(column, name);
+            let is_field = |field: &Field| is(&field.to_string()) || other_names(*field, kind).iter().copied().any(is);
+            let mut named = mapping.field_columns().chain(mapping.rule_columns());
+            Field::ALL.iter().any(is_field)
+                || named.any(|name| name == column || is(name))
+                || [clients::NAME, MARGIN].contains(&column)
+        };
+        self.width == 0 || (self.width..columns.len()).any(|at| may_count(&columns[at]))
+    }
+
+    /// Takes the columns that have been added, as far as no field has them.
+    pub(super) fn add_others(&mut self, columns: &Columns, mapping: &Mapping) {
+        for at in std::mem::replace(&mut self.width, columns.len())..columns.len() {
+            let name = columns[at].as_str();
+            let is_extra = USED_EXTRAS.contains(&name) && !self.switched_off.contains(&at);
+
+            if self.has_meaning(at) || name.trim().is_empty() || DESCRIPTIONS.contains(&name) {
+                continue;
+            } else if is_extra && !mapping.only_named_columns {
+                self.extras.push(at);
+            } else {
+                self.switched_off.extend(is_extra.then_some(at));
+                self.unused.push(at);
+            }
+        }
     }
 
     /// Takes the column of a field for one without an effect.
     pub(super) fn ignore(&mut self, field: Field) {
         self.unused.extend(self.places[field as usize].take());
+        self.unused.sort_unstable();
     }
 
     pub(super) fn get(&self, field: Field) -> Option<usize> {
@@ -75,16 +124,42 @@ impl Binding {
         self.units[field as usize]
     }
 
-    /// Returns true if a field has the column at this place.
+    /// Returns true if the column at this place has an effect.
     pub(super) fn uses(&self, at: usize) -> bool {
-        self.places.contains(&Some(at)) || self.extras.contains(&at) || self.client_names == Some(at)
+        self.has_meaning(at) || self.of_rules.values().any(|place| *place == at)
+    }
+
+    fn has_meaning(&self, at: usize) -> bool {
+        self.places.contains(&Some(at))
+            || self.extras.contains(&at)
+            || [self.client_names, self.margins].contains(&Some(at))
+    }
+}
+
+/// Returns true if a field has the column of its own name.
+fn counts_by_name(field: Field, mapping: &Mapping) -> bool {
+    let times = [Field::Start, Field::End, Field::Duration];
+    match field {
+        _ if mapping.only_named_columns || mapping.columns.contains_key(&field) => false,
+        _ if !mapping.is_of_foreign_log() => true,
+
+        // In the log of a service it is mostly the version of a program or of an API.
+        Field::Version => false,
+        Field::Value => !(mapping.names(Field::Argument) && mapping.names(Field::Result)),
+        Field::Start | Field::End | Field::Duration | Field::Time => {
+            times.iter().filter(|it| mapping.names(**it)).count() < 2
+        }
+        _ => true,
     }
 }
 
 /// Finds a column by its name, in any case.
 pub(super) fn place(columns: &Columns, name: &str) -> Option<usize> {
-    let is_same = |column: &String| column.trim().trim_start_matches(':').eq_ignore_ascii_case(name.trim());
-    columns.get_index_of(name).or_else(|| columns.iter().position(is_same))
+    columns.get_index_of(name).or_else(|| columns.iter().position(|column| is_same(column, name)))
+}
+
+fn is_same(column: &str, name: &str) -> bool {
+    column.trim().trim_start_matches(':').eq_ignore_ascii_case(name.trim())
 }
 
 /// Returns the names that a field has with a unit, in Grudge's exports, and in spans.

@@ -9,7 +9,7 @@ use crate::graph::{Edge, OpId, Relation};
 #[derive(Clone, Copy, Debug)]
 struct LinkedRow {
     id: u32,
-    /// Its operation; [`NONE`] if the mapping leaves the row out.
+    /// Its operation or [relay](super::relays).
     op: OpId,
 }
 
@@ -91,24 +91,36 @@ impl Causes {
         self.references.retain(|reference| self.rows[reference.row as usize].id != reference.cause);
     }
 
-    /// Returns the edges. Rows without an operation get the numbers from `first_free` on.
+    /// Returns the operations that name a cause or are named as one.
+    pub(super) fn linked(&self) -> FxHashSet<OpId> {
+        let named: FxHashSet<u32> = self.references.iter().map(|reference| reference.cause).collect();
+        let causes = self.rows.iter().filter(|row| named.contains(&row.id));
+        let effects = self.references.iter().map(|reference| &self.rows[reference.row as usize]);
+        causes.chain(effects).map(|row| row.op).collect()
+    }
+
+    /// Returns the edges.
     ///
     /// # Errors
-    /// An id that is named as a cause, and that several rows have.
-    pub(super) fn resolve(&self, first_free: OpId) -> Result<ResolvedCauses, String> {
-        let mut rows_by_id = vec![Vec::new(); if self.references.is_empty() { 0 } else { self.ids.len() }];
-        for (row, LinkedRow { id, .. }) in (0..).zip(&self.rows) {
-            if let Some(rows) = rows_by_id.get_mut(*id as usize) {
-                rows.push(row);
+    /// An id that is named as a cause, and that several operations have.
+    pub(super) fn resolve(&self) -> Result<ResolvedCauses, String> {
+        let mut ops_by_id = vec![Vec::new(); if self.references.is_empty() { 0 } else { self.ids.len() }];
+        for LinkedRow { id, op } in &self.rows {
+            // A call and its completion may both have the id.
+            if let Some(ops) = ops_by_id.get_mut(*id as usize).filter(|ops| ops.last() != Some(op)) {
+                ops.push(*op);
             }
         }
 
-        let node = |row: u32| Some(self.rows[row as usize].op).filter(|op| *op != NONE).unwrap_or(first_free + row);
-        let mut resolved = ResolvedCauses::default();
+        let mut edges = Vec::new();
+        let mut dangling = FxHashSet::default();
         for Reference { row, cause } in &self.references {
-            match rows_by_id[*cause as usize][..] {
-                [] => resolved.dangling += 1,
-                [from] => resolved.edges.push(Edge { to: node(*row), from: node(from), relation: Relation::Cause }),
+            let LinkedRow { id, op: to } = self.rows[*row as usize];
+            match ops_by_id[*cause as usize][..] {
+                [] => _ = dangling.insert((to, *cause)),
+                // A completion may name its own call.
+                [from] if from == to && id != *cause => {}
+                [from] => edges.push(Edge { to, from, relation: Relation::Cause }),
                 _ => {
                     return Err(format!(
                         "several rows have the id `{}`, which is named as a cause",
@@ -117,6 +129,6 @@ impl Causes {
                 }
             }
         }
-        Ok(resolved)
+        Ok(ResolvedCauses { edges, dangling: dangling.len() })
     }
 }

@@ -27,9 +27,14 @@ pub(super) enum Detail {
     Bond,
     /// The value that a `cas` has if its column `expected` counts. It follows the value that it has otherwise.
     WithExpected,
+    /// The process that pairs a call with its completion, if its client has a name.
+    Process,
+    /// The time of the call as it is written, if it was adjusted to the order of the rows.
+    WrittenStart,
+    WrittenEnd,
 }
 
-const DETAILS: [Detail; 12] = [
+const DETAILS: [Detail; 15] = [
     Detail::Argument,
     Detail::Result,
     Detail::Value,
@@ -42,6 +47,9 @@ const DETAILS: [Detail; 12] = [
     Detail::EndLine,
     Detail::Bond,
     Detail::WithExpected,
+    Detail::Process,
+    Detail::WrittenStart,
+    Detail::WrittenEnd,
 ];
 
 /// Appends a text behind its kind and its length.
@@ -100,6 +108,11 @@ pub(super) fn fill(bytes: &[u8], event: &mut Event) {
             Detail::ExtraName => extra_name = text,
             Detail::ExtraText if event.extra_field(extra_name).is_none() => {
                 event.extra.push((extra_name.to_owned(), text.to_owned()));
+            }
+            // A completion may name further causes.
+            Detail::ExtraText if extra_name == "after" => {
+                let causes = event.extra.iter_mut().filter(|(name, causes)| name == extra_name && causes != text);
+                causes.for_each(|(_, causes)| *causes = format!("{causes} {text}"));
             }
             _ => {}
         }

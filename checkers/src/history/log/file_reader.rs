@@ -1,46 +1,16 @@
 //! Turns the rows of one file into operations.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use super::LogReading;
-use super::binding::{Binding, place};
-use super::causes::Causes;
-use super::details::{Detail, pack};
+use super::binding::Binding;
+use super::details::{Detail, pack, pack_extra};
+use super::file_contents::FileContents;
 use super::mapping::{Field, IGNORE, Status, name_if_absent};
-use super::row::MappedRow;
-use super::store::{LoggedOp, Names, Part, Store};
-use super::table::{Columns, TableKind, TableRow};
-use super::times::{LATEST, TimeForms};
-use crate::history::{Event, Kind, Process, ReadError, rules};
-
-/// The most names of ignored rows that are counted one by one.
-const MAX_IGNORED_NAMES: usize = 8;
-
-/// What was read of one file.
-#[derive(Clone, Debug, Default)]
-pub(super) struct FileContents {
-    pub(super) kind: TableKind,
-    pub(super) store: Store,
-    pub(super) clients: Names,
-    pub(super) causes: Causes,
-    pub(super) nemesis: Vec<Event>,
-    /// The fields of the first row that are about the whole history.
-    pub(super) declarations: Vec<(String, String)>,
-    pub(super) times: TimeForms,
-    pub(super) columns: Columns,
-    pub(super) has_keys: bool,
-    /// True if the rows are events, and their times were adjusted to their order.
-    pub(super) is_in_order_of_rows: bool,
-    pub(super) unused_columns: BTreeSet<String>,
-    /// The column `expected`, unless the mapping names it.
-    pub(super) expected_column: Option<String>,
-    /// True if a `cas` has its old value only there.
-    pub(super) needs_expected: bool,
-    /// The number of rows that the mapping leaves out, by the names of their operations.
-    pub(super) ignored: BTreeMap<String, usize>,
-    /// The keys of the mapping's operations that a row has had.
-    pub(super) used_operations: BTreeSet<String>,
-}
+use super::resolution::Timing;
+use super::row::{MappedRow, RowInterval};
+use super::store::{LoggedOp, NONE, Part};
+use super::table::{TableKind, TableRow};
+use super::times::LATEST;
+use crate::history::{Event, Kind, Process, ReadError, text};
 
 #[derive(Clone)]
 pub(super) struct FileReader<'r> {
@@ -69,7 +39,7 @@ impl<'r> FileReader<'r> {
 
     /// Returns true if this row brings new columns, and `result` is among them with a `value` that is or may come.
     pub(super) fn gains_result(&self, row: &TableRow<'_>) -> bool {
-        if self.binding.width == row.columns.len() {
+        if !self.binding.is_outdated(row.columns, &self.reading.mapping, row.kind) {
             return false;
         }
 
@@ -89,103 +59,37 @@ impl<'r> FileReader<'r> {
     pub(super) fn push(&mut self, row: &TableRow<'_>) -> Result<(), ReadError> {
         let is_first = self.binding.width == 0;
         let has_new_columns = self.binding.width != row.columns.len();
-        if has_new_columns {
+        let is_outdated = has_new_columns && self.binding.is_outdated(row.columns, &self.reading.mapping, row.kind);
+        if is_outdated {
             self.binding = Binding::new(row.columns, &self.reading.mapping, row.kind);
             if self.ignores_result {
                 self.binding.ignore(Field::Result);
             }
         }
 
-        let mapped = MappedRow { row, binding: &self.binding, reading: self.reading };
         if has_new_columns {
+            let known = &mut self.collector.contents.columns;
+            known.extend((known.len()..row.columns.len()).map(|at| row.columns[at].clone()));
+            self.binding.add_others(row.columns, &self.reading.mapping);
+        }
+
+        let mapped = MappedRow { row, binding: &self.binding, reading: self.reading };
+        if is_outdated {
             self.collector.contents.note_columns(&mapped, is_first)?;
         }
         self.collector.push(&mapped)
     }
 
     pub(super) fn finish(self) -> FileContents {
-        self.collector.contents
-    }
-}
+        let FileReader { reading, binding, collector, .. } = self;
+        let contents = collector.contents;
+        let name = |at: usize| contents.columns[at].clone();
 
-impl FileContents {
-    fn note_columns(&mut self, mapped: &MappedRow<'_>, is_first: bool) -> Result<(), ReadError> {
-        let MappedRow { row, binding, reading } = *mapped;
-
-        // Records need not have all members, so theirs are known only at the end.
-        let missing = reading.mapping.columns.values().find(|name| place(row.columns, name).is_none());
-        if let Some(name) = missing.filter(|_| row.kind == TableKind::Csv) {
-            return Err(mapped.no_column(name));
-        }
-
-        self.kind = row.kind;
-        self.columns.clone_from(row.columns);
-        self.has_keys |= binding.get(Field::Key).is_some() || row.kind == TableKind::Events;
-        self.unused_columns = binding.unused.iter().map(|at| row.columns[*at].clone()).collect();
-
-        let is_named = reading.mapping.columns.contains_key(&Field::Expected);
-        self.expected_column = binding.get(Field::Expected).filter(|_| !is_named).map(|at| row.columns[at].clone());
-
-        let extras = binding.extras.iter().map(|at| (row.columns[*at].clone(), row.text(*at).into_owned()));
-        self.declarations
-            .extend(extras.filter(|(name, text)| is_first && rules::is_declaration(name) && !text.is_empty()));
-        Ok(())
-    }
-
-    /// Returns the name that the mapping gives to the operation of a row.
-    fn operation<'n>(&mut self, mapped: &MappedRow<'n>, written: &'n str) -> Result<&'n str, ReadError> {
-        if let Some((key, name)) = mapped.reading.mapping.operation(written) {
-            if !self.used_operations.contains(key) {
-                self.used_operations.insert(key.clone());
-            }
-            return Ok(name);
-        }
-
-        match mapped.binding.get(Field::F) {
-            None => Err(mapped.no_column(mapped.reading.mapping.columns.get(&Field::F).map_or("f", String::as_str))),
-            Some(_) => Ok(written),
-        }
-    }
-
-    fn ignore(&mut self, mapped: &MappedRow<'_>, written: &str) {
-        let is_counted = self.ignored.len() < MAX_IGNORED_NAMES || self.ignored.contains_key(written);
-        *self.ignored.entry(if is_counted { written } else { "…" }.to_owned()).or_default() += 1;
-
-        // A row that is no operation still passes on the order of its causes.
-        self.add_causes(mapped);
-    }
-
-    /// Returns the operation of a row as it is called, with an unknown outcome.
-    fn call(&mut self, mapped: &MappedRow<'_>, name: &str, client: &str, start: i64) -> LoggedOp {
-        LoggedOp {
-            start,
-            end: start,
-            details_end: 0,
-            client: self.clients.number(client),
-            clock: self.store.clocks.number(&mapped.text(Field::Clock)),
-            f: self.store.names.number(name),
-            key: self.store.keys.number(&mapped.text(Field::Key)),
-            line: u32::try_from(mapped.row.line).unwrap_or(u32::MAX),
-            outcome: Kind::Info,
-            part: Part::Whole,
-        }
-    }
-
-    /// Records the causes of a row, and returns its number among the rows that have an id or causes.
-    fn add_causes(&mut self, mapped: &MappedRow<'_>) -> Option<u32> {
-        // A later record may be the first with causes, while a table shows at once that it has none.
-        if mapped.row.kind == TableKind::Csv && mapped.binding.get(Field::After).is_none() {
-            return None;
-        }
-
-        let id = mapped.text(Field::Id);
-        let after = mapped.text(Field::After);
-        (!id.is_empty() || !after.is_empty()).then(|| self.causes.add(&id, &after))
-    }
-
-    fn add(&mut self, op: LoggedOp, details: &[u8], id: Option<u32>) {
-        let number = self.store.push(op, details);
-        self.causes.assign(id, number);
+        let unused_columns = binding.unused.iter().copied().filter(|at| !binding.uses(*at)).map(name).collect();
+        let of_order = [Field::Process, Field::Clock, Field::After].into_iter();
+        let unnamed = of_order.filter(|field| reading.mapping.is_of_foreign_log() && !reading.mapping.names(*field));
+        let namesakes = unnamed.filter_map(|field| binding.get(field)).map(name).collect();
+        FileContents { unused_columns, namesakes, ..contents }
     }
 }
 
@@ -193,8 +97,10 @@ impl Collector {
     fn push(&mut self, mapped: &MappedRow<'_>) -> Result<(), ReadError> {
         let written = mapped.text(Field::F);
         let name = self.contents.operation(mapped, &written)?;
-        if name == IGNORE {
-            self.contents.ignore(mapped, &written);
+
+        // A conversion writes a row that is left out as a call and a completion.
+        if name == IGNORE && !(written == IGNORE && self.contents.is_timed()) {
+            self.push_relay(mapped);
             return Ok(());
         }
 
@@ -224,6 +130,42 @@ impl Collector {
         }
     }
 
+    /// Keeps a row that is left out, if it may pass an order on. Its times count as far as they can be read.
+    fn push_relay(&mut self, mapped: &MappedRow<'_>) {
+        let Some(id) = self.contents.add_causes(mapped) else { return };
+        let mut relay = LoggedOp {
+            end: LATEST,
+            key: NONE,
+            outcome: Kind::Ok,
+            ..self.contents.call(mapped, IGNORE, &mapped.client(), 0)
+        };
+
+        let forms = self.contents.times;
+        if let Ok(RowInterval { start, end, timing }) = self.interval(mapped) {
+            relay = LoggedOp { start, end: end.unwrap_or(LATEST), timing, ..relay };
+        } else if !mapped.text(Field::Time).is_empty()
+            && self.has_events != Some(false)
+            && mapped.reading.orders_by_time
+            && let Ok(time) = self.event_time(mapped)
+        {
+            let is_call = mapped.status(&mapped.text(Field::F)).is_ok_and(|status| status == Status::Invoke);
+            relay =
+                LoggedOp { start: time, end: if is_call { LATEST } else { time }, timing: Timing::WithEnd, ..relay };
+        } else {
+            self.contents.times = forms;
+        }
+
+        self.details.clear();
+        for field in [Field::Id, Field::After].into_iter().filter(|_| mapped.reading.keeps_all_columns) {
+            pack_extra(&mut self.details, &field.to_string(), &mapped.text(field));
+        }
+        self.contents.add(relay, &self.details, Some(id));
+    }
+
+    fn interval(&mut self, mapped: &MappedRow<'_>) -> Result<RowInterval, ReadError> {
+        mapped.interval(&mut self.contents.times, &mut self.contents.resolutions)
+    }
+
     fn push_operation(
         &mut self,
         mapped: &MappedRow<'_>,
@@ -231,7 +173,9 @@ impl Collector {
         client: &str,
         status: Status,
     ) -> Result<(), ReadError> {
-        let (start, end) = mapped.interval(&mut self.contents.times)?;
+        let RowInterval { start, end, timing } = self.interval(mapped)?;
+        self.contents.bodies.add(mapped, name, status);
+
         if end.is_none() && status != Status::Info {
             let at = mapped.binding.get(Field::End).or(mapped.binding.get(Field::Duration));
             return Err(mapped
@@ -254,6 +198,7 @@ impl Collector {
         let is_refused = status == Status::Ok && mapped.is_refused_cas(name);
         let op = LoggedOp {
             end: end.unwrap_or(start),
+            timing,
             outcome: if is_refused { Kind::Fail } else { status.kind() },
             ..self.contents.call(mapped, name, client, start)
         };
@@ -270,37 +215,69 @@ impl Collector {
         status: Status,
     ) -> Result<(), ReadError> {
         let time = self.event_time(mapped)?;
-        let (part, column, detail) = match status {
-            Status::Invoke => (Part::Call, mapped.value_column(Field::Argument), Detail::Argument),
+        let (part, field, detail) = match status {
+            Status::Invoke => (Part::Call, mapped.value_field(Field::Argument), Detail::Argument),
             Status::Absent => (Part::Absence, None, Detail::Result),
-            _ => (Part::Completion, mapped.value_column(Field::Result), Detail::Result),
+            _ => (Part::Completion, mapped.value_field(Field::Result), Detail::Result),
         };
 
-        mapped.pack_value(&mut self.details, column, detail)?;
-        mapped.pack_others(&mut self.details)?;
-        if let Some(id) = mapped.bond(client) {
-            pack(&mut self.details, Detail::Bond, &id);
+        if part == Part::Call && mapped.needs_expected(name) && !mapped.is_blank(field) {
+            self.contents.needs_expected = true;
+            mapped.pack_values(&mut self.details, name)?;
+        } else {
+            mapped.pack_value(&mut self.details, field, detail)?;
         }
+        mapped.pack_others(&mut self.details)?;
+        mapped.pack_bond(&mut self.details, client);
 
         // A call keeps its unknown outcome unless a completion is found.
-        let call = self.contents.call(mapped, name, client, time);
-        let op = if part == Part::Call {
-            LoggedOp { part, ..call }
-        } else {
-            LoggedOp { part, outcome: status.kind(), ..call }
-        };
-        let id = if part == Part::Call { self.contents.add_causes(mapped) } else { None };
+        let mut op = LoggedOp { part, ..self.contents.call(mapped, name, client, time) };
+        if part != Part::Call {
+            op.outcome = status.kind();
+        }
+
+        if self.contents.is_in_order_of_rows {
+            self.watch_time(mapped, &op, status)?;
+        } else if part != Part::Call {
+            op.timing = Timing::WithEnd;
+        }
+
+        if let Some(margin) = mapped.binding.margins.and_then(|at| text::natural(&mapped.row.text(at))) {
+            self.contents.margins.insert(op.client, i64::try_from(margin).unwrap_or(LATEST));
+        }
+
+        let id = self.contents.add_causes(mapped);
         self.contents.add(op, &self.details, id);
+        Ok(())
+    }
+
+    /// Compares the written time of an event with its place among the rows.
+    fn watch_time(&mut self, mapped: &MappedRow<'_>, op: &LoggedOp, status: Status) -> Result<(), ReadError> {
+        let Some(written) = mapped.time(&mut self.contents.times, Field::Time)? else { return Ok(()) };
+        let time = written.nanoseconds.unsigned_abs();
+
+        let process = Process::Client(op.client.into());
+        self.contents
+            .time_watch
+            .push(&Event { index: mapped.row.line, time, process, kind: status.kind(), ..Event::empty() }, 0);
+
+        if mapped.reading.keeps_all_columns {
+            let detail = if op.part == Part::Call { Detail::WrittenStart } else { Detail::WrittenEnd };
+            pack(&mut self.details, detail, &time.to_string());
+        }
         Ok(())
     }
 
     fn push_nemesis(&mut self, mapped: &MappedRow<'_>, name: &str, status: Status) -> Result<(), ReadError> {
         let mut event = Event { process: Process::Nemesis, f: name.to_owned(), ..Event::empty() };
-        event.value = mapped.binding.get(Field::Value).and_then(|at| mapped.parsed(at).ok()).unwrap_or_default();
+        event.value = mapped.parsed(Field::Value).unwrap_or_default();
 
         let is_span = self.has_events != Some(true) && mapped.binding.get(Field::Start).is_some();
-        let (start, end) =
-            if is_span { mapped.interval(&mut self.contents.times)? } else { (self.event_time(mapped)?, None) };
+        let (start, end) = if is_span {
+            self.interval(mapped).map(|it| (it.start, it.end))?
+        } else {
+            (self.event_time(mapped)?, None)
+        };
         if end.is_some() {
             self.contents.nemesis.push(Event { time: start as u64, ..event.clone() });
         }
@@ -311,11 +288,15 @@ impl Collector {
 
     /// Returns the time of an event. Unless the times order the events, it is adjusted so that the rows do.
     fn event_time(&mut self, mapped: &MappedRow<'_>) -> Result<i64, ReadError> {
-        let time = mapped.time(&mut self.contents.times, Field::Time)?;
-        let is_timed = |(name, text): &(String, String)| name == rules::NAME && text == rules::INTERVALS;
-        if mapped.reading.orders_by_time || self.contents.declarations.iter().any(is_timed) {
+        let written = mapped.time(&mut self.contents.times, Field::Time)?;
+        let time = written.map(|time| time.nanoseconds);
+
+        if mapped.reading.orders_by_time || self.contents.is_timed() {
+            written.into_iter().for_each(|time| self.contents.resolutions.add(Field::Time, time));
+
             // The events of other formats have no time where it is 0.
-            let time = time.or((mapped.row.kind == TableKind::Events && mapped.row.line == 0).then_some(0));
+            let is_zero = mapped.row.kind == TableKind::Events && (mapped.row.line == 0 || self.contents.is_timed());
+            let time = time.or(is_zero.then_some(0));
             return time.ok_or_else(|| mapped.row.error(None, "the event has no `time` by which it could be ordered"));
         }
 

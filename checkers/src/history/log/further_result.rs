@@ -7,7 +7,8 @@
 use std::collections::BTreeMap;
 
 use super::LogReading;
-use super::file_reader::{FileContents, FileReader};
+use super::file_contents::FileContents;
+use super::file_reader::FileReader;
 use super::mapping::Field;
 use super::result_evidence::Evidence;
 use super::table::{TableKind, TableRow};

@@ -12,6 +12,12 @@ use crate::history::{Kind, ReadError};
 enum Bond<'l> {
     Id(&'l str),
     Client(u32),
+    /// One of the processes of a client. Those without a client are told apart by their files.
+    Process {
+        client: u32,
+        file: Option<usize>,
+        number: &'l str,
+    },
 }
 
 impl OperationLog {
@@ -21,7 +27,7 @@ impl OperationLog {
         let rows = self.store.take_ops();
         let mut numbers = vec![NONE; rows.ops.len()];
 
-        for (row, completion) in (0..).zip(completions) {
+        for (row, completion) in (0..).zip(completions.iter().copied()) {
             let mut op = rows.ops[row as usize];
             let mut details = rows.details(row).to_vec();
             match op.part {
@@ -32,6 +38,8 @@ impl OperationLog {
                     details.extend(rows.details(completion));
                     if self.file_of(row) == self.file_of(completion) {
                         super::details::pack(&mut details, Detail::EndLine, &end.line.to_string());
+                    } else {
+                        self.has_ops_across_files = true;
                     }
                 }
                 Part::Call | Part::Whole => {}
@@ -39,20 +47,39 @@ impl OperationLog {
             numbers[row as usize] = self.store.push(LoggedOp { part: Part::Whole, ..op }, &details);
         }
 
+        self.renumber_files(&numbers);
+        for (call, completion) in completions.into_iter().enumerate().filter(|(_, completion)| *completion != NONE) {
+            numbers[completion as usize] = numbers[call];
+        }
+        Ok(numbers)
+    }
+
+    /// Gives the files their new ranges, given the new number of each operation, or [`NONE`] if it is gone.
+    pub(super) fn renumber_files(&mut self, numbers: &[OpId]) {
         let mut first = 0;
         for file in &mut self.files {
             let count = file.ops.clone().filter(|row| numbers[*row as usize] != NONE).count() as OpId;
             file.ops = first..first + count;
             first += count;
         }
-        Ok(numbers)
+    }
+
+    fn bond(&self, row: OpId) -> Bond<'_> {
+        let client = self.op(row).client;
+        let bond = super::details::unpack(self.store.details(row)).find_map(|(detail, text)| match detail {
+            Detail::Bond => Some(Bond::Id(text)),
+            Detail::Process => {
+                Some(Bond::Process { client, file: (client == NONE).then(|| self.file_of(row)), number: text })
+            }
+            _ => None,
+        });
+        bond.unwrap_or(Bond::Client(client))
     }
 
     /// Returns the completion of each call; [`NONE`] if it has none.
     fn completions(&self) -> Result<Vec<OpId>, LogError> {
-        let bond = |row: OpId| self.store.detail(row, Detail::Bond).map_or(Bond::Client(self.op(row).client), Bond::Id);
         let halves = self.ops().filter(|row| self.op(*row).part != Part::Whole);
-        let mut halves: Vec<(Bond<'_>, OpId)> = halves.map(|row| (bond(row), row)).collect();
+        let mut halves: Vec<(Bond<'_>, OpId)> = halves.map(|row| (self.bond(row), row)).collect();
         halves.sort_by_key(|(bond, row)| (*bond, self.op(*row).start));
 
         let mut completions = vec![NONE; self.ops().len()];
@@ -88,11 +115,14 @@ impl OperationLog {
     fn completed(&mut self, call: LoggedOp, end: LoggedOp) -> Result<LoggedOp, String> {
         let name = self.store.names.name(call.f).to_owned();
         let agree = |one: u32, other: u32| one == other || one.max(other) == NONE;
-        if !agree(call.f, end.f) || !agree(call.key, end.key) {
+
+        // Only the call of a conditional write need have the value that it expects.
+        let is_conditional = name == "cas" && self.store.names.name(end.f) == "write" && self.has_conditional_writes;
+        if !(agree(call.f, end.f) || is_conditional) || !agree(call.key, end.key) {
             return Err(format!("this does not complete the `{name}` that its client has called"));
         }
 
-        let op = LoggedOp { end: end.start, key: call.key.min(end.key), outcome: end.outcome, ..call };
+        let op = LoggedOp { end: end.end, key: call.key.min(end.key), outcome: end.outcome, ..call };
         match end.part {
             Part::Absence => {
                 Ok(LoggedOp { f: self.store.names.number(name_if_absent(&name)?), outcome: Kind::Ok, ..op })

@@ -1,26 +1,24 @@
 //! Reads the files of a log, and joins their operations.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::ops::ControlFlow;
 
 use rayon::prelude::*;
-use rustc_hash::FxHashMap;
 
 use super::binding::place;
 use super::causes::Causes;
-use super::file_reader::FileContents;
+use super::file_contents::FileContents;
 use super::further_result::{ResultReader, ResultVote, overrule};
-use super::mapping::{ANY, Field, Mapping, TimeUnit};
-use super::store::{NONE, Part};
-use super::table::{self, Columns, Extent, LogFile};
-use super::times::TimeForms;
-use super::{Client, FileInfo, LogReading, OperationLog, Timeline};
+use super::lines::StrayLines;
+use super::mapping::{Field, IGNORE, Mapping, Rule};
+use super::store::{NONE, Part, renumbered};
+use super::table::{self, Extent, LogFile};
+use super::totals::Totals;
+use super::units::UnitGuess;
+use super::{Client, FileInfo, LogReading, OperationLog, RowPlace, Timeline};
 use crate::history::csv::Rows;
 use crate::history::independent::Independent;
-use crate::history::{Event, ReadError, text};
-
-const HALF_A_DAY: i64 = 12 * 3600 * 1_000_000_000;
+use crate::history::{Event, ReadError, rules, text};
 
 /// The reason why a log, or a part of it, cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -56,6 +54,14 @@ impl OperationLog {
     /// # Errors
     /// A file is no log, or does not fit the mapping or the other files.
     pub fn read(files: &[&dyn LogFile], reading: &LogReading) -> Result<OperationLog, LogError> {
+        let is_idle = |rule: &Rule| rule.operation.is_none() && rule.outcome.is_none();
+        if let Some(at) = reading.mapping.rules.iter().position(is_idle) {
+            return Err(LogError::Whole(format!(
+                "rule {} of the mapping needs an `operation` or an `outcome`",
+                at + 1
+            )));
+        }
+
         OperationLog::read_with(files, reading, &[])
     }
 
@@ -89,7 +95,7 @@ impl OperationLog {
             drop(joined);
             let mapping = Mapping { time_unit: Some(unit), ..reading.mapping.clone() };
             let log = OperationLog::read(files, &LogReading { mapping, ..reading.clone() })?;
-            return Ok(OperationLog { assumed_unit: Some(unit), ..log });
+            return Ok(OperationLog { unit_guess: Some(UnitGuess::by_fraction(unit)), ..log });
         }
 
         // The rows of one file may be too few to tell what its `result` means.
@@ -119,11 +125,7 @@ impl OperationLog {
     /// Returns its events in an order that keeps what happened before what.
     fn events(&self) -> Vec<Event> {
         let timeline = Timeline::tight(self, &self.happened_before(0));
-        let timeline = timeline.unwrap_or_else(|_| Timeline::loose(self, self.ops(), 0));
-
-        let mut events = vec![Event::empty(); timeline.len()];
-        events.iter_mut().enumerate().for_each(|(position, event)| timeline.fill_named(position, event));
-        events
+        timeline.unwrap_or_else(|_| Timeline::loose(self, self.ops(), 0)).named().events
     }
 
     fn join(
@@ -133,6 +135,7 @@ impl OperationLog {
     ) -> Result<OperationLog, LogError> {
         let mut log = OperationLog::default();
         let mut totals = Totals::default();
+        let mapping = &reading.mapping;
 
         for (number, ReadFile { name, contents, error, .. }) in files.enumerate() {
             // Files are mostly of similar lengths, and memory that is reserved and not used costs nothing.
@@ -144,12 +147,13 @@ impl OperationLog {
                 Some(error) if contents.store.ops.is_empty() => return Err(error),
                 damage => log.damage = log.damage.or(damage),
             }
-            log.append(name, contents, &reading.mapping, &mut totals);
+            log.append(name, contents, mapping, &mut totals);
         }
 
         if log.damage.is_none() {
-            totals.check(&log, &reading.mapping).map_err(LogError::Whole)?;
+            totals.check(&log, mapping).map_err(LogError::Whole)?;
         }
+        log.widen(&totals.resolutions, mapping);
 
         if log.damage.is_none() && log.store.ops.iter().any(|op| op.part != Part::Whole) {
             match log.join_halves() {
@@ -158,17 +162,23 @@ impl OperationLog {
             }
         }
 
+        log.name_clocks(mapping.clocks);
+        log.separate_relays(&mut totals.causes);
+
         if !totals.expected_columns.is_empty() && !log.store.settle_expected(totals.needs_expected) {
             totals.unused_columns.append(&mut totals.expected_columns);
         }
 
         log.number_clients();
         log.is_keyed = !totals.has_keys && reading.keyed.unwrap_or_else(|| log.has_keyed_values());
-        log.assumed_unit = totals.times.has_bare_numbers.then_some(TimeUnit::Nanoseconds);
+        log.unit_guess = UnitGuess::of(&totals, mapping);
+        log.sequential_clients = mapping.sequential_clients.or_else(|| log.declared_clients());
+        log.damage = log.damage.or(totals.flaw.take().map(LogError::Whole));
         log.unused_columns = totals.unused_columns.iter().cloned().collect();
 
         log.link_causes(&mut totals.causes, reading).map_err(LogError::Whole)?;
-        log.notes = [totals.notes(&reading.mapping, log.causes.dangling), std::mem::take(&mut log.notes)].concat();
+        log.relay_unknown_outcomes();
+        log.notes = [totals.notes(mapping, log.causes.dangling), std::mem::take(&mut log.notes)].concat();
         Ok(log)
     }
 
@@ -187,8 +197,7 @@ impl OperationLog {
             causes.remove_own_causes();
         }
 
-        // The numbers behind those of the operations are left for the writes of unknown initial values.
-        match (causes.resolve(u32::MAX / 2), causes.own_cause()) {
+        match (causes.resolve(), causes.own_cause()) {
             (Err(problem), _) if is_guessed => self.forget_causes(&problem),
             (Err(problem), _) => return Err(problem),
             (Ok(_), Some(id)) if self.has_doubtful_causes => {
@@ -216,12 +225,20 @@ impl OperationLog {
         }
 
         // Records may leave out what they do not have, but a whole file without a member is suspicious.
-        let lacking = mapping.columns.values().filter(|column| place(&contents.columns, column).is_none());
-        if contents.store.ops.iter().any(|op| matches!(op.part, Part::Whole | Part::Call)) {
-            totals.lacking.extend(lacking.map(|column| format!("no row of {name} has the member `{column}`")));
+        let lacking = mapping.field_columns().filter(|column| place(&contents.columns, column).is_none());
+        let ignored = contents.store.names.find(IGNORE);
+        if contents.store.ops.iter().any(|op| matches!(op.part, Part::Whole | Part::Call) && Some(op.f) != ignored) {
+            totals.file_notes.extend(lacking.map(|column| format!("no row of {name} has the member `{column}`")));
             let has_keys = contents.store.ops.iter().any(|op| op.key != NONE);
             if has_keys { &mut totals.keyed_file } else { &mut totals.keyless_file }.get_or_insert(name.clone());
         }
+
+        totals.file_notes.extend(contents.strays.note(&name));
+        totals.flaw = totals.flaw.take().or_else(|| contents.bodies.flaw(&name));
+
+        self.margins.extend(contents.margins.iter().map(|(client, margin)| (renumbered(*client, &clients), *margin)));
+        self.time_jump = self.time_jump.or(contents.time_watch.jump().map(|jump| RowPlace { file, line: jump.index }));
+        self.has_conditional_writes |= contents.conditional_writes > 0;
 
         let first_op = self.ops().end;
         self.store.append(contents.store, &clients);
@@ -232,6 +249,9 @@ impl OperationLog {
 
         totals.causes.append(contents.causes, first_op);
         totals.times.merge(contents.times);
+        totals.resolutions.push(contents.resolutions);
+        totals.namesakes.extend(contents.namesakes);
+        totals.conditional_writes += contents.conditional_writes;
         totals.has_keys |= contents.has_keys;
         totals.needs_expected |= contents.needs_expected;
         totals.expected_columns.extend(contents.expected_column);
@@ -252,6 +272,14 @@ impl OperationLog {
         }
     }
 
+    /// Returns whether its clients wait for their answers, if the mapping of the log that it was converted from said so.
+    fn declared_clients(&self) -> Option<bool> {
+        let is_declared = |rules| rules::are_among(rules, &self.declarations);
+        is_declared(rules::CONCURRENT_CLIENTS)
+            .then_some(false)
+            .or(is_declared(rules::SEQUENTIAL_CLIENTS).then_some(true))
+    }
+
     fn has_keyed_values(&self) -> bool {
         let mut independent = Independent::default();
         let mut event = Event::empty();
@@ -269,70 +297,11 @@ impl OperationLog {
 fn read_file(file: &dyn LogFile, reading: &LogReading, needs_result: Option<bool>) -> ReadFile {
     let mut reader = ResultReader::new(reading, needs_result);
     let extent = Extent::Whole { keyed: reading.keyed };
-    let read = table::read(file, &reading.mapping, extent, &mut |row| reader.push(row).map(ControlFlow::Continue));
+    let mut strays = StrayLines::default();
+
+    let read = table::read_counting(file, &reading.mapping, extent, &mut strays, &mut |row| {
+        reader.push(row).map(ControlFlow::Continue)
+    });
     let (contents, error, vote) = reader.finish(read);
-    ReadFile { name: file.name().to_owned(), contents, error, vote }
-}
-
-/// What is known of all files together.
-#[derive(Default)]
-struct Totals {
-    /// For each name of a client, its first number and file.
-    clients: FxHashMap<String, (u32, usize)>,
-    causes: Causes,
-    times: TimeForms,
-    has_keys: bool,
-    /// A file whose operations have keys, and one in which none has.
-    keyed_file: Option<String>,
-    keyless_file: Option<String>,
-    /// A sentence for each member of the mapping that one of the files lacks.
-    lacking: Vec<String>,
-    columns: Columns,
-    unused_columns: BTreeSet<String>,
-    /// The columns that only their name makes those of expected values, and whether a `cas` cannot do without.
-    expected_columns: BTreeSet<String>,
-    needs_expected: bool,
-    used_operations: BTreeSet<String>,
-    ignored: BTreeMap<String, usize>,
-}
-
-impl Totals {
-    fn check(&self, log: &OperationLog, mapping: &Mapping) -> Result<(), String> {
-        let missing = mapping.columns.values().find(|name| place(&self.columns, name).is_none());
-        if let Some(name) = missing.filter(|_| !self.columns.is_empty()) {
-            let found: Vec<&str> = self.columns.iter().map(String::as_str).collect();
-            return Err(format!("no row has the member `{name}`; the members are: {}", found.join(", ")));
-        }
-
-        if let (Some(keyed), Some(keyless)) = (&self.keyed_file, &self.keyless_file) {
-            return Err(format!("the operations of {keyed} have keys, and those of {keyless} have none"));
-        }
-
-        let TimeForms { has_dates, has_times_of_day, has_bare_numbers, .. } = self.times;
-        if [has_dates, has_times_of_day, has_bare_numbers].into_iter().filter(|has| *has).count() > 1 {
-            return Err("the times cannot be compared: some have a date, and others have none or no unit".to_owned());
-        }
-
-        let starts = || log.store.ops.iter().map(|op| op.start);
-        if has_times_of_day && starts().max().zip(starts().min()).is_some_and(|(last, first)| last - first > HALF_A_DAY)
-        {
-            return Err(
-                "the times have no date and lie more than 12 hours apart, so midnight may be among them".to_owned()
-            );
-        }
-        Ok(())
-    }
-
-    fn notes(&self, mapping: &Mapping, dangling: usize) -> Vec<String> {
-        let ignored: Vec<String> = self.ignored.iter().map(|(name, count)| format!("{count} `{name}`")).collect();
-        let unused = mapping.operations.keys().filter(|name| *name != ANY && !self.used_operations.contains(*name));
-        let unused: Vec<&str> = unused.map(String::as_str).collect();
-
-        let notes = [
-            (!ignored.is_empty()).then(|| format!("left out by the mapping: {}", ignored.join(", "))),
-            (!unused.is_empty()).then(|| format!("operations of the mapping that no row has: {}", unused.join(", "))),
-            (dangling > 0).then(|| format!("causes that are in none of the files, and were left out: {dangling}")),
-        ];
-        notes.into_iter().flatten().chain(self.lacking.iter().cloned()).collect()
-    }
+    ReadFile { name: file.name().to_owned(), contents: FileContents { strays, ..contents }, error, vote }
 }

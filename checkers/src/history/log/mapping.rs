@@ -5,6 +5,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::pattern::Pattern;
+use super::times;
 use crate::history::Kind;
 #[cfg(test)]
 use crate::schema;
@@ -20,7 +22,8 @@ pub(super) const IGNORE: &str = "ignore";
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 #[non_exhaustive]
 pub struct Mapping {
-    /// The column of each field. That of a nested member of JSON is its path, such as `http.status`.
+    /// The column of each field. That of a nested member of JSON is its path, such as `http.status`. An empty
+    /// name switches a field off.
     #[cfg_attr(test, schemars(with = "BTreeMap<schema::Words<Field>, String>"))]
     pub columns: BTreeMap<Field, String>,
     /// The operation for each value of the field `f`; `ignore` leaves a row out.
@@ -38,6 +41,74 @@ pub struct Mapping {
     pub duration_unit: Option<TimeUnit>,
     /// True if a client is the same in all files that have its name.
     pub shared_clients: bool,
+    /// Whether each client waits for an answer before it sends its next request.
+    pub sequential_clients: Option<bool>,
+    /// What has a clock of its own, unless a column names the clocks. By default it is each of several files, and each
+    /// client of a single file.
+    pub clocks: Option<ClockOwner>,
+    /// The step in which the clocks advance, if that is larger than the last digit of the times: `16ms`.
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
+    pub resolution: Option<Resolution>,
+    /// True if no column counts by its own name.
+    pub only_named_columns: bool,
+    /// For a field, a regular expression that takes a part of its cell: its first group, or else its match.
+    #[cfg_attr(test, schemars(with = "BTreeMap<schema::Words<Field>, String>"))]
+    pub parts: BTreeMap<Field, Pattern>,
+    /// The texts that stand for an empty cell, such as `-`.
+    pub missing: Vec<String>,
+    /// Operations and outcomes that depend on any columns. The first rule that applies counts.
+    pub rules: Vec<Rule>,
+    /// For a log of plain text, a regular expression whose named groups are the columns.
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
+    pub line: Option<Pattern>,
+    /// True if lines that are no rows, such as warnings, are passed over and counted.
+    pub skip_stray_lines: bool,
+}
+
+/// The operation or the outcome of the rows that meet some conditions.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Rule {
+    /// Columns, each with a regular expression that its whole cell has to match.
+    #[cfg_attr(test, schemars(with = "BTreeMap<String, String>"))]
+    pub when: BTreeMap<String, Pattern>,
+    /// Columns, each with a regular expression that its whole cell must not match.
+    #[cfg_attr(test, schemars(with = "BTreeMap<String, String>"))]
+    pub unless: BTreeMap<String, Pattern>,
+    /// The operation of those rows; `ignore` leaves them out.
+    pub operation: Option<String>,
+    /// Their outcome.
+    pub outcome: Option<Status>,
+}
+
+/// What has a clock of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum ClockOwner {
+    /// Each file.
+    File,
+    /// Each client, and each row without one.
+    Client,
+}
+
+/// The step in which a clock advances.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+pub struct Resolution(pub(super) i64);
+
+impl TryFrom<String> for Resolution {
+    type Error = String;
+
+    fn try_from(written: String) -> Result<Resolution, String> {
+        let step = times::duration(&written, None, None).ok().map(|step| step.nanoseconds);
+        let step = step.filter(|step| (1..=3600 * TimeUnit::Seconds.nanoseconds()).contains(step));
+        step.map(Resolution)
+            .ok_or_else(|| format!("expected a duration of up to an hour, such as 16ms, found `{written}`"))
+    }
 }
 
 macro_rules! fields {
@@ -189,6 +260,33 @@ impl TimeUnit {
 }
 
 impl Mapping {
+    /// Returns the columns that its fields have.
+    pub(super) fn field_columns(&self) -> impl Iterator<Item = &String> {
+        self.columns.values().filter(|name| !name.is_empty())
+    }
+
+    pub(super) fn rule_columns(&self) -> impl Iterator<Item = &String> {
+        self.rules.iter().flat_map(|rule| rule.when.keys().chain(rule.unless.keys()))
+    }
+
+    /// Returns true if it gives a column to this field.
+    pub(super) fn names(&self, field: Field) -> bool {
+        self.columns.get(&field).is_some_and(|name| !name.is_empty())
+    }
+
+    /// Returns true if it describes a log that was not written for Grudge, whose other columns may mean anything.
+    pub(super) fn is_of_foreign_log(&self) -> bool {
+        let names_any = |fields: &[Field]| fields.iter().any(|field| self.names(*field));
+        let translates = !self.operations.is_empty() || !self.outcomes.is_empty() || !self.rules.is_empty();
+        translates && self.names(Field::F) && names_any(&[Field::Start, Field::End, Field::Time, Field::Duration])
+    }
+
+    /// Returns true if it gives this operation to any rows.
+    pub(super) fn has_operation(&self, name: &str) -> bool {
+        let of_rules = self.rules.iter().filter_map(|rule| rule.operation.as_ref());
+        self.operations.values().chain(of_rules).any(|operation| operation == name)
+    }
+
     /// Returns the entry of [`Mapping::operations`] for a value of `f`.
     pub(super) fn operation(&self, written: &str) -> Option<(&String, &String)> {
         let in_any_case = || self.operations.iter().find(|(name, _)| name.eq_ignore_ascii_case(written));

@@ -4,17 +4,25 @@
 //! operation, and is judged by [`log_check`](crate::log_check).
 
 mod binding;
+mod bodies;
 mod causes;
+mod client_order;
+mod conversion;
 mod details;
+mod file_contents;
 mod file_reader;
 mod further_expected;
 mod further_result;
 mod halves;
+mod lines;
 mod load;
 mod mapping;
 mod order;
 mod otlp;
+mod pattern;
 mod proposal;
+mod relays;
+mod resolution;
 mod result_evidence;
 mod row;
 mod store;
@@ -22,12 +30,16 @@ mod survey;
 mod table;
 mod timeline;
 mod times;
+mod totals;
+mod units;
 
-use std::io::{self, Write};
 use std::ops::Range;
 
+use rustc_hash::FxHashMap;
+
 pub use load::LogError;
-pub use mapping::{Field, Mapping, Status, TimeUnit, ValueForm};
+pub use mapping::{ClockOwner, Field, Mapping, Resolution, Rule, Status, TimeUnit, ValueForm};
+pub use pattern::Pattern;
 pub(crate) use store::NONE;
 pub use survey::{Survey, WrittenRow, lacks_column, written_rows};
 pub use table::{LogFile, Records};
@@ -35,11 +47,12 @@ pub(crate) use timeline::Timeline;
 
 use self::causes::ResolvedCauses;
 use self::details::{Detail, pack};
-use self::store::{LoggedOp, Part, Store};
+use self::relays::Relay;
+use self::store::{LoggedOp, Store};
 use self::table::TableKind;
-use self::timeline::Converted;
+use self::units::UnitGuess;
 use super::independent::extract_key;
-use super::{Event, Format, Kind, Process, rules};
+use super::{Event, Process, clients, rules};
 use crate::graph::OpId;
 
 /// The time of the writes that stand for unknown initial values: before all others, by any clock.
@@ -66,6 +79,7 @@ pub struct OperationLog {
     files: Vec<FileInfo>,
     clients: Vec<Client>,
     causes: ResolvedCauses,
+    relays: Vec<Relay>,
     /// True if only the name of a column, and numbers that may be ids by chance, say that it has causes.
     has_doubtful_causes: bool,
     nemesis: Vec<Event>,
@@ -74,8 +88,22 @@ pub struct OperationLog {
     /// True if values are pairs of key and value.
     is_keyed: bool,
     is_in_order_of_rows: bool,
-    /// The unit that times were taken to have, if nobody has named it.
-    assumed_unit: Option<TimeUnit>,
+    /// The completion at which that order contradicts the times.
+    time_jump: Option<RowPlace>,
+    unit_guess: Option<UnitGuess>,
+    /// The finest [resolution] of its times.
+    tick: i64,
+    /// For each client, the most by which one of its operations was widened.
+    margins: FxHashMap<u32, i64>,
+    /// As [`Mapping::sequential_clients`].
+    sequential_clients: Option<bool>,
+    /// True if the doubtful [order of clients](client_order) counts.
+    trusts_clients: bool,
+    has_assumed_clocks: bool,
+    /// True if a call and its completion are in different files.
+    has_ops_across_files: bool,
+    /// True if a write was taken for a `cas`.
+    has_conditional_writes: bool,
     unused_columns: Vec<String>,
     /// What has had no effect, and what was left out.
     notes: Vec<String>,
@@ -114,7 +142,7 @@ impl OperationLog {
         self.files.last().map_or(0, |file| file.ops.end as usize)
     }
 
-    /// Returns the error at which the reading of a file has stopped.
+    /// Returns the error at which the reading of a file has stopped, or the reason why its rows are no history.
     #[must_use]
     pub fn damage(&self) -> Option<&LogError> {
         self.damage.as_ref()
@@ -123,26 +151,13 @@ impl OperationLog {
     /// Returns true if Jepsen's rules apply to it.
     #[must_use]
     pub fn is_jepsen(&self) -> bool {
-        self.declarations.iter().any(|(name, text)| name == rules::NAME && text == rules::JEPSEN)
+        rules::are_among(rules::JEPSEN, &self.declarations)
     }
 
     /// Returns true if its values are split into key and value.
     #[must_use]
     pub fn is_keyed(&self) -> bool {
         self.is_keyed
-    }
-
-    /// Writes it as a history of events, which is judged as the log is.
-    ///
-    /// # Errors
-    /// The sink's own, and `InvalidData` if its causes contradict its times.
-    pub fn convert<W: Write>(&self, sink: W, to: Format) -> io::Result<()> {
-        let order = if self.has_false_causes() { self.order_with(Vec::new(), 0) } else { self.happened_before(0) };
-        let timeline = Timeline::tight(self, &order)
-            .map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "its causes contradict its times"))?;
-
-        let is_timed = order.has_edges() || timeline.splits_clients();
-        to.write(sink, &Converted { timeline, is_timed })
     }
 
     pub(crate) fn ops(&self) -> Range<OpId> {
@@ -179,17 +194,9 @@ impl OperationLog {
         &self.unused_columns
     }
 
-    /// Returns the unit that times were taken to have, if nobody has named it.
-    pub(crate) fn assumed_unit(&self) -> Option<&'static str> {
-        self.assumed_unit.map(TimeUnit::words)
-    }
-
-    /// Returns true if its times were taken for nanoseconds, but may count larger units from 1970.
-    pub(crate) fn has_doubtful_unit(&self) -> bool {
-        let starts = || self.store.ops.iter().map(|op| op.start);
-        let (first, last) = starts().min().zip(starts().max()).unwrap_or_default();
-        let is_far_from_zero = (1_000_000_000..100_000_000_000_000_000).contains(&first) && last - first < first / 100;
-        self.assumed_unit == Some(TimeUnit::Nanoseconds) && is_far_from_zero
+    /// Names the completion at which the order of its rows contradicts their times.
+    pub(crate) fn time_jump(&self) -> Option<String> {
+        self.time_jump.map(|row| self.place_of(&[row]))
     }
 
     /// Makes an event the call or the completion of an operation, with the process of its client.
@@ -200,6 +207,15 @@ impl OperationLog {
         if self.is_keyed && (op as usize) < self.operation_count() {
             extract_key(event);
         }
+    }
+
+    /// Returns the call and the completion of an operation.
+    pub(crate) fn events_of(&self, op: OpId) -> [Event; 2] {
+        [false, true].map(|is_completion| {
+            let mut event = Event::empty();
+            self.fill(op, is_completion, &mut event);
+            event
+        })
     }
 
     pub(crate) fn remove_earlier_writes(&mut self) {
@@ -213,25 +229,19 @@ impl OperationLog {
 
         let f = self.store.names.number("write");
         let key = self.store.keys.number(key);
-        let (start, end, outcome) = (BEFORE_ALL, BEFORE_ALL, Kind::Ok);
-        let op = LoggedOp {
-            start,
-            end,
-            details_end: 0,
-            client: NONE,
-            clock: NONE,
-            f,
-            key,
-            line: 0,
-            outcome,
-            part: Part::Whole,
-        };
-        self.store.push(op, &details);
+        self.store.push(LoggedOp { f, key, ..LoggedOp::between(BEFORE_ALL, BEFORE_ALL) }, &details);
     }
 
     pub(crate) fn client_name(&self, client: u32) -> Option<String> {
         let Client { name, file, .. } = self.clients.get(client as usize)?;
         Some(file.map_or_else(|| name.clone(), |file| format!("{name} of {}", self.files[file].name)))
+    }
+
+    /// Gives an event the name of the client of an operation, unless that is the number of its process.
+    pub(crate) fn name_client(&self, op: OpId, event: &mut Event) {
+        if let Some(name) = self.client_name(self.op(op).client).filter(|name| *name != event.process.to_string()) {
+            event.extra.push((clients::NAME.to_owned(), name));
+        }
     }
 
     fn file_of(&self, op: OpId) -> usize {
@@ -240,6 +250,10 @@ impl OperationLog {
 
     /// Returns the rows of an operation: its own, or those of its call and its completion.
     pub(crate) fn rows(&self, op: OpId) -> Vec<RowPlace> {
+        if let Some(relay) = self.relay(op) {
+            return vec![relay.row];
+        }
+
         let file = self.file_of(op);
         let end_line = self.store.detail(op, Detail::EndLine).and_then(|line| line.parse().ok());
         let lines = [u64::from(self.op(op).line)].into_iter().chain(end_line);
@@ -248,7 +262,10 @@ impl OperationLog {
 
     /// Names the place of an operation: `line 3 of web-2.csv`.
     pub(crate) fn place(&self, op: OpId) -> String {
-        let rows = self.rows(op);
+        self.place_of(&self.rows(op))
+    }
+
+    fn place_of(&self, rows: &[RowPlace]) -> String {
         let Some(FileInfo { name, kind, .. }) = rows.first().map(|row| &self.files[row.file]) else {
             return "before the history began".to_owned();
         };

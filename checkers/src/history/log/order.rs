@@ -2,14 +2,14 @@
 
 use super::causes::ResolvedCauses;
 use super::store::{LoggedOp, NONE};
-use super::{Field, OperationLog, Timeline};
-use crate::graph::{Edge, HappenedBefore, Interval, NEVER, OWN_CLOCK, OpId, Relation};
+use super::{ClockOwner, Field, OperationLog, Timeline};
+use crate::graph::{Edge, HappenedBefore, Interval, NEVER, OWN_CLOCK};
 use crate::history::Kind;
 
 impl OperationLog {
     /// Returns the order of its operations if clocks differ by at most `skew` nanoseconds.
     pub(crate) fn happened_before(&self, skew: i64) -> HappenedBefore {
-        self.order_with(self.causes.edges.clone(), skew)
+        self.order_with(self.cause_edges(), skew)
     }
 
     /// Takes `after` for a further column if it cannot have causes, given that the clocks agree.
@@ -46,40 +46,34 @@ impl OperationLog {
             },
         };
 
-        edges.extend(self.touching());
-        HappenedBefore::new(self.store.ops.iter().map(interval).collect(), skew, edges)
+        edges.extend(self.client_edges());
+        HappenedBefore::new(self.nodes().map(interval).collect(), skew, edges)
     }
 
-    /// Orders the operations of a client that begin at the very time at which its last one ended. Times cannot tell,
-    /// but a client that never has two calls at once is taken to have none then, either.
-    fn touching(&self) -> Vec<Edge> {
-        let mut by_client = vec![Vec::new(); self.clients.len()];
-        for op in self.ops().filter(|op| self.op(*op).client != NONE) {
-            by_client[self.op(op).client as usize].push(op);
+    /// Gives each file a clock, unless a column names the clocks or each client has one.
+    pub(super) fn name_clocks(&mut self, owner: Option<ClockOwner>) {
+        let are_hosts = self.files.len() > 1 && !self.has_ops_across_files;
+        if self.store.clocks.len() > 0 || !owner.map_or(are_hosts, |owner| owner == ClockOwner::File) {
+            return;
         }
 
-        let times = |op: OpId| (self.op(op).start, self.op(op).end);
-        let mut edges = Vec::new();
-        for mut ops in by_client {
-            // The end of an operation without an answer is when its client gave up, if the log has that.
-            ops.retain(|op| self.op(*op).outcome != Kind::Info || self.op(*op).start < self.op(*op).end);
-            ops.sort_by_key(|op| times(*op));
-            if ops.windows(2).any(|pair| self.op(pair[0]).end > self.op(pair[1]).start) {
-                continue;
-            }
-
-            ops.retain(|op| self.op(*op).outcome != Kind::Info);
-
-            // Operations that took no time at the same moment have no order among them.
-            let groups: Vec<&[OpId]> = ops.chunk_by(|one, other| times(*one) == times(*other)).collect();
-            for (at, later) in groups.iter().enumerate() {
-                let earlier = groups[..at].iter().rev().take_while(|it| self.op(it[0]).end == self.op(later[0]).start);
-                for from in earlier.copied().flatten() {
-                    let of_same_clock = later.iter().filter(|to| self.op(**to).clock == self.op(*from).clock);
-                    edges.extend(of_same_clock.map(|to| Edge { to: *to, from: *from, relation: Relation::Process }));
-                }
-            }
+        self.has_assumed_clocks = owner.is_none();
+        for file in &self.files {
+            let clock = self.store.clocks.number(&file.name);
+            file.ops.clone().for_each(|op| self.store.ops[op as usize].clock = clock);
         }
-        edges
+    }
+
+    /// Returns true if each file was taken for one clock, although nobody has said so.
+    pub(crate) fn has_assumed_clocks(&self) -> bool {
+        self.has_assumed_clocks
+    }
+
+    /// Returns the name of a clock of its graph.
+    pub(crate) fn clock_name(&self, clock: u32) -> String {
+        match self.store.clocks.name(clock) {
+            "" => self.client_name(clock).unwrap_or_else(|| "the rows without a clock".to_owned()),
+            name => name.to_owned(),
+        }
     }
 }

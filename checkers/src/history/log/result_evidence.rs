@@ -213,7 +213,9 @@ impl Samples {
 /// Returns the name of the operation of a row, by the mapping.
 fn operation(mapped: &MappedRow<'_>) -> String {
     let written = mapped.text(Field::F);
-    let name = mapped.reading.mapping.operation(&written).map_or(&*written, |(_, name)| name.as_str());
+    let by_rule = mapped.by_rule(|rule| rule.operation.as_ref()).map(|(_, name)| name);
+    let name =
+        by_rule.or(mapped.reading.mapping.operation(&written).map(|(_, name)| name)).map_or(&*written, String::as_str);
     name.trim_start_matches(':').to_lowercase()
 }
 

@@ -4,6 +4,7 @@ use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
 
 use super::details::{self, Detail};
+use super::resolution::Timing;
 use crate::graph::OpId;
 use crate::history::{Event, Kind, text};
 
@@ -22,6 +23,10 @@ impl Names {
             Some(known) => known as u32,
             None => self.0.insert_full(name.into()).0 as u32,
         }
+    }
+
+    pub(super) fn find(&self, name: &str) -> Option<u32> {
+        self.0.get_index_of(name).map(|number| number as u32)
     }
 
     pub(super) fn name(&self, number: u32) -> &str {
@@ -62,6 +67,26 @@ pub(crate) struct LoggedOp {
     pub(super) line: u32,
     pub(super) outcome: Kind,
     pub(super) part: Part,
+    pub(super) timing: Timing,
+}
+
+impl LoggedOp {
+    /// Returns a successful operation that no row has, without a name, key, client or clock.
+    pub(super) fn between(start: i64, end: i64) -> LoggedOp {
+        LoggedOp {
+            start,
+            end,
+            details_end: 0,
+            client: NONE,
+            clock: NONE,
+            f: NONE,
+            key: NONE,
+            line: 0,
+            outcome: Kind::Ok,
+            part: Part::Whole,
+            timing: Timing::Unmeasured,
+        }
+    }
 }
 
 /// The part of an operation that a row has.

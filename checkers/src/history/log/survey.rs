@@ -48,8 +48,9 @@ impl Survey {
     #[must_use]
     pub fn is_log(&self) -> bool {
         let has = |field| self.binding.get(field).is_some();
-        let has_calls = self.cells(self.binding.get(Field::Type)).any(|cell| text::kind(cell) == Ok(Kind::Invoke));
-        let is_timed = self.cells(self.columns.get_index_of(rules::NAME)).next() == Some(rules::INTERVALS);
+        let has_calls = self.cells(self.binding.get(Field::Type)).any(is_call);
+        let is_timed =
+            self.cells(self.columns.get_index_of(rules::NAME)).next().is_some_and(|all| all.contains(rules::INTERVALS));
 
         is_timed
             || matches!(self.kind, TableKind::Decoded | TableKind::Spans)
@@ -62,9 +63,36 @@ impl Survey {
         proposal::propose(self, mapping)
     }
 
+    /// Returns a proposal with its one time taken for the end, if the rows have not shown that to be the start.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_time_as_end(proposal: &str) -> Option<String> {
+        proposal::with_time_as_end(proposal)
+    }
+
+    /// Returns true if it has the column that a mapping names for a field.
+    #[must_use]
+    pub fn has_column(&self, field: Field) -> bool {
+        self.binding.get(field).is_some()
+    }
+
+    /// Returns true if any column says that a row is a call.
+    pub(super) fn has_calls(&self) -> bool {
+        self.rows.iter().flatten().any(|cell| is_call(cell))
+    }
+
+    /// Returns a cell for each row.
+    pub(super) fn column(&self, at: usize) -> impl Iterator<Item = &str> {
+        self.rows.iter().map(move |row| row.get(at).map_or("", String::as_str))
+    }
+
     pub(super) fn cells(&self, column: Option<usize>) -> impl Iterator<Item = &str> + Clone {
         self.rows.iter().filter_map(move |row| row.get(column?)).map(String::as_str)
     }
+}
+
+fn is_call(cell: &str) -> bool {
+    text::kind(cell) == Ok(Kind::Invoke)
 }
 
 /// Returns true if a file has rows, and none of them has the column that the mapping names for a field.
@@ -72,11 +100,14 @@ impl Survey {
 pub fn lacks_column(file: &dyn LogFile, mapping: &Mapping, field: Field) -> bool {
     let Some(name) = mapping.columns.get(&field) else { return false };
     let mut is_lacking = false;
+    let mut width = 0;
 
     let read = table::read(file, mapping, Extent::Whole { keyed: Some(false) }, &mut |row| {
         // An event has all fields of the schema, and its row only those that are set.
         let is_implied = row.kind == TableKind::Events && COLUMNS.contains(&name.as_str());
-        is_lacking = !is_implied && place(row.columns, name).is_none();
+        if std::mem::replace(&mut width, row.columns.len()) < row.columns.len() {
+            is_lacking = !is_implied && place(row.columns, name).is_none();
+        }
 
         let may_come_later = is_lacking && row.kind != TableKind::Csv;
         Ok(if may_come_later { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })

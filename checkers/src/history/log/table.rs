@@ -8,6 +8,7 @@ use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
 use serde_json::{Map, Value};
 
+use super::lines::{self, StrayLines, WithoutStrays};
 use super::mapping::{Field, Mapping};
 use super::otlp;
 use crate::history::csv::{self, Row, Rows};
@@ -51,6 +52,8 @@ pub(super) enum TableKind {
     #[default]
     Csv,
     Json,
+    /// Plain text that a pattern splits into cells.
+    Lines,
     /// The records of [`LogFile::records`].
     Decoded,
     /// The spans of OpenTelemetry.
@@ -63,7 +66,7 @@ impl TableKind {
     /// Returns what the numbers of its rows count.
     pub(super) fn unit(self) -> &'static str {
         match self {
-            TableKind::Csv | TableKind::Json => "line",
+            TableKind::Csv | TableKind::Json | TableKind::Lines => "line",
             TableKind::Decoded => "row",
             TableKind::Spans => "span",
             TableKind::Events => "event",
@@ -84,7 +87,8 @@ pub(super) struct TableRow<'r> {
 
 enum Cells<'r> {
     Csv(&'r Row<'r>, u8),
-    Members(&'r [Value]),
+    /// The members by their columns, and the columns that this record has.
+    Members(&'r [Value], &'r [usize]),
 }
 
 /// An argument or a result.
@@ -99,7 +103,7 @@ impl<'r> TableRow<'r> {
     pub(super) fn text(&self, at: usize) -> Cow<'r, str> {
         match self.cells {
             Cells::Csv(row, _) => Cow::Borrowed(csv::unguard(row.get(at))),
-            Cells::Members(members) => match &members[at] {
+            Cells::Members(members, _) => match &members[at] {
                 Value::Null => Cow::Borrowed(""),
                 Value::String(text) => Cow::Borrowed(text),
                 other => Cow::Owned(other.to_string()),
@@ -110,11 +114,21 @@ impl<'r> TableRow<'r> {
     pub(super) fn value(&self, at: usize) -> ValueCell<'r> {
         match self.cells {
             Cells::Csv(row, _) => ValueCell::Untyped(row.value(at)),
-            Cells::Members(members) => match (&members[at], self.kind) {
+            Cells::Members(members, _) => match (&members[at], self.kind) {
                 // A column has one type, so that values of several types are written as text.
-                (Value::String(text), TableKind::Decoded | TableKind::Spans) => ValueCell::Untyped(text),
+                (Value::String(text), TableKind::Decoded | TableKind::Spans | TableKind::Lines) => {
+                    ValueCell::Untyped(text)
+                }
                 (value, _) => ValueCell::Typed(value),
             },
+        }
+    }
+
+    /// Returns the columns in which it may have a cell.
+    pub(super) fn filled(&self) -> Vec<usize> {
+        match self.cells {
+            Cells::Csv(..) => (0..self.columns.len()).collect(),
+            Cells::Members(_, filled) => filled.to_vec(),
         }
     }
 
@@ -127,7 +141,7 @@ impl<'r> TableRow<'r> {
         let column = at.map(|at| Column { number: at + 1, name: self.columns[at].clone() });
         match self.cells {
             Cells::Csv(row, _) => row.error(at, problem),
-            Cells::Members(_) => ReadError::new(self.line, column, problem),
+            Cells::Members(..) => ReadError::new(self.line, column, problem),
         }
     }
 }
@@ -151,8 +165,19 @@ pub(super) fn read(
     extent: Extent,
     each: &mut EachRow<'_>,
 ) -> Result<(), ReadError> {
+    read_counting(file, mapping, extent, &mut StrayLines::default(), each)
+}
+
+/// Does the same, and counts the lines that the mapping lets it pass over.
+pub(super) fn read_counting(
+    file: &dyn LogFile,
+    mapping: &Mapping,
+    extent: Extent,
+    strays: &mut StrayLines,
+    each: &mut EachRow<'_>,
+) -> Result<(), ReadError> {
     let failed = |error| ReadError::source(1, error);
-    let mut members = Members { mapping, columns: Columns::default(), cells: Vec::new(), each };
+    let mut members = Members { mapping, columns: Columns::default(), cells: Vec::new(), filled: Vec::new(), each };
 
     if let Some(records) = file.records().map_err(failed)? {
         let numbered =
@@ -161,9 +186,26 @@ pub(super) fn read(
     }
 
     let mut window = file.open().and_then(SourceWindow::new).map_err(failed)?;
+    if let Some(pattern) = &mapping.line {
+        return members.pass_all(TableKind::Lines, lines::records(window, pattern, mapping, strays));
+    }
+
     let is_foreign = foreign::Reader::recognizes(&mut window);
-    match (file.format().unwrap_or_else(|| Format::of_content(window.rest())), extent) {
+    let skips = mapping.skip_stray_lines && !is_foreign;
+    let format =
+        file.format().or_else(|| (skips && lines::has_objects(window.rest(), mapping)).then_some(Format::JsonLines));
+
+    match (format.unwrap_or_else(|| Format::of_content(window.rest())), extent) {
         (_, Extent::Beginning) if is_foreign => Ok(()),
+        (Format::Csv, _) if skips => {
+            let layout = csv::find_layout(&mut window, &|names| is_header(names, mapping))?;
+            let rows = WithoutStrays::of_table(window, layout, mapping, strays);
+            read_csv(&mut Rows::new(rows, layout, &FieldNames::default())?, members.each)
+        }
+        (Format::JsonLines, _) if skips => {
+            let objects = SourceWindow::new(WithoutStrays::of_objects(window, mapping, strays)).map_err(failed)?;
+            read_json(RawObjects::over(objects), &mut members)
+        }
         (Format::Csv, _) if !is_foreign => {
             let layout = csv::find_layout(&mut window, &|names| is_header(names, mapping))?;
             read_csv(&mut Rows::new(window, layout, &FieldNames::default())?, members.each)
@@ -259,6 +301,8 @@ struct Members<'a, 'e> {
     mapping: &'a Mapping,
     columns: Columns,
     cells: Vec<Value>,
+    /// The columns that the current record has.
+    filled: Vec<usize>,
     each: &'a mut EachRow<'e>,
 }
 
@@ -278,7 +322,7 @@ impl Members<'_, '_> {
     }
 
     fn pass(&mut self, kind: TableKind, line: u64, record: Map<String, Value>) -> Result<ControlFlow<()>, ReadError> {
-        self.cells.fill(Value::Null);
+        self.filled.drain(..).for_each(|at| self.cells[at] = Value::Null);
         record.into_iter().for_each(|(name, value)| self.add(name, value));
         if self.columns.len() > MAX_COLUMNS {
             return Err(ReadError::new(
@@ -288,13 +332,13 @@ impl Members<'_, '_> {
             ));
         }
 
-        (self.each)(&TableRow { kind, line, columns: &self.columns, cells: Cells::Members(&self.cells) })
+        (self.each)(&TableRow { kind, line, columns: &self.columns, cells: Cells::Members(&self.cells, &self.filled) })
     }
 
     /// Adds a member. Those of an object become columns of their own, unless the object is wanted as a whole.
     fn add(&mut self, name: String, value: Value) {
         if let Value::Object(inner) = &value {
-            let mapped = || self.mapping.columns.values();
+            let mapped = || self.mapping.field_columns().chain(self.mapping.rule_columns());
             let is_whole = ["value", "argument", "result", "expected", "key", "error"]
                 .contains(&name.to_lowercase().as_str())
                 || mapped().any(|column| column.eq_ignore_ascii_case(&name));
@@ -311,5 +355,6 @@ impl Members<'_, '_> {
         let (at, _) = self.columns.insert_full(name);
         self.cells.resize(self.columns.len(), Value::Null);
         self.cells[at] = value;
+        self.filled.push(at);
     }
 }

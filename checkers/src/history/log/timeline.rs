@@ -10,7 +10,7 @@ use rustc_hash::FxHashMap;
 use super::OperationLog;
 use super::store::NONE;
 use crate::graph::{HappenedBefore, OpId, Progress};
-use crate::history::{Event, Process, ReadError, Tape, clients, rules};
+use crate::history::{Event, History, Kind, Process, ReadError, Tape};
 
 /// An event of a timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,6 +23,9 @@ enum Moment {
     Nemesis(u32),
 }
 
+/// Gives the start and the end of an operation by a common clock.
+pub(crate) type Correction<'c> = dyn Fn(OpId) -> [i64; 2] + 'c;
+
 /// A sequence of the events of a log.
 pub(crate) struct Timeline<'l> {
     log: &'l OperationLog,
@@ -31,12 +34,23 @@ pub(crate) struct Timeline<'l> {
     extra_processes: FxHashMap<OpId, u64>,
     /// The client of each of those processes.
     owners: FxHashMap<u64, u32>,
+    /// The times that checkers get, unless they are those of the log.
+    correction: Option<&'l Correction<'l>>,
 }
 
 impl<'l> Timeline<'l> {
     /// Returns the events of some operations in an order that claims only what holds by any clocks within the skew.
     pub(crate) fn loose(log: &'l OperationLog, ops: impl Iterator<Item = OpId>, skew: i64) -> Timeline<'l> {
-        Timeline::of(log, sorted(log, ops, skew, &|_| false))
+        Timeline::widened(log, ops, |op| [log.op(op).start, log.op(op).end.saturating_add(skew)])
+    }
+
+    /// Returns the events of some operations, given the earliest start and the latest end of each.
+    pub(crate) fn widened(
+        log: &'l OperationLog,
+        ops: impl Iterator<Item = OpId>,
+        times: impl Fn(OpId) -> [i64; 2],
+    ) -> Timeline<'l> {
+        Timeline::of(log, sorted(log, ops.filter(|op| log.ops().contains(op)), times, &|_| false, i64::MAX))
     }
 
     /// Returns the events in an order that keeps what happened before what, and otherwise follows the clocks.
@@ -44,8 +58,42 @@ impl<'l> Timeline<'l> {
     /// # Errors
     /// Operations that come before each other in a circle.
     pub(crate) fn tight(log: &'l OperationLog, order: &HappenedBefore) -> Result<Timeline<'l>, Vec<OpId>> {
-        let moments = sorted(log, log.ops(), 0, &|op| !order.sources(op).is_empty());
-        Ok(Timeline::of(log, if order.has_edges() { follow_edges(moments, order)? } else { moments }))
+        let moments = sorted(
+            log,
+            log.ops(),
+            |op| [log.op(op).start, log.op(op).end],
+            &|op| !order.sources(op).is_empty(),
+            i64::MAX,
+        );
+        if !order.has_edges() {
+            return Ok(Timeline::of(log, moments));
+        }
+
+        // A circle of relays is found even if no operation waits for it.
+        let relays = (log.ops().end..order.ops().end).flat_map(|relay| [Moment::Call(relay), Moment::Return(relay)]);
+        Ok(Timeline::of(log, follow_edges(log, moments.into_iter().chain(relays), order)?))
+    }
+
+    /// Does the same with corrected clocks, for an order without a circle. Whatever the correction is, it keeps what
+    /// happened before what.
+    pub(crate) fn corrected(
+        log: &'l OperationLog,
+        order: &HappenedBefore,
+        correction: &'l Correction<'l>,
+    ) -> Timeline<'l> {
+        let moments = sorted(log, log.ops(), correction, &|op| !order.sources(op).is_empty(), i64::MAX);
+        let moments = follow_edges(log, moments.into_iter(), order).expect("the order has no cycle");
+        Timeline { correction: Some(correction), ..Timeline::of(log, moments) }
+    }
+
+    /// Returns the events of some operations up to a corrected time. It need not keep the edges.
+    pub(crate) fn beginning(
+        log: &'l OperationLog,
+        ops: &[OpId],
+        correction: &Correction<'_>,
+        until: i64,
+    ) -> Timeline<'l> {
+        Timeline::of(log, sorted(log, ops.iter().copied(), correction, &|_| false, until))
     }
 
     /// Returns these operations one after another.
@@ -55,11 +103,16 @@ impl<'l> Timeline<'l> {
 
     /// A process makes one call at a time, so a client with several pending calls gets further processes.
     fn of(log: &'l OperationLog, moments: Vec<Moment>) -> Timeline<'l> {
-        let mut timeline =
-            Timeline { log, moments: Vec::new(), extra_processes: FxHashMap::default(), owners: FxHashMap::default() };
+        let mut timeline = Timeline {
+            log,
+            moments: Vec::new(),
+            extra_processes: FxHashMap::default(),
+            owners: FxHashMap::default(),
+            correction: None,
+        };
         let mut is_busy = vec![false; log.clients.len()];
         let mut idle: FxHashMap<u32, Vec<u64>> = FxHashMap::default();
-        let first_extra = log.clients.iter().map(|client| client.number.saturating_add(1)).max().unwrap_or(0);
+        let first_extra = timeline.first_free_process();
 
         for moment in &moments {
             match *moment {
@@ -81,6 +134,16 @@ impl<'l> Timeline<'l> {
         }
 
         Timeline { moments, ..timeline }
+    }
+
+    pub(super) fn first_free_process(&self) -> u64 {
+        let of_clients = self.log.clients.iter().map(|client| client.number.saturating_add(1)).max().unwrap_or(0);
+        of_clients.wrapping_add(self.owners.len() as u64)
+    }
+
+    /// Returns it as a tape whose events have the names of their clients.
+    pub(crate) fn named(&self) -> History {
+        History { events: self.pick(&Vec::from_iter(0..self.len())).unwrap_or_default() }
     }
 
     /// Returns true if a client has several processes.
@@ -132,9 +195,8 @@ impl<'l> Timeline<'l> {
     /// As [`Timeline::fill`], with the name of the client unless that is the number of the process.
     pub(crate) fn fill_named(&self, position: usize, event: &mut Event) {
         self.fill(position, event);
-        let name = self.op_at(position).and_then(|op| self.log.client_name(self.log.op(op).client));
-        if let Some(name) = name.filter(|name| *name != event.process.to_string()) {
-            event.extra.push((clients::NAME.to_owned(), name));
+        if let Some(op) = self.op_at(position) {
+            self.log.name_client(op, event);
         }
     }
 }
@@ -151,6 +213,9 @@ impl Tape for Timeline<'_> {
         let mut event = Event::empty();
         let _ = (0..self.moments.len()).try_for_each(|position| {
             self.fill(position, &mut event);
+            if let Some(times) = self.correction.and_then(|correction| self.op_at(position).map(correction)) {
+                event.time = times[usize::from(event.kind != Kind::Invoke)].max(0).unsigned_abs();
+            }
             each(&event)
         });
         Ok(())
@@ -166,44 +231,20 @@ impl Tape for Timeline<'_> {
     }
 }
 
-/// A timeline with all that is needed to read it back as the same log.
-pub(super) struct Converted<'l> {
-    pub(super) timeline: Timeline<'l>,
-    /// True if the order of the events claims more than is known, so that their times have to count instead.
-    pub(super) is_timed: bool,
-}
-
-impl Tape for Converted<'_> {
-    fn play(&self, each: &mut dyn FnMut(&Event)) -> Result<(), ReadError> {
-        let mut event = Event::empty();
-        for position in 0..self.timeline.len() {
-            self.timeline.fill_named(position, &mut event);
-            if position == 0 && self.is_timed {
-                rules::declare(rules::INTERVALS, &mut event);
-            }
-            each(&event);
-        }
-        Ok(())
-    }
-
-    fn pick(&self, positions: &[usize]) -> Result<Vec<Event>, ReadError> {
-        self.timeline.pick(positions)
-    }
-}
-
 /// Sorts events by time. Calls come before the returns of the same time, since operations that touch may have overlapped.
 fn sorted(
     log: &OperationLog,
     ops: impl Iterator<Item = OpId>,
-    skew: i64,
+    times: impl Fn(OpId) -> [i64; 2],
     is_late: &dyn Fn(OpId) -> bool,
+    until: i64,
 ) -> Vec<Moment> {
     let mut calls: Vec<OpId> = ops.collect();
     let mut returns = calls.clone();
     let mut faults: Vec<u32> = (0..log.nemesis.len() as u32).collect();
 
-    let call = |op: &OpId| (log.op(*op).start, if is_late(*op) { Moment::LateCall(*op) } else { Moment::Call(*op) });
-    let ret = |op: &OpId| (log.op(*op).end.saturating_add(skew), Moment::Return(*op));
+    let call = |op: &OpId| (times(*op)[0], if is_late(*op) { Moment::LateCall(*op) } else { Moment::Call(*op) });
+    let ret = |op: &OpId| (times(*op)[1], Moment::Return(*op));
     let fault = |number: &u32| (log.nemesis[*number as usize].time as i64, Moment::Nemesis(*number));
 
     // Each file is mostly in order, and the stable sort merges such runs in linear time.
@@ -213,7 +254,9 @@ fn sorted(
 
     let mut moments = Vec::with_capacity(2 * calls.len() + faults.len());
     let of_clients = merged(calls.iter().map(call), returns.iter().map(ret));
-    moments.extend(merged(of_clients, faults.iter().map(fault)).map(|(_, moment)| moment));
+    moments.extend(
+        merged(of_clients, faults.iter().map(fault)).take_while(|(time, _)| *time <= until).map(|(_, moment)| moment),
+    );
     moments
 }
 
@@ -225,11 +268,15 @@ fn merged<T: Ord>(one: impl Iterator<Item = T>, other: impl Iterator<Item = T>) 
 }
 
 /// Moves the events of operations forward to before the calls that they precede.
-fn follow_edges(moments: Vec<Moment>, order: &HappenedBefore) -> Result<Vec<Moment>, Vec<OpId>> {
+fn follow_edges(
+    log: &OperationLog,
+    moments: impl Iterator<Item = Moment>,
+    order: &HappenedBefore,
+) -> Result<Vec<Moment>, Vec<OpId>> {
     let mut returned = Progress::new(order);
     let mut is_called = vec![false; order.ops().len()];
     let mut is_waiting = is_called.clone();
-    let mut followed = Vec::with_capacity(moments.len());
+    let mut followed = Vec::with_capacity(moments.size_hint().0);
 
     for moment in moments {
         let op = match moment {
@@ -270,5 +317,7 @@ fn follow_edges(moments: Vec<Moment>, order: &HappenedBefore) -> Result<Vec<Mome
         }
     }
 
+    followed
+        .retain(|moment| !matches!(moment, Moment::Call(node) | Moment::Return(node) if log.relay(*node).is_some()));
     Ok(followed)
 }

@@ -41,8 +41,8 @@ pub(super) const FAMILIES: &[Family] = &[
     family(&["session guarantees"], &["monotonic reads", "read your writes", "monotonic writes", "writes follow reads",
         "violation of read-your-writes", "violation of writes-follow-reads"]),
 
-    family(&["set-full", "set-full (local reads too)", "set-eventual", "eventual set"], &["lost", "stale", "phantom"]),
-    family(&["set-full with stale reads"], &["lost", "stale", "phantom", "duplicate"]),
+    family(&["set-full (local reads too)", "set-eventual", "eventual set"], &["lost", "stale", "phantom"]),
+    family(&["set-full", "set-full with stale reads"], &["lost", "stale", "phantom", "duplicate"]),
     family(&["total queue"], &["lost", "phantom element"]),
     family(&["unordered queue"], &["phantom or duplicate element"]),
     family(&["log"], &["lost-write", "unseen", "duplicate", "inconsistent-offsets", "G1a", "precommitted-read",

@@ -7,9 +7,12 @@ use std::borrow::Cow;
 
 use super::LogReading;
 use super::binding::Binding;
-use super::mapping::{Field, Status};
+use super::details::{Detail, pack};
+use super::mapping::{Field, Rule, Status};
+use super::pattern::Pattern;
 use super::table::{TableKind, TableRow};
 use crate::history::{Kind, ReadError, clients, text};
+pub(super) use interval::RowInterval;
 
 /// A row with the meaning of its columns.
 pub(super) struct MappedRow<'r> {
@@ -20,7 +23,41 @@ pub(super) struct MappedRow<'r> {
 
 impl<'r> MappedRow<'r> {
     pub(super) fn text(&self, field: Field) -> Cow<'r, str> {
-        self.binding.get(field).map_or(Cow::Borrowed(""), |at| self.row.text(at))
+        let Some(at) = self.binding.get(field) else { return Cow::Borrowed("") };
+        self.rewritten(field, at).unwrap_or_else(|| self.row.text(at))
+    }
+
+    /// Returns the cell of a field if the mapping empties it, or takes a part of it.
+    #[inline]
+    fn rewritten(&self, field: Field, at: usize) -> Option<Cow<'r, str>> {
+        let mapping = &self.reading.mapping;
+        if mapping.parts.is_empty() && mapping.missing.is_empty() {
+            return None;
+        }
+
+        let whole = self.row.text(at);
+        let part = mapping.parts.get(&field).and_then(|pattern| pattern.part(&whole)).map(|part| &whole[part]);
+        if self.is_missing(part.unwrap_or(&whole)) {
+            return Some(Cow::Borrowed(""));
+        }
+        part.map(|part| Cow::Owned(part.to_owned()))
+    }
+
+    fn is_missing(&self, text: &str) -> bool {
+        self.reading.mapping.missing.iter().any(|sign| sign == text)
+    }
+
+    /// Returns what the first rule says that applies to the row, of those that say it, with the number of the rule.
+    pub(super) fn by_rule<T>(&self, says: impl Fn(&'r Rule) -> Option<T>) -> Option<(usize, T)> {
+        let matches = |(column, pattern): (&String, &Pattern)| {
+            let cell = self.binding.of_rules.get(column).map(|at| self.row.text(*at)).unwrap_or_default();
+            pattern.matches_whole(if self.is_missing(&cell) { "" } else { &cell })
+        };
+
+        (1..).zip(&self.reading.mapping.rules).find_map(|(number, rule)| {
+            let said = says(rule)?;
+            (rule.when.iter().all(matches) && !rule.unless.iter().any(matches)).then_some((number, said))
+        })
     }
 
     pub(super) fn client(&self) -> Cow<'r, str> {
@@ -42,7 +79,8 @@ impl<'r> MappedRow<'r> {
     pub(super) fn status(&self, operation: &str) -> Result<Status, ReadError> {
         let mapping = &self.reading.mapping;
         let written = self.text(Field::Type);
-        if let Some(status) = mapping.outcome(operation, &written) {
+        let by_rule = self.by_rule(|rule| rule.outcome).map(|(_, status)| status);
+        if let Some(status) = by_rule.or_else(|| mapping.outcome(operation, &written)) {
             return Ok(status);
         }
 
@@ -60,15 +98,23 @@ impl<'r> MappedRow<'r> {
         }
     }
 
-    /// Returns the id that pairs a call with its completion, unless their client does.
-    pub(super) fn bond(&self, client: &str) -> Option<Cow<'r, str>> {
-        let is_paired_by_id = self.reading.mapping.columns.contains_key(&Field::Id) || client.is_empty();
-        Some(self.text(Field::Id)).filter(|id| is_paired_by_id && !id.is_empty())
+    /// Packs what pairs a call with its completion, unless their client does.
+    pub(super) fn pack_bond(&self, details: &mut Vec<u8>, client: &str) {
+        let is_named = self.reading.mapping.names(Field::Id);
+        let has_name = self.binding.client_names.is_some_and(|at| !self.row.text(at).is_empty());
+        let id = self.text(Field::Id);
+
+        // A conversion gives further processes to a client that has several calls pending.
+        if !id.is_empty() && (is_named || client.is_empty() && !has_name) {
+            pack(details, Detail::Bond, &id);
+        } else if has_name {
+            pack(details, Detail::Process, &self.text(Field::Process));
+        }
     }
 
-    /// Returns the column of the argument or of the result.
-    pub(super) fn value_column(&self, field: Field) -> Option<usize> {
-        self.binding.get(field).or(self.binding.get(Field::Value))
+    /// Returns the field that has the argument or the result.
+    pub(super) fn value_field(&self, field: Field) -> Option<Field> {
+        [field, Field::Value].into_iter().find(|field| self.binding.get(*field).is_some())
     }
 
     /// Returns the error for a column that the file lacks.

@@ -13,7 +13,7 @@ use crate::history::{ReadError, csv, rules, spelling, text};
 
 impl MappedRow<'_> {
     pub(in crate::history::log) fn pack_values(&self, details: &mut Vec<u8>, name: &str) -> Result<(), ReadError> {
-        let Some((expected, new)) = self.columns_of_cas(name) else { return self.pack_own_values(details, name) };
+        let Some((expected, new)) = self.fields_of_cas(name) else { return self.pack_own_values(details, name) };
         if !self.may_be_whole_cas(expected, new) {
             let pair = Value::Array(vec![self.parsed(expected)?, self.parsed(new)?]);
             pack(details, Detail::Value, &pair.to_string());
@@ -21,7 +21,7 @@ impl MappedRow<'_> {
         }
 
         // A further column may have any text.
-        let old = self.parsed(expected).unwrap_or_else(|_| Value::String(self.row.text(expected).into_owned()));
+        let old = self.parsed(expected).unwrap_or_else(|_| Value::String(self.text(expected).into_owned()));
         let pair = Value::Array(vec![old, self.parsed(new)?]);
         self.pack_own_values(details, name)?;
         pack(details, Detail::WithExpected, &pair.to_string());
@@ -30,8 +30,8 @@ impl MappedRow<'_> {
 
     /// Packs the argument and the result as their columns have them.
     fn pack_own_values(&self, details: &mut Vec<u8>, name: &str) -> Result<(), ReadError> {
-        let argument = self.value_column(Field::Argument);
-        let result = self.value_column(Field::Result);
+        let argument = self.value_field(Field::Argument);
+        let result = self.value_field(Field::Result);
 
         // What a service answers to a write is no value of the object.
         let is_write =
@@ -45,7 +45,7 @@ impl MappedRow<'_> {
 
     /// Returns true for a `cas` whose old value can only be in `expected`.
     pub(in crate::history::log) fn needs_expected(&self, name: &str) -> bool {
-        self.columns_of_cas(name).is_some_and(|(expected, new)| !self.may_be_whole_cas(expected, new))
+        self.fields_of_cas(name).is_some_and(|(expected, new)| !self.may_be_whole_cas(expected, new))
     }
 
     /// Returns true for a `cas` whose `result` is `false`, unless that may be a value of its register.
@@ -56,38 +56,40 @@ impl MappedRow<'_> {
             && ![Field::Value, Field::Argument, Field::Expected].into_iter().any(has_false)
     }
 
-    /// Returns the column `expected` and that of the argument, if the row is a `cas` and has both.
-    fn columns_of_cas(&self, name: &str) -> Option<(usize, usize)> {
-        let expected = self.binding.get(Field::Expected).filter(|_| name.eq_ignore_ascii_case("cas"))?;
-        Some((expected, self.value_column(Field::Argument)?))
+    /// Returns the field `expected` and that of the argument, if the row is a `cas` and has both.
+    fn fields_of_cas(&self, name: &str) -> Option<(Field, Field)> {
+        self.binding.get(Field::Expected).filter(|_| name.eq_ignore_ascii_case("cas"))?;
+        Some((Field::Expected, self.value_field(Field::Argument)?))
     }
 
     /// Returns true if the `value` of a `cas` may be `[old, new]` already, so that `expected` is a further column.
-    fn may_be_whole_cas(&self, expected: usize, new: usize) -> bool {
+    fn may_be_whole_cas(&self, expected: Field, new: Field) -> bool {
         let is_named = self.reading.mapping.columns.contains_key(&Field::Expected);
-        if is_named || self.binding.get(Field::Value) != Some(new) {
+        if is_named || new != Field::Value {
             return false;
         }
 
         // Two different pairs are the old and the new value of a register that holds pairs.
-        let pair = |at| self.parsed(at).ok().filter(is_pair);
+        let pair = |field| self.parsed(field).ok().filter(is_pair);
         pair(new).is_some_and(|new| pair(expected).is_none_or(|expected| expected == new))
     }
 
     pub(in crate::history::log) fn pack_value(
         &self,
         details: &mut Vec<u8>,
-        at: Option<usize>,
+        field: Option<Field>,
         detail: Detail,
     ) -> Result<(), ReadError> {
-        let Some(at) = at else { return Ok(()) };
-        match (self.row.value(at), self.reading.mapping.values) {
+        let Some((field, at)) = field.and_then(|field| Some((field, self.binding.get(field)?))) else { return Ok(()) };
+        let part = self.rewritten(field, at);
+
+        match (self.cell(at, part.as_deref()), self.reading.mapping.values) {
             (ValueCell::Untyped("") | ValueCell::Typed(Value::Null), _) => {}
             (ValueCell::Typed(value), ValueForm::Json) => pack(details, detail, &value.to_string()),
             (ValueCell::Untyped(written), ValueForm::Json) => {
                 // Only what begins like a list, a map or a string can fail to be read.
                 if written.trim_start().starts_with(['[', '{', '"']) {
-                    self.parsed(at)?;
+                    self.parsed(field)?;
                 }
                 pack(details, detail, written);
             }
@@ -97,23 +99,38 @@ impl MappedRow<'_> {
                 } else {
                     self.row.text(at)
                 };
-                pack(details, Detail::PlainText, "");
-                pack(details, detail, &written);
+
+                if !written.is_empty() {
+                    pack(details, Detail::PlainText, "");
+                    pack(details, detail, &written);
+                }
             }
         }
         Ok(())
     }
 
-    pub(in crate::history::log) fn parsed(&self, at: usize) -> Result<Value, ReadError> {
+    pub(in crate::history::log) fn parsed(&self, field: Field) -> Result<Value, ReadError> {
         let mut value = Value::Null;
-        match (self.row.value(at), self.reading.mapping.values) {
-            (_, ValueForm::Text) => value = Some(self.row.text(at)).filter(|text| !text.is_empty()).into(),
+        let Some(at) = self.binding.get(field) else { return Ok(value) };
+        let part = self.rewritten(field, at);
+
+        match (self.cell(at, part.as_deref()), self.reading.mapping.values) {
+            (_, ValueForm::Text) => value = Some(self.text(field)).filter(|text| !text.is_empty()).into(),
             (ValueCell::Typed(typed), _) => value.clone_from(typed),
             (ValueCell::Untyped(written), _) => {
                 text::refill_value(&mut value, written).map_err(|problem| self.row.error(Some(at), problem))?;
             }
         }
         Ok(value)
+    }
+
+    fn cell<'c>(&'c self, at: usize, part: Option<&'c str>) -> ValueCell<'c> {
+        part.map_or_else(|| self.row.value(at), ValueCell::Untyped)
+    }
+
+    /// Returns true if the cell of a field is empty, or has the dash by which access logs say so.
+    pub(in crate::history::log) fn is_blank(&self, field: Option<Field>) -> bool {
+        field.is_none_or(|field| matches!(&*self.text(field), "" | "-"))
     }
 
     /// Packs the fields beside the values.
@@ -142,11 +159,22 @@ impl MappedRow<'_> {
         } else {
             &[Field::User, Field::Snapshot]
         };
-        let fields = kept.iter().filter_map(|field| Some((self.binding.get(*field)?, Cow::Owned(field.to_string()))));
-        let others = self.binding.extras.iter().chain(self.binding.unused.iter().filter(|_| keeps_all));
+        for field in kept.iter().filter(|field| !self.text(**field).is_empty()) {
+            pack_extra(details, &field.to_string(), &self.text(*field));
+        }
 
-        for (at, name) in fields.chain(others.map(|at| (*at, Cow::Borrowed(self.row.columns[*at].as_str())))) {
+        let filled = keeps_all.then(|| self.row.filled()).into_iter().flatten();
+        let unused = filled.filter(|at| self.binding.unused.binary_search(at).is_ok());
+        for at in self.binding.extras.iter().copied().chain(unused) {
+            let name = &self.row.columns[at];
             let written = self.row.text(at);
+
+            // The converted history is read without the mapping, so a column must not have the name of a field there.
+            let name = if self.binding.switched_off.contains(&at) {
+                Cow::Owned(format!("unused-{name}"))
+            } else {
+                Cow::Borrowed(name)
+            };
             if !written.is_empty() && !rules::is_declaration(&name) {
                 pack_extra(details, &name, &written);
             }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use grudge_checkers::checker::Checker;
 use grudge_checkers::gate::{Assumption, Assumptions, Criterion, Request};
-use grudge_checkers::history::log::{Field, TimeUnit, ValueForm};
+use grudge_checkers::history::log::{ClockOwner, Field, TimeUnit, ValueForm};
 use grudge_checkers::linearizability::Limits;
 use grudge_checkers::model::{FailedCas, NullReads, ToldRules};
 use grudge_testbed::console::exit::Failure;
@@ -16,6 +16,7 @@ use jiff::SignedDuration;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::presets::Preset;
 use super::watchdog::Watchdog;
 use super::{bytes, program};
 use crate::cli::{heading, stored_path};
@@ -27,6 +28,7 @@ Examples:
   grudge check store/raft-register/latest
   grudge check jepsen/latest/history.edn --to history.csv
   grudge check --map client=process --map operation=f log.csv
+  grudge check --preset nginx access.log
   grudge check --mapping web.toml --clock-skew 50ms web-1.csv web-2.csv
 
 A CSV history needs the columns process, type, f and value; its rows are in the order of time. Exit codes: 0 valid, \
@@ -95,6 +97,9 @@ pub(in crate::cli) struct CheckArgs {
     /// A TOML file that says what the columns and values of a log mean
     #[arg(long, value_name = "FILE", help_heading = INPUT)]
     pub(super) mapping: Option<PathBuf>,
+    /// Read the log of this program, configured as the manual says; --mapping adds to it
+    #[arg(long, value_name = "PROGRAM", help_heading = INPUT)]
+    pub(super) preset: Option<Preset>,
     /// Read a column or member of another name as a field of the history, as in client=process; can be repeated
     #[arg(long, value_name = "COLUMN=FIELD", value_parser = parse_field_mapping, help_heading = INPUT)]
     pub(super) map: Vec<MappedColumn>,
@@ -113,10 +118,19 @@ pub(in crate::cli) struct CheckArgs {
     /// Take all files as one history, and order their rows by time
     #[arg(long, help_heading = LOGS)]
     merge: bool,
-    /// The most by which the clocks of two clients differ, as in 50ms; implies --merge
+    /// The most by which two clocks differ, as in 50ms; implies --merge
     #[arg(long, value_name = "T", value_parser = parse_skew, help_heading = LOGS)]
     pub(super) clock_skew: Option<SignedDuration>,
-    /// If the history is invalid, search the smallest --clock-skew that would explain it; implies --merge
+    /// The most at which a clock gains or loses, as in 500ppm; violations shorter than the skew may then show [default:
+    /// clocks may jump within the skew]
+    #[arg(long, value_name = "RATE", value_parser = parse_drift, requires = "clock_skew", help_heading = LOGS)]
+    pub(super) clock_drift: Option<f64>,
+    /// What has a clock of its own, unless a column says so: each file or each client [default: file; for a single file
+    /// client]
+    #[arg(long, value_name = "OWNER", value_parser = parse_word::<ClockOwner>, help_heading = LOGS)]
+    pub(super) clocks: Option<ClockOwner>,
+    /// However long the history is, search the smallest --clock-skew that would explain a violation, or else the offsets
+    /// of the clocks; implies --merge
     #[arg(long, help_heading = LOGS)]
     pub(super) find_skew: bool,
 
@@ -175,7 +189,10 @@ impl CheckArgs {
     pub(super) fn needs_log(&self) -> bool {
         let of_logs =
             [Field::Duration, Field::Argument, Field::Result, Field::Expected, Field::Clock, Field::Id, Field::After];
-        let has_mapping = self.mapping.is_some() || self.map.iter().any(|mapped| of_logs.contains(&mapped.field));
+        let has_mapping = self.mapping.is_some()
+            || self.preset.is_some()
+            || self.clocks.is_some()
+            || self.map.iter().any(|mapped| of_logs.contains(&mapped.field));
         let has_other_forms = self.values == Some(ValueForm::Text) || self.time_unit.is_some();
         let has_unknown_initial = self.unknown_initial && self.to.is_none();
         self.merges() || has_mapping || has_other_forms || has_unknown_initial || self.graph.is_some()
@@ -187,6 +204,7 @@ impl CheckArgs {
             ("--model", self.model.is_some()),
             ("--model-program", self.model_program.is_some()),
             ("--clock-skew", self.clock_skew.is_some()),
+            ("--clock-drift", self.clock_drift.is_some()),
             ("--find-skew", self.find_skew),
             ("--verify", self.verify),
         ];
@@ -202,6 +220,10 @@ impl CheckArgs {
         let has_rules = self.failed_cas != FailedCasArg::Drop || self.permits != 1 || self.one_version_counter;
         let has_input = !self.map.is_empty() || self.independent.is_some() || self.needs_log();
         !(self.model.is_some() || self.model_program.is_some() || has_assumptions || has_rules || has_input)
+    }
+
+    pub(super) fn needs_versions(&self) -> bool {
+        self.one_version_counter || self.model.is_some_and(Checker::needs_versions)
     }
 
     pub(super) fn time_limit(&self) -> Duration {
@@ -286,6 +308,13 @@ fn parse_word<T: DeserializeOwned>(word: &str) -> Result<T, String> {
 fn parse_skew(text: &str) -> Result<SignedDuration, String> {
     let skew = if text == "0" { Some(SignedDuration::ZERO) } else { text.parse().ok() };
     skew.filter(|skew| !skew.is_negative()).ok_or_else(|| "expected a duration such as 50ms or 2s".to_owned())
+}
+
+fn parse_drift(text: &str) -> Result<f64, String> {
+    let in_unit = |(unit, parts): (&str, f64)| Some(text.strip_suffix(unit)?.trim().parse::<f64>().ok()? / parts);
+    let rate = if text == "0" { Some(0.0) } else { [("ppm", 1e6), ("%", 100.0)].into_iter().find_map(in_unit) };
+    rate.filter(|rate| (0.0..=0.25).contains(rate))
+        .ok_or_else(|| "expected a rate of up to 25%, such as 500ppm or 0".to_owned())
 }
 
 /// Parses JSON, or takes a bare word as a string.

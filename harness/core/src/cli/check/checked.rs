@@ -7,6 +7,7 @@ use std::time::Duration;
 use grudge_checkers::checker::Checker;
 use grudge_checkers::gate::Judged;
 use grudge_checkers::judgement::{Decider, Judgement};
+use grudge_checkers::log_check::ClockOffset;
 use grudge_checkers::verdict::Verdict;
 use grudge_checkers::verify::Proof;
 use grudge_reports::{CheckRecord, terminal};
@@ -48,6 +49,9 @@ pub(super) struct CheckedHistory {
     /// The smallest difference of the clocks that would explain a violation.
     #[serde(skip_serializing_if = "Option::is_none")]
     explaining_skew_seconds: Option<f64>,
+    /// Offsets of the clocks under which a log is valid.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    clock_offsets: Vec<ClockOffset>,
     /// For the folder of a run, the result of each of its checks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     checks: Vec<CheckRecord>,
@@ -112,6 +116,7 @@ impl CheckedHistory {
             ordered: None,
             proof: None,
             explaining_skew_seconds: None,
+            clock_offsets: Vec::new(),
             checks: Vec::new(),
             written_rows: None,
             is_keyed: false,
@@ -119,9 +124,14 @@ impl CheckedHistory {
     }
 
     /// Adds what only a log has.
-    pub(super) fn of_log(self, written_rows: String, explaining_skew: Option<Duration>) -> CheckedHistory {
+    pub(super) fn of_log(
+        self,
+        written_rows: String,
+        explaining_skew: Option<Duration>,
+        clock_offsets: Vec<ClockOffset>,
+    ) -> CheckedHistory {
         let explaining_skew_seconds = explaining_skew.map(|skew| skew.as_secs_f64());
-        CheckedHistory { written_rows: Some(written_rows), explaining_skew_seconds, ..self }
+        CheckedHistory { written_rows: Some(written_rows), explaining_skew_seconds, clock_offsets, ..self }
     }
 
     pub(super) fn keyed(self, is_keyed: bool) -> CheckedHistory {

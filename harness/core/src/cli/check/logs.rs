@@ -1,6 +1,8 @@
 //! Checks files whose rows are put into order by their times, or need a mapping.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{BufWriter, Write};
 use std::path::Path;
 
 use anyhow::Context;
@@ -16,7 +18,7 @@ use serde_json::Value;
 use super::checked::CheckedHistory;
 use super::{Task, draw};
 
-/// The most operations of a graph that is written. Its edges are as many, times those that overlap.
+/// The most operations of a graph that is written.
 const MAX_DRAWN: usize = 100_000;
 /// A longer cell is shortened in a counterexample.
 const MAX_CELL_CHARS: usize = 60;
@@ -43,6 +45,7 @@ pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
         *initial = initial.to_string().into();
     }
     request.clock_skew = args.clock_skew.map(spec::to_std).unwrap_or_default();
+    request.clock_drift = args.clock_drift;
     request.finds_skew = args.find_skew;
     request.verifies = args.verify;
 
@@ -58,7 +61,9 @@ pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
 
     let rows = table(task, &judged.rows);
     let skew = judged.explaining_skew;
-    Ok(CheckedHistory::new(task.name(), judged.judged, judged.proof).of_log(rows, skew).keyed(is_keyed))
+    Ok(CheckedHistory::new(task.name(), judged.judged, judged.proof)
+        .of_log(rows, skew, judged.clock_offsets)
+        .keyed(is_keyed))
 }
 
 pub(super) fn read(task: &Task<'_>, reading: &LogReading) -> Result<OperationLog, Failure> {
@@ -137,10 +142,14 @@ impl<'p> GraphFile<'p> {
     }
 
     fn write(&self, judged: &JudgedLog) -> anyhow::Result<()> {
-        let (path, text) = match self {
-            GraphFile::Dot(path) => (path, judged.graph_dot()),
-            GraphFile::Json(path) => (path, judged.graph_json().to_string() + "\n"),
-        };
-        std::fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))
+        let (GraphFile::Dot(path) | GraphFile::Json(path)) = self;
+        let written = File::create(path).map(BufWriter::new).and_then(|mut sink| {
+            match self {
+                GraphFile::Dot(_) => sink.write_all(judged.graph_dot().as_bytes())?,
+                GraphFile::Json(_) => judged.write_graph_json(&mut sink)?,
+            }
+            sink.flush()
+        });
+        written.with_context(|| format!("cannot write {}", path.display()))
     }
 }

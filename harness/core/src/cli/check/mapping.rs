@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use anyhow::Context;
 use grudge_checkers::history::Reading;
-use grudge_checkers::history::log::{LogReading, Mapping, lacks_column};
+use grudge_checkers::history::log::{Field, LogReading, Mapping, Survey, lacks_column};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::text::escaped;
+use toml::Table;
 
 use super::args::{CheckArgs, MappedColumn};
+use super::presets::{Preset, overlaid};
 use crate::cli::history_input::HistoryInput;
 
 /// How the files of one history are read.
@@ -19,7 +22,11 @@ pub(super) struct Readings {
 
 impl Readings {
     /// Adds each `--map` to what all histories share. One whose column no file has is left out, with a warning.
-    pub(super) fn new(shared: &LogReading, args: &CheckArgs, inputs: &[HistoryInput]) -> Readings {
+    pub(super) fn new(forms: &[LogReading], args: &CheckArgs, inputs: &[HistoryInput]) -> Readings {
+        let fits =
+            |form: &&LogReading| inputs.iter().any(|input| Survey::of(input, &form.mapping).has_column(Field::Start));
+        let shared = forms[1..].iter().find(fits).unwrap_or(&forms[0]);
+
         let mut all = shared.mapping.clone();
         all.columns.extend(args.map.iter().map(|mapped| (mapped.field, mapped.column.clone())));
 
@@ -38,16 +45,25 @@ impl Readings {
                 renamed.push((column.clone(), field.to_string()));
             }
         }
+
+        // The log of a service has its column `version` for one only if the mapping says so, or nothing else would do.
+        if args.needs_versions()
+            && args.mapping.is_some()
+            && !all.only_named_columns
+            && !all.columns.contains_key(&Field::Version)
+        {
+            all.columns.insert(Field::Version, Field::Version.to_string());
+            if inputs.iter().all(|input| !lacks_column(input, &all, Field::Version)) {
+                of_log.mapping.columns.insert(Field::Version, Field::Version.to_string());
+            }
+        }
+
         Readings { of_log, of_events: Reading { renamed, keyed: args.independent } }
     }
 }
 
-/// Returns how all logs are read, apart from `--map`. An option counts before the file.
-pub(super) fn log_reading(args: &CheckArgs) -> Result<LogReading, Failure> {
-    let mut mapping = args.mapping.as_deref().map(read).transpose()?.unwrap_or_default();
-    mapping.values = args.values.unwrap_or(mapping.values);
-    mapping.time_unit = args.time_unit.or(mapping.time_unit);
-
+/// Returns how all logs are read, apart from `--map`: in one way, or in one for each form that a preset knows.
+pub(super) fn log_readings(args: &CheckArgs) -> Result<Vec<LogReading>, Failure> {
     let mut mapped = BTreeSet::new();
     for MappedColumn { field, .. } in &args.map {
         // The members of JSON may have several names, of which each event has one.
@@ -56,16 +72,35 @@ pub(super) fn log_reading(args: &CheckArgs) -> Result<LogReading, Failure> {
         }
     }
 
+    let own = args.mapping.as_deref().map(read).transpose()?.unwrap_or_default();
+    let forms = args.preset.map_or_else(|| vec![Table::new()], Preset::forms);
+
+    let reading = |form| {
+        let mapping = toml::from_str(&overlaid(form, own.clone()).to_string());
+        Ok(with_options(mapping.context("cannot combine the mapping with its preset")?, args))
+    };
+    forms.into_iter().map(reading).collect()
+}
+
+/// An option counts before the mapping.
+pub(super) fn with_options(mut mapping: Mapping, args: &CheckArgs) -> LogReading {
+    mapping.values = args.values.unwrap_or(mapping.values);
+    mapping.time_unit = args.time_unit.or(mapping.time_unit);
+    mapping.clocks = args.clocks.or(mapping.clocks);
+
     let mut reading = LogReading::default();
     reading.mapping = mapping;
     reading.orders_by_time = args.merges();
     reading.keyed = args.independent;
-    Ok(reading)
+    reading
 }
 
-fn read(path: &Path) -> Result<Mapping, Failure> {
+fn read(path: &Path) -> Result<Table, Failure> {
     let refuse =
         |problem: String| Failure::BadArguments(format!("--mapping {}: {}", path.display(), problem.trim_end()));
     let text = std::fs::read_to_string(path).map_err(|error| refuse(error.to_string()))?;
-    toml::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| refuse(error.to_string()))
+    let text = text.trim_start_matches('\u{feff}');
+
+    // It is first read by itself, so that a mistake has its line.
+    toml::from_str::<Mapping>(text).and_then(|_| text.parse()).map_err(|error| refuse(error.to_string()))
 }

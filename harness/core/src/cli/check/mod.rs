@@ -16,7 +16,6 @@ use grudge_reports::terminal;
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::interrupt;
 use grudge_testbed::console::status::StatusLine;
-use grudge_testbed::console::text::escaped;
 use grudge_testbed::store;
 use grudge_testbed::store::json;
 
@@ -34,8 +33,10 @@ mod events;
 mod logs;
 mod mapping;
 mod own_checks;
+mod presets;
 mod program;
 mod progress;
+mod proposal;
 mod watchdog;
 mod watching;
 
@@ -56,18 +57,18 @@ pub(super) fn run(args: &CheckArgs) -> Result<Exit, Failure> {
         return Err(Failure::BadArguments("`-` (standard input) can be given only once".to_owned()));
     }
 
-    let reading = mapping::log_reading(args)?;
+    let readings = mapping::log_readings(args)?;
     let histories: Vec<&[PathBuf]> = args.files.chunks(if args.merges() { args.files.len() } else { 1 }).collect();
     if histories.len() > 1 && (args.to.is_some() || args.graph.is_some()) {
         let option = if args.to.is_some() { "--to converts" } else { "--graph draws" };
         return Err(Failure::BadArguments(format!("{option} one history: give one file to read, or --merge")));
     }
     if let Some(to) = &args.to {
-        return convert::run(&Task::new(&args.files, args, &reading, None)?, to);
+        return convert::run(&Task::new(&args.files, args, &readings, None)?, to);
     }
 
     interrupt::install_handlers().context("cannot install signal handlers")?;
-    let checked = check_all(&histories, args, &reading);
+    let checked = check_all(&histories, args, &readings);
     let wanted = histories.len();
     let left = wanted - checked.len();
 
@@ -111,7 +112,11 @@ fn print(judged: &[CheckedHistory], args: &CheckArgs) -> anyhow::Result<()> {
 }
 
 /// Checks all histories in parallel. Those that have not begun at Ctrl-C have no result.
-fn check_all(histories: &[&[PathBuf]], args: &CheckArgs, reading: &LogReading) -> Vec<Result<CheckedHistory, Failure>> {
+fn check_all(
+    histories: &[&[PathBuf]],
+    args: &CheckArgs,
+    readings: &[LogReading],
+) -> Vec<Result<CheckedHistory, Failure>> {
     let total = histories.len();
     let status = StatusLine::new("reading");
     let done = AtomicUsize::new(0);
@@ -120,7 +125,7 @@ fn check_all(histories: &[&[PathBuf]], args: &CheckArgs, reading: &LogReading) -
         let begun = Instant::now();
         let checked = match files {
             [folder] if store::is_run(folder) && args.is_plain() => own_checks::check(folder, args),
-            _ => Task::new(files, args, reading, Some(&status).filter(|_| total == 1)).and_then(|task| task.check()),
+            _ => Task::new(files, args, readings, Some(&status).filter(|_| total == 1)).and_then(|task| task.check()),
         };
 
         status.set_step(format!("{} of {total} histories checked", done.fetch_add(1, Ordering::Relaxed) + 1));
@@ -137,7 +142,7 @@ impl<'a> Task<'a> {
     fn new(
         files: &[PathBuf],
         args: &'a CheckArgs,
-        reading: &LogReading,
+        readings: &[LogReading],
         status: Option<&'a StatusLine>,
     ) -> Result<Task<'a>, Failure> {
         let input =
@@ -146,7 +151,7 @@ impl<'a> Task<'a> {
         let inputs: Vec<HistoryInput> = files.iter().map(input).collect::<Result<_, _>>()?;
         Ok(Task {
             args,
-            readings: Readings::new(reading, args, &inputs),
+            readings: Readings::new(readings, args, &inputs),
             inputs,
             status,
             watchdog,
@@ -224,13 +229,7 @@ impl<'a> Task<'a> {
 
     /// Returns the error for a file that is not understood, with a mapping that may fit it.
     fn misfit(&self, file: usize, problem: &str) -> Failure {
-        let mapping = &self.readings.of_log.mapping;
-        let proposal = if self.args.mapping.is_none() { self.survey(file).proposal(mapping) } else { None };
-        let advice = proposal.map(|toml| {
-            let toml = toml.lines().map(escaped).collect::<Vec<_>>().join("\n");
-            format!("\nThis mapping may fit. Correct it, save it, and name the file with --mapping:\n\n{toml}")
-        });
-        Failure::BadArguments(problem.to_owned() + &advice.unwrap_or_default())
+        Failure::BadArguments(problem.to_owned() + &proposal::advice(self, file))
     }
 
     fn refused(&self, refusal: &Refusal) -> Failure {

@@ -1,0 +1,41 @@
+//! Notices an access log that lacks the bodies of its requests or of its responses, as most do until they are added.
+
+use super::mapping::{Field, Status};
+use super::row::MappedRow;
+
+/// Whether any write and any read of a file has a value; none as long as there was none that needs one.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Bodies {
+    of_writes: Option<bool>,
+    of_reads: Option<bool>,
+}
+
+impl Bodies {
+    /// Takes the row of a whole operation.
+    pub(super) fn add(&mut self, mapped: &MappedRow<'_>, name: &str, status: Status) {
+        let outcomes = &mapped.reading.mapping.outcomes;
+        let (has_any, field) = match name {
+            _ if status != Status::Ok || outcomes.is_empty() => return,
+            "write" | "put" => (&mut self.of_writes, Field::Argument),
+            "read" | "get" => (&mut self.of_reads, Field::Result),
+            _ => return,
+        };
+
+        // Where no status says that a key is empty, an empty cell may.
+        let is_http = || matches!(mapped.text(Field::Type).as_bytes(), [b'2', _, _]);
+        if *has_any != Some(true) && (is_http() || outcomes.values().any(|status| *status == Status::Absent)) {
+            *has_any = Some(!mapped.is_blank(mapped.value_field(field)));
+        }
+    }
+
+    /// Returns the reason why the file cannot be checked, if so.
+    pub(super) fn flaw(self, file: &str) -> Option<String> {
+        let lacking = match (self.of_writes, self.of_reads) {
+            (Some(false), Some(false)) => "no write has its value and no read its result",
+            (Some(false), _) => "no write has its value",
+            (_, Some(false)) => "no read has a result",
+            _ => return None,
+        };
+        Some(format!("in {file}, {lacking}; the log needs the bodies, or what stands for them, such as ETags"))
+    }
+}

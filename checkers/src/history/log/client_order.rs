@@ -1,0 +1,110 @@
+//! The order of a client's operations, where one begins so soon after the other that the times cannot tell.
+//!
+//! A client that never shows two calls at once is taken to have none then, either. If its operations had to be
+//! [widened](super::resolution), its calls may overlap unseen, and that order is *doubtful*.
+
+use super::OperationLog;
+use super::store::NONE;
+use super::times::LATEST;
+use crate::graph::{Edge, OpId, Relation};
+use crate::history::Kind;
+
+/// The most widened operations with the same times that are linked to those that follow.
+const MAX_ALIKE: usize = 8;
+
+/// An operation or relay with its times as they were written.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Call {
+    start: i64,
+    end: i64,
+    node: OpId,
+}
+
+impl OperationLog {
+    /// Returns true if its clients order more once they are [trusted](OperationLog::trust_clients).
+    pub(crate) fn has_doubtful_client_order(&self) -> bool {
+        self.sequential_clients.is_none() && self.margin() > 0 && !self.edges_of_clients(|margin| margin > 0).is_empty()
+    }
+
+    /// Sets whether a doubtful order counts. What the mapping says counts before that.
+    pub(crate) fn trust_clients(&mut self, trusts_clients: bool) {
+        self.trusts_clients = trusts_clients;
+    }
+
+    pub(super) fn client_edges(&self) -> Vec<Edge> {
+        self.edges_of_clients(|margin| self.sequential_clients.unwrap_or(margin == 0 || self.trusts_clients))
+    }
+
+    /// Returns the edges of the clients whose margin is wanted.
+    fn edges_of_clients(&self, is_wanted: impl Fn(i64) -> bool) -> Vec<Edge> {
+        let mut by_client = vec![Vec::new(); self.clients.len()];
+        for (node, op) in (0..).zip(self.nodes()).filter(|(_, op)| op.client != NONE) {
+            by_client[op.client as usize].push(node);
+        }
+
+        let mut edges = Vec::new();
+        for (client, nodes) in (0..).zip(by_client) {
+            let margin = self.margins.get(&client).copied().unwrap_or(0);
+            if is_wanted(margin) {
+                self.link(&self.calls_in_turn(&nodes, margin), margin, &mut edges);
+            }
+        }
+        edges
+    }
+
+    /// Sorts the calls of a client. There are none if two of them overlap.
+    fn calls_in_turn(&self, nodes: &[OpId], margin: i64) -> Vec<Call> {
+        let call = |node: &OpId| {
+            let op = self.node(*node);
+            let is_relay_without_end = op.end == LATEST && self.relay(*node).is_some();
+            Call {
+                start: op.start,
+                end: if is_relay_without_end { op.start } else { op.start.max(op.end - margin) },
+                node: *node,
+            }
+        };
+        let mut calls: Vec<Call> = nodes.iter().map(call).collect();
+        calls.sort();
+
+        let overlap = |calls: &[Call]| {
+            // The end of an operation without an answer is when its client gave up, if the log has that.
+            let timed = calls.iter().filter(|call| call.start < call.end || self.has_end(call));
+            timed.clone().zip(timed.skip(1)).any(|(earlier, later)| earlier.end > later.start)
+        };
+
+        // A row that is left out may contain several calls, as a parent span does.
+        if !self.relays.is_empty() && overlap(&calls) {
+            calls.retain(|call| self.relay(call.node).is_none());
+        }
+        if overlap(&calls) { Vec::new() } else { calls }
+    }
+
+    fn has_end(&self, call: &Call) -> bool {
+        let op = self.node(call.node);
+        op.outcome != Kind::Info && op.end != LATEST
+    }
+
+    fn link(&self, calls: &[Call], margin: i64, edges: &mut Vec<Edge>) {
+        // The calls that have ended as they are written, and whose last tick has not passed.
+        let mut ended: Vec<Call> = Vec::new();
+
+        // Operations that took no time at the same moment have no order among them.
+        for alike in calls.chunk_by(|one, other| (one.start, one.end) == (other.start, other.end)) {
+            ended.retain(|call| self.node(call.node).end >= alike[0].start);
+            if margin > 0 {
+                ended.drain(..ended.len().saturating_sub(MAX_ALIKE));
+            }
+
+            for (earlier, later) in ended.iter().flat_map(|earlier| alike.iter().map(move |later| (earlier, later))) {
+                let are_apart = margin == 0 || earlier.start < later.start && earlier.end < later.end;
+                if earlier.end <= later.start
+                    && are_apart
+                    && self.node(earlier.node).clock == self.node(later.node).clock
+                {
+                    edges.push(Edge { to: later.node, from: earlier.node, relation: Relation::Process });
+                }
+            }
+            ended.extend(alike.iter().filter(|call| self.has_end(call)));
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Turns a counterexample into a constraint on the offsets.
+//!
+//! The violation stays as long as its operations keep their order, unless one outside of it comes to explain it: a later
+//! write of the value that was read, or the release of a lock.
+
+use serde_json::Value;
+
+use super::constraint::{Constraint, NotBefore};
+use super::flow::Flow;
+use super::offsets::Offsets;
+use super::times::Times;
+use crate::checker::Checker;
+use crate::graph::OpId;
+use crate::history::{Event, Kind};
+use crate::integrity::Shape;
+use crate::log_check::trial::Trial;
+use crate::model::Named;
+
+/// The most operations of a counterexample that are compared, from its end.
+const MAX_SHOWN: usize = 40;
+
+struct Operation {
+    id: OpId,
+    events: [Event; 2],
+}
+
+/// A counterexample under some offsets.
+pub(super) struct Lesson<'a> {
+    trial: &'a Trial<'a>,
+    times: &'a Times<'a>,
+    offsets: &'a Offsets,
+    flow: Option<Flow>,
+    shown: Vec<Operation>,
+    /// The other operations on its keys that may have had an effect at about that time.
+    nearby: Vec<Operation>,
+}
+
+impl<'a> Lesson<'a> {
+    pub(super) fn new(trial: &'a Trial<'a>, times: &'a Times<'a>, offsets: &'a Offsets, shown: &[OpId]) -> Lesson<'a> {
+        let shown = &shown[shown.len().saturating_sub(MAX_SHOWN)..];
+        let key = |op: OpId| trial.log.op(op).key;
+
+        let around = |op: OpId| times.around(op).iter().copied().filter(move |other| key(*other) == key(op));
+        let mut nearby: Vec<OpId> = shown.iter().copied().flat_map(around).collect();
+        nearby.sort_unstable();
+        nearby.dedup();
+        nearby.retain(|op| !shown.contains(op));
+
+        let operation = |id: &OpId| Operation { id: *id, events: trial.events(*id) };
+        let shown: Vec<Operation> = shown.iter().map(operation).collect();
+        let has_key = |other: &Operation| shown.iter().any(|op| op.events[0].key == other.events[0].key);
+        let nearby = nearby.iter().map(operation).filter(|op| op.events[1].kind != Kind::Fail && has_key(op)).collect();
+
+        // Transactions and sets show all that matters, and a value does not tell which of their steps that is.
+        let flow = Flow::of(trial).filter(|flow| matches!(flow, Flow::Container | Flow::Of(Shape::Registers)));
+        Lesson { trial, times, offsets, flow, shown, nearby }
+    }
+
+    /// Demands another order of its operations, or of those that are likely to explain it.
+    pub(super) fn likely(&self) -> Option<Constraint> {
+        let mut claims = self.claims(self.shown.iter(), |_, _| true);
+
+        // Two writes of one value explain the same in either order.
+        let related = self.nearby.iter().filter(|other| self.shown.iter().any(|shown| self.may_explain(other, shown)));
+        claims.extend(self.claims(related, |first, second| !self.write_the_same(first, second)));
+        Constraint::one_of(claims)
+    }
+
+    /// Demands any other order around its operations. That is surely needed, but says little.
+    pub(super) fn cautious(&self) -> Option<Constraint> {
+        Constraint::one_of(self.claims(self.shown.iter().chain(&self.nearby), |_, _| true))
+    }
+
+    /// Returns the claims that would undo the order between its operations and some others.
+    fn claims<'o>(
+        &'o self,
+        others: impl Iterator<Item = &'o Operation>,
+        matters: impl Fn(&Operation, &Operation) -> bool,
+    ) -> Vec<NotBefore> {
+        let pairs = others.flat_map(|other| self.shown.iter().flat_map(move |shown| [(shown, other), (other, shown)]));
+        let claims = pairs.filter_map(|(first, second)| {
+            let claim = self.times.not_before(first.id, second.id).filter(|claim| claim.slack(self.offsets) < 0)?;
+            (matters(first, second) && !self.feeds(first, second)).then_some(claim)
+        });
+        claims.collect()
+    }
+
+    fn may_explain(&self, other: &Operation, shown: &Operation) -> bool {
+        let [call, completion] = &other.events;
+        let client = |op: &Operation| self.trial.log.op(op.id).client;
+
+        match (self.flow, self.trial.criterion.checker()) {
+            (Some(flow @ Flow::Container), _) => {
+                let is_lost_removal = completion.kind == Kind::Info && flow.written(&other.events).is_empty();
+                self.feeds(other, shown) || self.feeds(shown, other) || is_lost_removal
+            }
+            (Some(_), _) => self.feeds(other, shown),
+            (_, None) => true,
+            (_, Some(Checker::Linearizable(Named::Set))) => call.f != "contains" && call.value == shown.events[0].value,
+            (_, Some(Checker::Linearizable(Named::Mutex))) => call.f != shown.events[0].f,
+            _ if call.f.starts_with("release") => {
+                client(other) == client(shown) && self.times.precedes(shown.id, other.id, self.offsets)
+            }
+            _ => {
+                !self.trial.criterion.profile().shows_all
+                    && !is_read(call)
+                    && is_part(&call.value, &shown.events[1].value)
+            }
+        }
+    }
+
+    /// Returns true if one operation writes a value that the other has found.
+    fn feeds(&self, writer: &Operation, reader: &Operation) -> bool {
+        self.flow.is_some_and(|flow| {
+            flow.written(&writer.events).iter().any(|value| flow.found(&reader.events).contains(value))
+        })
+    }
+
+    fn write_the_same(&self, one: &Operation, other: &Operation) -> bool {
+        self.flow.is_some_and(|flow| {
+            flow.written(&one.events).iter().any(|value| flow.written(&other.events).contains(value))
+        })
+    }
+}
+
+fn is_read(call: &Event) -> bool {
+    matches!(call.f.as_str(), "read" | "get") || call.value.is_null()
+}
+
+fn is_part(argument: &Value, result: &Value) -> bool {
+    match (argument, result) {
+        (Value::String(piece), Value::String(text)) => text.contains(piece),
+        (_, Value::Array(elements)) => elements.contains(argument),
+        _ => argument == result,
+    }
+}

@@ -1,0 +1,289 @@
+//! Asks the checker, learns from its counterexample, and moves the offsets, until they fit or nothing helps.
+
+use rustc_hash::FxHashMap;
+
+use super::constraint::{Constraint, NotBefore};
+use super::dice::Dice;
+use super::flow::certain_claims;
+use super::lessons::Lesson;
+use super::local_search::LocalSearch;
+use super::offsets::Offsets;
+use super::sums::Sums;
+use super::times::Times;
+use crate::checker::Checker;
+use crate::gate::OrderUse;
+use crate::graph::{Bounds, OpId};
+use crate::history::log::Timeline;
+use crate::ladder::Level;
+use crate::log_check::trial::{Outcome, Trial};
+
+/// The number of operations that are checked first.
+const FIRST_REACH: usize = 64;
+/// The most that a clock gains or loses in a unit of time, unless the user has said less.
+const ANY_DRIFT: f64 = 0.25;
+/// So many repairs in a row may fail, and as many more as there are clocks, before the offsets get another knot.
+const PATIENCE: usize = 6;
+/// The most knots that are added without getting further in the log.
+const MAX_FUTILE_KNOTS: usize = 8;
+/// The most clocks that are solved for.
+const MAX_CLOCKS: usize = 1000;
+/// The number of the places at which the overlap of an operation with its predecessor can be cut.
+const CUTS: usize = 9;
+/// The most times that such places are chosen anew.
+const MAX_RECUTS: usize = 200;
+
+pub(in crate::log_check) enum Solution {
+    /// The checker says `valid` under offsets, which the outcome has, or `invalid` under any.
+    Decided(Box<Outcome>),
+    /// These offsets fit the times, but no sequence of events was found that also keeps the edges.
+    WithoutEdges(Offsets),
+    None,
+}
+
+/// Searches for offsets under which the checker says `valid`.
+pub(in crate::log_check) fn solve(trial: &Trial<'_>, times: &Times<'_>, bounds: Bounds) -> Solution {
+    if !(1..=MAX_CLOCKS).contains(&times.clocks.len()) {
+        return Solution::None;
+    }
+
+    let max_drift = trial.max_drift.map_or(ANY_DRIFT, |drift| drift.min(ANY_DRIFT));
+    let solver = Solver {
+        trial,
+        times,
+        bounds,
+        search: LocalSearch::new(Offsets::zero(times.clocks.len(), times.span[0], times.skew, max_drift)),
+        certain: certain_claims(trial, times),
+        sums: Sums::of(trial),
+        reach: if checks_beginnings(trial, times) { FIRST_REACH } else { times.by_start.len() },
+        cuts: FxHashMap::default(),
+        recuts: 0,
+        dice: Dice::default(),
+        failures: 0,
+        futile_knots: 0,
+        without_edges: None,
+    };
+    solver.run()
+}
+
+/// Returns true if a violation in the beginning of a history is one whatever follows.
+fn checks_beginnings(trial: &Trial<'_>, times: &Times<'_>) -> bool {
+    let is_safety = trial.criterion.checker().is_none_or(|checker| match checker {
+        Checker::Linearizable(_) | Checker::Level(Level::Linearizable) => true,
+        Checker::Set | Checker::Counter | Checker::Transactions(_) => true,
+        other => other.needs_snapshots(),
+    });
+    is_safety && (ignores_clients(trial) || !times.order.has_edges())
+}
+
+fn ignores_clients(trial: &Trial<'_>) -> bool {
+    trial.criterion.profile().order == OrderUse::RealTime
+}
+
+struct Solver<'a> {
+    trial: &'a Trial<'a>,
+    times: &'a Times<'a>,
+    bounds: Bounds,
+    search: LocalSearch,
+    certain: Vec<NotBefore>,
+    sums: Sums,
+    /// The number of the first operations that are checked.
+    reach: usize,
+    /// For an operation that overlaps one from which an edge leads to it, how late in that overlap it is taken to begin.
+    cuts: FxHashMap<OpId, usize>,
+    recuts: usize,
+    dice: Dice,
+    /// The number of the last repairs that have all failed.
+    failures: usize,
+    futile_knots: usize,
+    without_edges: Option<Offsets>,
+}
+
+impl Solver<'_> {
+    fn run(mut self) -> Solution {
+        while !self.bounds.is_over() {
+            let mut lessons = self.broken_claims();
+            if lessons.is_empty() {
+                let shown = match self.counterexample() {
+                    Ok(shown) => shown,
+                    Err(Solution::None) => break,
+                    Err(solution) => return solution,
+                };
+                lessons = self.lessons(&shown);
+            }
+
+            if !self.learn(lessons) {
+                break;
+            }
+        }
+
+        self.without_edges.map_or(Solution::None, Solution::WithoutEdges)
+    }
+
+    /// Returns for each clock the certain claim that it breaks most, on either side.
+    fn broken_claims(&self) -> Vec<Constraint> {
+        let offsets = &self.search.offsets;
+        let mut worst: Vec<Option<NotBefore>> = vec![None; 2 * offsets.clocks()];
+
+        for claim in self.certain.iter().filter(|claim| claim.slack(offsets) < 0) {
+            for place in [2 * claim.end.clock, 2 * claim.start.clock + 1] {
+                worst[place] =
+                    worst[place].filter(|other| other.slack(offsets) <= claim.slack(offsets)).or(Some(*claim));
+            }
+        }
+        worst.into_iter().flatten().filter_map(|claim| Constraint::one_of(vec![claim])).collect()
+    }
+
+    /// Checks more and more of the log under the present offsets, and returns the operations of the first violation.
+    ///
+    /// # Errors
+    /// The search is over.
+    fn counterexample(&mut self) -> Result<Vec<OpId>, Solution> {
+        while self.reach < self.times.by_start.len() {
+            let outcome = self.check_beginning();
+            if outcome.is_invalid() {
+                return Ok(outcome.evidence.shown);
+            }
+
+            self.reach *= 2;
+            self.futile_knots = 0;
+            self.failures = 0;
+        }
+
+        // A sequence that keeps the edges orders more than they do, so its counterexamples may mislead.
+        let has_edges = self.times.order.has_edges();
+        if has_edges && ignores_clients(self.trial) {
+            let outcome = self.check_beginning();
+            if outcome.is_invalid() {
+                return Ok(outcome.evidence.shown);
+            }
+            self.without_edges = Some(self.search.offsets.clone());
+        }
+
+        loop {
+            let shown = self.check_whole()?;
+            if !has_edges || !self.cut_anew(&shown) || self.dice.below(CUTS) == 0 && !self.lessons(&shown).is_empty() {
+                return Ok(shown);
+            }
+
+            self.recuts += 1;
+            if self.recuts > MAX_RECUTS
+                || self.bounds.is_over()
+                || self.without_edges.is_some() && self.trial.has_registers_on_graph()
+            {
+                return Err(Solution::None);
+            }
+        }
+    }
+
+    fn check_beginning(&self) -> Outcome {
+        let Solver { trial, times, .. } = *self;
+        let offsets = &self.search.offsets;
+
+        let (ops, rest) = times.by_start.split_at(self.reach.min(times.by_start.len()));
+        let until = rest.first().map_or(i64::MAX, |next| times.start(*next).time.saturating_add(offsets.least() - 1));
+        let timeline = Timeline::beginning(trial.log, ops, &|op| times.corrected(op, offsets), until);
+        Trial { verifies: false, ..*trial }.on_timeline(&timeline, self.bounds.share(0.5))
+    }
+
+    fn check_whole(&self) -> Result<Vec<OpId>, Solution> {
+        let Solver { trial, times, .. } = *self;
+        let correction = |op| self.cut_times(op);
+        let timeline = Timeline::corrected(trial.log, times.order, &correction);
+
+        let outcome = Trial { verifies: false, ..*trial }.on_timeline(&timeline, self.bounds);
+        let is_faithful = ignores_clients(trial) || !timeline.splits_clients();
+
+        if outcome.is_valid() && (is_faithful || !trial.has_graph_search()) {
+            let outcome = if trial.verifies { trial.on_timeline(&timeline, self.bounds) } else { outcome };
+            Err(Solution::Decided(Box::new(Outcome { offsets: Some(self.search.offsets.clone()), ..outcome })))
+        } else if !outcome.is_invalid() {
+            Err(Solution::None)
+        } else if is_faithful && !trial.has_graph_search() && trial.is_certain(&outcome, &timeline, times.order) {
+            Err(Solution::Decided(Box::new(outcome)))
+        } else {
+            Ok(outcome.evidence.shown)
+        }
+    }
+
+    /// Returns the corrected times of an operation, which begins only when its predecessors are taken to have ended.
+    fn cut_times(&self, op: OpId) -> [i64; 2] {
+        let [start, end] = self.times.corrected(op, &self.search.offsets);
+        let source_ends =
+            self.times.order.sources(op).iter().map(|source| self.search.offsets.corrected(self.times.end(*source)));
+        let Some(overlap) = source_ends.max().map(|latest| latest.clamp(start, end).saturating_sub(start)) else {
+            return [start, end];
+        };
+
+        let cut = self.cuts.get(&op).copied().unwrap_or(CUTS / 2);
+        [start + (i128::from(overlap) * cut as i128 / (CUTS - 1) as i128) as i64, end]
+    }
+
+    /// Chooses other cuts near a counterexample; false if there are none.
+    fn cut_anew(&mut self, shown: &[OpId]) -> bool {
+        let Solver { times, .. } = *self;
+        let offsets = &self.search.offsets;
+        let overlap =
+            |one: OpId, other: OpId| !times.precedes(one, other, offsets) && !times.precedes(other, one, offsets);
+
+        let mut has_cuts = false;
+        for (op, other) in shown.iter().flat_map(|op| times.around(*op).iter().map(move |other| (*op, *other))) {
+            if overlap(op, other) && times.order.sources(other).iter().any(|source| overlap(*source, other)) {
+                self.cuts.insert(other, self.dice.below(CUTS));
+                has_cuts = true;
+            }
+        }
+        has_cuts
+    }
+
+    fn lessons(&self, shown: &[OpId]) -> Vec<Constraint> {
+        let offsets = &self.search.offsets;
+        let of_sums = self.sums.lessons(self.trial, self.times, offsets, shown);
+        if !of_sums.is_empty() {
+            return of_sums;
+        }
+
+        let lesson = Lesson::new(self.trial, self.times, offsets, shown);
+        lesson.likely().or_else(|| lesson.cautious()).into_iter().collect()
+    }
+
+    /// Moves the offsets by some lessons, and returns false if the search is stuck.
+    fn learn(&mut self, lessons: Vec<Constraint>) -> bool {
+        let Some(time) = self.dice.pick(&lessons).map(Constraint::time) else {
+            // No offsets help, which the whole log may prove.
+            return std::mem::replace(&mut self.reach, usize::MAX) < self.times.by_start.len()
+                && !self.trial.has_graph_search();
+        };
+
+        lessons.into_iter().for_each(|lesson| _ = self.search.learn(lesson));
+        self.failures = if self.search.repair(self.bounds) { 0 } else { self.failures + 1 };
+        if std::env::var_os("DBG").is_some() {
+            eprintln!(
+                "reach {} fail {} knots {} t {}",
+                self.reach,
+                self.failures,
+                self.search.offsets.knots().len(),
+                time
+            );
+        }
+        self.failures <= PATIENCE + self.times.clocks.len() || self.add_knot(time)
+    }
+
+    /// Lets the clocks drift: at first at one rate each, and then at rates that change near a time of trouble.
+    fn add_knot(&mut self, trouble: i64) -> bool {
+        self.failures = 0;
+        self.futile_knots += 1;
+        if self.futile_knots > MAX_FUTILE_KNOTS || self.trial.max_drift == Some(0.0) {
+            return false;
+        }
+
+        let offsets = &mut self.search.offsets;
+        let time = match offsets.knots() {
+            [_] => self.times.span[1],
+            knots => {
+                let next = knots.partition_point(|knot| *knot < trouble).clamp(1, knots.len() - 1);
+                knots[next - 1].midpoint(knots[next])
+            }
+        };
+        offsets.add_knot(time)
+    }
+}

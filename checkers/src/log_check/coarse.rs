@@ -1,0 +1,40 @@
+//! Withdraws `valid` where it rests only on times that are too coarse.
+
+use std::time::Duration;
+
+use super::trial::Outcome;
+use crate::history::log::OperationLog;
+
+/// A resolution from which on the user is told of it, in nanoseconds.
+const COARSE: i64 = 500_000_000;
+/// So many operations do not all overlap by chance.
+const MIN_SUSPECT: usize = 20;
+
+/// Returns the reason why nothing was checked, if no operation is known to have ended before another began.
+pub(super) fn all_overlap(log: &OperationLog) -> Option<String> {
+    let count = log.operation_count();
+    let is_suspect = log.margin() >= COARSE && count > 2 || log.margin() > 0 && count >= MIN_SUSPECT;
+    if !is_suspect || log.has_causes() {
+        return None;
+    }
+
+    let [_, last_start] = log.first_and_last_start();
+    log.ops().take(count).all(|op| log.op(op).end >= last_start).then(|| {
+        "all operations may have overlapped, so there was nothing to check; are there finer times, and are the units right?".to_owned()
+    })
+}
+
+/// Returns the reason why a log is undecided, given its outcome if each client waits for its answers.
+pub(super) fn unless_clients_overlap(in_turn: &Outcome) -> Option<String> {
+    let reason = in_turn.judgement.verdict.reason().filter(|_| in_turn.is_invalid())?;
+    Some(format!(
+        "this is a violation if each client waits for its answers, which the times are too coarse to show, and which \
+         `sequential-clients` in a mapping says or denies: {reason}"
+    ))
+}
+
+pub(super) fn note(log: &OperationLog) -> Option<String> {
+    let blur = log.margin().saturating_add(log.tick());
+    let time = Duration::from_nanos(blur.unsigned_abs());
+    (blur >= COARSE).then(|| format!("the times are coarse, so a violation within {time:.0?} may not show"))
+}

@@ -1,0 +1,97 @@
+//! The advice for a file that is not understood: a preset or a mapping, each of which is first tried on the file.
+
+use std::time::Duration;
+
+use clap::ValueEnum;
+use grudge_checkers::history::log::{Field, Mapping, OperationLog, Survey};
+use grudge_checkers::log_check::{self, LogRequest};
+use grudge_checkers::verdict::Verdict;
+use grudge_testbed::console::names::{shortened, value_name};
+use grudge_testbed::console::text::escaped;
+
+use super::presets::Preset;
+use super::{Task, mapping};
+
+/// The longest search of such a try.
+const TRY_TIME: Duration = Duration::from_secs(2);
+const MAX_REASON_CHARS: usize = 300;
+
+const NO_LOG: &str = "\nA log needs names for its columns, from a first row or from `line` in a mapping, and the result of \
+                      each read. Logs of statements have no results, such as PostgreSQL's csvlog and Redis' MONITOR.";
+
+pub(super) fn advice(task: &Task<'_>, file: usize) -> String {
+    if task.args.mapping.is_some() || task.args.preset.is_some() {
+        return String::new();
+    }
+
+    let survey = task.survey(file);
+    let preset = Preset::value_variants().iter().find(|preset| fits(task, file, **preset));
+    let by_preset =
+        preset.map(|preset| format!("\n`--preset {}` reads this file.", value_name(preset))).unwrap_or_default();
+
+    let Some(toml) = survey.proposal(&task.readings.of_log.mapping) else {
+        return if preset.is_none() && !survey.has_column(Field::F) { NO_LOG.to_owned() } else { by_preset };
+    };
+
+    let (toml, result) = best_of(task, file, toml);
+    let toml = toml.lines().map(escaped).collect::<Vec<_>>().join("\n");
+    let sentence = match result {
+        Ok(Try { operations, extent, verdict }) => {
+            format!(
+                "This mapping may fit: by it there are {operations} operations, {extent}, and the file alone is {}",
+                verdict.name()
+            )
+        }
+        Err(reason) => format!("This mapping does not fit yet ({})", escaped(&shortened(&reason, MAX_REASON_CHARS))),
+    };
+    format!("{by_preset}\n{sentence}. Correct it, save it, and name the file with --mapping:\n\n{toml}")
+}
+
+/// What a mapping makes of a file.
+struct Try {
+    operations: usize,
+    extent: String,
+    verdict: Verdict,
+}
+
+fn fits(task: &Task<'_>, file: usize, preset: Preset) -> bool {
+    let mut mappings = preset.forms().into_iter().filter_map(|form| toml::from_str::<Mapping>(&form.to_string()).ok());
+    mappings.any(|mapping| {
+        let survey = Survey::of(&task.inputs[file], &mapping);
+        mapping.columns.keys().all(|field| survey.has_column(*field))
+    })
+}
+
+/// Tries a proposal, and its variants if it cannot read the file or accuses it.
+fn best_of(task: &Task<'_>, file: usize, toml: String) -> (String, Result<Try, String>) {
+    let first = tried(task, file, &toml);
+    let variant = match &first {
+        Err(_) => Some(format!("skip-stray-lines = true\n{toml}")),
+        Ok(Try { verdict: Verdict::Invalid { .. }, .. }) => Survey::with_time_as_end(&toml),
+        Ok(_) => None,
+    };
+
+    let second = variant.map(|variant| (tried(task, file, &variant), variant));
+    match second {
+        Some((Ok(second), variant)) if first.is_err() || second.verdict == Verdict::Valid => (variant, Ok(second)),
+        _ => (toml, first),
+    }
+}
+
+/// # Errors
+/// The reason why it gives no verdict.
+fn tried(task: &Task<'_>, file: usize, toml: &str) -> Result<Try, String> {
+    let reading = mapping::with_options(toml::from_str(toml).map_err(|error| error.to_string())?, task.args);
+    let log = OperationLog::read(&[&task.inputs[file]], &reading).map_err(|error| error.to_string())?;
+    let operations = log.operation_count();
+    let extent = log.extent();
+
+    let mut request = LogRequest::default();
+    request.request = task.args.request(false).map_err(|failure| failure.to_string())?;
+    request.request.limits.time = TRY_TIME;
+
+    match log_check::judge(log, &request).map_err(|refusal| refusal.to_string())?.judged.judgement.verdict {
+        Verdict::Unknown { reason } => Err(reason),
+        verdict => Ok(Try { operations, extent, verdict }),
+    }
+}
