@@ -133,7 +133,7 @@ package: cargo
 	.ci/package target/$(STATIC)/release/grudge
 
 # What no test may be skipped for want of: what test-setup installs, and what the kernel gives to root.
-GRUDGE_REQUIRE ?= cluster,clocks,fuse,ssh,python3,python,chromium,kazoo,java,etcd,etcdctl,zookeeper,redis,redis-sentinel,postgres,mariadb,nats,pypi,dig
+GRUDGE_REQUIRE ?= cluster,clocks,fuse,ssh,python3,python,chromium,kazoo,java,etcd,etcdctl,zookeeper,redis,redis-sentinel,postgres,mariadb,nats,pypi,dig,nginx,haproxy,opentelemetry
 
 # Every target builds the same tests, so that none compiles what another has compiled already.
 TESTS := --workspace --locked --lib --tests
@@ -192,6 +192,8 @@ test-setup: nextest iptables python
 	@.ci/need "ls /usr/lib/postgresql/*/bin/postgres" postgresql
 	@.ci/need mariadbd mariadb-server
 	@.ci/need nats-server nats-server
+	@.ci/need nginx nginx-light
+	@.ci/need haproxy haproxy
 	@.ci/need openssl openssl
 	@.ci/need dig bind9-dnsutils
 	@.ci/need java default-jre-headless
@@ -231,7 +233,7 @@ ruff: python
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
 	  harness/benches/mutants harness/benches/programs.py harness/world/tests harness/tests/integration/programs \
-	  harness/pins harness/tests/integration/processes.py .ci/stock-clients/features_test.py
+	  harness/pins harness/tests/integration/logs harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 
 # The programs that are part of the binary.
 mypy: python

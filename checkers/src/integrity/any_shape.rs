@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Durability, Shape, unless_invented};
 use crate::diagnosis::Diagnosis;
 use crate::gate::Profile;
-use crate::history::{Operation, Outcome, Process};
+use crate::history::{History, Operation, Outcome, Process, by_key};
 use crate::paired::PairedHistory;
 use crate::verdict::{Verdict, Witness};
 
@@ -18,8 +18,26 @@ pub(crate) fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
         );
     };
 
-    let last_fault = history.events().iter().rfind(|event| event.process == Process::Nemesis);
-    let since = last_fault.map_or(0, |event| event.index);
+    let since = history.events().iter().rfind(|event| event.process == Process::Nemesis).map_or(0, |fault| fault.index);
+
+    // The objects of these shapes have their names in the values, so each key has objects of its own.
+    let has_inner_keys = matches!(shape, Shape::Transactions | Shape::Logs | Shape::Counters);
+    let has_several_keys = operations.iter().any(|operation| operation.key() != operations[0].key());
+    if !has_inner_keys || !has_several_keys {
+        return of_shape(shape, history, since);
+    }
+
+    let of_keys = by_key(operations.to_vec()).into_iter().map(|(key, operations)| {
+        let part = History { events: Witness::of(key, String::new(), operations).events };
+        Diagnosis::of(&part, |part| of_shape(shape, part, since))
+    });
+
+    let worst = of_keys.min_by_key(|diagnosis| (diagnosis.anomaly.is_none(), diagnosis.verdict == Verdict::Valid));
+    worst.expect("there are several keys")
+}
+
+fn of_shape(shape: Shape, history: &PairedHistory<'_>, since: u64) -> Diagnosis {
+    let operations = history.operations();
     let diagnosis = Durability { since, ..Durability::of(shape) }.diagnose(history);
     let diagnosis = unless_invented(diagnosis, shape, history);
 

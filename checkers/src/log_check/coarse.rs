@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::trial::Outcome;
+use super::outcome::Outcome;
 use crate::history::log::OperationLog;
 
 /// A resolution from which on the user is told of it, in nanoseconds.

@@ -10,6 +10,8 @@ mod clocks;
 mod coarse;
 mod drawing;
 mod initial;
+mod on_graph;
+mod outcome;
 mod skew;
 mod trial;
 mod wording;
@@ -18,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use crate::checker::Checker;
 use crate::gate::{Assumptions, Criterion, Judged, OrderUse, Refusal, Request};
-use crate::graph::{ANY_SKEW, Bounds, OpId};
+use crate::graph::{ANY_SKEW, Bounds};
 use crate::guess::Guess;
 use crate::history::Event;
 use crate::history::log::{OperationLog, RowPlace};
@@ -28,7 +30,8 @@ use crate::verdict::Verdict;
 use crate::verify::Proof;
 pub use clocks::ClockOffset;
 use clocks::ClockQuestion;
-use trial::{Evidence, Outcome, Trial};
+use outcome::{Evidence, Outcome};
+use trial::Trial;
 
 /// The most operations of a log for which its offsets, or the skew that would explain it, are searched unasked.
 const MAX_UNASKED: usize = 10_000;
@@ -231,15 +234,6 @@ fn notes(log: &OperationLog, has_skew: bool) -> Vec<String> {
     }
     notes.extend(log.unit_note(has_skew));
     notes
-}
-
-impl Evidence {
-    /// Returns the operations and relays of the counterexample, in increasing order.
-    fn sorted(&self) -> Vec<OpId> {
-        let mut ops = [&self.shown[..], &self.relays].concat();
-        ops.sort_unstable();
-        ops
-    }
 }
 
 fn unknown(reason: String, log: &OperationLog) -> Judgement {

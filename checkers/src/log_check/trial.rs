@@ -1,74 +1,24 @@
 //! One check of a log, with one bound on the difference of its clocks.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::clocks::{self, Offsets, Solution, Times};
+use super::clocks::{self, Solution, Times};
+use super::outcome::{Evidence, Outcome};
 use super::{certainty, unknown, wording};
 use crate::checker::Checker;
-use crate::diagnosis::AnomalyName;
-use crate::gate::{Assumptions, Canonical, Census, Criterion, OrderUse, Pass, TimeJump};
-use crate::graph::{Bounds, Found, GAVE_UP, GraphSearch, HappenedBefore, Objects, OpId};
+use crate::gate::{Assumptions, Canonical, Criterion, OrderUse, Pass, TimeJump};
+use crate::graph::{Bounds, HappenedBefore, OpId};
 use crate::history::log::{LogError, OperationLog, Timeline};
-use crate::history::{Event, History, Kind, Operation, Tape};
-use crate::judgement::{Decider, HistoryHeader, Judgement, Linearization};
+use crate::history::{Event, History, Tape};
+use crate::judgement::{Judgement, Linearization};
 use crate::ladder::Level;
 use crate::model::Named;
-use crate::verdict::Verdict;
 use crate::verify::Proof;
 
 /// The most operations of which all orders are tried sooner than their clocks are solved for.
 const MAX_TINY: usize = 16;
 /// The least time for a first look at the order that any clocks would give.
 const MIN_FIRST_LOOK: Duration = Duration::from_millis(20);
-
-/// The operations on which a verdict rests.
-#[derive(Debug, Default)]
-pub(super) struct Evidence {
-    /// Those of the counterexample, in the order of their calls.
-    pub(super) shown: Vec<OpId>,
-    /// The relays through which those are ordered.
-    pub(super) relays: Vec<OpId>,
-    /// The legal orders that were found: one of all operations, or one for each key.
-    pub(super) orders: Vec<Vec<OpId>>,
-}
-
-pub(super) struct Outcome {
-    pub(super) judgement: Judgement,
-    pub(super) name: Option<AnomalyName>,
-    pub(super) evidence: Evidence,
-    pub(super) proof: Option<Result<Proof, String>>,
-    pub(super) lacks_values: bool,
-    /// The offsets of the clocks under which it is valid, if it rests on those.
-    pub(super) offsets: Option<Offsets>,
-    /// False if the log was not fit to be checked.
-    pub(super) is_searched: bool,
-    /// True if its violation rests on a bound on the drift.
-    pub(super) is_pinned: bool,
-}
-
-impl Outcome {
-    pub(super) fn of(judgement: Judgement) -> Outcome {
-        Outcome {
-            judgement,
-            name: None,
-            evidence: Evidence::default(),
-            proof: None,
-            lacks_values: false,
-            offsets: None,
-            is_searched: false,
-            is_pinned: false,
-        }
-    }
-
-    pub(super) fn is_valid(&self) -> bool {
-        self.judgement.verdict == Verdict::Valid
-    }
-
-    pub(super) fn is_invalid(&self) -> bool {
-        matches!(self.judgement.verdict, Verdict::Invalid { .. })
-    }
-}
 
 #[derive(Clone, Copy)]
 pub(super) struct Trial<'a> {
@@ -78,12 +28,6 @@ pub(super) struct Trial<'a> {
     pub(super) verifies: bool,
     /// As [`LogRequest::clock_drift`](super::LogRequest::clock_drift).
     pub(super) max_drift: Option<f64>,
-}
-
-/// A search on the graph, with what the gate has seen of the operations.
-struct Prepared<'o> {
-    search: GraphSearch<'o>,
-    census: Census,
 }
 
 impl Trial<'_> {
@@ -121,6 +65,10 @@ impl Trial<'_> {
     }
 
     fn on_order(&self, order: &HappenedBefore, bounds: Bounds) -> Outcome {
+        if let Some(outcome) = self.as_if_linearizable(order, bounds.share(0.3)) {
+            return outcome;
+        }
+
         let has_intervals = !order.has_edges() && (order.skew == 0 || !order.has_shared_clocks());
         match self.criterion.profile().order {
             OrderUse::RealTime if has_intervals => self.on_loose(order, bounds),
@@ -186,11 +134,21 @@ impl Trial<'_> {
         decided.unwrap_or_else(|| self.conclude(prepared.search.thorough(bounds), &prepared, order, bounds))
     }
 
-    fn quickly(&self, prepared: &mut Prepared<'_>, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
-        match prepared.search.quick(bounds.share(0.5)) {
-            Found::Nothing => None,
-            found => Some(self.conclude(found, prepared, order, bounds)),
+    /// The search for a sequential order follows the times, and may not end if those are off. So it first gets clocks
+    /// under which the log is even linearizable, if there are such.
+    fn as_if_linearizable(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
+        let searches = matches!(self.criterion.checker()?, Checker::Ladder | Checker::Level(Level::Sequential));
+        if !searches || order.skew == 0 || self.log.operation_count() <= MAX_TINY {
+            return None;
         }
+
+        let criterion = &Criterion::Checker(Checker::Linearizable(Named::CasRegister));
+        let offsets = Trial { criterion, verifies: false, ..*self }.with_solved_clocks(order, bounds)?.offsets?;
+
+        let times = Times::new(self.log, order);
+        let correction = |op| times.corrected(op, &offsets);
+        let outcome = self.on_timeline(&Timeline::corrected(self.log, order, &correction), bounds);
+        outcome.is_valid().then(|| Outcome { offsets: Some(offsets.clone()), ..outcome })
     }
 
     fn with_solved_clocks(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
@@ -205,25 +163,6 @@ impl Trial<'_> {
             Solution::WithoutEdges(offsets) => self.on_corrected_order(&times, offsets, bounds),
             Solution::None => None,
         }
-    }
-
-    /// Searches a legal order on the graph, as it is under some offsets of the clocks.
-    pub(super) fn on_corrected_order(&self, times: &Times<'_>, offsets: Offsets, bounds: Bounds) -> Option<Outcome> {
-        let corrected = times.corrected_order(&offsets);
-        let mut prepared = self.prepare(&corrected)?;
-
-        let found = prepared.search.legal_order(bounds);
-        let is_allowed = matches!(&found, Found::Order(ops) if times.order.allows(ops));
-        is_allowed.then(|| Outcome { offsets: Some(offsets), ..self.conclude(found, &prepared, &corrected, bounds) })
-    }
-
-    /// Returns true if the criterion is linearizability, which a search on the graph can decide.
-    pub(super) fn has_graph_search(&self) -> bool {
-        matches!(self.criterion.checker(), None | Some(Checker::Linearizable(_) | Checker::Level(Level::Linearizable)))
-    }
-
-    pub(super) fn has_registers_on_graph(&self) -> bool {
-        self.has_graph_search() && self.criterion.profile().has_registers
     }
 
     /// Returns the call and the completion of an operation, by the name that the checker knows.
@@ -278,121 +217,12 @@ impl Trial<'_> {
         Outcome { name: pass.name, evidence, proof, lacks_values, ..Outcome::of(judgement) }
     }
 
-    fn verify(&self, tape: &dyn Tape, judgement: &Judgement) -> Option<Result<Proof, String>> {
+    pub(super) fn verify(&self, tape: &dyn Tape, judgement: &Judgement) -> Option<Result<Proof, String>> {
         let checker = self.criterion.checker().filter(|_| self.verifies)?;
         Some(checker.verify(&self.assumptions.parameters(), tape, judgement))
     }
 
     pub(super) fn undecided(&self, reason: String) -> Outcome {
         Outcome::of(unknown(reason, self.log))
-    }
-
-    /// Lets the model read all operations. None if the criterion is not linearizability, or the model cannot read one.
-    fn prepare<'o>(&self, order: &'o HappenedBefore) -> Option<Prepared<'o>> {
-        let parameters = self.assumptions.parameters();
-        let count = self.log.ops().len();
-        let (mut objects, knows_versions) = match self.criterion {
-            Criterion::Checker(Checker::Linearizable(model)) => (model.objects(&parameters, count), false),
-            Criterion::Checker(Checker::Level(Level::Linearizable)) => {
-                (Named::CasRegister.objects(&parameters, count), true)
-            }
-            Criterion::Program(model) => (Objects::new(model.clone(), count), false),
-            Criterion::Checker(_) => return None,
-        };
-
-        let no_events = History::default();
-        let canonical = Canonical::new(&no_events, self.criterion, self.assumptions);
-        let mut census = Census::default();
-        let mut events = [Event::empty(), Event::empty()];
-
-        for op in self.log.ops() {
-            for (is_completion, event) in [false, true].into_iter().zip(&mut events) {
-                self.log.fill(op, is_completion, event);
-                if self.criterion.needs_client_names() {
-                    self.log.name_client(op, event);
-                }
-                canonical.rename(event);
-                census.push(event);
-            }
-
-            let [invoke, completion] = &events;
-            objects.push(&Operation { invoke, completion: Some(completion), call: 0, ret: Some(1) }).ok()?;
-        }
-
-        // The search goes by the values alone.
-        (!(knows_versions && census.has_versions()))
-            .then(|| Prepared { search: GraphSearch::new(order, objects), census })
-    }
-
-    /// Turns the result of a search on the graph into a verdict.
-    fn conclude(&self, found: Found, prepared: &Prepared<'_>, order: &HappenedBefore, bounds: Bounds) -> Outcome {
-        let mut outcome = match found {
-            Found::Order(ops) => self.of_order(ops),
-            Found::Nothing => self.undecided(GAVE_UP.to_owned()),
-            Found::Contradiction(ops) => self.of_contradiction(&ops, &prepared.search, order, bounds),
-        };
-
-        let mut header = HistoryHeader::default();
-        header.read(&Event { extra: self.log.declarations().to_vec(), ..Event::empty() });
-        outcome.judgement.operations = self.log.operation_count();
-        outcome.judgement.notes.clear();
-
-        let profile = self.criterion.profile();
-        let judgement = self.criterion.confirm(outcome.judgement).with_reservations(Ok(()), header);
-        let judgement = prepared.census.admit(judgement, &profile, self.assumptions);
-        Outcome { judgement, lacks_values: prepared.census.lacks_values(&profile), ..outcome }
-    }
-
-    fn of_order(&self, ops: Vec<OpId>) -> Outcome {
-        let mut judgement = Judgement::bare(Verdict::Valid, 0);
-        judgement.deciders.insert(Decider::Graph, 1);
-
-        // The independent implementation replays the order as a history without concurrency.
-        let proof = self.verifies.then(|| {
-            let timeline = Timeline::sequential(self.log, ops.iter().copied());
-            let mut by_key: BTreeMap<Option<String>, Vec<usize>> = BTreeMap::new();
-            let _ = timeline.play(&mut |event| {
-                if event.kind == Kind::Invoke {
-                    by_key.entry(event.key.clone()).or_default().push(event.index as usize);
-                }
-            });
-
-            let orders = by_key.into_iter().map(|(key, order)| Linearization { key, order }).collect();
-            self.verify(&timeline, &Judgement { orders, ..judgement.clone() })
-        });
-
-        let evidence = Evidence { orders: vec![ops], ..Evidence::default() };
-        Outcome { evidence, proof: proof.flatten(), ..Outcome::of(judgement) }
-    }
-
-    fn of_contradiction(
-        &self,
-        ops: &[OpId],
-        search: &GraphSearch<'_>,
-        order: &HappenedBefore,
-        bounds: Bounds,
-    ) -> Outcome {
-        let timeline = Timeline::loose(self.log, search.of_same_keys(ops).into_iter(), order.skew);
-
-        // If the times alone show a violation of these keys, the checker of intervals has the better words for it.
-        if self.criterion.profile().order == OrderUse::RealTime {
-            let by_times = self.on_timeline(&timeline, bounds.share(0.05));
-            if by_times.is_invalid() {
-                return by_times;
-            }
-        }
-
-        let events = timeline.pick(&timeline.positions(ops)).unwrap_or_default();
-        let history = History { events };
-        let mut operations = history.operations().unwrap_or_default();
-        operations.sort_by_key(|operation| timeline.op_at(operation.invoke.index as usize));
-
-        let mut judgement = Judgement::bare(Verdict::Invalid { witness: search.witness(ops, &operations) }, 0);
-        judgement.deciders.insert(Decider::Graph, 1);
-        let shown = wording::translate(&mut judgement, &timeline, self.log);
-
-        let proof = self.verifies.then_some(Ok(Proof::Nothing));
-        let relays = ops.iter().copied().filter(|node| !self.log.ops().contains(node)).collect();
-        Outcome { evidence: Evidence { shown, relays, orders: Vec::new() }, proof, ..Outcome::of(judgement) }
     }
 }

@@ -25,6 +25,7 @@ mod ladder;
 mod logs;
 mod long_histories;
 mod lost_removals;
+mod odd_histories;
 mod partial_orders;
 mod recipes;
 mod register_rules;

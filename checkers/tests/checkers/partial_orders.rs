@@ -4,13 +4,15 @@ use std::collections::VecDeque;
 use std::fmt::Write as _;
 
 use grudge_checkers::graph::{HistoryGraph, Relation};
-use grudge_checkers::history::History;
+use grudge_checkers::history::{Format, History};
 use grudge_checkers::linearizability::Limits;
+use grudge_checkers::log_check;
 use grudge_checkers::model::{Named, Parameters};
 use grudge_checkers::verdict::Verdict;
 use petgraph::graph::NodeIndex;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
+use serde_json::{Value, json};
 
 use crate::common::fuzz::{balanced, cases};
 use crate::common::logs;
@@ -28,6 +30,8 @@ enum Step {
     Dequeue(u64),
     Acquire,
     Release,
+    /// A row that is no operation.
+    Message,
 }
 
 #[derive(Clone, Debug)]
@@ -64,6 +68,7 @@ impl Object {
                 true
             }
             Step::Dequeue(item) => self.queue.pop_front().unwrap_or(NOTHING) == item || op.outcome == "info",
+            Step::Message => true,
             Step::Acquire => self.holder.replace(op.client).is_none(),
             Step::Release => self.holder.take() == Some(op.client),
         }
@@ -78,6 +83,8 @@ struct Log {
     /// True if clients of the same parity share a clock.
     has_hosts: bool,
     has_unknown_initial: bool,
+    /// True if it has durations in place of ends, so that each operation may have ended a unit later.
+    has_durations: bool,
 }
 
 impl Log {
@@ -119,7 +126,7 @@ impl Log {
             ops.push(op);
         }
 
-        Log { model, ops, has_clients: true, has_hosts, has_unknown_initial: false }
+        Log { model, ops, has_clients: true, has_hosts, has_unknown_initial: false, has_durations: false }
     }
 
     /// Draws a short log with wrong answers and arbitrary causes.
@@ -129,6 +136,7 @@ impl Log {
         let count = rng.random_range(2..=8);
         let mut log = Log::of_correct_system(rng, model, count, 6);
         log.has_clients = model == "owned-mutex" || rng.random_ratio(7, 8);
+        log.has_durations = model != "owned-mutex" && rng.random_ratio(1, 3);
         log.has_unknown_initial = model.ends_with("register") && rng.random_ratio(1, 5);
 
         for _ in 0..rng.random_range(0..3) {
@@ -148,13 +156,21 @@ impl Log {
             let earlier = rng.random_range(0..later);
             let (cause, effect) = if rng.random_ratio(1, 4) { (later, earlier) } else { (earlier, later) };
             log.ops[effect].causes.push(cause);
+
+            if log.has_durations && rng.random() {
+                log.ops[cause].step = Step::Message;
+                log.ops[cause].outcome = "ok";
+            }
         }
         log
     }
 
     fn csv(&self) -> String {
         let json = |value: u64| if value == NOTHING { "null".to_owned() } else { value.to_string() };
-        let mut csv = "id,after,process,clock,type,f,key,value,start,end\n".to_owned();
+        let mut csv = format!(
+            "id,after,process,clock,type,f,key,value,start,{}\n",
+            if self.has_durations { "duration" } else { "end" }
+        );
         for (id, Op { client, key, step, outcome, start, end, causes }) in self.ops.iter().enumerate() {
             let (f, value) = match *step {
                 Step::Read(value) => ("read", json(value)),
@@ -162,6 +178,7 @@ impl Log {
                 Step::Cas(old, new) => ("cas", format!("\"[{},{}]\"", json(old), json(new))),
                 Step::Enqueue(item) => ("enqueue", json(item)),
                 Step::Dequeue(item) => ("dequeue", json(item)),
+                Step::Message => ("ignore", String::new()),
                 Step::Acquire => ("acquire", String::new()),
                 Step::Release => ("release", String::new()),
             };
@@ -169,10 +186,15 @@ impl Log {
             let after = causes.iter().map(usize::to_string).collect::<Vec<_>>().join(" ");
             let process = if self.has_clients { format!("c{client}") } else { String::new() };
             let clock = if self.has_hosts { format!("h{}", client % 2) } else { String::new() };
+            let end = if self.has_durations { end - start } else { *end };
             writeln!(csv, "{id},{after},{process},{clock},{outcome},{f},{key},{value},{start},{end}")
                 .expect("a string");
         }
         csv
+    }
+
+    fn mapping(&self) -> Value {
+        json!({ "time-unit": "ns", "duration-unit": "ns", "sequential-clients": self.has_durations.then_some(false) })
     }
 
     /// Returns for each operation the others that come before it, as the manual defines that.
@@ -191,8 +213,9 @@ impl Log {
             let is_same_client = self.has_clients && a.client == b.client;
             let is_same_clock = if self.has_hosts { a.client % 2 == b.client % 2 } else { is_same_client };
             let touches =
-                is_same_client && a.end == b.start && a.start < b.end && b.outcome != "info" && !overlaps(a.client);
-            a.outcome != "info" && (a.end + if is_same_clock { 0 } else { skew } < b.start || touches)
+                is_same_client && a.end == b.start && a.start < b.end && !self.has_durations && !overlaps(a.client);
+            a.outcome != "info"
+                && (a.end + u64::from(self.has_durations) + if is_same_clock { 0 } else { skew } < b.start || touches)
         };
         let mut before: Vec<Vec<bool>> = ops.iter().map(|b| ops.iter().map(|a| precedes(a, b)).collect()).collect();
 
@@ -201,7 +224,7 @@ impl Log {
             for _ in 0..100 {
                 let Some(cause) = open.pop() else { break };
                 match ops[cause].outcome {
-                    "info" => open.splice(0..0, ops[cause].causes.clone()).for_each(drop),
+                    "info" if cause != effect => open.splice(0..0, ops[cause].causes.clone()).for_each(drop),
                     _ => before[effect][cause] = true,
                 }
             }
@@ -264,7 +287,8 @@ fn logs_are_judged_as_by_brute_force() {
         request.request.assumptions.has_unknown_initial = log.has_unknown_initial;
         request.verifies = true;
 
-        let judged = logs::judge(&[&log.csv()], &request);
+        let read = logs::read(&[&log.csv()], log.mapping()).expect("the log can be read");
+        let judged = log_check::judge(read, &request).expect("the request fits the log");
         let verdict = &judged.judged.judgement.verdict;
         let context = format!("skew {skew}, unknown initial {}:\n{}{verdict}", log.has_unknown_initial, log.csv());
 
@@ -272,6 +296,16 @@ fn logs_are_judged_as_by_brute_force() {
         let has_nothing = verdict.reason().is_some_and(|reason| reason.ends_with("nothing to check"));
         assert_eq!(if has_nothing { "valid" } else { verdict.name() }, expected, "{context}");
         assert!(!matches!(judged.proof, Some(Err(_))), "{:?} with {context}", judged.proof);
+
+        if rng.random_ratio(1, 4) && !has_nothing {
+            let converted = logs::converted(
+                &[&log.csv()],
+                log.mapping(),
+                [Format::Csv, Format::Edn, Format::JsonLines][rng.random_range(0..3)],
+            );
+            let again = logs::judge(&[&converted], &request).judged.judgement.verdict;
+            assert_eq!(again.name(), verdict.name(), "{context}\n{converted}{again}");
+        }
 
         if let Some(least) = judged.explaining_skew.map(|least| least.as_nanos() as u64) {
             let around = [least - 1, least].map(|skew| log.brute_force(&log.before(skew)));

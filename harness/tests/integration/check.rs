@@ -8,7 +8,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-fn check(arguments: &[&str]) -> Output {
+pub(crate) fn check(arguments: &[&str]) -> Output {
     command(arguments).output().expect("the binary was built")
 }
 
@@ -19,7 +19,7 @@ fn command(arguments: &[&str]) -> Command {
 }
 
 /// Runs `grudge check` with `input` on standard input.
-fn check_piped(arguments: &[&str], input: &[u8]) -> Output {
+pub(crate) fn check_piped(arguments: &[&str], input: &[u8]) -> Output {
     let mut child = command(arguments)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -31,29 +31,29 @@ fn check_piped(arguments: &[&str], input: &[u8]) -> Output {
     child.wait_with_output().expect("the process exits")
 }
 
-fn text(bytes: &[u8]) -> String {
+pub(crate) fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-fn code(output: &Output) -> i32 {
+pub(crate) fn code(output: &Output) -> i32 {
     output.status.code().expect("the process was not killed by a signal")
 }
 
-fn folder() -> TempDir {
+pub(crate) fn folder() -> TempDir {
     tempfile::tempdir().expect("a temporary folder")
 }
 
-fn write_file(folder: &TempDir, name: &str, content: &str) -> PathBuf {
+pub(crate) fn write_file(folder: &TempDir, name: &str, content: &str) -> PathBuf {
     let path = folder.path().join(name);
     std::fs::write(&path, content).expect("a temporary file");
     path
 }
 
-fn path(path: &Path) -> &str {
+pub(crate) fn path(path: &Path) -> &str {
     path.to_str().expect("temporary paths are text")
 }
 
-fn judgements(output: &Output) -> serde_json::Value {
+pub(crate) fn judgements(output: &Output) -> serde_json::Value {
     serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {}", text(&output.stderr)))
 }
 
@@ -454,7 +454,7 @@ fn the_exports_of_a_run_are_judged_as_its_history() {
 #[test]
 fn a_proposed_mapping_reads_its_file() {
     let log = b"ts_start,latency_ms,op_method,url,http_status,payload,reply\n\
-                2026-01-01T00:00:00Z,5,PUT,/a,200,[x,done\n2026-01-01T00:00:01Z,5,GET,/a,404,,\n";
+                2026-01-01T00:00:00Z,5,PUT,/a,200,[x,done\n2026-01-01T00:00:02Z,5,GET,/a,404,,\n";
     let refusal = text(&check_piped(&["-"], log).stderr);
     let (_, proposal) = refusal.split_once("\n\n").unwrap_or_else(|| panic!("no proposal: {refusal}"));
 

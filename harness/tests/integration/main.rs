@@ -16,6 +16,7 @@ mod foreign;
 mod formation;
 mod images;
 mod installed;
+mod logs;
 mod maelstrom;
 mod museum;
 mod nights;

@@ -11,6 +11,9 @@ const MEMBERS: [&str; 6] = ["name", "traceId", "spanId", "parentSpanId", "startT
 /// The beginning of the attributes in Grudge's own export.
 const OWN_PREFIX: &str = "grudge.";
 
+/// The column with the value in a span that an SDK has printed. As in OTLP, its text may stand for any value.
+pub(super) const PRINTED_VALUE: &str = "attributes.history.value";
+
 pub(super) fn has_spans(object: &Map<String, Value>) -> bool {
     object.contains_key(RESOURCE_SPANS)
 }

@@ -119,6 +119,7 @@ impl<'r> TableRow<'r> {
                 (Value::String(text), TableKind::Decoded | TableKind::Spans | TableKind::Lines) => {
                     ValueCell::Untyped(text)
                 }
+                (Value::String(text), _) if self.columns[at] == otlp::PRINTED_VALUE => ValueCell::Untyped(text),
                 (value, _) => ValueCell::Typed(value),
             },
         }

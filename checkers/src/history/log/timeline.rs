@@ -81,7 +81,8 @@ impl<'l> Timeline<'l> {
         order: &HappenedBefore,
         correction: &'l Correction<'l>,
     ) -> Timeline<'l> {
-        let moments = sorted(log, log.ops(), correction, &|op| !order.sources(op).is_empty(), i64::MAX);
+        let times: Vec<[i64; 2]> = log.ops().map(correction).collect();
+        let moments = sorted(log, log.ops(), |op| times[op as usize], &|op| !order.sources(op).is_empty(), i64::MAX);
         let moments = follow_edges(log, moments.into_iter(), order).expect("the order has no cycle");
         Timeline { correction: Some(correction), ..Timeline::of(log, moments) }
     }
@@ -93,7 +94,9 @@ impl<'l> Timeline<'l> {
         correction: &Correction<'_>,
         until: i64,
     ) -> Timeline<'l> {
-        Timeline::of(log, sorted(log, ops.iter().copied(), correction, &|_| false, until))
+        let mut times = vec![[0; 2]; ops.iter().max().map_or(0, |last| *last as usize + 1)];
+        ops.iter().for_each(|op| times[*op as usize] = correction(*op));
+        Timeline::of(log, sorted(log, ops.iter().copied(), |op| times[op as usize], &|_| false, until))
     }
 
     /// Returns these operations one after another.

@@ -10,7 +10,8 @@ use super::pins;
 use super::solver::{Solution, solve};
 use super::times::Times;
 use crate::graph::Bounds;
-use crate::log_check::trial::{Outcome, Trial};
+use crate::log_check::outcome::Outcome;
+use crate::log_check::trial::Trial;
 
 /// The most at which NTP lets a clock gain or lose (RFC 5905, `MAXFREQ`).
 const USUAL_DRIFT: f64 = 500e-6;

@@ -7,7 +7,7 @@ use super::constraint::NotBefore;
 use super::times::Times;
 use crate::checker::Checker;
 use crate::graph::OpId;
-use crate::history::{Event, Kind};
+use crate::history::{Event, Kind, Operation};
 use crate::integrity::{Found, Key, Shape, Written, polled};
 use crate::log_check::trial::Trial;
 use crate::model::{Data, Datum, Named};
@@ -27,7 +27,10 @@ impl Flow {
         let knows = |name| profile.operations.contains(&name);
 
         Some(match trial.criterion.checker()? {
-            Checker::Durability => return None,
+            Checker::Durability => Flow::Of(trial.log.ops().find_map(|op| {
+                let [invoke, _] = &trial.events(op);
+                Shape::guess(&[Operation { invoke, completion: None, call: 0, ret: None }])
+            })?),
             Checker::Linearizable(Named::Stack | Named::PriorityQueue) => Flow::Container,
             _ if knows("dequeue") => Flow::Container,
             _ if profile.has_registers => Flow::Of(Shape::Registers),

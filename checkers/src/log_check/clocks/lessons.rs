@@ -58,11 +58,18 @@ impl<'a> Lesson<'a> {
 
     /// Demands another order of its operations, or of those that are likely to explain it.
     pub(super) fn likely(&self) -> Option<Constraint> {
+        // Where no value is known to repeat, one that was read before it was written is a violation by itself.
+        let too_late = self.claims(self.shown.iter().chain(&self.nearby), |reader, writer| {
+            self.flow.is_none() && self.feeds(writer, reader)
+        });
+        if !too_late.is_empty() {
+            return Constraint::one_of(too_late);
+        }
+
         let mut claims = self.claims(self.shown.iter(), |_, _| true);
 
-        // Two writes of one value explain the same in either order.
         let related = self.nearby.iter().filter(|other| self.shown.iter().any(|shown| self.may_explain(other, shown)));
-        claims.extend(self.claims(related, |first, second| !self.write_the_same(first, second)));
+        claims.extend(self.claims(related, |_, _| true));
         Constraint::one_of(claims)
     }
 
@@ -80,7 +87,10 @@ impl<'a> Lesson<'a> {
         let pairs = others.flat_map(|other| self.shown.iter().flat_map(move |shown| [(shown, other), (other, shown)]));
         let claims = pairs.filter_map(|(first, second)| {
             let claim = self.times.not_before(first.id, second.id).filter(|claim| claim.slack(self.offsets) < 0)?;
-            (matters(first, second) && !self.feeds(first, second)).then_some(claim)
+
+            // It does not help if a value is written later, unless the reader may have it from another write.
+            let is_harmless = self.flow != Some(Flow::Of(Shape::Registers)) && self.feeds(first, second);
+            (matters(first, second) && !is_harmless).then_some(claim)
         });
         claims.collect()
     }
@@ -101,36 +111,30 @@ impl<'a> Lesson<'a> {
             _ if call.f.starts_with("release") => {
                 client(other) == client(shown) && self.times.precedes(shown.id, other.id, self.offsets)
             }
-            _ => {
-                !self.trial.criterion.profile().shows_all
-                    && !is_read(call)
-                    && is_part(&call.value, &shown.events[1].value)
-            }
+            _ => false,
         }
     }
 
     /// Returns true if one operation writes a value that the other has found.
     fn feeds(&self, writer: &Operation, reader: &Operation) -> bool {
-        self.flow.is_some_and(|flow| {
-            flow.written(&writer.events).iter().any(|value| flow.found(&reader.events).contains(value))
-        })
-    }
-
-    fn write_the_same(&self, one: &Operation, other: &Operation) -> bool {
-        self.flow.is_some_and(|flow| {
-            flow.written(&one.events).iter().any(|value| flow.written(&other.events).contains(value))
-        })
+        let Some(flow) = self.flow else {
+            let is_update = matches!(writer.events[0].f.as_str(), "put" | "append" | "write");
+            return is_update
+                && is_read(&reader.events[0])
+                && is_part(&writer.events[0].value, &reader.events[1].value);
+        };
+        flow.written(&writer.events).iter().any(|value| flow.found(&reader.events).contains(value))
     }
 }
 
 fn is_read(call: &Event) -> bool {
-    matches!(call.f.as_str(), "read" | "get") || call.value.is_null()
+    matches!(call.f.as_str(), "read" | "get")
 }
 
 fn is_part(argument: &Value, result: &Value) -> bool {
     match (argument, result) {
         (Value::String(piece), Value::String(text)) => text.contains(piece),
         (_, Value::Array(elements)) => elements.contains(argument),
-        _ => argument == result,
+        _ => false,
     }
 }

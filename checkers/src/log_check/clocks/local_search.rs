@@ -26,6 +26,8 @@ pub(super) struct LocalSearch {
     constraints: IndexSet<Constraint, FxBuildHasher>,
     /// How often each constraint was learned. A wrong one is not learned again near a solution, and so is outweighed.
     counts: Vec<f64>,
+    /// The count of each, or 0 if it was given up and has not been learned since.
+    trust: Vec<f64>,
     /// The weight of each in the current repair.
     weights: Vec<f64>,
     /// The constraints that name each clock.
@@ -48,21 +50,27 @@ impl LocalSearch {
             offsets,
             constraints: IndexSet::default(),
             counts: Vec::new(),
+            trust: Vec::new(),
             weights: Vec::new(),
             by_clock,
             dice: Dice::default(),
         }
     }
 
-    /// Adds a constraint, and returns true if it is new.
-    pub(super) fn learn(&mut self, constraint: Constraint) -> bool {
+    pub(super) fn is_new(&self) -> bool {
+        self.constraints.is_empty()
+    }
+
+    pub(super) fn learn(&mut self, constraint: Constraint) {
         let (number, is_new) = self.constraints.insert_full(constraint);
         if !is_new {
             self.counts[number] += 1.0;
-            return false;
+            self.trust[number] = self.counts[number];
+            return;
         }
 
         self.counts.push(1.0);
+        self.trust.push(1.0);
         for clock in
             self.constraints[number].terms.iter().flat_map(|term| [term.claim.end.clock, term.claim.start.clock])
         {
@@ -70,19 +78,17 @@ impl LocalSearch {
                 self.by_clock[clock].push(number);
             }
         }
-        true
     }
 
-    /// Moves to the best offsets that it finds, and returns true if they meet all constraints.
+    /// Moves to the best offsets that it finds, and returns true if they meet all constraints. It gives the others up.
     pub(super) fn repair(&mut self, bounds: Bounds) -> bool {
-        self.weights.clone_from(&self.counts);
+        self.weights.clone_from(&self.trust);
         let mut best = self.offsets.clone();
         let mut least_cost = f64::MAX;
 
         for _ in 0..STEPS_PER_CLOCK * self.offsets.clocks() {
-            let unmet: Vec<usize> =
-                (0..self.constraints.len()).filter(|number| self.shortfall(*number) > 0.0).collect();
-            let cost = self.cost(&unmet, &self.counts);
+            let unmet = self.unmet();
+            let cost = self.cost(&unmet, &self.trust);
             if cost <= least_cost {
                 least_cost = cost;
                 best.clone_from(&self.offsets);
@@ -95,13 +101,20 @@ impl LocalSearch {
         }
 
         self.offsets = best;
-        self.weights.clone_from(&self.counts);
+        self.weights.clone_from(&self.trust);
         self.centre();
-        least_cost == 0.0
+
+        let unmet = self.unmet();
+        unmet.iter().for_each(|number| self.trust[*number] = 0.0);
+        unmet.is_empty()
+    }
+
+    fn unmet(&self) -> Vec<usize> {
+        (0..self.constraints.len()).filter(|number| self.shortfall(*number) > 0.0).collect()
     }
 
     fn shortfall(&self, number: usize) -> f64 {
-        self.constraints[number].shortfall(&self.offsets)
+        if self.trust[number] == 0.0 { 0.0 } else { self.constraints[number].shortfall(&self.offsets) }
     }
 
     fn cost(&self, numbers: &[usize], weights: &[f64]) -> f64 {

@@ -10,6 +10,7 @@
 
 mod account;
 mod constraint;
+mod correlation;
 mod dice;
 mod flow;
 mod lessons;
@@ -17,6 +18,7 @@ mod local_search;
 mod offsets;
 mod pins;
 mod solver;
+mod stale_reads;
 mod sums;
 mod times;
 

@@ -24,11 +24,21 @@ pub(in crate::log_check) struct Offsets {
     skew: i64,
     /// The most by which an offset changes in a unit of time.
     max_drift: f64,
+    /// The longest step. It is short while an estimate is trusted.
+    radius: i64,
 }
 
 impl Offsets {
     pub(super) fn zero(clocks: usize, first_time: i64, skew: i64, max_drift: f64) -> Offsets {
-        Offsets { knots: vec![first_time], values: vec![vec![0; clocks]], skew, max_drift }
+        Offsets { knots: vec![first_time], values: vec![vec![0; clocks]], skew, max_drift, radius: 2 * skew }
+    }
+
+    pub(super) fn go_to(&mut self, offsets: Vec<i64>) {
+        self.values.fill(offsets);
+    }
+
+    pub(super) fn set_radius(&mut self, radius: i64) {
+        self.radius = radius.min(2 * self.skew);
     }
 
     pub(super) fn clocks(&self) -> usize {
@@ -100,8 +110,8 @@ impl Offsets {
 
     /// Returns the steps in a direction that keep the bound on the drift.
     pub(super) fn steps_within_drift(&self, Direction { clocks, knots }: &Direction) -> RangeInclusive<i64> {
-        let mut least = -2 * self.skew;
-        let mut most = 2 * self.skew;
+        let mut least = -self.radius;
+        let mut most = self.radius;
 
         for (moved, fixed) in [(knots.start, knots.start.wrapping_sub(1)), (knots.end - 1, knots.end)] {
             let Some(time) = self.knots.get(fixed) else { continue };

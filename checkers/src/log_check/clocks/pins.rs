@@ -13,7 +13,8 @@ use super::times::Times;
 use crate::gate::OrderUse;
 use crate::graph::{Bounds, OWN_CLOCK};
 use crate::history::log::Timeline;
-use crate::log_check::trial::{Outcome, Trial};
+use crate::log_check::outcome::Outcome;
+use crate::log_check::trial::Trial;
 
 /// The most periods into which a log is divided. A clock has one bound in each.
 const MAX_PERIODS: i64 = 4096;

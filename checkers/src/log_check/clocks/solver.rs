@@ -3,11 +3,13 @@
 use rustc_hash::FxHashMap;
 
 use super::constraint::{Constraint, NotBefore};
+use super::correlation;
 use super::dice::Dice;
 use super::flow::certain_claims;
 use super::lessons::Lesson;
 use super::local_search::LocalSearch;
 use super::offsets::Offsets;
+use super::stale_reads::Accesses;
 use super::sums::Sums;
 use super::times::Times;
 use crate::checker::Checker;
@@ -15,22 +17,27 @@ use crate::gate::OrderUse;
 use crate::graph::{Bounds, OpId};
 use crate::history::log::Timeline;
 use crate::ladder::Level;
-use crate::log_check::trial::{Outcome, Trial};
+use crate::log_check::outcome::Outcome;
+use crate::log_check::trial::Trial;
 
 /// The number of operations that are checked first.
 const FIRST_REACH: usize = 64;
 /// The most that a clock gains or loses in a unit of time, unless the user has said less.
 const ANY_DRIFT: f64 = 0.25;
-/// So many repairs in a row may fail, and as many more as there are clocks, before the offsets get another knot.
+/// So many repairs may fail, and two more for each clock, before the offsets get another knot.
 const PATIENCE: usize = 6;
 /// The most knots that are added without getting further in the log.
 const MAX_FUTILE_KNOTS: usize = 8;
 /// The most clocks that are solved for.
 const MAX_CLOCKS: usize = 1000;
+/// The most certain claims that are learned at the beginning.
+const MAX_TIGHTEST: usize = 400;
 /// The number of the places at which the overlap of an operation with its predecessor can be cut.
 const CUTS: usize = 9;
 /// The most times that such places are chosen anew.
 const MAX_RECUTS: usize = 200;
+/// The most operations on registers that are checked again for that, since a search on the graph needs no cuts.
+const MAX_RECHECKED: usize = 5000;
 
 pub(in crate::log_check) enum Solution {
     /// The checker says `valid` under offsets, which the outcome has, or `invalid` under any.
@@ -54,6 +61,8 @@ pub(in crate::log_check) fn solve(trial: &Trial<'_>, times: &Times<'_>, bounds: 
         search: LocalSearch::new(Offsets::zero(times.clocks.len(), times.span[0], times.skew, max_drift)),
         certain: certain_claims(trial, times),
         sums: Sums::of(trial),
+        accesses: Accesses::of(trial),
+        error_of_estimate: i64::MAX,
         reach: if checks_beginnings(trial, times) { FIRST_REACH } else { times.by_start.len() },
         cuts: FxHashMap::default(),
         recuts: 0,
@@ -86,13 +95,15 @@ struct Solver<'a> {
     search: LocalSearch,
     certain: Vec<NotBefore>,
     sums: Sums,
+    accesses: Accesses,
+    error_of_estimate: i64,
     /// The number of the first operations that are checked.
     reach: usize,
     /// For an operation that overlaps one from which an edge leads to it, how late in that overlap it is taken to begin.
     cuts: FxHashMap<OpId, usize>,
     recuts: usize,
     dice: Dice,
-    /// The number of the last repairs that have all failed.
+    /// The number of repairs that have failed since it got further, or added a knot.
     failures: usize,
     futile_knots: usize,
     without_edges: Option<Offsets>,
@@ -101,15 +112,11 @@ struct Solver<'a> {
 impl Solver<'_> {
     fn run(mut self) -> Solution {
         while !self.bounds.is_over() {
-            let mut lessons = self.broken_claims();
-            if lessons.is_empty() {
-                let shown = match self.counterexample() {
-                    Ok(shown) => shown,
-                    Err(Solution::None) => break,
-                    Err(solution) => return solution,
-                };
-                lessons = self.lessons(&shown);
-            }
+            let lessons = match self.next_lessons() {
+                Ok(lessons) => lessons,
+                Err(Solution::None) => break,
+                Err(solution) => return solution,
+            };
 
             if !self.learn(lessons) {
                 break;
@@ -133,15 +140,41 @@ impl Solver<'_> {
         worst.into_iter().flatten().filter_map(|claim| Constraint::one_of(vec![claim])).collect()
     }
 
-    /// Checks more and more of the log under the present offsets, and returns the operations of the first violation.
+    /// Checks more and more of the log under the present offsets, and returns the lessons of the first violation.
     ///
     /// # Errors
     /// The search is over.
-    fn counterexample(&mut self) -> Result<Vec<OpId>, Solution> {
-        while self.reach < self.times.by_start.len() {
-            let outcome = self.check_beginning();
-            if outcome.is_invalid() {
-                return Ok(outcome.evidence.shown);
+    fn next_lessons(&mut self) -> Result<Vec<Constraint>, Solution> {
+        let broken = self.broken_claims();
+        if !broken.is_empty() {
+            return Ok(broken);
+        }
+
+        // A sequence that keeps the edges orders more than they do, so its counterexamples may mislead.
+        let puts_edges_off = self.times.order.has_edges() && ignores_clients(self.trial);
+        loop {
+            let Solver { trial, times, .. } = *self;
+            let offsets = &self.search.offsets;
+            let (ops, rest) = times.by_start.split_at(self.reach.min(times.by_start.len()));
+            let until =
+                rest.first().map_or(i64::MAX, |next| times.start(*next).time.saturating_add(offsets.least() - 1));
+
+            let stale = self.accesses.lessons(times, offsets, ops, until);
+            if !stale.is_empty() {
+                return Ok(stale);
+            }
+
+            // While stale reads can still teach, the checker is not asked.
+            let is_checked = if rest.is_empty() { puts_edges_off } else { self.accesses.0.is_empty() };
+            if is_checked {
+                let timeline = Timeline::beginning(trial.log, ops, &|op| times.corrected(op, offsets), until);
+                let outcome = Trial { verifies: false, ..*trial }.on_timeline(&timeline, self.bounds.share(0.5));
+                if outcome.is_invalid() {
+                    return Ok(self.lessons(&outcome.evidence.shown));
+                }
+            }
+            if rest.is_empty() {
+                break;
             }
 
             self.reach *= 2;
@@ -149,16 +182,13 @@ impl Solver<'_> {
             self.failures = 0;
         }
 
-        // A sequence that keeps the edges orders more than they do, so its counterexamples may mislead.
-        let has_edges = self.times.order.has_edges();
-        if has_edges && ignores_clients(self.trial) {
-            let outcome = self.check_beginning();
-            if outcome.is_invalid() {
-                return Ok(outcome.evidence.shown);
-            }
-            self.without_edges = Some(self.search.offsets.clone());
-        }
+        self.without_edges = puts_edges_off.then(|| self.search.offsets.clone());
+        self.counterexample_of_whole().map(|shown| self.lessons(&shown))
+    }
 
+    /// Checks the whole log with its edges, and returns the operations of a violation that other cuts have not removed.
+    fn counterexample_of_whole(&mut self) -> Result<Vec<OpId>, Solution> {
+        let has_edges = self.times.order.has_edges();
         loop {
             let shown = self.check_whole()?;
             if !has_edges || !self.cut_anew(&shown) || self.dice.below(CUTS) == 0 && !self.lessons(&shown).is_empty() {
@@ -168,21 +198,13 @@ impl Solver<'_> {
             self.recuts += 1;
             if self.recuts > MAX_RECUTS
                 || self.bounds.is_over()
-                || self.without_edges.is_some() && self.trial.has_registers_on_graph()
+                || self.without_edges.is_some()
+                    && self.trial.has_registers_on_graph()
+                    && self.recuts * self.times.by_start.len() > MAX_RECHECKED
             {
                 return Err(Solution::None);
             }
         }
-    }
-
-    fn check_beginning(&self) -> Outcome {
-        let Solver { trial, times, .. } = *self;
-        let offsets = &self.search.offsets;
-
-        let (ops, rest) = times.by_start.split_at(self.reach.min(times.by_start.len()));
-        let until = rest.first().map_or(i64::MAX, |next| times.start(*next).time.saturating_add(offsets.least() - 1));
-        let timeline = Timeline::beginning(trial.log, ops, &|op| times.corrected(op, offsets), until);
-        Trial { verifies: false, ..*trial }.on_timeline(&timeline, self.bounds.share(0.5))
     }
 
     fn check_whole(&self) -> Result<Vec<OpId>, Solution> {
@@ -254,18 +276,34 @@ impl Solver<'_> {
                 && !self.trial.has_graph_search();
         };
 
-        lessons.into_iter().for_each(|lesson| _ = self.search.learn(lesson));
-        self.failures = if self.search.repair(self.bounds) { 0 } else { self.failures + 1 };
-        if std::env::var_os("DBG").is_some() {
-            eprintln!(
-                "reach {} fail {} knots {} t {}",
-                self.reach,
-                self.failures,
-                self.search.offsets.knots().len(),
-                time
-            );
+        if self.search.is_new() {
+            self.begin();
         }
-        self.failures <= PATIENCE + self.times.clocks.len() || self.add_knot(time)
+
+        lessons.into_iter().for_each(|lesson| self.search.learn(lesson));
+        self.search.offsets.set_radius(self.error_of_estimate.saturating_mul(1 + self.failures.pow(2) as i64));
+        self.failures += usize::from(!self.search.repair(self.bounds));
+        self.failures <= PATIENCE + 2 * self.times.clocks.len() || self.add_knot(time)
+    }
+
+    /// Takes what the values say about the clocks, once the times as they are written have failed.
+    fn begin(&mut self) {
+        let clocks = self.times.clocks.len();
+        let mut tightest = self.certain.clone();
+        tightest.sort_by_key(|claim| (claim.end.clock, claim.start.clock, claim.written_slack()));
+        tightest.dedup_by_key(|claim| (claim.end.clock, claim.start.clock));
+
+        // These keep each clock in the middle of its range. Of many clocks, only those are learned that are broken.
+        for claim in tightest.iter().filter(|_| tightest.len() <= MAX_TIGHTEST) {
+            Constraint::one_of(vec![*claim]).into_iter().for_each(|constraint| self.search.learn(constraint));
+        }
+
+        if tightest.len() < 2 * clocks - 2
+            && let Some(estimate) = correlation::estimate(&self.accesses, self.times)
+        {
+            self.search.offsets.go_to(estimate.offsets);
+            self.error_of_estimate = estimate.error;
+        }
     }
 
     /// Lets the clocks drift: at first at one rate each, and then at rates that change near a time of trouble.

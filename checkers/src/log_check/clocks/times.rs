@@ -63,7 +63,7 @@ impl<'a> Times<'a> {
         Stamp { clock: self.clock(node), time: end.saturating_add(self.log.tick() - 1) }
     }
 
-    pub(super) fn corrected(&self, node: OpId, offsets: &Offsets) -> [i64; 2] {
+    pub(in crate::log_check) fn corrected(&self, node: OpId, offsets: &Offsets) -> [i64; 2] {
         let start = offsets.corrected(self.start(node));
         [start, offsets.corrected(self.end(node)).max(start)]
     }

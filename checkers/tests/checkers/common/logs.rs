@@ -29,11 +29,21 @@ impl LogFile for TextFile<'_> {
 
 /// Reads texts as the files `1.log`, `2.log` and so on, with a mapping in JSON.
 pub fn read(texts: &[&str], mapping: serde_json::Value) -> Result<OperationLog, LogError> {
+    read_with(texts, mapping, |_| {})
+}
+
+/// Does the same with other options.
+pub fn read_with(
+    texts: &[&str],
+    mapping: serde_json::Value,
+    change: fn(&mut LogReading),
+) -> Result<OperationLog, LogError> {
     let files: Vec<TextFile<'_>> =
         (1..).zip(texts).map(|(at, text)| TextFile { name: format!("{at}.log"), text }).collect();
     let mut reading = LogReading::default();
     reading.mapping = serde_json::from_value(mapping).expect("the mapping is well formed");
     reading.orders_by_time = true;
+    change(&mut reading);
     OperationLog::read(&files.iter().map(|file| file as &dyn LogFile).collect::<Vec<_>>(), &reading)
 }
 
@@ -49,4 +59,12 @@ pub fn request(model: Option<&str>, skew: u64) -> LogRequest {
 pub fn judge(texts: &[&str], request: &LogRequest) -> JudgedLog {
     let log = read(texts, serde_json::json!({})).expect("the log can be read");
     log_check::judge(log, request).expect("the request fits the log")
+}
+
+/// Converts texts to one history of events.
+pub fn converted(texts: &[&str], mapping: serde_json::Value, to: Format) -> String {
+    let log = read_with(texts, mapping, |reading| reading.keeps_all_columns = true).expect("the log can be read");
+    let mut file = Vec::new();
+    log.convert(&mut file, to).expect("memory takes everything");
+    String::from_utf8(file).expect("it is text")
 }

@@ -8,4 +8,5 @@ pub mod isolation;
 pub mod linearizable;
 pub mod logs;
 pub mod random;
+pub mod service;
 pub mod simulated;

@@ -1,5 +1,6 @@
 //! What holds for every checker. A new one fails here until it has a [sample](samples).
 
+mod as_logs;
 mod samples;
 
 use std::time::Duration;

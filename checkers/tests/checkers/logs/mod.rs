@@ -1,5 +1,9 @@
 //! Logs of real services: mappings, several files, and counterexamples in their words.
 
+mod clocks;
+mod mappings;
+mod times;
+
 use grudge_checkers::history::{Format, csv};
 use grudge_checkers::log_check::{self, JudgedLog};
 use grudge_checkers::verdict::Verdict;
@@ -46,7 +50,8 @@ fn a_counterexample_names_clients_and_lines() {
 #[test]
 fn clients_of_two_files_are_the_same_only_on_request() {
     let files = [format!("{HEADER}7,ok,write,1,0,10\n"), format!("{HEADER}7,ok,read,,20,30\n")];
-    let with = |shared: bool| mapped(&[&files[0], &files[1]], json!({ "shared-clients": shared }), 50);
+    let with =
+        |shared: bool| mapped(&[&files[0], &files[1]], json!({ "shared-clients": shared, "clocks": "client" }), 50);
     assert_says(&with(false), "valid", "");
     assert_says(&with(true), "invalid", "no difference of the clocks");
 }
@@ -64,6 +69,27 @@ fn a_cause_orders_through_rows_that_are_left_out() {
                   {"type":"ok","f":"read","start":15,"end":25,"parent":{"id":"m"}}"#;
     let mapping = json!({ "columns": { "after": "parent.id" }, "operations": { "message": "ignore" } });
     assert_says(&mapped(&[file], mapping, 0), "invalid", "line 1 came before line 3, as its cause");
+}
+
+#[test]
+fn a_message_orders_what_its_sender_did_before_and_its_receiver_after() {
+    let file = "id,after,process,type,f,value,start,end\n,,a,ok,write,1,0,2\nm,,a,ok,ignore,,2,4\n\
+                ,m,b,ok,ignore,,8,9\n,,b,ok,read,,10,12\n";
+    assert_says(&mapped(&[file], json!({}), 50), "invalid", "line 2 came before line 5, as its cause");
+}
+
+#[test]
+fn a_completion_may_name_the_cause() {
+    let file = "time,process,type,f,value,id,after\n1,a,invoke,write,1,w,\n2,a,ok,write,1,w,\n\
+                3,b,invoke,read,,r,\n4,b,ok,read,,r,w\n";
+    assert_says(&mapped(&[file], json!({}), 50), "invalid", "as its cause");
+}
+
+#[test]
+fn the_graph_of_many_concurrent_operations_has_few_edges() {
+    let rows: String = (0..400).map(|row| format!(",ok,read,,{0},{0}\n", row / 200)).collect();
+    let graph = judge(&[&format!("{HEADER}{rows}")], &request(None, 0)).graph_json();
+    assert_eq!(["edges", "waypoints"].map(|list| graph[list].as_array().map(Vec::len)), [Some(400), Some(1)]);
 }
 
 #[test]
@@ -111,13 +137,13 @@ fn a_damaged_log_is_unknown() {
 }
 
 #[test]
-fn another_checker_is_unknown_only_between_its_two_orders() {
+fn another_checker_is_valid_only_if_some_clocks_explain_it() {
     let rows = |client: &str| {
         format!("a,ok,add,1,0,10\n{client},ok,read,[],20,30\nc,ok,add,2,0,1\nc,ok,read,\"[1,2]\",90,91\n")
     };
     assert_says(&of_rows(&rows("b"), Some("set"), 5), "invalid", "stale");
     assert_says(&of_rows(&rows("a"), Some("set"), 50), "invalid", "stale");
-    assert_says(&of_rows(&rows("b"), Some("set"), 50), "unknown", "the times do not prove");
+    assert_says(&of_rows(&rows("b"), Some("set"), 50), "valid", "ahead of that of a: b +");
 }
 
 #[test]

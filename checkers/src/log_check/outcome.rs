@@ -1,0 +1,65 @@
+//! The result of one check of a log.
+
+use super::clocks::Offsets;
+use crate::diagnosis::AnomalyName;
+use crate::graph::OpId;
+use crate::judgement::Judgement;
+use crate::verdict::Verdict;
+use crate::verify::Proof;
+
+/// The operations on which a verdict rests.
+#[derive(Debug, Default)]
+pub(super) struct Evidence {
+    /// Those of the counterexample, in the order of their calls.
+    pub(super) shown: Vec<OpId>,
+    /// The relays through which those are ordered.
+    pub(super) relays: Vec<OpId>,
+    /// The legal orders that were found: one of all operations, or one for each key.
+    pub(super) orders: Vec<Vec<OpId>>,
+}
+
+pub(super) struct Outcome {
+    pub(super) judgement: Judgement,
+    pub(super) name: Option<AnomalyName>,
+    pub(super) evidence: Evidence,
+    pub(super) proof: Option<Result<Proof, String>>,
+    pub(super) lacks_values: bool,
+    /// The offsets of the clocks under which it is valid, if it rests on those.
+    pub(super) offsets: Option<Offsets>,
+    /// False if the log was not fit to be checked.
+    pub(super) is_searched: bool,
+    /// True if its violation rests on a bound on the drift.
+    pub(super) is_pinned: bool,
+}
+
+impl Outcome {
+    pub(super) fn of(judgement: Judgement) -> Outcome {
+        Outcome {
+            judgement,
+            name: None,
+            evidence: Evidence::default(),
+            proof: None,
+            lacks_values: false,
+            offsets: None,
+            is_searched: false,
+            is_pinned: false,
+        }
+    }
+
+    pub(super) fn is_valid(&self) -> bool {
+        self.judgement.verdict == Verdict::Valid
+    }
+
+    pub(super) fn is_invalid(&self) -> bool {
+        matches!(self.judgement.verdict, Verdict::Invalid { .. })
+    }
+}
+
+impl Evidence {
+    /// Returns the operations and relays of the counterexample, in increasing order.
+    pub(super) fn sorted(&self) -> Vec<OpId> {
+        let mut ops = [&self.shown[..], &self.relays].concat();
+        ops.sort_unstable();
+        ops
+    }
+}

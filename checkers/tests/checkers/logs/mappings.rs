@@ -1,0 +1,106 @@
+//! Mappings that leave rows out, cut cells, and pass over stray lines.
+
+use serde_json::{Value, json};
+
+use super::{assert_says, mapped};
+
+fn web(more: &Value) -> Value {
+    let mut mapping = json!({
+        "values": "text",
+        "columns": { "start": "at", "end": "at", "f": "method", "key": "path", "type": "status", "value": "body" },
+        "operations": { "GET": "read", "PUT": "write" },
+        "outcomes": { "2xx": "ok", "404": "absent" },
+    });
+
+    for (path, value) in more.as_object().expect("an object") {
+        *path.split('.').fold(&mut mapping, |table, key| &mut table[key]) = value.clone();
+    }
+    mapping
+}
+
+/// Judges requests that follow each other. Each has a method, a path, a body, and a cell of one more column.
+fn of_requests(column: &str, requests: &[&str], more: Value) -> String {
+    let rows: String = (1..).zip(requests).map(|(at, request)| format!("{at},200,{request}\n")).collect();
+    mapped(&[&format!("at,status,method,path,body,{column}\n{rows}")], web(&more), 0)
+}
+
+#[test]
+fn a_rule_leaves_rows_out_by_any_column() {
+    let rules = json!({ "rules": [{ "when": { "agent": "probe.*" }, "operation": "ignore" }] });
+    assert_says(
+        &of_requests("agent", &["PUT,/a,x,", "GET,/a,up,probe/1", "GET,/a,x,no probe"], rules),
+        "valid",
+        "1 by rule 1",
+    );
+}
+
+#[test]
+fn a_rule_for_a_column_that_is_not_there_is_refused() {
+    let rules = json!({ "rules": [{ "when": { "agnet": "" }, "operation": "ignore" }] });
+    assert_says(&of_requests("agent", &["PUT,/a,x,"], rules), "refused", "no column `agnet`");
+}
+
+#[test]
+fn a_rule_gives_an_outcome() {
+    let rules = json!({ "rules": [{ "unless": { "flag": "" }, "outcome": "fail" }], "missing": ["-"] });
+    assert_says(&of_requests("flag", &["PUT,/a,x,-", "PUT,/a,y,dry", "GET,/a,x,-"], rules), "valid", "");
+}
+
+#[test]
+fn a_field_may_be_a_part_of_a_cell() {
+    let parts = json!({ "parts": { "key": "^[^?]*", "value": "v=(.*)" } });
+    assert_says(&of_requests("other", &["PUT,/a,x,", "GET,/a?fresh,v=x,"], parts), "valid", "");
+}
+
+#[test]
+fn a_write_that_expects_a_value_is_a_cas() {
+    let with = |last| of_requests("if", &["PUT,/a,x,", "PUT,/a,y,x", last], json!({ "columns.expected": "if" }));
+    assert_says(&with("PUT,/a,z,y"), "valid", "taken for `cas`: 2");
+    assert_says(&with("PUT,/a,z,x"), "invalid", "");
+}
+
+#[test]
+fn a_log_without_bodies_is_unknown() {
+    assert_says(&of_requests("other", &["PUT,/a,x,", "GET,/a,,"], json!({})), "unknown", "no read has a result");
+    assert_says(&of_requests("other", &["PUT,/a,-,", "GET,/a,x,"], json!({})), "unknown", "no write has its value");
+}
+
+#[test]
+fn a_column_has_no_meaning_that_the_mapping_denies() {
+    for (column, more) in [
+        ("Version", json!({})),
+        ("process", json!({ "columns.process": "" })),
+        ("clock", json!({ "only-named-columns": true })),
+    ] {
+        assert_says(
+            &of_requests(column, &["PUT,/a,x,1.4.2", "GET,/a,x,1.4.2"], more),
+            "valid",
+            &format!("not used: {column}"),
+        );
+    }
+}
+
+#[test]
+fn stray_lines_are_counted_in_every_format() {
+    let object = |at, method| json!({ "at": at, "method": method, "path": "/a", "status": 200, "body": "x" });
+    let line = r"^(?<at>\d+) (?<method>\w+) (?<path>\S+) (?<status>\d+) (?<body>.*)";
+    let files = [
+        (format!("[warn] one\n{}\nwarn: \"two\nJan 1 proxy[7]: {}\n", object(1, "PUT"), object(2, "GET")), None),
+        ("at,method,path,status,body\none\n1,PUT,/a,200,x\nwarn: \"two, three\n2,GET,/a,200,x\n".to_owned(), None),
+        ("one\n1 PUT /a 200 x\ntwo\n2 GET /a 200 x\n".to_owned(), Some(line)),
+    ];
+
+    for (file, line) in files {
+        assert_says(
+            &mapped(&[&file], web(&json!({ "skip-stray-lines": true, "line": line })), 0),
+            "valid",
+            "passed over: 2",
+        );
+    }
+}
+
+#[test]
+fn a_damaged_row_is_no_stray_line() {
+    let file = "at,method,path,status,body\n1,PUT,/a,200,x\n2,PUT,/a\n3,GET,/a,200,y\n";
+    assert_says(&mapped(&[file], web(&json!({ "skip-stray-lines": true })), 0), "unknown", "line 3");
+}

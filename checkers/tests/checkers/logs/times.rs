@@ -1,0 +1,76 @@
+//! What a written time means.
+
+use grudge_checkers::log_check;
+use serde_json::{Value, json};
+
+use super::{assert_says, mapped, said};
+use crate::common::logs::{read_with, request};
+
+/// Judges a read that begins at 0 ms and takes 1 ms, and a later write of its value.
+fn read_before_write(client: &str, start: u64, mut mapping: Value) -> String {
+    mapping["duration-unit"] = "ms".into();
+    mapped(
+        &[&format!("process,type,f,value,start_ms,duration\na,ok,read,1,0,1\n{client},ok,write,1,{start},0\n")],
+        mapping,
+        0,
+    )
+}
+
+#[test]
+fn a_start_and_a_duration_may_end_almost_two_units_later() {
+    assert_says(&read_before_write("b", 2, json!({})), "valid", "");
+    assert_says(&read_before_write("b", 3, json!({})), "invalid", "only after that");
+}
+
+#[test]
+fn a_stated_resolution_widens_all_operations() {
+    assert_says(&read_before_write("b", 17, json!({ "resolution": "16ms" })), "valid", "");
+    assert_says(&read_before_write("b", 18, json!({ "resolution": "16ms" })), "invalid", "");
+}
+
+#[test]
+fn only_the_mapping_can_say_that_a_client_waits_within_the_resolution() {
+    assert_says(&read_before_write("a", 2, json!({})), "unknown", "sequential-clients");
+    assert_says(&read_before_write("a", 2, json!({ "sequential-clients": true })), "invalid", "in its client");
+    assert_says(&read_before_write("a", 2, json!({ "sequential-clients": false })), "valid", "");
+}
+
+#[test]
+fn an_end_may_have_fewer_digits_than_its_start() {
+    let file = "type,f,value,start,end\nok,read,1,2026-01-01T10:00:00.900Z,2026-01-01T10:00:01Z\n\
+                ok,write,1,2026-01-01T10:00:01.500Z,2026-01-01T10:00:01Z\n";
+    assert_says(&mapped(&[file], json!({}), 0), "valid", "");
+}
+
+/// Judges a stale read whose times are seconds since 1970, in a column of this name.
+fn stale_in_seconds(column: &str) -> String {
+    let rows = "ok,write,1,1780000001.100,4ms\nok,write,2,1780000001.500,4ms\nok,read,1,1780000003.500,4ms\n";
+    mapped(&[&format!("type,f,value,{column},duration\n{rows}")], json!({ "columns": { "end": column } }), 0)
+}
+
+#[test]
+fn a_guessed_unit_is_named_with_its_dates() {
+    assert_says(&stale_in_seconds("msec"), "invalid", "seconds, so that the log lasts 2.4s, from 2026-05-28T20:26:41Z");
+}
+
+#[test]
+fn a_unit_that_makes_no_sense_is_refused() {
+    assert_says(&stale_in_seconds("time_ms"), "refused", "look like seconds");
+}
+
+#[test]
+fn a_log_within_one_coarse_tick_proves_nothing() {
+    let file = "type,f,value,start_s,duration\nok,write,1,7,4ms\nok,write,2,7,4ms\nok,read,1,7,4ms\n";
+    assert_says(&mapped(&[file], json!({}), 0), "unknown", "nothing to check");
+}
+
+#[test]
+fn events_that_are_out_of_order_are_noticed_in_a_log_too() {
+    let file = "process,type,f,value,time\n0,invoke,read,,100\n0,ok,read,1,110\n1,invoke,write,1,30\n1,ok,write,1,40\n";
+    let log = read_with(&[file], json!({}), |reading| reading.orders_by_time = false).expect("it is a log");
+    assert_says(
+        &said(&log_check::judge(log, &request(None, 0)).expect("it has a model")),
+        "unknown",
+        "ends with line 5",
+    );
+}

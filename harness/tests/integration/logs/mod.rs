@@ -1,0 +1,4 @@
+//! Tests of `grudge check` with other programs: those that write logs, and models of the user.
+
+mod own_model;
+mod presets;

@@ -1,0 +1,80 @@
+//! The presets and proposals, on what real programs log when they are configured as the manual says.
+
+use std::process::Command;
+
+use grudge_testing::skip;
+
+use crate::check::{check, check_piped, code, folder, path, text, write_file};
+
+/// The exit code of the script if its program is not installed.
+const NOT_INSTALLED: i32 = 77;
+
+/// Asserts the verdicts of a program's log of a correct service, and of one with a stale read.
+fn assert_verdicts(program: &str, preset: &str) {
+    for (service, expected) in [("correct", 0), ("stale", 1)] {
+        let folder = folder();
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/integration/logs/record.py");
+        let recorded = Command::new("python3").args(["-B", script, program, service, path(folder.path())]).output();
+        let recorded = recorded.expect("python3 is installed");
+        if code(&recorded) == NOT_INSTALLED {
+            return skip(preset, format!("{program} is not installed"));
+        }
+        assert_eq!(code(&recorded), 0, "{}", text(&recorded.stderr));
+
+        let output = check(&["--preset", preset, path(&folder.path().join("history.log"))]);
+        assert_eq!(code(&output), expected, "{service}: {}{}", text(&output.stdout), text(&output.stderr));
+    }
+}
+
+#[test]
+fn nginx_is_judged_by_its_preset() {
+    assert_verdicts("nginx", "nginx");
+}
+
+#[test]
+fn haproxy_is_judged_by_its_preset() {
+    assert_verdicts("haproxy", "haproxy");
+}
+
+#[test]
+fn printed_spans_are_judged_by_their_preset() {
+    assert_verdicts("console", "opentelemetry");
+}
+
+#[test]
+fn spans_of_otlp_are_judged_by_their_preset() {
+    assert_verdicts("otlp", "opentelemetry");
+}
+
+#[test]
+fn a_404_that_envoy_has_made_up_finds_nothing_out() {
+    let with = |flags: &str| {
+        let row = |second, rest| {
+            format!(r#"{{"start_time":"2026-05-04T08:00:0{second}.000Z","duration":2,"path":"/a",{rest}}}"#)
+        };
+        let log = [
+            row(1, r#""method":"PUT","status":204,"sent":"x","got":null,"response_flags":"-""#),
+            row(2, r#""method":"GET","status":200,"sent":null,"got":"x","response_flags":"-""#),
+            row(3, r#""method":"GET","status":404,"sent":null,"got":null,"response_flags":"FLAGS""#),
+        ];
+        code(&check_piped(&["-", "--preset", "envoy"], log.join("\n").replace("FLAGS", flags).as_bytes()))
+    };
+    assert_eq!(["NR", "-"].map(with), [0, 1]);
+}
+
+#[test]
+fn a_proposal_takes_the_finest_time_and_cuts_a_request_line() {
+    let rows = [(1, "PUT /a", "x,-"), (3, "PUT /a", "y,-"), (9, "GET /a?fresh", "-,x")];
+    let rows = rows.map(|(tenth, request, bodies)| {
+        format!("28/May/2026:20:26:41 +0000,1780000001.{tenth}04,0.004,{request} HTTP/1.1,200,{bodies}\n")
+    });
+    let log = "time_local,msec,request_time,request,status,request_body,response_body\n".to_owned() + &rows.concat();
+
+    let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);
+    let (said, proposal) = refusal.split_once("\n\n").unwrap_or_else(|| panic!("no proposal: {refusal}"));
+    assert!(said.contains("alone is invalid") && proposal.contains("end = \"msec\""), "{refusal}");
+
+    let folder = folder();
+    let output = check_piped(&["-", "--mapping", path(&write_file(&folder, "mapping.toml", proposal))], log.as_bytes());
+    assert!(text(&output.stdout).contains("stale"), "{}", text(&output.stdout));
+}
