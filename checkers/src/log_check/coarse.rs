@@ -19,7 +19,11 @@ pub(super) fn all_overlap(log: &OperationLog) -> Option<String> {
     }
 
     let [_, last_start] = log.first_and_last_start();
-    log.ops().take(count).all(|op| log.op(op).end >= last_start).then(|| {
+    let first_end = log.ops().take(count).map(|op| log.op(op).end).min()?;
+
+    // Calls that overlap by more than their resolution have really raced.
+    let is_race = log.margin() < COARSE && first_end - 2 * log.margin() > last_start;
+    (first_end >= last_start && !is_race).then(|| {
         "all operations may have overlapped, so there was nothing to check; are there finer times, and are the units right?".to_owned()
     })
 }

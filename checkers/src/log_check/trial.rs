@@ -10,7 +10,7 @@ use crate::gate::{Assumptions, Canonical, Criterion, OrderUse, Pass, TimeJump};
 use crate::graph::{Bounds, HappenedBefore, OpId};
 use crate::history::log::{LogError, OperationLog, Timeline};
 use crate::history::{Event, History, Tape};
-use crate::judgement::{Judgement, Linearization};
+use crate::judgement::{Decider, Judgement, Linearization};
 use crate::ladder::Level;
 use crate::model::Named;
 use crate::verify::Proof;
@@ -138,22 +138,38 @@ impl Trial<'_> {
     /// under which the log is even linearizable, if there are such.
     fn as_if_linearizable(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
         let searches = matches!(self.criterion.checker()?, Checker::Ladder | Checker::Level(Level::Sequential));
-        if !searches || order.skew == 0 || self.log.operation_count() <= MAX_TINY {
+        let is_blurred = order.skew > 0 || self.log.margin() > 0 && order.has_edges();
+        if !searches || !is_blurred || self.log.operation_count() <= MAX_TINY {
             return None;
         }
 
         let criterion = &Criterion::Checker(Checker::Linearizable(Named::CasRegister));
-        let offsets = Trial { criterion, verifies: false, ..*self }.with_solved_clocks(order, bounds)?.offsets?;
+        let trial = Trial { criterion, verifies: false, ..*self };
+        let solved = trial.with_solved_clocks(order, bounds.share(0.5));
+        let linearized = Some(solved.unwrap_or_else(|| trial.on_order(order, bounds))).filter(Outcome::is_valid)?;
 
-        let times = Times::new(self.log, order);
-        let correction = |op| times.corrected(op, &offsets);
-        let outcome = self.on_timeline(&Timeline::corrected(self.log, order, &correction), bounds);
-        outcome.is_valid().then(|| Outcome { offsets: Some(offsets.clone()), ..outcome })
+        let outcome = if linearized.judgement.deciders.contains_key(&Decider::Graph) {
+            let ops = linearized.evidence.orders.iter().flatten().copied();
+            self.on_timeline(&Timeline::sequential(self.log, ops), bounds)
+        } else {
+            let offsets = linearized.offsets.as_ref()?;
+            let times = Times::new(self.log, order);
+            self.on_timeline(&Timeline::corrected(self.log, order, &|op| times.corrected(op, offsets)), bounds)
+        };
+
+        let mut outcome = Outcome { offsets: linearized.offsets, ..outcome };
+        outcome.judgement.operations = self.log.operation_count();
+        outcome.is_valid().then_some(outcome)
     }
 
     fn with_solved_clocks(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
         // The search on the graph is the better one for edges alone.
         if order.skew == 0 && self.has_graph_search() {
+            return None;
+        }
+
+        // Clocks that put a read before the last write only remove the evidence, and do not show that nodes agree.
+        if matches!(self.criterion.checker(), Some(Checker::Level(Level::Convergent))) {
             return None;
         }
 

@@ -95,7 +95,14 @@ pub(crate) fn diagnose_strictly(history: &PairedHistory<'_>) -> Diagnosis {
         return diagnosis;
     }
 
-    let duplicate = history.operations().iter().find_map(duplicate);
+    // A client that has added an element again may have stored it twice.
+    let mut added = FxHashSet::default();
+    let additions = history.operations().iter().filter(|op| is_addition(op.f()));
+    let repeated: FxHashSet<_> =
+        additions.map(|op| (op.key(), &op.invoke.value)).filter(|it| !added.insert(*it)).collect();
+
+    let of_read = |read: &Operation<'_>| duplicate(read, |element| repeated.contains(&(read.key(), element)));
+    let duplicate = history.operations().iter().find_map(of_read);
     duplicate.map_or(diagnosis, |witness| Diagnosis::invalid(Some("duplicate"), witness))
 }
 
@@ -107,7 +114,7 @@ pub(crate) fn diagnose_allowing_stale(history: &PairedHistory<'_>) -> Diagnosis 
         _ => return diagnose_with_times(history, LocalReads::MayBeStale),
     };
 
-    if let Some(witness) = history.operations().iter().find_map(duplicate) {
+    if let Some(witness) = history.operations().iter().find_map(|read| duplicate(read, |_| false)) {
         return Diagnosis::invalid(Some("duplicate"), witness);
     }
     if counts.ok + counts.stale == 0 {
@@ -126,10 +133,10 @@ pub fn stable_latencies(history: &PairedHistory<'_>) -> Vec<std::time::Duration>
 }
 
 /// Finds an element that a read shows twice.
-fn duplicate(read: &Operation<'_>) -> Option<Witness> {
+fn duplicate(read: &Operation<'_>, may_repeat: impl Fn(&serde_json::Value) -> bool) -> Option<Witness> {
     let completion = read.completion.filter(|_| !is_addition(read.f()) && read.outcome() == Outcome::Ok)?;
     let mut seen = FxHashSet::default();
-    let element = completion.value.as_array()?.iter().find(|element| !seen.insert(*element))?;
+    let element = completion.value.as_array()?.iter().find(|element| !seen.insert(*element) && !may_repeat(element))?;
     Some(Witness::of(read.key(), format!("duplicate: the read of {} shows {element} twice", read.events()), [*read]))
 }
 

@@ -388,7 +388,7 @@ fn a_model_may_be_a_program() {
 
     for (program, limit, problem) in [
         ("true", "60s", "it has ended"),
-        ("sh -c 'read line; echo no'", "60s", "expected {\"state\": …} or null, found `no`"),
+        ("sh -c 'read line; echo no'", "60s", "expected {\"state\": …}, {\"states\": […]} or null, found `no`"),
         ("sleep 60", "1s", "the time limit passed"),
         ("printf '{'; sleep 60", "1s", "the time limit passed"),
     ] {

@@ -3,11 +3,24 @@
 use super::mapping::{Field, Status};
 use super::row::MappedRow;
 
+/// Fewer reads of one host may all have found their keys empty.
+const MIN_EMPTY_READS: usize = 20;
+
+/// Returns the reason why files with these names cannot be checked, if so.
+pub(super) fn flaw(files: &[(String, Bodies)]) -> Option<String> {
+    let has_results = files.iter().any(|(_, bodies)| bodies.of_reads == Some(true));
+    files.iter().find_map(|(name, bodies)| {
+        let of_reads = bodies.of_reads.filter(|_| !has_results || bodies.reads >= MIN_EMPTY_READS);
+        Bodies { of_reads, ..*bodies }.flaw(name)
+    })
+}
+
 /// Whether any write and any read of a file has a value; none as long as there was none that needs one.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Bodies {
     of_writes: Option<bool>,
     of_reads: Option<bool>,
+    reads: usize,
 }
 
 impl Bodies {
@@ -20,6 +33,7 @@ impl Bodies {
             "read" | "get" => (&mut self.of_reads, Field::Result),
             _ => return,
         };
+        self.reads += usize::from(field == Field::Result);
 
         // Where no status says that a key is empty, an empty cell may.
         let is_http = || matches!(mapped.text(Field::Type).as_bytes(), [b'2', _, _]);
@@ -28,8 +42,7 @@ impl Bodies {
         }
     }
 
-    /// Returns the reason why the file cannot be checked, if so.
-    pub(super) fn flaw(self, file: &str) -> Option<String> {
+    fn flaw(self, file: &str) -> Option<String> {
         let lacking = match (self.of_writes, self.of_reads) {
             (Some(false), Some(false)) => "no write has its value and no read its result",
             (Some(false), _) => "no write has its value",

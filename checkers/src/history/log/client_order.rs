@@ -66,10 +66,12 @@ impl OperationLog {
         let mut calls: Vec<Call> = nodes.iter().map(call).collect();
         calls.sort();
 
+        // Calls within one coarse step only seem to overlap.
+        let slack = (margin - self.tick()).max(0);
         let overlap = |calls: &[Call]| {
             // The end of an operation without an answer is when its client gave up, if the log has that.
             let timed = calls.iter().filter(|call| call.start < call.end || self.has_end(call));
-            timed.clone().zip(timed.skip(1)).any(|(earlier, later)| earlier.end > later.start)
+            timed.clone().zip(timed.skip(1)).any(|(earlier, later)| earlier.end - slack > later.start)
         };
 
         // A row that is left out may contain several calls, as a parent span does.
@@ -96,7 +98,9 @@ impl OperationLog {
             }
 
             for (earlier, later) in ended.iter().flat_map(|earlier| alike.iter().map(move |later| (earlier, later))) {
-                let are_apart = margin == 0 || earlier.start < later.start && earlier.end < later.end;
+                // The other order has to be impossible, whether the starts or the ends were written.
+                let are_apart =
+                    later.end - earlier.start >= margin || earlier.start < later.start && earlier.end < later.end;
                 if earlier.end <= later.start
                     && are_apart
                     && self.node(earlier.node).clock == self.node(later.node).clock

@@ -22,8 +22,10 @@ impl OperationLog {
     pub fn convert<W: Write>(&self, sink: W, to: Format) -> io::Result<()> {
         let order = if self.has_false_causes() { self.order_with(Vec::new(), 0) } else { self.happened_before(0) };
 
-        // Causes that contradict the times may fit them under a skew.
-        let timeline = Timeline::tight(self, &order).unwrap_or_else(|_| Timeline::loose(self, self.ops(), 0));
+        // Causes that contradict the times may fit them under a skew. Widened calls of a client overlap by their times
+        // whatever orders them, and need different processes to be paired with their completions again.
+        let tight = Timeline::tight(self, &order).ok().filter(|_| self.margin() == 0);
+        let timeline = tight.unwrap_or_else(|| Timeline::loose(self, self.ops(), 0));
 
         let needs_times = order.has_edges() || timeline.splits_clients() || self.margin() > 0 || !self.has_clients();
         let is_timed =

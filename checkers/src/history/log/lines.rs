@@ -89,16 +89,20 @@ pub(super) fn records(
 
 /// Returns true if the beginning of a file has a record of JSON, whatever stands before it.
 pub(super) fn has_objects(beginning: &[u8], mapping: &Mapping) -> bool {
-    let member = member_of_rows(mapping);
+    let member = member(column_of_operations(mapping));
     let mut lines = beginning.split(|byte| *byte == b'\n');
     lines.any(|line| {
         line.starts_with(b"{\"") || line.trim_ascii_end() == b"{" || memmem::find(line, member.as_bytes()).is_some()
     })
 }
 
-/// Returns a text that each row of JSON contains.
-fn member_of_rows(mapping: &Mapping) -> String {
-    match mapping.columns.get(&Field::F).map_or("f", String::as_str) {
+fn column_of_operations(mapping: &Mapping) -> &str {
+    mapping.columns.get(&Field::F).map_or("f", String::as_str)
+}
+
+/// Returns the text by which a row of JSON names a column.
+fn member(column: &str) -> String {
+    match column {
         path if path.contains('.') => format!("{}\":", path.rsplit('.').next().unwrap_or(path)),
         name => format!("\"{name}\":"),
     }
@@ -106,7 +110,7 @@ fn member_of_rows(mapping: &Mapping) -> String {
 
 /// What tells rows from stray lines.
 enum Syntax {
-    Objects { member: String, depth: usize },
+    Objects { members: Vec<String>, depth: usize },
     Table { separator: u8, columns: Option<usize>, is_in_quotes: bool },
 }
 
@@ -122,7 +126,8 @@ pub(super) struct WithoutStrays<'a, R> {
 
 impl<'a, R: Read> WithoutStrays<'a, R> {
     pub(super) fn of_objects(source: R, mapping: &'a Mapping, strays: &'a mut StrayLines) -> Self {
-        let syntax = Syntax::Objects { member: member_of_rows(mapping), depth: 0 };
+        let columns = mapping.field_columns().map(String::as_str).chain([column_of_operations(mapping)]);
+        let syntax = Syntax::Objects { members: columns.map(member).collect(), depth: 0 };
         WithoutStrays { lines: Lines::new(source, 0), passed: 0, syntax, mapping, strays }
     }
 
@@ -136,13 +141,14 @@ impl<'a, R: Read> WithoutStrays<'a, R> {
         let line = &self.lines.text[..];
         match &mut self.syntax {
             _ if line.trim_ascii().is_empty() => Some(0),
-            Syntax::Objects { member, depth } => {
+            Syntax::Objects { members, depth } => {
                 let begins_record = matches!(line.trim_ascii(), [b'{', ..] | [b'['] | [b'[', b'{', ..]);
-                let start = match memmem::find(line, member.as_bytes()) {
-                    _ if *depth > 0 || begins_record => 0,
-
+                let start = if *depth > 0 || begins_record {
+                    0
+                } else {
                     // Syslog puts a date and a name before each record.
-                    member => memchr::memchr(b'{', &line[..member?]).unwrap_or(0),
+                    let member = members.iter().find_map(|member| memmem::find(line, member.as_bytes()))?;
+                    memchr::memchr(b'{', &line[..member]).unwrap_or(0)
                 };
                 *depth = depth_after(&line[start..], *depth);
                 Some(start)
@@ -151,9 +157,9 @@ impl<'a, R: Read> WithoutStrays<'a, R> {
                 let mut cells = line.split(|byte| byte == separator);
                 let count = cells.clone().count();
                 let is_row = *is_in_quotes
-                    || count >= *columns.get_or_insert(count)
+                    || 2 * count > *columns.get_or_insert(count)
                     || !line.ends_with(b"\n")
-                    || cells.any(|cell| cell.starts_with(b"\"") || is_operation(cell.trim_ascii(), self.mapping));
+                    || cells.any(|cell| cell.starts_with(b"\"") || is_part_of_row(cell.trim_ascii(), self.mapping));
 
                 *is_in_quotes ^= is_row && memchr::memchr_iter(b'"', line).count() % 2 == 1;
                 is_row.then_some(0)
@@ -183,9 +189,11 @@ impl<R: Read> Read for WithoutStrays<'_, R> {
     }
 }
 
-fn is_operation(cell: &[u8], mapping: &Mapping) -> bool {
+/// Returns true for a number, an operation or an outcome.
+fn is_part_of_row(cell: &[u8], mapping: &Mapping) -> bool {
+    let is_number = !cell.is_empty() && cell.iter().all(u8::is_ascii_digit);
     let mut names = mapping.operations.keys().map(String::as_str).chain(["read", "write", "invoke", "ok", "info"]);
-    names.any(|name| name.as_bytes() == cell)
+    is_number || names.any(|name| name.as_bytes() == cell)
 }
 
 /// Returns the number of brackets that are open after a line of JSON.

@@ -15,7 +15,7 @@ use super::store::{NONE, Part, renumbered};
 use super::table::{self, Extent, LogFile};
 use super::totals::Totals;
 use super::units::UnitGuess;
-use super::{Client, FileInfo, LogReading, OperationLog, RowPlace, Timeline};
+use super::{Client, FileInfo, LogReading, OperationLog, RowPlace, Timeline, bodies};
 use crate::history::csv::Rows;
 use crate::history::independent::Independent;
 use crate::history::{Event, ReadError, rules, text};
@@ -173,7 +173,7 @@ impl OperationLog {
         log.is_keyed = !totals.has_keys && reading.keyed.unwrap_or_else(|| log.has_keyed_values());
         log.unit_guess = UnitGuess::of(&totals, mapping);
         log.sequential_clients = mapping.sequential_clients.or_else(|| log.declared_clients());
-        log.damage = log.damage.or(totals.flaw.take().map(LogError::Whole));
+        log.damage = log.damage.or(bodies::flaw(&totals.bodies).map(LogError::Whole));
         log.unused_columns = totals.unused_columns.iter().cloned().collect();
 
         log.link_causes(&mut totals.causes, reading).map_err(LogError::Whole)?;
@@ -234,7 +234,7 @@ impl OperationLog {
         }
 
         totals.file_notes.extend(contents.strays.note(&name));
-        totals.flaw = totals.flaw.take().or_else(|| contents.bodies.flaw(&name));
+        totals.bodies.push((name.clone(), contents.bodies));
 
         self.margins.extend(contents.margins.iter().map(|(client, margin)| (renumbered(*client, &clients), *margin)));
         self.time_jump = self.time_jump.or(contents.time_watch.jump().map(|jump| RowPlace { file, line: jump.index }));

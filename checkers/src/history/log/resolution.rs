@@ -35,17 +35,19 @@ struct Digits {
     step: i64,
     /// A millisecond, microsecond or nanosecond of which all are multiples.
     padding: i64,
+    has_only_zeros: bool,
 }
 
 impl Default for Digits {
     fn default() -> Digits {
-        Digits { count: 0, step: i64::MAX, padding: MAX_PADDING }
+        Digits { count: 0, step: i64::MAX, padding: MAX_PADDING, has_only_zeros: true }
     }
 }
 
 impl Digits {
     fn add(&mut self, time: WrittenTime) {
         self.count += 1;
+        self.has_only_zeros &= time.nanoseconds == 0;
         self.step = self.step.min(time.step);
         while self.padding > 1 && time.nanoseconds % self.padding != 0 {
             self.padding /= 1000;
@@ -105,6 +107,11 @@ impl OperationLog {
         let stated = mapping.resolution.map_or(0, |stated| rounded_up(stated.0, tick));
         for (file, resolutions) in self.files.iter().zip(resolutions) {
             let [start, end, duration] = resolutions.all().map(|resolution| resolution.unwrap_or(tick));
+
+            // As a number of JSON, `0.000` loses its digits. Times of the same unit still show how many there were.
+            let has_one_unit = mapping.time_unit.is_some() && mapping.time_unit == mapping.duration_unit;
+            let lacks_digits = has_one_unit && resolutions.duration.has_only_zeros;
+            let duration = if lacks_digits { duration.min(start.max(end)) } else { duration };
 
             for op in &mut self.store.ops[file.ops.start as usize..file.ops.end as usize] {
                 let (earlier, later) = match op.timing {

@@ -198,6 +198,9 @@ pub(super) fn read_counting(
 
     match (format.unwrap_or_else(|| Format::of_content(window.rest())), extent) {
         (_, Extent::Beginning) if is_foreign => Ok(()),
+
+        // A host that has had no request has an empty log.
+        _ if skips && matches!(window.rest(), b"" | b"\n" | b"\r\n") => Ok(()),
         (Format::Csv, _) if skips => {
             let layout = csv::find_layout(&mut window, &|names| is_header(names, mapping))?;
             let rows = WithoutStrays::of_table(window, layout, mapping, strays);

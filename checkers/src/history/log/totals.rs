@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rustc_hash::FxHashMap;
 
 use super::binding::place;
+use super::bodies::Bodies;
 use super::causes::Causes;
 use super::mapping::{ANY, IGNORE, Mapping};
 use super::resolution::Resolutions;
@@ -26,8 +27,8 @@ pub(super) struct Totals {
     pub(super) keyless_file: Option<String>,
     /// Sentences about single files.
     pub(super) file_notes: Vec<String>,
-    /// The reason why a file cannot be checked, although all its rows were read.
-    pub(super) flaw: Option<String>,
+    /// Those of each file, with its name.
+    pub(super) bodies: Vec<(String, Bodies)>,
     /// Those of each file.
     pub(super) resolutions: Vec<Resolutions>,
     pub(super) namesakes: BTreeSet<String>,
@@ -65,7 +66,7 @@ impl Totals {
                 "the times have no date and lie more than 12 hours apart, so midnight may be among them".to_owned()
             );
         }
-        units::check(log, self)
+        units::check(log, self, mapping)
     }
 
     pub(super) fn notes(&self, mapping: &Mapping, dangling: usize) -> Vec<String> {

@@ -39,14 +39,18 @@ impl UnitGuess {
 }
 
 /// Refuses a unit by which the log lies in 1970 and is far too short for its durations.
-pub(super) fn check(log: &OperationLog, totals: &Totals) -> Result<(), String> {
+pub(super) fn check(log: &OperationLog, totals: &Totals, mapping: &Mapping) -> Result<(), String> {
     let has_durations = totals.resolutions.iter().any(Resolutions::has_durations);
     let Some(unit) = totals.times.unit.filter(|_| has_durations) else { return Ok(()) };
     let Some(better) = log.better_unit(unit) else { return Ok(()) };
 
     let [first, last] = log.first_and_last_start();
     let busy: i128 = log.timed_ops().map(|op| i128::from(op.end - op.start)).sum();
-    let most_pending = (log.operation_count() as i128 / 3).clamp(2, MAX_PENDING);
+
+    // A monotonic clock may look like a date by chance, so a stated unit needs more evidence against it.
+    let is_believed = mapping.time_unit.is_some() && log.timed_ops().any(|op| op.end < last);
+    let most_pending =
+        if is_believed { MAX_PENDING } else { (log.operation_count() as i128 / 3).clamp(2, MAX_PENDING) };
     if busy <= most_pending * i128::from(last - first) {
         return Ok(());
     }

@@ -207,7 +207,7 @@ impl LocalSearch {
         is_better
     }
 
-    /// Moves one clock just so far that a claim holds, if it may drift so much. Returns all clocks that have moved.
+    /// Moves one clock just so far that a claim holds, if it may go so far. Returns all clocks that have moved.
     fn fulfil(&mut self, claim: NotBefore, sign: i64, knots: &Range<usize>) -> Vec<usize> {
         let Stamp { clock, time } = moved_side(claim, sign);
         let direction = Direction { clocks: vec![clock], knots: knots.clone() };
@@ -215,11 +215,20 @@ impl LocalSearch {
         let influence = self.offsets.influence(knots, time);
         let distance = -claim.slack(&self.offsets) + i64::from(influence < 1.0);
         let step = sign * (distance as f64 / influence).ceil() as i64;
-        if !self.offsets.steps_within_drift(&direction).contains(&step) {
+        let steps = self.offsets.steps_within_drift(&direction);
+        if steps.contains(&step) {
+            return [self.offsets.advance(&direction, step), direction.clocks].concat();
+        }
+
+        // It drifts as much as it may, and makes the rest of the way at all knots.
+        let whole = Direction { clocks: vec![clock], knots: 0..self.offsets.knots().len() };
+        if !self.offsets.steps_within_drift(&whole).contains(&step) {
             return Vec::new();
         }
 
-        [self.offsets.advance(&direction, step), direction.clocks].concat()
+        let followers = self.offsets.advance(&direction, step.clamp(*steps.start(), *steps.end()));
+        let rest = sign * (-claim.slack(&self.offsets)).max(0);
+        [followers, self.offsets.advance(&whole, rest), whole.clocks].concat()
     }
 
     fn affected(&self, clocks: &[usize]) -> Vec<usize> {

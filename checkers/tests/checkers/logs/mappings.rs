@@ -75,7 +75,7 @@ fn a_column_has_no_meaning_that_the_mapping_denies() {
         assert_says(
             &of_requests(column, &["PUT,/a,x,1.4.2", "GET,/a,x,1.4.2"], more),
             "valid",
-            &format!("not used: {column}"),
+            &format!("not used: {}", column.to_lowercase()),
         );
     }
 }
@@ -103,4 +103,13 @@ fn stray_lines_are_counted_in_every_format() {
 fn a_damaged_row_is_no_stray_line() {
     let file = "at,method,path,status,body\n1,PUT,/a,200,x\n2,PUT,/a\n3,GET,/a,200,y\n";
     assert_says(&mapped(&[file], web(&json!({ "skip-stray-lines": true })), 0), "unknown", "line 3");
+}
+
+#[test]
+fn either_half_of_a_record_is_no_stray_line() {
+    let whole = json!({ "at": 1, "method": "PUT", "path": "/a", "status": 200, "body": "x" });
+    for half in [r#"Jan 1 proxy[7]: {"at":2,"meth"#, r#""/a","status":200,"body":"y"}"#] {
+        let file = format!("{whole}\n{half}\n{whole}\n");
+        assert_says(&mapped(&[&file], web(&json!({ "skip-stray-lines": true })), 0), "unknown", "malformed");
+    }
 }

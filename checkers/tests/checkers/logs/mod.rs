@@ -192,7 +192,7 @@ fn a_client_on_two_clocks_has_no_order_within_the_skew() {
     let file = "process,clock,type,f,value,start,end\na,x,ok,write,1,0,10\na,y,ok,read,,20,30\n";
     let verdicts =
         [5, 50].map(|skew| judge(&[file], &request(Some("sequential"), skew)).judged.judgement.verdict.name());
-    assert_eq!(verdicts, ["invalid", "unknown"]);
+    assert_eq!(verdicts, ["invalid", "valid"]);
 }
 
 #[test]

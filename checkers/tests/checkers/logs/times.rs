@@ -74,3 +74,16 @@ fn events_that_are_out_of_order_are_noticed_in_a_log_too() {
         "ends with line 5",
     );
 }
+
+#[test]
+fn a_call_of_no_duration_follows_the_one_before_it() {
+    let file =
+        "process,type,f,value,start_ms,duration\na,ok,write,1,100,1ms\na,ok,write,2,200,5ms\na,ok,read,1,205,0ms\n";
+    assert_says(&mapped(&[file], json!({ "sequential-clients": true }), 0), "invalid", "line 4");
+}
+
+#[test]
+fn calls_within_one_second_leave_the_others_of_their_client_in_order() {
+    let file = "process,type,f,value,start_s,duration\na,ok,write,1,1,9ms\na,ok,read,,2,3ms\na,ok,read,1,5,3ms\na,ok,read,1,5,3ms\n";
+    assert_says(&mapped(&[file], json!({ "sequential-clients": true }), 0), "invalid", "line 3");
+}

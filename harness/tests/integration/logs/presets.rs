@@ -76,5 +76,5 @@ fn a_proposal_takes_the_finest_time_and_cuts_a_request_line() {
 
     let folder = folder();
     let output = check_piped(&["-", "--mapping", path(&write_file(&folder, "mapping.toml", proposal))], log.as_bytes());
-    assert!(text(&output.stdout).contains("stale"), "{}", text(&output.stdout));
+    assert!(text(&output.stdout).contains(r#""y" had replaced "x""#), "{}", text(&output.stdout));
 }

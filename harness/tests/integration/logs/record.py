@@ -114,7 +114,7 @@ def behind_proxy(options, configuration):
 
 
 def nginx():
-    paths = "".join(f"{kind}_temp_path {folder}/{kind};" for kind in ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"])
+    paths = "".join(f"{kind}_temp_path {folder}/{kind}-files;" for kind in ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"])
     logging = from_manual("nginx").replace("/var/log/nginx", str(folder))
     server = f"server {{ listen unix:{folder}/proxy; location / {{ proxy_pass http://unix:{folder}/service; }} }}"
     main = f"daemon off; master_process off; pid {folder}/pid; error_log stderr; events {{}}"
@@ -131,7 +131,10 @@ def spans():
         from google.protobuf.json_format import MessageToDict
         from opentelemetry.exporter.otlp.proto.common.trace_encoder import encode_spans
         from opentelemetry.sdk.trace import TracerProvider
-        from opentelemetry.sdk.trace.export import ConsoleSpanExporter, SimpleSpanProcessor
+        from opentelemetry.sdk.trace.export import (
+            ConsoleSpanExporter,
+            SimpleSpanProcessor,
+        )
     except ImportError:
         sys.exit(NOT_INSTALLED)
 

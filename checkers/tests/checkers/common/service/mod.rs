@@ -1,4 +1,4 @@
-//! The log of a correct service, as hosts with different clocks write it. The benchmarks use it, too.
+//! The log of a correct service, as hosts with different clocks write it.
 
 mod objects;
 
