@@ -145,7 +145,13 @@ impl Trial<'_> {
 
         let criterion = &Criterion::Checker(Checker::Linearizable(Named::CasRegister));
         let trial = Trial { criterion, verifies: false, ..*self };
-        let solved = trial.with_solved_clocks(order, bounds.share(0.5));
+        let times = Times::new(self.log, order);
+
+        // Offsets alone do not say where an edge separates two calls that overlap.
+        let solved = trial.with_solved_clocks(order, bounds.share(0.5)).and_then(|solved| match order.has_edges() {
+            true => trial.on_corrected_order(&times, solved.offsets?, bounds.share(0.5)),
+            false => Some(solved),
+        });
         let linearized = Some(solved.unwrap_or_else(|| trial.on_order(order, bounds))).filter(Outcome::is_valid)?;
 
         let outcome = if linearized.judgement.deciders.contains_key(&Decider::Graph) {
@@ -153,7 +159,6 @@ impl Trial<'_> {
             self.on_timeline(&Timeline::sequential(self.log, ops), bounds)
         } else {
             let offsets = linearized.offsets.as_ref()?;
-            let times = Times::new(self.log, order);
             self.on_timeline(&Timeline::corrected(self.log, order, &|op| times.corrected(op, offsets)), bounds)
         };
 

@@ -2,6 +2,8 @@
 
 use std::io::{self, Write};
 
+use rustc_hash::FxHashMap;
+
 use super::details::{self, Detail};
 use super::mapping::{Field, IGNORE};
 use super::relays::Relay;
@@ -22,9 +24,8 @@ impl OperationLog {
     pub fn convert<W: Write>(&self, sink: W, to: Format) -> io::Result<()> {
         let order = if self.has_false_causes() { self.order_with(Vec::new(), 0) } else { self.happened_before(0) };
 
-        // Causes that contradict the times may fit them under a skew. Widened calls of a client overlap by their times
-        // whatever orders them, and need different processes to be paired with their completions again.
-        let tight = Timeline::tight(self, &order).ok().filter(|_| self.margin() == 0);
+        // Causes that contradict the times may fit them under a skew.
+        let tight = Timeline::tight(self, &order).ok().filter(|tight| !order.has_edges() || can_be_paired(tight));
         let timeline = tight.unwrap_or_else(|| Timeline::loose(self, self.ops(), 0));
 
         let needs_times = order.has_edges() || timeline.splits_clients() || self.margin() > 0 || !self.has_clients();
@@ -32,6 +33,16 @@ impl OperationLog {
             needs_times && self.time_jump.is_none() || rules::are_among(rules::INTERVALS, &self.declarations);
         to.write(sink, &Converted { log: self, timeline, is_timed })
     }
+}
+
+/// Returns true if the times of each process never step back. A reader pairs calls and completions by them.
+fn can_be_paired(timeline: &Timeline<'_>) -> bool {
+    let mut last_times = FxHashMap::default();
+    let mut event = Event::empty();
+    (0..timeline.len()).all(|position| {
+        timeline.fill(position, &mut event);
+        last_times.insert(event.process, event.time) <= Some(event.time)
+    })
 }
 
 struct Converted<'l> {
