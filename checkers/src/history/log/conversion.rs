@@ -129,7 +129,13 @@ impl Tape for Converted<'_> {
         let first_process = self.timeline.first_free_process();
         let events =
             (0..).zip(rows).flat_map(|(number, relay)| self.events_of(relay, first_process.wrapping_add(number)));
-        (self.timeline.len() as u64..).zip(events).for_each(|(index, event)| each(&Event { index, ..event }));
+
+        for (index, mut event) in (self.timeline.len() as u64..).zip(events) {
+            if index == 0 {
+                self.declare(&mut event);
+            }
+            each(&Event { index, ..event });
+        }
         Ok(())
     }
 
