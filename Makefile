@@ -25,6 +25,7 @@
 # make bench-replicas  the built-in replicas beside ZooKeeper and etcd: most of an hour, as root; ONLY=rates for one scenario,
 #                      and GRUDGE_BEFORE=PATH for another binary beside this one
 # make bench-runner    how many operations a second the runner records, by itself, and that its memory does not grow
+# make bench-porcupine  registers with repeated values beside Porcupine
 # make bench-programs  the speed of simulated programs; MODE=repeat or museum for whether they repeat and find
 # make bench-shrink    whether small tests fail again, and reports draw their faults; MODE=museum on real processes
 # make bench-triage    whether each planted bug keeps its fingerprint; MODE=museum or MODE=replay on real processes: hours
@@ -43,7 +44,7 @@ GRUDGE := target/release/grudge
 DEMO_GRUDGE := target/demo/grudge-core
 DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
 
-.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-build bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-maelstrom bench-mutants bench-network bench-programs bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
+.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-build bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-maelstrom bench-mutants bench-network bench-porcupine bench-programs bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
 	cargo build --profile demo --locked -p grudge-core --features zab
@@ -85,6 +86,10 @@ bench-mutants: cargo python
 	target/python/bin/pip install --quiet --disable-pip-version-check -r harness/benches/mutants/requirements.txt
 	$(MUTANTS) build
 	$(MUTANTS) search $(if $(UNSEEN),--unseen)
+
+# PORCUPINE is a checkout of it, and `go` has to be installed.
+bench-porcupine: build
+	python3 -B harness/benches/porcupine $(GRUDGE) $(PORCUPINE)
 
 bench-programs: build
 	python3 -B harness/benches/programs.py $(GRUDGE) $(or $(filter-out sim,$(MODE)),speed)
@@ -232,7 +237,7 @@ ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/build.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
-	  harness/benches/mutants harness/benches/programs.py harness/world/tests harness/tests/integration/programs \
+	  harness/benches/logs.py harness/benches/mutants harness/benches/porcupine harness/benches/programs.py harness/world/tests harness/tests/integration/programs \
 	  harness/pins harness/tests/integration/logs harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 
 # The programs that are part of the binary.

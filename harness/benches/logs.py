@@ -2,7 +2,7 @@
 """Measures `grudge check` on the logs of ten hosts whose clocks differ.
 
 The logs are those of a correct key-value service, in which each request takes effect at some moment between its start
-and its end. With `--stale`, one host answers one read with the value from before its own last write.
+and its end. With `--stale`, one host answers one read of a register with the value from before its own last write.
 """
 
 import argparse
@@ -11,6 +11,7 @@ import json
 import random
 import subprocess
 import tempfile
+from collections import defaultdict, deque
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
@@ -33,6 +34,10 @@ class Service:
     timeouts: float = 0.0
     # Nanoseconds that a clock gains or loses in a millisecond.
     drift: float = 0.0
+    # The number of different values; 0 if each is written once.
+    values: int = 0
+    # True if each key is a queue instead of a register.
+    has_queues: bool = False
 
 
 SERVICES = {
@@ -42,7 +47,18 @@ SERVICES = {
     "many-clients": Service(clients=20),
     "deletions": Service(deletions=0.1, timeouts=0.01),
     "drift": Service(drift=20),
+    "five-values": Service(keys=10, values=5),
+    "five-values-one-key": Service(keys=1, clients=1, values=5),
+    "queue": Service(keys=1, has_queues=True),
 }
+
+
+def use_queue(queue: deque[str], new: str, rng: random.Random) -> tuple[str, str]:
+    """Returns the name and the value of an operation."""
+    if rng.random() < 0.5:
+        queue.append(new)
+        return "enqueue", new
+    return "dequeue", queue.popleft() if queue else ""
 
 
 def write_logs(folder: Path, service: Service, rows: int, is_stale: bool) -> list[Path]:
@@ -61,6 +77,7 @@ def write_logs(folder: Path, service: Service, rows: int, is_stale: bool) -> lis
 
     pending = sorted(request(client, 0) for client in range(HOSTS * service.clients))
     values: dict[int, str] = {}
+    queues: dict[int, deque[str]] = defaultdict(deque)
     overwritten: tuple[int, int, str] | None = None
 
     with ExitStack() as stack:
@@ -74,12 +91,15 @@ def write_logs(folder: Path, service: Service, rows: int, is_stale: bool) -> lis
             heapq.heappush(pending, request(client, end))
 
             key, outcome = rng.randrange(service.keys), "ok"
-            if overwritten and overwritten[0] == client:
+            new = str(rng.randint(1, service.values) if service.values else row + 1)
+            if service.has_queues:
+                f, value = use_queue(queues[key], new, rng)
+            elif overwritten and overwritten[0] == client:
                 f, (_, key, value), overwritten = "read", overwritten, None
             elif rng.random() < 0.5:
                 f, value = "read", values.get(key, "")
             else:
-                f, value = ("delete", "") if rng.random() < service.deletions else ("write", str(row + 1))
+                f, value = ("delete", "") if rng.random() < service.deletions else ("write", new)
                 outcome = "info" if rng.random() < service.timeouts else "ok"
                 if is_stale and row > rows // 2 and values.get(key) and outcome == "ok":
                     is_stale, overwritten = False, (client, key, values[key])

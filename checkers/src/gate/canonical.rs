@@ -30,7 +30,7 @@ pub(crate) struct Rewriter<'c, 'a> {
 impl<'a> Canonical<'a> {
     pub(crate) fn new(tape: &'a dyn Tape, criterion: &Criterion, assumptions: &'a Assumptions) -> Canonical<'a> {
         let profile = criterion.profile();
-        let initial = assumptions.initial.as_ref().filter(|initial| profile.has_steps && !initial.is_null());
+        let initial = assumptions.initial.as_ref().filter(|initial| profile.has_steps() && !initial.is_null());
         Canonical { tape, profile, assumptions, initial, has_written_initial: Cell::new(false) }
     }
 
@@ -55,7 +55,7 @@ impl<'a> Canonical<'a> {
 
     /// Returns true if it may rewrite a client's operation of this name.
     fn may_rewrite(&self, name: &str) -> bool {
-        let is_alias = self.profile.has_registers && matches!(name, "get" | "put" | "delete");
+        let is_alias = self.profile.has_registers() && matches!(name, "get" | "put" | "delete");
         let has_capitals = || !self.profile.operations.is_empty() && name.bytes().any(|it| it.is_ascii_uppercase());
         is_alias || has_capitals() || !self.assumptions.first_values.is_empty()
     }
@@ -67,7 +67,7 @@ impl<'a> Canonical<'a> {
         }
 
         event.f.make_ascii_lowercase();
-        if self.profile.has_registers {
+        if self.profile.has_registers() {
             self.rewrite_access(event);
         }
     }
@@ -121,7 +121,7 @@ impl Rewriter<'_, '_> {
     /// Returns the next event in its canonical form.
     pub(crate) fn apply<'e>(&'e mut self, event: &'e Event) -> &'e Event {
         let canonical = self.canonical;
-        if canonical.profile.has_steps {
+        if canonical.profile.has_steps() {
             return self.transaction(event);
         }
         if !canonical.may_differ(event) {

@@ -185,7 +185,7 @@ impl Census {
             "the history has no operations".to_owned()
         } else if refusals == 0 && !has_succeeded {
             "no operation succeeded".to_owned()
-        } else if profile.has_steps && !self.has_reading_step && self.unrecorded_steps == 0 && !self.has_versions {
+        } else if profile.has_steps() && !self.has_reading_step && self.unrecorded_steps == 0 && !self.has_versions {
             "no transaction has read anything".to_owned()
         } else if profile.observers.is_empty() || observations > ignored || checks_versions {
             let has_updates = checked.map(|count| count.succeeded).sum::<usize>() > observations;
@@ -220,12 +220,12 @@ impl Census {
                 .push(format!("left out: {ignored} `read` that returned null; `--null-reads empty` checks those, too"));
         }
 
-        if profile.has_steps && self.unrecorded_steps > 0 {
+        if profile.has_steps() && self.unrecorded_steps > 0 {
             notes.push(format!("left out: {} `read` without a result", self.unrecorded_steps));
         }
 
         let has_failed_cas = self.counts.iter().any(|count| count.name == "cas" && count.failed > 0);
-        if assumptions.failed_cas == FailedCas::FoundAnother && profile.has_registers && !has_failed_cas {
+        if assumptions.failed_cas == FailedCas::FoundAnother && profile.has_registers() && !has_failed_cas {
             notes.push("no `cas` has failed, so `--failed-cas` had no effect".to_owned());
         }
 

@@ -24,12 +24,30 @@ pub(crate) struct Profile {
     pub(crate) uses_keys: bool,
     /// True if a counterexample has all operations on whose order it rests.
     pub(crate) shows_all: bool,
-    /// True if the values are the steps of transactions.
-    pub(crate) has_steps: bool,
-    /// True if the objects are registers, whose operations also have the names of a key-value store.
-    pub(crate) has_registers: bool,
+    pub(crate) objects: ObjectKind,
+    /// True if it only compares what is read after the last write.
+    pub(crate) is_of_last_reads: bool,
     /// True if its rules are those of snapshot isolation with recent reads.
     pub(crate) needs_snapshots: bool,
+}
+
+/// What the operations act on, which tells how values pass between them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ObjectKind {
+    Registers,
+    /// Whatever the steps of transactions name.
+    Transactional,
+    GrowingSets,
+    Logs,
+    /// Values are put in, and taken out one at a time.
+    Containers,
+    Counters,
+    Accounts {
+        may_be_overdrawn: bool,
+    },
+    /// Data of any [`Shape`], which only the history shows.
+    AnyShape,
+    Other,
 }
 
 /// Operations that a checker does not check.
@@ -70,11 +88,15 @@ impl Profile {
     /// The profile of a model that the user has written.
     pub(crate) const OF_PROGRAM: Profile = Profile::of(&[]).assuming(&[Assumption::Initial]).without_values();
     /// The profile of grow-only sets.
-    pub(crate) const OF_SETS: Profile =
-        Profile::of(&["add", "broadcast", "read", "read-local"]).observed_by(&["read", "read-local"]).showing_all();
+    pub(crate) const OF_SETS: Profile = Profile::of(&["add", "broadcast", "read", "read-local"])
+        .on(ObjectKind::GrowingSets)
+        .observed_by(&["read", "read-local"])
+        .showing_all();
     /// The profile of counters.
-    pub(crate) const OF_COUNTERS: Profile =
-        Profile::of(&["add", "increment", "decrement", "read"]).observed_by(&["read"]).assuming(&[Assumption::Initial]);
+    pub(crate) const OF_COUNTERS: Profile = Profile::of(&["add", "increment", "decrement", "read"])
+        .on(ObjectKind::Counters)
+        .observed_by(&["read"])
+        .assuming(&[Assumption::Initial]);
 
     pub(crate) const fn of(operations: &'static [&'static str]) -> Profile {
         Profile {
@@ -86,10 +108,14 @@ impl Profile {
             needs_values: true,
             uses_keys: true,
             shows_all: false,
-            has_steps: false,
-            has_registers: false,
+            objects: ObjectKind::Other,
+            is_of_last_reads: false,
             needs_snapshots: false,
         }
+    }
+
+    pub(crate) const fn on(self, objects: ObjectKind) -> Profile {
+        Profile { objects, ..self }
     }
 
     pub(crate) const fn passing_over(self, operations: &'static [&'static str]) -> Profile {
@@ -139,8 +165,17 @@ impl Profile {
     }
 
     const fn of_registers(operations: &'static [&'static str]) -> Profile {
-        let profile = Profile::of(operations).observed_by(&["read", "cas"]).assuming(REGISTER_ASSUMPTIONS);
-        Profile { has_registers: true, ..profile }
+        Profile::of(operations).on(ObjectKind::Registers).observed_by(&["read", "cas"]).assuming(REGISTER_ASSUMPTIONS)
+    }
+
+    /// Returns true if the values are the steps of transactions.
+    pub(crate) fn has_steps(&self) -> bool {
+        self.objects == ObjectKind::Transactional
+    }
+
+    /// Returns true if the objects may be registers, whose operations also have the names of a key-value store.
+    pub(crate) fn has_registers(&self) -> bool {
+        matches!(self.objects, ObjectKind::Registers | ObjectKind::AnyShape)
     }
 
     /// Returns true if it compares the times of different clients.
@@ -196,7 +231,9 @@ impl Checker {
             Checker::Workload(workload) => workload.profile(),
             Checker::Ladder => of_level(OrderUse::Both),
             // Which reads are the last ones depends on all other operations.
-            Checker::Level(Level::Convergent) => Profile { shows_all: false, ..of_level(OrderUse::Both) },
+            Checker::Level(Level::Convergent) => {
+                Profile { shows_all: false, is_of_last_reads: true, ..of_level(OrderUse::Both) }
+            }
             Checker::Level(Level::Linearizable) => of_level(OrderUse::RealTime),
             Checker::Level(Level::MonotonicPerUser) => of_level(OrderUse::Both),
             Checker::Level(_) => of_level(OrderUse::Clients),
@@ -216,7 +253,10 @@ impl Checker {
                     "poll",
                     "assign",
                 ];
-                Profile { others: Others::AllHarmless, has_registers: true, ..Profile::of(names).using(OrderUse::Both) }
+                Profile {
+                    others: Others::AllHarmless,
+                    ..Profile::of(names).on(ObjectKind::AnyShape).using(OrderUse::Both)
+                }
             }
         }
     }
@@ -236,9 +276,9 @@ fn of_model(model: Named) -> Profile {
             operations: &["acquire-read", "release-read", "acquire-write", "release-write"],
             ..lock.using(OrderUse::Both)
         },
-        Named::Queue => Profile::of(&["enqueue", "dequeue"]).observed_by(&["dequeue"]),
-        Named::Stack => Profile::of(&["push", "pop"]).observed_by(&["pop"]),
-        Named::PriorityQueue => Profile::of(&["insert", "poll"]).observed_by(&["poll"]),
+        Named::Queue => Profile::of(&["enqueue", "dequeue"]).on(ObjectKind::Containers).observed_by(&["dequeue"]),
+        Named::Stack => Profile::of(&["push", "pop"]).on(ObjectKind::Containers).observed_by(&["pop"]),
+        Named::PriorityQueue => Profile::of(&["insert", "poll"]).on(ObjectKind::Containers).observed_by(&["poll"]),
         Named::Set => Profile::of(&["add", "remove", "contains"]),
     }
 }
@@ -257,5 +297,5 @@ fn of_transactions(promise: Promise) -> Profile {
     };
 
     let assumptions: &[Assumption] = if promise.kind == Kind::RwRegister { &[Assumption::Initial] } else { &[] };
-    Profile { has_steps: true, ..Profile::of(&[]).using(order).assuming(assumptions).showing_all() }
+    Profile::of(&[]).on(ObjectKind::Transactional).using(order).assuming(assumptions).showing_all()
 }

@@ -19,6 +19,9 @@ pub(super) const INTERVALS: &str = "intervals";
 pub(super) const SEQUENTIAL_CLIENTS: &str = "sequential-clients";
 pub(super) const CONCURRENT_CLIENTS: &str = "concurrent-clients";
 
+/// The rules of a log that lacks the values of some writes.
+pub(super) const UNLOGGED_WRITES: &str = "unlogged-writes";
+
 /// The name of the field with the resolution of all times, in nanoseconds.
 pub(super) const RESOLUTION: &str = "time-resolution";
 

@@ -21,13 +21,15 @@ use serde_json::Value;
 use super::{WorkloadResult, WorkloadViolation, key_text, malformed, unexpected};
 use crate::bounds::{SumBounds, SumChange};
 use crate::diagnosis::ViolationName;
-use crate::gate::{Assumption, Assumptions, Profile};
+use crate::gate::{Assumption, Assumptions, ObjectKind, Profile};
 use crate::history::{Operation, Outcome, member_name};
 
 pub(super) const PROFILE: Profile = Profile::of(&["transfer", "read", "read-local"])
+    .on(ObjectKind::Accounts { may_be_overdrawn: false })
     .passing_over(&["audit"])
     .needing_snapshots()
     .assuming(&[Assumption::Initial, Assumption::Total]);
+pub(super) const WITH_OVERDRAFT: Profile = PROFILE.on(ObjectKind::Accounts { may_be_overdrawn: true });
 
 /// Tells whether balances may be negative.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -51,7 +51,7 @@ const fn entry(name: &'static str, title: &'static str, profile: Profile, check:
 
 const ALL: &[WorkloadEntry] = &[
     entry("bank", "bank", bank::PROFILE, bank::judge::<false, false>),
-    entry("bank-overdraft", "bank", bank::PROFILE, bank::judge::<true, false>),
+    entry("bank-overdraft", "bank", bank::WITH_OVERDRAFT, bank::judge::<true, false>),
     entry("long-fork", "no long fork", long_fork::PROFILE, |all, _| long_fork::judge(all)),
     entry("adya-g2", "no G2 of predicates", adya_g2::PROFILE, |all, _| adya_g2::judge(all)),
     entry("causal-register", "causal register", causal_register::PROFILE, causal_register::judge),
@@ -69,7 +69,7 @@ const ALL: &[WorkloadEntry] = &[
     entry("atomic-commit", "atomic commit", atomic_commit::PROFILE, |all, _| atomic_commit::judge(all)),
     entry("monotonic", "monotonic counters", monotonic::PROFILE, |all, _| monotonic::judge(all)),
     entry("bank+fresh-reads", "bank", bank::PROFILE, bank::judge::<false, true>),
-    entry("bank-overdraft+fresh-reads", "bank", bank::PROFILE, bank::judge::<true, true>),
+    entry("bank-overdraft+fresh-reads", "bank", bank::WITH_OVERDRAFT, bank::judge::<true, true>),
     entry("kafka+ordered-sends", "log", kafka::PROFILE, |all, given| kafka::judge(all, given, LogRules::OrderedSends)),
     entry("log", "log", kafka::PROFILE, |all, given| kafka::judge(all, given, LogRules::OwnWorkload)),
     WorkloadEntry {

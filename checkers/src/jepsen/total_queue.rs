@@ -16,10 +16,10 @@ use serde_json::Value;
 use super::{WorkloadResult, WorkloadViolation, unexpected};
 use crate::by_number;
 use crate::diagnosis::ViolationName;
-use crate::gate::Profile;
+use crate::gate::{ObjectKind, Profile};
 use crate::history::{Operation, Outcome};
 
-pub(super) const PROFILE: Profile = Profile::of(&["enqueue", "dequeue", "drain"]);
+pub(super) const PROFILE: Profile = Profile::of(&["enqueue", "dequeue", "drain"]).on(ObjectKind::Containers);
 
 #[derive(Default)]
 struct QueueElement<'h> {

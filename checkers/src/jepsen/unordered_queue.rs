@@ -14,10 +14,10 @@ use rustc_hash::FxHashMap;
 use super::{WorkloadResult, WorkloadViolation, unexpected};
 use crate::by_number;
 use crate::diagnosis::ViolationName;
-use crate::gate::Profile;
+use crate::gate::{ObjectKind, Profile};
 use crate::history::{Operation, Outcome};
 
-pub(super) const PROFILE: Profile = Profile::of(&["enqueue", "dequeue"]);
+pub(super) const PROFILE: Profile = Profile::of(&["enqueue", "dequeue"]).on(ObjectKind::Containers);
 
 pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'h>, String> {
     let mut put_in: FxHashMap<String, Vec<usize>> = FxHashMap::default();

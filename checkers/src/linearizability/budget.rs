@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 /// The deadline and the memory limit that all algorithms of a check share.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct SharedBudget {
     deadline: Instant,
     memory: usize,
@@ -55,6 +55,11 @@ impl SharedBudget {
         let SharedBudget { deadline, memory, ref used, clock, .. } = *self;
         let cancellation = Some(Cancellation { first_violation: Arc::clone(first_violation), turn });
         SharedBudget { deadline: deadline.min(clock() + time), memory, used: Arc::clone(used), clock, cancellation }
+    }
+
+    /// Returns a budget that ends after this share of the time that is left.
+    pub(super) fn with_share_of_time(&self, share: f64) -> Self {
+        SharedBudget { deadline: self.deadline - self.time_left().mul_f64(1.0 - share), ..self.clone() }
     }
 
     /// True if the result is no longer needed.
@@ -132,7 +137,13 @@ impl Budget<'_> {
     }
 
     /// Reserves bytes that are about to be allocated.
+    #[inline]
     pub(super) fn reserve_bytes(&mut self, bytes: usize) -> Result<(), BudgetExhausted> {
+        // Most configurations have no bytes on the heap, and an atomic operation costs more than their insertion.
+        if bytes == 0 {
+            return Ok(());
+        }
+
         let SharedBudget { memory, used, .. } = self.shared;
 
         // Adding first and undoing it afterwards keeps concurrent searches from claiming the same bytes.
@@ -147,8 +158,10 @@ impl Budget<'_> {
 
     /// Releases bytes that were freed.
     pub(super) fn release_bytes(&mut self, bytes: usize) {
-        self.held -= bytes;
-        self.shared.used.fetch_sub(bytes, Ordering::Relaxed);
+        if bytes > 0 {
+            self.held -= bytes;
+            self.shared.used.fetch_sub(bytes, Ordering::Relaxed);
+        }
     }
 
     /// Makes room for more items.
@@ -167,8 +180,11 @@ impl Budget<'_> {
         Ok(())
     }
 
+    #[inline]
     pub(super) fn push<T>(&mut self, items: &mut Vec<T>, item: T) -> Result<(), BudgetExhausted> {
-        self.reserve(items, 1)?;
+        if items.len() == items.capacity() {
+            self.reserve(items, 1)?;
+        }
         items.push(item);
         Ok(())
     }

@@ -7,7 +7,7 @@ use super::key_history::{self, KeyHistory, ModelCall};
 use super::registers::{self, RegisterResult};
 use super::search::{self, SearchResult};
 use super::violation::KeyViolation;
-use super::{Limits, containers, locks, shrink, texts};
+use super::{Limits, containers, descent, locks, shrink, texts};
 use crate::judgement::{Decider, Linearization};
 use crate::models::Model;
 
@@ -114,7 +114,11 @@ impl<M: Model> UndecidedKey<M> {
 
     /// Searches until the budget is exhausted.
     pub(super) fn search_within(self, model: &M, shared: &SharedBudget) -> Result<KeyResult<M>, AbandonedSearch<M>> {
-        let outcome = match search::search(model, &self.history.init, &self.history.calls, shared) {
+        // The complete search keeps some time, in which it can find a prefix for the report.
+        let quick = descent::attempt(model, &self.history, &shared.with_share_of_time(0.75));
+        let searched = quick.unwrap_or_else(|| search::search(model, &self.history.init, &self.history.calls, shared));
+
+        let outcome = match searched {
             SearchResult::Order(order) => KeyOutcome::Order(self.linearization(order)),
             SearchResult::Stuck { blocker } => {
                 let UndecidedKey { name, mut history } = self;

@@ -14,6 +14,7 @@ use super::budget::SharedBudget;
 use super::key_history::{KeyHistory, ModelCall};
 use super::search::SearchResult;
 use super::shrink::{calls_as_of, search_part};
+use crate::by_number;
 use crate::models::{Family, Model};
 
 /// Length of the first suffix; no more calls than this are taken as they are.
@@ -45,6 +46,23 @@ pub(super) fn localize<M: Model>(
     }
 
     calls
+}
+
+/// Returns true if the last few calls before the return at this time prove that no linearization passes it.
+pub(super) fn is_stuck_at<M: Model>(model: &M, history: &KeyHistory<M>, at: u32, shared: &SharedBudget) -> bool {
+    if model.family() != Family::Register {
+        return false;
+    }
+
+    // A call that cannot matter for the whole key may matter for a part.
+    let mut calls = calls_as_of(model, &history.calls, at);
+    calls.extend(calls_as_of(model, &history.expired, at));
+    by_number::sort(&mut calls, |call| call.start);
+
+    let beginnings = [INITIAL_SUFFIX, 4 * INITIAL_SUFFIX].into_iter().filter_map(|size| calls.len().checked_sub(size));
+    let mut suffixes = beginnings.filter_map(|from| closed_suffix(model, &calls, from));
+    suffixes
+        .any(|mut part| matches!(search_part(model, &history.init, &mut part, shared), Ok(SearchResult::Stuck { .. })))
 }
 
 /// Returns the calls from this index on and the earlier ones that may have happened, without observations of calls

@@ -12,6 +12,7 @@ mod containers;
 #[cfg(test)]
 mod deadline_polling;
 mod decide;
+mod descent;
 mod expire;
 mod explain;
 mod key_history;

@@ -1,11 +1,9 @@
 //! Tells whether a violation that one possible order of the events shows would show in all of them.
 
 use super::trial::Trial;
-use crate::checker::Checker;
 use crate::gate::OrderUse;
 use crate::graph::{HappenedBefore, NEVER, OpId};
 use crate::history::log::Timeline;
-use crate::ladder::Level;
 use crate::verdict::Verdict;
 
 /// Returns true if all that a timeline claims is known, wherever its counterexample may depend on that.
@@ -41,7 +39,7 @@ pub(super) fn holds(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeli
 
 /// Returns true if the order of two operations makes no difference to convergence, and that is what is checked.
 fn are_independent(trial: &Trial<'_>, one: OpId, other: OpId) -> bool {
-    if trial.criterion.checker() != Some(Checker::Level(Level::Convergent)) {
+    if !trial.criterion.profile().is_of_last_reads {
         return false;
     }
 

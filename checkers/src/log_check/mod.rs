@@ -12,6 +12,7 @@ mod drawing;
 mod initial;
 mod on_graph;
 mod outcome;
+mod sequential;
 mod skew;
 mod trial;
 mod wording;
@@ -109,6 +110,10 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
         outcome.judgement.notes.extend(note);
     }
 
+    if let Some(reason) = unless_unlogged(&outcome, &log, &criterion, skew) {
+        outcome = Outcome::of(unknown(reason, &log));
+    }
+
     let is_invalid = outcome.is_invalid() && !outcome.is_pinned;
     let uses_clocks = criterion.profile().uses_real_time() && log.has_times();
     let explanation =
@@ -191,6 +196,15 @@ fn decide(
 
     outcome.judgement.notes.extend(coarse::note(log));
     doubt.map_or((outcome, offsets), |reason| (Outcome::of(unknown(reason, log)), Vec::new()))
+}
+
+/// Returns the reason why a violation is not proven, if a write without its value may explain it.
+fn unless_unlogged(outcome: &Outcome, log: &OperationLog, criterion: &Criterion, skew: i64) -> Option<String> {
+    let violation = outcome.judgement.verdict.reason().filter(|_| outcome.is_invalid())?;
+    let skew = if criterion.profile().order == OrderUse::RealTime { skew } else { i64::MAX };
+
+    let place = log.place(log.unlogged_write(&outcome.evidence.shown, skew)?);
+    Some(format!("the value of a write ({place}) was not logged, and may explain this: {violation}"))
 }
 
 /// Returns what the log is judged by.

@@ -52,7 +52,7 @@ impl Trial<'_> {
     }
 
     pub(super) fn has_registers_on_graph(&self) -> bool {
-        self.has_graph_search() && self.criterion.profile().has_registers
+        self.has_graph_search() && self.criterion.profile().has_registers()
     }
 
     /// Lets the model read all operations. None if the criterion is not linearizability, or the model cannot read one.

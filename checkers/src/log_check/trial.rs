@@ -5,18 +5,15 @@ use std::time::{Duration, Instant};
 use super::clocks::{self, Solution, Times};
 use super::outcome::{Evidence, Outcome};
 use super::{certainty, unknown, wording};
-use crate::checker::Checker;
 use crate::gate::{Assumptions, Canonical, Criterion, OrderUse, Pass, TimeJump};
 use crate::graph::{Bounds, HappenedBefore, OpId};
 use crate::history::log::{LogError, OperationLog, Timeline};
 use crate::history::{Event, History, Tape};
-use crate::judgement::{Decider, Judgement, Linearization};
-use crate::ladder::Level;
-use crate::model::Named;
+use crate::judgement::{Judgement, Linearization};
 use crate::verify::Proof;
 
 /// The most operations of which all orders are tried sooner than their clocks are solved for.
-const MAX_TINY: usize = 16;
+pub(super) const MAX_TINY: usize = 16;
 /// The least time for a first look at the order that any clocks would give.
 const MIN_FIRST_LOOK: Duration = Duration::from_millis(20);
 
@@ -64,7 +61,7 @@ impl Trial<'_> {
         Outcome { is_searched: true, ..self.criterion.checking(|| self.on_order(&order, bounds)) }
     }
 
-    fn on_order(&self, order: &HappenedBefore, bounds: Bounds) -> Outcome {
+    pub(super) fn on_order(&self, order: &HappenedBefore, bounds: Bounds) -> Outcome {
         if let Some(outcome) = self.as_if_linearizable(order, bounds.share(0.3)) {
             return outcome;
         }
@@ -134,47 +131,14 @@ impl Trial<'_> {
         decided.unwrap_or_else(|| self.conclude(prepared.search.thorough(bounds), &prepared, order, bounds))
     }
 
-    /// The search for a sequential order follows the times, and may not end if those are off. So it first gets clocks
-    /// under which the log is even linearizable, if there are such.
-    fn as_if_linearizable(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
-        let searches = matches!(self.criterion.checker()?, Checker::Ladder | Checker::Level(Level::Sequential));
-        let is_blurred = order.skew > 0 || self.log.margin() > 0 && order.has_edges();
-        if !searches || !is_blurred || self.log.operation_count() <= MAX_TINY {
-            return None;
-        }
-
-        let criterion = &Criterion::Checker(Checker::Linearizable(Named::CasRegister));
-        let trial = Trial { criterion, verifies: false, ..*self };
-        let times = Times::new(self.log, order);
-
-        // Offsets alone do not say where an edge separates two calls that overlap.
-        let solved = trial.with_solved_clocks(order, bounds.share(0.5)).and_then(|solved| match order.has_edges() {
-            true => trial.on_corrected_order(&times, solved.offsets?, bounds.share(0.5)),
-            false => Some(solved),
-        });
-        let linearized = Some(solved.unwrap_or_else(|| trial.on_order(order, bounds))).filter(Outcome::is_valid)?;
-
-        let outcome = if linearized.judgement.deciders.contains_key(&Decider::Graph) {
-            let ops = linearized.evidence.orders.iter().flatten().copied();
-            self.on_timeline(&Timeline::sequential(self.log, ops), bounds)
-        } else {
-            let offsets = linearized.offsets.as_ref()?;
-            self.on_timeline(&Timeline::corrected(self.log, order, &|op| times.corrected(op, offsets)), bounds)
-        };
-
-        let mut outcome = Outcome { offsets: linearized.offsets, ..outcome };
-        outcome.judgement.operations = self.log.operation_count();
-        outcome.is_valid().then_some(outcome)
-    }
-
-    fn with_solved_clocks(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
+    pub(super) fn with_solved_clocks(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
         // The search on the graph is the better one for edges alone.
         if order.skew == 0 && self.has_graph_search() {
             return None;
         }
 
         // Clocks that put a read before the last write only remove the evidence, and do not show that nodes agree.
-        if matches!(self.criterion.checker(), Some(Checker::Level(Level::Convergent))) {
+        if self.criterion.profile().is_of_last_reads {
             return None;
         }
 

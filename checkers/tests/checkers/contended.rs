@@ -6,7 +6,7 @@ use std::time::Duration;
 use grudge_checkers::history::{History, Operation, Outcome};
 use grudge_checkers::judgement::Judgement;
 use grudge_checkers::linearizability::{Limits, judge};
-use grudge_checkers::model::CasRegister;
+use grudge_checkers::model::{CasRegister, FailedCas};
 use grudge_checkers::verdict::Verdict;
 use grudge_checkers::verify;
 use grudge_testing::scaled;
@@ -16,6 +16,7 @@ use rand_chacha::rand_core::SeedableRng;
 use serde_json::Value;
 
 use crate::common::contended::{Contended, Expects, alter_a_read, history};
+use crate::common::fuzz::cases;
 
 const LIMITS: Limits = Limits { time: Duration::from_secs(120), memory: 1 << 30 };
 const DEFAULT: Contended = Contended { operations: 2_000, workers: 10, values: 5, lost: 0, expects: Expects::Seen };
@@ -36,6 +37,10 @@ fn valid_histories_have_orders_that_replay() {
         Contended { operations: 3_000, workers: 20, lost: 35, expects: Expects::Anything, ..DEFAULT },
         Contended { operations: 3_000, workers: 20, lost: 70, expects: Expects::Anything, ..DEFAULT },
         Contended { operations: 4_000, workers: 5, lost: 120, expects: Expects::Anything, ..DEFAULT },
+        // The same in histories that are so short that only the complete search gets them.
+        Contended { operations: 990, lost: 130, expects: Expects::Anything, ..DEFAULT },
+        Contended { operations: 990, lost: 260, expects: Expects::Anything, ..DEFAULT },
+        Contended { operations: 990, lost: 500, expects: Expects::Anything, ..DEFAULT },
     ];
 
     for (seed, shape) in (0..scaled(1, 3)).flat_map(|seed| shapes.map(|shape| (seed, shape))) {
@@ -45,6 +50,30 @@ fn valid_histories_have_orders_that_replay() {
         let replayed = verify::verify_orders(&CasRegister::default(), &history, &judgement.orders);
         replayed.unwrap_or_else(|error| panic!("seed {seed}, {shape:?}: {error}"));
     }
+}
+
+#[test]
+fn the_verdicts_of_long_histories_are_verified() {
+    cases(scaled(20, 2000), |rng| {
+        let workers = rng.random_range(1..=6);
+        let shape = Contended { workers, lost: rng.random_range(0..3) * 3, ..DEFAULT };
+        let mut history = history(rng, shape);
+        let is_altered = rng.random_ratio(3, 4);
+        if is_altered {
+            alter_a_read(rng, &mut history, shape.values, 0);
+        }
+
+        let mut model = CasRegister::default();
+        if rng.random_ratio(1, 4) {
+            model.rules.failed_cas = FailedCas::FoundAnother;
+        }
+
+        let judgement = judge(&history, &model, &LIMITS);
+        let verdict = judgement.verdict.name();
+        assert!(verdict == "valid" || is_altered && verdict == "invalid", "{}", judgement.verdict);
+        verify::verify(&model, &history, &judgement).unwrap_or_else(|error| panic!("{shape:?}: {error}"));
+        verdict
+    });
 }
 
 #[test]

@@ -29,8 +29,8 @@ impl OperationLog {
         let timeline = tight.unwrap_or_else(|| Timeline::loose(self, self.ops(), 0));
 
         let needs_times = order.has_edges() || timeline.splits_clients() || self.margin() > 0 || !self.has_clients();
-        let is_timed =
-            needs_times && self.time_jump.is_none() || rules::are_among(rules::INTERVALS, &self.declarations);
+        let is_timed = (needs_times || self.has_unlogged_writes) && self.time_jump.is_none()
+            || rules::are_among(rules::INTERVALS, &self.declarations);
         to.write(sink, &Converted { log: self, timeline, is_timed })
     }
 }
@@ -57,6 +57,9 @@ impl Converted<'_> {
         let log = self.log;
         if self.is_timed {
             rules::add(rules::INTERVALS, first);
+        }
+        if log.has_unlogged_writes {
+            rules::add(rules::UNLOGGED_WRITES, first);
         }
         if let Some(are_sequential) = log.sequential_clients {
             rules::add(if are_sequential { rules::SEQUENTIAL_CLIENTS } else { rules::CONCURRENT_CLIENTS }, first);

@@ -14,6 +14,7 @@ use super::row::MappedRow;
 use super::store::{LoggedOp, Names, Part, Store};
 use super::table::{Columns, TableKind};
 use super::times::TimeForms;
+use super::unlogged::Unlogged;
 use crate::gate::TimeWatch;
 use crate::history::{Event, Kind, ReadError, rules};
 
@@ -37,6 +38,7 @@ pub(super) struct FileContents {
     /// Watches the written times of events that are ordered by their rows. The index of an event is its line.
     pub(super) time_watch: TimeWatch,
     pub(super) bodies: Bodies,
+    pub(super) unlogged: Unlogged,
     pub(super) strays: StrayLines,
     pub(super) columns: Columns,
     /// The columns of a foreign log that count by their own names.
@@ -88,6 +90,10 @@ impl FileContents {
     /// Returns true if it was converted from a log, and the times of its events count.
     pub(super) fn is_timed(&self) -> bool {
         rules::are_among(rules::INTERVALS, &self.declarations)
+    }
+
+    pub(super) fn has_unlogged_writes(&self) -> bool {
+        self.unlogged.writes > 0 || rules::are_among(rules::UNLOGGED_WRITES, &self.declarations)
     }
 
     /// Returns the name that the mapping gives to the operation of a row.

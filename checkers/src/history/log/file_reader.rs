@@ -183,7 +183,10 @@ impl Collector {
                 .error(at, "expected the end of the operation, found nothing; only `info` may lack one"));
         }
 
+        let without_value = self.contents.unlogged.stand_in(mapped, name, status, &mut self.details);
+        let status = without_value.unwrap_or(status);
         let name = match status {
+            _ if without_value.is_some() => name,
             Status::Absent => {
                 name_if_absent(name).map_err(|why| mapped.row.error(mapped.binding.get(Field::Type), why))?
             }

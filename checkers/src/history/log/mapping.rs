@@ -56,6 +56,8 @@ pub struct Mapping {
     pub parts: BTreeMap<Field, Pattern>,
     /// The texts that stand for an empty cell, such as `-`.
     pub missing: Vec<String>,
+    /// True if a read or a write without a value had one that was not logged. Otherwise its key is empty.
+    pub empty_is_unlogged: bool,
     /// Operations and outcomes that depend on any columns. The first rule that applies counts.
     pub rules: Vec<Rule>,
     /// For a log of plain text, a regular expression whose named groups are the columns.

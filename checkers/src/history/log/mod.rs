@@ -32,6 +32,7 @@ mod timeline;
 mod times;
 mod totals;
 mod units;
+mod unlogged;
 
 use std::ops::Range;
 
@@ -104,6 +105,7 @@ pub struct OperationLog {
     has_ops_across_files: bool,
     /// True if a write was taken for a `cas`.
     has_conditional_writes: bool,
+    has_unlogged_writes: bool,
     unused_columns: Vec<String>,
     /// What has had no effect, and what was left out.
     notes: Vec<String>,

@@ -31,10 +31,11 @@ use std::time::Duration;
 
 use self::log::Logs;
 use super::WorkloadResult;
-use crate::gate::{Assumptions, OrderUse, Profile};
+use crate::gate::{Assumptions, ObjectKind, OrderUse, Profile};
 use crate::history::Operation;
 
 pub(super) const PROFILE: Profile = Profile::of(&["send", "poll", "txn", "assign", "subscribe"])
+    .on(ObjectKind::Logs)
     .passing_over(&["crash", "debug-topic-partitions"])
     .using(OrderUse::Both)
     .showing_all();

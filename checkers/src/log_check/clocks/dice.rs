@@ -1,4 +1,4 @@
-//! Choices that vary, and are the same in every run.
+//! Choices that vary, and are the same in every run. The checkers depend on no library of randomness.
 
 /// SplitMix64 (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", 2014).
 #[derive(Default)]

@@ -5,12 +5,12 @@ use serde_json::Value;
 
 use super::constraint::NotBefore;
 use super::times::Times;
-use crate::checker::Checker;
+use crate::gate::ObjectKind;
 use crate::graph::OpId;
 use crate::history::{Event, Kind, Operation};
 use crate::integrity::{Found, Key, Shape, Written, polled};
 use crate::log_check::trial::Trial;
-use crate::model::{Data, Datum, Named};
+use crate::model::{Data, Datum};
 
 /// The form in which the operations of a checker write and find values.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -23,22 +23,18 @@ pub(super) enum Flow {
 impl Flow {
     /// Returns none if no value names the operation that has written it.
     pub(super) fn of(trial: &Trial<'_>) -> Option<Flow> {
-        let profile = trial.criterion.profile();
-        let knows = |name| profile.operations.contains(&name);
-
-        Some(match trial.criterion.checker()? {
-            Checker::Durability => Flow::Of(trial.log.ops().find_map(|op| {
+        match trial.criterion.profile().objects {
+            ObjectKind::Registers => Some(Flow::Of(Shape::Registers)),
+            ObjectKind::Transactional => Some(Flow::Of(Shape::Transactions)),
+            ObjectKind::GrowingSets => Some(Flow::Of(Shape::Sets)),
+            ObjectKind::Logs => Some(Flow::Of(Shape::Logs)),
+            ObjectKind::Containers => Some(Flow::Container),
+            ObjectKind::AnyShape => trial.log.ops().find_map(|op| {
                 let [invoke, _] = &trial.events(op);
-                Shape::guess(&[Operation { invoke, completion: None, call: 0, ret: None }])
-            })?),
-            Checker::Linearizable(Named::Stack | Named::PriorityQueue) => Flow::Container,
-            _ if knows("dequeue") => Flow::Container,
-            _ if profile.has_registers => Flow::Of(Shape::Registers),
-            _ if profile.has_steps => Flow::Of(Shape::Transactions),
-            _ if knows("broadcast") => Flow::Of(Shape::Sets),
-            _ if knows("subscribe") => Flow::Of(Shape::Logs),
-            _ => return None,
-        })
+                Shape::guess(&[Operation { invoke, completion: None, call: 0, ret: None }]).map(Flow::Of)
+            }),
+            ObjectKind::Counters | ObjectKind::Accounts { .. } | ObjectKind::Other => None,
+        }
     }
 
     /// Returns the values that an operation may have written, each with its object within the key.
@@ -87,17 +83,28 @@ fn is_removal(call: &Event) -> bool {
     matches!(call.f.as_str(), "dequeue" | "pop" | "poll" | "drain")
 }
 
-/// Returns claims that hold for the true clocks: an effect did not come before its cause, nor the reader of a value
-/// before its only writer.
-pub(super) fn certain_claims(trial: &Trial<'_>, times: &Times<'_>) -> Vec<NotBefore> {
-    let ops = trial.log.ops();
-    let causes = |effect: OpId| {
-        times.order.sources(effect).iter().filter_map(move |cause| {
-            times.not_before(effect, *cause).filter(|_| times.has_clock(effect) && times.has_clock(*cause))
-        })
+/// A value that has passed from its only writer to a reader.
+#[derive(Clone, Copy)]
+pub(super) struct Transfer {
+    pub(super) key: Datum,
+    pub(super) writer: OpId,
+    pub(super) reader: OpId,
+}
+
+/// Returns claims that hold for the true clocks: an effect did not come before its cause, nor a reader before its writer.
+pub(super) fn certain_claims(times: &Times<'_>, transfers: &[Transfer]) -> Vec<NotBefore> {
+    let claim = |cause: OpId, effect: OpId| {
+        times.not_before(effect, cause).filter(|_| times.has_clock(effect) && times.has_clock(cause))
     };
-    let mut claims: Vec<NotBefore> = times.order.ops().flat_map(causes).collect();
-    let Some(flow) = Flow::of(trial) else { return claims };
+    let of_causes = |effect| times.order.sources(effect).iter().filter_map(move |cause| claim(*cause, effect));
+
+    let of_values = transfers.iter().filter_map(|transfer| claim(transfer.writer, transfer.reader));
+    times.order.ops().flat_map(of_causes).chain(of_values).collect()
+}
+
+pub(super) fn transfers(trial: &Trial<'_>) -> Vec<Transfer> {
+    let ops = trial.log.ops();
+    let Some(flow) = Flow::of(trial) else { return Vec::new() };
 
     let initial = trial.assumptions.parameters().registers.initial;
     let may_be_initial = |value: &Value| value.is_null() || *value == initial || *value == 0;
@@ -116,17 +123,14 @@ pub(super) fn certain_claims(trial: &Trial<'_>, times: &Times<'_>) -> Vec<NotBef
     }
 
     writers.retain(|_, writer| writer.is_some());
-    for op in ops.filter(|_| !writers.is_empty()) {
-        let events = trial.events(op);
-        let sources = flow
-            .found(&events)
-            .into_iter()
-            .filter_map(|(object, value)| *writers.get(&name(&events[0], object, value))?);
-        claims.extend(
-            sources
-                .filter(|writer| times.has_clock(op) && times.has_clock(*writer))
-                .filter_map(|writer| times.not_before(op, writer)),
-        );
+
+    let mut transfers = Vec::new();
+    for reader in ops.filter(|_| !writers.is_empty()) {
+        let events = trial.events(reader);
+        for (object, value) in flow.found(&events) {
+            let name @ [key, ..] = name(&events[0], object, value);
+            transfers.extend(writers.get(&name).copied().flatten().map(|writer| Transfer { key, writer, reader }));
+        }
     }
-    claims
+    transfers
 }

@@ -123,7 +123,9 @@ impl<'a> Lesson<'a> {
                 && is_read(&reader.events[0])
                 && is_part(&writer.events[0].value, &reader.events[1].value);
         };
-        flow.written(&writer.events).iter().any(|value| flow.found(&reader.events).contains(value))
+
+        let found = flow.found(&reader.events);
+        !found.is_empty() && flow.written(&writer.events).iter().any(|value| found.contains(value))
     }
 }
 

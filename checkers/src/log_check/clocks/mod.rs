@@ -16,6 +16,7 @@ mod flow;
 mod lessons;
 mod local_search;
 mod offsets;
+mod overtaking;
 mod pins;
 mod solver;
 mod stale_reads;

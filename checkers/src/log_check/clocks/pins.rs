@@ -7,7 +7,7 @@
 use rustc_hash::FxHashMap;
 
 use super::constraint::NotBefore;
-use super::flow::certain_claims;
+use super::flow::{certain_claims, transfers};
 use super::offsets::Stamp;
 use super::times::Times;
 use crate::gate::OrderUse;
@@ -27,8 +27,12 @@ const MAX_ROUNDS: usize = 64;
 
 /// Returns a violation that no clocks explain which gain or lose at most at this rate.
 pub(super) fn refute(trial: &Trial<'_>, times: &Times<'_>, drift: f64, bounds: Bounds) -> Option<Outcome> {
-    let pins = Pins::new(times, drift, &certain_claims(trial, times));
-    if trial.criterion.profile().order != OrderUse::RealTime || pins.slacks.is_empty() {
+    if trial.criterion.profile().order != OrderUse::RealTime {
+        return None;
+    }
+
+    let pins = Pins::new(times, drift, &certain_claims(times, &transfers(trial)));
+    if pins.slacks.is_empty() {
         return None;
     }
 

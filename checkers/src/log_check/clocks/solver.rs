@@ -5,10 +5,11 @@ use rustc_hash::FxHashMap;
 use super::constraint::{Constraint, NotBefore};
 use super::correlation;
 use super::dice::Dice;
-use super::flow::certain_claims;
+use super::flow::{certain_claims, transfers};
 use super::lessons::Lesson;
 use super::local_search::LocalSearch;
 use super::offsets::Offsets;
+use super::overtaking::Passages;
 use super::stale_reads::Accesses;
 use super::sums::Sums;
 use super::times::Times;
@@ -22,6 +23,8 @@ use crate::log_check::trial::Trial;
 
 /// The number of operations that are checked first.
 const FIRST_REACH: usize = 64;
+/// The values of queues are compared so many times as far as operations are checked, so that few checks fail.
+const LOOKAHEAD: usize = 4;
 /// The most that a clock gains or loses in a unit of time, unless the user has said less.
 const ANY_DRIFT: f64 = 0.25;
 /// So many repairs may fail, and two more for each clock, before the offsets get another knot.
@@ -54,12 +57,14 @@ pub(in crate::log_check) fn solve(trial: &Trial<'_>, times: &Times<'_>, bounds: 
     }
 
     let max_drift = trial.max_drift.map_or(ANY_DRIFT, |drift| drift.min(ANY_DRIFT));
+    let transfers = transfers(trial);
     let solver = Solver {
         trial,
         times,
         bounds,
         search: LocalSearch::new(Offsets::zero(times.clocks.len(), times.span[0], times.skew, max_drift)),
-        certain: certain_claims(trial, times),
+        certain: certain_claims(times, &transfers),
+        passages: Passages::of(trial, times, transfers),
         sums: Sums::of(trial),
         accesses: Accesses::of(trial),
         error_of_estimate: i64::MAX,
@@ -94,6 +99,7 @@ struct Solver<'a> {
     bounds: Bounds,
     search: LocalSearch,
     certain: Vec<NotBefore>,
+    passages: Passages,
     sums: Sums,
     accesses: Accesses,
     error_of_estimate: i64,
@@ -159,9 +165,10 @@ impl Solver<'_> {
             let until =
                 rest.first().map_or(i64::MAX, |next| times.start(*next).time.saturating_add(offsets.least() - 1));
 
-            let stale = self.accesses.lessons(times, offsets, ops, until);
-            if !stale.is_empty() {
-                return Ok(stale);
+            let mut plain = self.accesses.lessons(times, offsets, ops, until);
+            plain.extend(self.passages.lessons(times, offsets, LOOKAHEAD * ops.len()));
+            if !plain.is_empty() {
+                return Ok(plain);
             }
 
             // While stale reads can still teach, the checker is not asked.

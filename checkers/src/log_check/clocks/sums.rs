@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::constraint::{Constraint, Term};
 use super::offsets::Offsets;
 use super::times::Times;
+use crate::gate::ObjectKind;
 use crate::graph::OpId;
 use crate::history::{Event, Kind};
 use crate::jepsen::{accounts, key_text};
@@ -41,8 +42,7 @@ struct Bound {
 impl Sums {
     /// There are none unless the checker is one of counters or of a bank.
     pub(super) fn of(trial: &Trial<'_>) -> Sums {
-        let names = trial.criterion.profile().operations;
-        let has_sums = names.contains(&"read") && (names.contains(&"decrement") || names.contains(&"transfer"));
+        let has_sums = matches!(trial.criterion.profile().objects, ObjectKind::Counters | ObjectKind::Accounts { .. });
 
         let mut sums = Sums::default();
         for op in trial.log.ops().filter(|_| has_sums) {
@@ -113,7 +113,10 @@ fn bound(times: &Times<'_>, offsets: &Offsets, changes: &[Change], read: OpId, s
 /// Returns what is known about the initial sum times a sign. A counter begins at 0, and a balance not below it.
 fn known_bound(trial: &Trial<'_>, account: &str, sign: i64) -> Option<Bound> {
     let mut stated = trial.assumptions.initial.iter().flat_map(sums_in);
-    let is_bounded = account.is_empty() || sign < 0 && !trial.criterion.name().contains("overdraft");
+    let is_bounded = match trial.criterion.profile().objects {
+        ObjectKind::Accounts { may_be_overdrawn } => sign < 0 && !may_be_overdrawn,
+        _ => true,
+    };
 
     let initial = stated.find(|(name, _)| name == account).map(|(_, sum)| sum).or(is_bounded.then_some(0))?;
     Some(Bound { least: i128::from(initial) * i128::from(sign), terms: Vec::new() })

@@ -1,8 +1,10 @@
 //! Mappings that leave rows out, cut cells, and pass over stray lines.
 
+use grudge_checkers::history::Format;
 use serde_json::{Value, json};
 
 use super::{assert_says, mapped};
+use crate::common::logs::read;
 
 fn web(more: &Value) -> Value {
     let mut mapping = json!({
@@ -63,6 +65,44 @@ fn a_write_that_expects_a_value_is_a_cas() {
 fn a_log_without_bodies_is_unknown() {
     assert_says(&of_requests("other", &["PUT,/a,x,", "GET,/a,,"], json!({})), "unknown", "no read has a result");
     assert_says(&of_requests("other", &["PUT,/a,-,", "GET,/a,x,"], json!({})), "unknown", "no write has its value");
+}
+
+#[test]
+fn a_read_whose_value_was_not_logged_proves_nothing() {
+    let said = of_requests("other", &["PUT,/a,x,", "GET,/a,,", "GET,/a,x,"], json!({ "empty-is-unlogged": true }));
+    assert_says(&said, "valid", "lacks the values of 1 of its reads");
+}
+
+#[test]
+fn a_write_whose_value_was_not_logged_excuses_only_later_reads_of_its_key() {
+    let with =
+        |second, third| of_requests("other", &["PUT,/a,x,", second, third], json!({ "empty-is-unlogged": true }));
+    assert_says(&with("PUT,/a,,", "GET,/a,large,"), "unknown", "(line 3) was not logged");
+    assert_says(&with("PUT,/b,,", "GET,/a,large,"), "invalid", "");
+    assert_says(&with("GET,/a,large,", "PUT,/a,,"), "invalid", "");
+}
+
+#[test]
+fn a_conversion_remembers_that_a_value_was_not_logged() {
+    let file = "at,status,method,path,body\n1,200,PUT,/a,x\n2,200,PUT,/a,\n3,200,GET,/a,large\n";
+    let log = read(&[file], web(&json!({ "empty-is-unlogged": true }))).expect("it is a log");
+
+    let mut converted = Vec::new();
+    log.convert(&mut converted, Format::Csv).expect("it is written");
+    assert_says(&mapped(&[&String::from_utf8_lossy(&converted)], json!({}), 0), "unknown", "was not logged");
+}
+
+#[test]
+fn a_few_empty_reads_of_one_host_are_believed() {
+    let header = "at,status,method,path,body\n";
+    let files = [format!("{header}2,200,PUT,/a,x\n3,200,GET,/a,x\n"), format!("{header}1,200,GET,/a,\n")];
+    assert_says(&mapped(&[&files[0], &files[1]], web(&json!({})), 0), "valid", "");
+}
+
+#[test]
+fn a_host_may_have_an_empty_log() {
+    let file = "at,status,method,path,body\n1,200,PUT,/a,x\n2,200,GET,/a,y\n";
+    assert_says(&mapped(&[file, ""], web(&json!({ "skip-stray-lines": true })), 0), "invalid", "");
 }
 
 #[test]

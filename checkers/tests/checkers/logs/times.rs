@@ -87,3 +87,27 @@ fn calls_within_one_second_leave_the_others_of_their_client_in_order() {
     let file = "process,type,f,value,start_s,duration\na,ok,write,1,1,9ms\na,ok,read,,2,3ms\na,ok,read,1,5,3ms\na,ok,read,1,5,3ms\n";
     assert_says(&mapped(&[file], json!({ "sequential-clients": true }), 0), "invalid", "line 3");
 }
+
+#[test]
+fn durations_that_are_all_zero_in_json_are_as_fine_as_the_times() {
+    let file = r#"{"type":"ok","f":"write","value":1,"end":1.123,"duration":0.000}
+                  {"type":"ok","f":"read","value":null,"end":1.173,"duration":0.000}"#;
+    assert_says(&mapped(&[file], json!({ "time-unit": "s", "duration-unit": "s" }), 0), "invalid", "");
+}
+
+/// Judges calls that begin within 0.2 ms and take 5 ms each.
+fn burst(first_start: u64) -> String {
+    let reads: String = (1..25).map(|row| format!("ok,read,1,{},{}\n", first_start + 7 * row, 5003 + row)).collect();
+    let file = format!("type,f,value,start,duration\nok,write,1,{first_start},5003\n{reads}");
+    mapped(&[&file], json!({ "time-unit": "us", "duration-unit": "us" }), 0)
+}
+
+#[test]
+fn calls_that_have_really_raced_get_a_verdict() {
+    assert_says(&burst(1000), "valid", "");
+}
+
+#[test]
+fn a_stated_unit_is_believed_although_another_gives_a_recent_date() {
+    assert_says(&burst(1_750_000_000), "valid", "");
+}

@@ -37,6 +37,11 @@ fn haproxy_is_judged_by_its_preset() {
 }
 
 #[test]
+fn envoy_is_judged_by_its_preset() {
+    assert_verdicts("envoy", "envoy");
+}
+
+#[test]
 fn printed_spans_are_judged_by_their_preset() {
     assert_verdicts("console", "opentelemetry");
 }

@@ -14,6 +14,7 @@ import socket
 import socketserver
 import subprocess
 import sys
+import textwrap
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -86,7 +87,7 @@ def connect():
 def request(method, path, body=None):
     connection = http.client.HTTPConnection("proxy")
     connection.sock = wait_for(connect)
-    connection.request(method, path, body)
+    connection.request(method, path, body, {"X-Value": body} if body else {})
     connection.getresponse().read()
     connection.close()
 
@@ -99,13 +100,14 @@ def wait_for(condition):
     return result
 
 
-def behind_proxy(options, configuration):
+def behind_proxy(options, configuration, suffix="conf"):
     command = shutil.which(program, path=os.environ["PATH"] + ":/usr/sbin") or sys.exit(NOT_INSTALLED)
     server = socketserver.ThreadingUnixStreamServer(str(folder / "service"), Service)
     threading.Thread(target=server.serve_forever, daemon=True).start()
-    (folder / "configuration").write_text(configuration)
+    file = folder / f"configuration.{suffix}"
+    file.write_text(configuration)
 
-    with log.open("a") as output, subprocess.Popen([command, *options, folder / "configuration"], stdout=output) as proxy:
+    with log.open("a") as output, subprocess.Popen([command, *options, file], stdout=output) as proxy:
         try:
             count = run_clients(lambda key: request("GET", key + "?fresh"), lambda key, value: request("PUT", key, value))
             wait_for(lambda: log.read_text().count("}\n") >= count)
@@ -124,6 +126,37 @@ def nginx():
 def haproxy():
     listen = f"listen service\nmode http\nbind unix@{folder}/proxy\nserver one unix@{folder}/service\n"
     behind_proxy(["-db", "-f"], "global\nmaxconn 100\nnbthread 1\n" + listen + from_manual("haproxy"))
+
+
+def envoy():
+    extensions = "type.googleapis.com/envoy.extensions"
+    endpoint = {"endpoint": {"address": {"pipe": {"path": f"{folder}/service"}}}}
+    cluster = {"name": "service", "load_assignment": {"cluster_name": "service", "endpoints": [{"lb_endpoints": [endpoint]}]}}
+    host = {"name": "all", "domains": ["*"], "routes": [{"match": {"prefix": "/"}, "route": {"cluster": "service"}}]}
+    router = {"name": "router", "typed_config": {"@type": f"{extensions}.filters.http.router.v3.Router"}}
+
+    configuration = f"""
+static_resources:
+  clusters: [{json.dumps(cluster)}]
+  listeners:
+  - address: {{ pipe: {{ path: "{folder}/proxy" }} }}
+    filter_chains:
+    - filters:
+      - name: http
+        typed_config:
+          "@type": {extensions}.filters.network.http_connection_manager.v3.HttpConnectionManager
+          stat_prefix: proxy
+          route_config: {{ virtual_hosts: [{json.dumps(host)}] }}
+          http_filters: [{json.dumps(router)}]
+          access_log:
+          - name: history
+            typed_config:
+              "@type": {extensions}.access_loggers.file.v3.FileAccessLog
+              path: "{log}"
+              log_format:
+"""
+    options = ["--disable-hot-restart", "--log-level", "error", "--file-flush-interval-msec", "50", "-c"]
+    behind_proxy(options, configuration + textwrap.indent(from_manual("yaml"), " " * 16), "yaml")
 
 
 def spans():
@@ -149,4 +182,4 @@ def spans():
             run_clients(names["get"], names["put"])
 
 
-{"nginx": nginx, "haproxy": haproxy, "console": spans, "otlp": spans}[program]()
+{"nginx": nginx, "haproxy": haproxy, "envoy": envoy, "console": spans, "otlp": spans}[program]()

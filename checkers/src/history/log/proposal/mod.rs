@@ -23,6 +23,9 @@ const OPERATIONS: [(&str, &[&str]); 4] = [
     ("delete", &["delete", "del", "remove"]),
     (IGNORE, &["head", "options", "ping"]),
 ];
+/// The same for texts that are appended to.
+const OPERATIONS_OF_TEXTS: [(&str, &[&str]); 3] =
+    [("get", OPERATIONS[0].1), ("put", OPERATIONS[1].1), ("append", &["append"])];
 
 pub(super) fn propose(survey: &Survey, mapping: &Mapping) -> Option<String> {
     let mut columns = columns::guess(survey, mapping);
@@ -43,14 +46,24 @@ pub(super) fn propose(survey: &Survey, mapping: &Mapping) -> Option<String> {
         toml += "missing = [\"-\"]\n";
     }
 
+    let has_appends = cells(Field::F).any(|cell| cell.eq_ignore_ascii_case("append"));
+    let of_texts = if has_appends { &OPERATIONS_OF_TEXTS[..] } else { &[] };
     let operations = distinct(Field::F).filter_map(|written| {
-        let known = OPERATIONS.iter().find(|(_, names)| names.iter().any(|name| name.eq_ignore_ascii_case(written)));
+        let known = of_texts
+            .iter()
+            .chain(&OPERATIONS)
+            .find(|(_, names)| names.iter().any(|name| name.eq_ignore_ascii_case(written)));
         let name = mapping.operation(written).map(|(_, name)| name.as_str()).or(known.map(|(name, _)| *name))?;
         (name != written).then(|| (quoted(written), name))
     });
     let operations: Vec<_> = operations.collect();
     let outcomes: BTreeMap<_, _> =
         distinct(Field::Type).filter(|status| text::kind(status).is_err()).map(outcome).collect();
+
+    // Where a status says that a key is empty, an empty cell does not.
+    if outcomes.values().any(|outcome| *outcome == "absent") {
+        toml += "empty-is-unlogged = true\n";
+    }
 
     let is_foreign = !operations.is_empty() || !outcomes.is_empty();
     if is_foreign {

@@ -1,0 +1,47 @@
+//! The search for a sequential order follows the times, and may not end if those are off. So it first gets clocks under
+//! which the log is even linearizable, if there are such.
+
+use super::clocks::Times;
+use super::outcome::Outcome;
+use super::trial::{MAX_TINY, Trial};
+use crate::checker::Checker;
+use crate::gate::Criterion;
+use crate::graph::{Bounds, HappenedBefore};
+use crate::history::log::Timeline;
+use crate::judgement::Decider;
+use crate::ladder::Level;
+use crate::model::Named;
+
+impl Trial<'_> {
+    /// Returns `valid`, or none if that is not shown in this way.
+    pub(super) fn as_if_linearizable(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
+        let searches = matches!(self.criterion.checker()?, Checker::Ladder | Checker::Level(Level::Sequential));
+        let is_blurred = order.skew > 0 || self.log.margin() > 0 && order.has_edges();
+        if !searches || !is_blurred || self.log.operation_count() <= MAX_TINY {
+            return None;
+        }
+
+        let criterion = &Criterion::Checker(Checker::Linearizable(Named::CasRegister));
+        let trial = Trial { criterion, verifies: false, ..*self };
+        let times = Times::new(self.log, order);
+
+        // Offsets alone do not say where an edge separates two calls that overlap.
+        let solved = trial.with_solved_clocks(order, bounds.share(0.5)).and_then(|solved| match order.has_edges() {
+            true => trial.on_corrected_order(&times, solved.offsets?, bounds.share(0.5)),
+            false => Some(solved),
+        });
+        let linearized = Some(solved.unwrap_or_else(|| trial.on_order(order, bounds))).filter(Outcome::is_valid)?;
+
+        let outcome = if linearized.judgement.deciders.contains_key(&Decider::Graph) {
+            let ops = linearized.evidence.orders.iter().flatten().copied();
+            self.on_timeline(&Timeline::sequential(self.log, ops), bounds)
+        } else {
+            let offsets = linearized.offsets.as_ref()?;
+            self.on_timeline(&Timeline::corrected(self.log, order, &|op| times.corrected(op, offsets)), bounds)
+        };
+
+        let mut outcome = Outcome { offsets: linearized.offsets, ..outcome };
+        outcome.judgement.operations = self.log.operation_count();
+        outcome.is_valid().then_some(outcome)
+    }
+}
