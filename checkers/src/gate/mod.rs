@@ -28,7 +28,7 @@ pub use time_jump::TimeJump;
 pub(crate) use time_jump::TimeWatch;
 
 use crate::checker::Checker;
-use crate::diagnosis::{AnomalyName, Diagnosis};
+use crate::diagnosis::AnomalyName;
 use crate::guess::Guess;
 use crate::history::{Event, ReadError, Tape};
 use crate::judgement::{Checking, HistoryHeader, Judgement};
@@ -149,16 +149,6 @@ impl Criterion {
             Criterion::Checker(checker) => checker.begin_assuming(assumptions, limits),
             Criterion::Program(model) => linearizability::begin(model.clone(), limits),
         }
-    }
-
-    /// Names a violation of linearizability, for which the search itself has no name.
-    fn name_of_violation(&self, verdict: &Verdict, tape: &dyn Tape, assumptions: &Assumptions) -> Option<AnomalyName> {
-        let Some(Checker::Linearizable(model)) = self.checker() else { return None };
-        let Verdict::Invalid { witness } = verdict else { return None };
-
-        let initial = assumptions.initial.clone().unwrap_or_default();
-        let detail = linearizability::anomaly_name(model.name(), &initial, witness, tape)?;
-        Diagnosis::detailed(detail, witness.clone()).name()
     }
 
     /// Runs a check, as often as a model of the user needs that.
@@ -297,7 +287,6 @@ impl Pass {
 
         let (judgement, name) = checking.finish_with_name(&canonical);
         let mut judgement = criterion.confirm(judgement);
-        let name = name.or_else(|| criterion.name_of_violation(&judgement.verdict, &canonical, assumptions));
 
         if let Some(reason) = canonical.doubt().or_else(|| missing_end(&criterion, &judgement, played.as_ref().err())) {
             judgement = Judgement::bare(Verdict::Unknown { reason }, judgement.operations);

@@ -11,7 +11,7 @@ use crate::checker::Checker;
 use crate::diagnosis::Diagnosis;
 use crate::history::{Event, History};
 use crate::integrity::Shape;
-use crate::linearizability::Limits;
+use crate::linearizability::{Limits, anomaly_name};
 use crate::paired::PairedHistory;
 use crate::verdict::Verdict;
 
@@ -106,9 +106,10 @@ impl<'g, 'h> RunGate<'g, 'h> {
             diagnosis = self.diagnose_values(checker, assumptions);
         }
 
-        let criterion = Criterion::Checker(checker);
-        if let Some(name) = criterion.name_of_violation(&diagnosis.verdict, self.history.history(), assumptions) {
-            diagnosis.detail = name.detail;
+        if let (Checker::Linearizable(model), Verdict::Invalid { witness }) = (checker, &diagnosis.verdict) {
+            let initial = assumptions.initial.clone().unwrap_or_default();
+            let name = anomaly_name(model.name(), &initial, witness, self.history.history());
+            diagnosis.detail = name.map(str::to_owned).or(diagnosis.detail);
         }
         admit(diagnosis, self.census(), &profile, assumptions)
     }

@@ -6,6 +6,9 @@ use serde_json::Value;
 use crate::history::{Event, History, Operation, Outcome, Pairing, Tape};
 use crate::verdict::Witness;
 
+/// The number of the first observations of an outdated value that can show the newer one to be lost.
+pub(super) const MAX_OUTDATED: usize = 256;
+
 /// Returns the name of the anomaly that a counterexample shows, if it is one of registers, locks or queues that has a
 /// name. `initial` is the value of a register before its first write. The history is read once more, and is not kept.
 #[must_use]
@@ -155,6 +158,8 @@ struct Fate<'a, 'h> {
     has_returned: bool,
     /// Set if an update has built on the older value, or the node of `newer` has returned it.
     is_undone: bool,
+    /// The number of the observations of the older value so far.
+    outdated: usize,
 }
 
 impl<'a, 'h> Fate<'a, 'h> {
@@ -162,7 +167,7 @@ impl<'a, 'h> Fate<'a, 'h> {
     fn of(newer: &'a Success<'h>, wrong: &'a Success<'h>) -> Option<Fate<'a, 'h>> {
         let value = written(newer.end).or(newer.seen()).filter(|value| Some(*value) != wrong.seen())?;
         let newer_values = FxHashSet::from_iter([value.clone()]);
-        Some(Fate { newer, wrong, newer_values, has_returned: false, is_undone: false })
+        Some(Fate { newer, wrong, newer_values, has_returned: false, is_undone: false, outdated: 0 })
     }
 
     /// Takes the operation that has completed next.
@@ -176,7 +181,10 @@ impl<'a, 'h> Fate<'a, 'h> {
         self.has_returned |= call.start > wrong.end.index && sees_newer;
 
         let is_outdated = call.start > newer.end.index && call.seen() == wrong.seen();
-        self.is_undone |= is_outdated && (call.end.f == "cas" || call.end.node == newer.end.node);
+        if is_outdated && self.outdated < MAX_OUTDATED {
+            self.outdated += 1;
+            self.is_undone |= call.end.f == "cas" || call.end.node == newer.end.node;
+        }
     }
 
     /// Returns true if the value was gone for good. A node that only lags behind has not lost it.

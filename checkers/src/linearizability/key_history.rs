@@ -43,6 +43,7 @@ pub(super) struct KeyHistory<M: Model> {
     /// Positions of the events of writes that certainly failed. An explanation mentions them if their value was
     /// observed.
     pub(super) failed_writes: Vec<(u32, u32)>,
+    pub(super) has_failed_calls: bool,
     /// For registers: the version of each call that certainly happened, with the start of the call. Sorted once the
     /// history is closed.
     pub(super) versions: Vec<(u32, i64)>,
@@ -62,6 +63,7 @@ impl<M: Model> KeyHistory<M> {
             init,
             data,
             failed_writes: Vec::new(),
+            has_failed_calls: false,
             versions: Vec::new(),
             processes: FxHashMap::default(),
             unreadable: None,
@@ -79,6 +81,8 @@ impl<M: Model> KeyHistory<M> {
         if self.unreadable.is_some() {
             return;
         }
+
+        self.has_failed_calls |= operation.outcome() == Outcome::Fail;
 
         let start = position(operation.call);
         let ret = operation.ret.map_or(NEVER, position);

@@ -13,6 +13,7 @@ mod containers;
 mod deadline_polling;
 mod decide;
 mod descent;
+mod excerpt;
 mod expire;
 mod explain;
 mod key_history;
@@ -37,6 +38,7 @@ use rustc_hash::FxHashMap;
 pub use self::anomaly::anomaly_name;
 pub(crate) use self::last_state::ABRIDGED;
 use crate::by_number;
+use crate::diagnosis::{AnomalyName, Diagnosis};
 use crate::history::{Event, History, HistoryError, Operation, Pairing, Tape};
 use crate::judgement::{Checking, Judgement};
 use crate::models::{Model, Retold};
@@ -44,7 +46,7 @@ use crate::verdict::{Verdict, Witness};
 use budget::SharedBudget;
 use decide::{KeyOutcome, KeyResult, UndecidedKey};
 use key_history::{KeyHistory, Retelling};
-use violation::KeyViolation;
+use violation::{KeyViolation, Naming};
 
 /// Time and memory limits of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,7 +80,7 @@ pub fn judge<M: Model>(history: &History, model: &M, limits: &Limits) -> Judgeme
         Ok(operations) => operations.iter().for_each(|operation| keys.push(model, operation)),
         Err(error) => return Judgement::bare(unknown(error.to_string()), 0),
     }
-    keys.judge(model, history, limits)
+    keys.judge(model, history, Naming::Unwanted, limits).0
 }
 
 /// Begins a check that is fed event by event. It stores a few bytes per operation, and no event.
@@ -121,12 +123,22 @@ impl<M: Model + Send> Checking for LinearizabilityChecker<M> {
     }
 
     fn finish(self: Box<Self>, tape: &dyn Tape) -> Judgement {
-        let LinearizabilityChecker { model, mut keys, pairing, error, limits } = *self;
+        self.conclude(tape, Naming::Unwanted).0
+    }
+
+    fn finish_with_name(self: Box<Self>, tape: &dyn Tape) -> (Judgement, Option<AnomalyName>) {
+        self.conclude(tape, Naming::Wanted)
+    }
+}
+
+impl<M: Model> LinearizabilityChecker<M> {
+    fn conclude(self, tape: &dyn Tape, naming: Naming) -> (Judgement, Option<AnomalyName>) {
+        let LinearizabilityChecker { model, mut keys, pairing, error, limits } = self;
         if let Some(error) = error {
-            return Judgement::bare(unknown(error.to_string()), keys.operations);
+            return (Judgement::bare(unknown(error.to_string()), keys.operations), None);
         }
         pairing.finish(|operation| keys.push(&model, operation));
-        keys.judge(&model, tape, &limits)
+        keys.judge(&model, tape, naming, &limits)
     }
 }
 
@@ -166,7 +178,13 @@ impl<M: Model> KeyHistories<M> {
         self.keys[place].history.push(model, self.retelling.as_ref(), operation);
     }
 
-    fn judge(mut self, model: &M, tape: &dyn Tape, limits: &Limits) -> Judgement {
+    fn judge(
+        mut self,
+        model: &M,
+        tape: &dyn Tape,
+        naming: Naming,
+        limits: &Limits,
+    ) -> (Judgement, Option<AnomalyName>) {
         let deadline = Instant::now() + limits.time;
 
         // Keys are sorted by name, so that the result does not depend on which of them appeared first.
@@ -193,15 +211,20 @@ impl<M: Model> KeyHistories<M> {
         }
 
         // One violation decides the history, even if the checks of other keys gave up.
+        let mut name = None;
         judgement.verdict = match (violation, gave_up) {
-            (Some(violation), _) => Verdict::Invalid { witness: violation.witness(tape, model, &shared.with_grace()) },
+            (Some(violation), _) => {
+                let (witness, detail) = violation.witness(tape, model, naming, &shared.with_grace());
+                name = detail.and_then(|detail| Diagnosis::detailed(detail, witness.clone()).name());
+                Verdict::Invalid { witness }
+            }
             (None, Some((reason, prefix))) => {
                 judgement.prefix = prefix;
                 unknown(reason)
             }
             (None, None) => Verdict::Valid,
         };
-        judgement
+        (judgement, name)
     }
 }
 

@@ -1,7 +1,7 @@
 //! The operations that an explanation mentions, with their events.
 
 use super::key_history::{ModelCall, NEVER};
-use crate::history::{Event, Operation, ReadError, Tape};
+use crate::history::{Event, History, Operation, ReadError, Tape};
 
 /// Events that were read from the history a second time.
 pub(super) struct SelectedEvents {
@@ -18,6 +18,10 @@ impl SelectedEvents {
         positions.dedup();
         let events = tape.pick(&positions)?;
         Ok(SelectedEvents { events: positions.into_iter().zip(events).collect() })
+    }
+
+    pub(super) fn into_history(self) -> History {
+        History { events: self.events.into_iter().map(|(_, event)| event).collect() }
     }
 
     /// Returns the operation of a call, if it was selected.

@@ -7,7 +7,7 @@ use super::key_history::{self, KeyHistory, ModelCall};
 use super::last_state::LastState;
 use super::selected_events::SelectedEvents;
 use super::told_calls::ToldCalls;
-use super::{localize, minimize, shrink};
+use super::{anomaly_name, excerpt, localize, minimize, shrink};
 use crate::history::Tape;
 use crate::models::Model;
 use crate::verdict::Witness;
@@ -24,6 +24,13 @@ pub(super) struct KeyViolation<M: Model> {
     pub(super) at: u32,
 }
 
+/// Tells whether the name of the anomaly is wanted, which takes more of the history than the counterexample does.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Naming {
+    Wanted,
+    Unwanted,
+}
+
 impl<M: Model> KeyViolation<M> {
     pub(super) fn from_contradiction(
         key: Option<String>,
@@ -36,12 +43,26 @@ impl<M: Model> KeyViolation<M> {
         KeyViolation { key, history, calls, contradiction: Some(contradiction), at }
     }
 
-    /// Reduces the calls to a small counterexample, and explains it.
-    pub(super) fn witness(self, tape: &dyn Tape, model: &M, shared: &SharedBudget) -> Witness {
+    /// Reduces the calls to a small counterexample, explains it, and names its anomaly.
+    pub(super) fn witness(
+        self,
+        tape: &dyn Tape,
+        model: &M,
+        naming: Naming,
+        shared: &SharedBudget,
+    ) -> (Witness, Option<&'static str>) {
+        let initial = model.initially(&self.history.init).map(|value| self.history.data.text(value));
+        let initial = initial.and_then(|text| text.parse().ok()).unwrap_or_default();
+        let name_in = |witness: &Witness, tape: &dyn Tape| match naming {
+            Naming::Wanted => anomaly_name(model.name(), &initial, witness, tape),
+            Naming::Unwanted => None,
+        };
+
         let last_state = LastState::of(model, &self.history.init, &self.calls, self.at, shared);
         if let Some(witness) = last_state.and_then(|last| last.witness(self.key.as_deref(), model, &self.history, tape))
         {
-            return witness;
+            let name = name_in(&witness, tape);
+            return (witness, name);
         }
 
         let deadline = shared.deadline();
@@ -59,11 +80,15 @@ impl<M: Model> KeyViolation<M> {
 
         // The check stored no events, so those of the counterexample are read from the history again.
         let told = ToldCalls::new(model, &self.history, &calls);
-        let selected = match SelectedEvents::read(tape, explain::positions(&told).into_iter()) {
+        let excerpt = (naming == Naming::Wanted).then(|| excerpt::choose(model, &self.history, &calls)).flatten();
+        let mut positions = explain::positions(&told);
+        positions.extend(excerpt.iter().flatten().flat_map(|call| [call.start, call.ret]));
+
+        let selected = match SelectedEvents::read(tape, positions.into_iter()) {
             Ok(selected) => selected,
             Err(error) => {
                 let reason = format!("its operations cannot be linearized, but cannot be shown: {error}");
-                return Witness { key: self.key, reason, events: Vec::new() };
+                return (Witness { key: self.key, reason, events: Vec::new() }, None);
             }
         };
 
@@ -71,7 +96,11 @@ impl<M: Model> KeyViolation<M> {
             Some(contradiction) => containers::explain(model, &self.history, contradiction, &selected),
             None => explain::explain(&told, &selected),
         };
-        show(self.key.as_deref(), &told, &selected, explanation)
+        let witness = show(self.key.as_deref(), &told, &selected, explanation);
+
+        let excerpt = excerpt.map(|_| selected.into_history());
+        let name = name_in(&witness, excerpt.as_ref().map_or(tape, |excerpt| excerpt));
+        (witness, name)
     }
 }
 

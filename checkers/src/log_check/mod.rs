@@ -15,6 +15,7 @@ mod outcome;
 mod sequential;
 mod skew;
 mod trial;
+mod unlogged;
 mod wording;
 
 use std::time::{Duration, Instant};
@@ -103,6 +104,11 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
         return Err(Refusal::NoValues(log.unused_columns().to_vec()));
     }
 
+    let decide_again = |log: &mut OperationLog| decide(log, &criterion, &assumptions, request, skew, bounds).0;
+    let reconsidered = unlogged::reconsider(&outcome, &mut log, &criterion.profile(), skew, decide_again);
+    let is_of_whole_log = reconsidered.is_none();
+    outcome = reconsidered.unwrap_or(outcome);
+
     if let Some(initial::Visibility { can_be_wrong, note }) = visibility {
         if let Some(reason) = initial::doubt(&outcome.judgement.verdict, &criterion, &assumptions, can_be_wrong) {
             outcome = Outcome::of(unknown(reason, &log));
@@ -110,19 +116,16 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
         outcome.judgement.notes.extend(note);
     }
 
-    if let Some(reason) = unless_unlogged(&outcome, &log, &criterion, skew) {
-        outcome = Outcome::of(unknown(reason, &log));
-    }
-
     let is_invalid = outcome.is_invalid() && !outcome.is_pinned;
     let uses_clocks = criterion.profile().uses_real_time() && log.has_times();
     let explanation =
-        (is_invalid && uses_clocks && (request.finds_skew || log.operation_count() <= MAX_UNASKED)).then(|| {
-            let bounds = if request.finds_skew { bounds } else { bounds.within(UNASKED_TIME) };
-            let explanation = skew::explain(&mut log, &criterion, &assumptions, skew, bounds);
-            initial::set_writes(&mut log, &criterion, &assumptions, skew);
-            explanation
-        });
+        (is_invalid && is_of_whole_log && uses_clocks && (request.finds_skew || log.operation_count() <= MAX_UNASKED))
+            .then(|| {
+                let bounds = if request.finds_skew { bounds } else { bounds.within(UNASKED_TIME) };
+                let explanation = skew::explain(&mut log, &criterion, &assumptions, skew, bounds);
+                initial::set_writes(&mut log, &criterion, &assumptions, skew);
+                explanation
+            });
 
     let judgement = &mut outcome.judgement;
     judgement.operations = judgement.operations.min(log.operation_count());
@@ -196,15 +199,6 @@ fn decide(
 
     outcome.judgement.notes.extend(coarse::note(log));
     doubt.map_or((outcome, offsets), |reason| (Outcome::of(unknown(reason, log)), Vec::new()))
-}
-
-/// Returns the reason why a violation is not proven, if a write without its value may explain it.
-fn unless_unlogged(outcome: &Outcome, log: &OperationLog, criterion: &Criterion, skew: i64) -> Option<String> {
-    let violation = outcome.judgement.verdict.reason().filter(|_| outcome.is_invalid())?;
-    let skew = if criterion.profile().order == OrderUse::RealTime { skew } else { i64::MAX };
-
-    let place = log.place(log.unlogged_write(&outcome.evidence.shown, skew)?);
-    Some(format!("the value of a write ({place}) was not logged, and may explain this: {violation}"))
 }
 
 /// Returns what the log is judged by.

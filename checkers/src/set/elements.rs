@@ -121,6 +121,8 @@ pub(super) struct SetElements<'h> {
     pub(super) reads: usize,
     /// The successful reads that must not be behind, in the order of their invocations.
     pub(super) judged: Vec<Operation<'h>>,
+    /// True if a read shows an element twice.
+    pub(super) has_duplicates: bool,
     /// The streaks of each element.
     streaks: Vec<Streaks>,
 }
@@ -278,6 +280,7 @@ impl<'h> SetElements<'h> {
             }
 
             let streaks = &mut self.streaks[place];
+            self.has_duplicates |= streaks.all.to > read_number.all;
             streaks.all.add(read_number.all);
             if let Some(judged) = read_number.judged {
                 streaks.judged.add(judged);

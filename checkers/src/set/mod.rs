@@ -70,11 +70,10 @@ pub fn diagnose(history: &PairedHistory<'_>, local: LocalReads) -> Diagnosis {
 
 /// The same as [`diagnose`], with notes on how long elements were missing.
 fn diagnose_with_times(history: &PairedHistory<'_>, local: LocalReads) -> Diagnosis {
-    let SetAnalysis { report, anomaly, further, latencies } = match report::of(history, local) {
-        Ok(analysis) => analysis,
-        Err(reason) => return Diagnosis::unknown(reason),
-    };
+    report::of(history, local).map_or_else(Diagnosis::unknown, conclude)
+}
 
+fn conclude(SetAnalysis { report, anomaly, further, latencies, .. }: SetAnalysis) -> Diagnosis {
     let mut notes = latencies.lines();
     if anomaly == Some(report::STALE) {
         notes.push("nothing was lost; the models `set-full` and `eventual-set` allow stale reads".to_owned());
@@ -90,8 +89,10 @@ fn diagnose_with_times(history: &PairedHistory<'_>, local: LocalReads) -> Diagno
 
 /// Checks a set as Jepsen's *set-full* does with `:linearizable? true`.
 pub(crate) fn diagnose_strictly(history: &PairedHistory<'_>) -> Diagnosis {
-    let diagnosis = diagnose_with_times(history, LocalReads::MayBeStale);
-    if diagnosis.verdict != Verdict::Valid {
+    let analysis = report::of(history, LocalReads::MayBeStale);
+    let has_duplicates = analysis.as_ref().is_ok_and(|analysis| analysis.has_duplicates);
+    let diagnosis = analysis.map_or_else(Diagnosis::unknown, conclude);
+    if diagnosis.verdict != Verdict::Valid || !has_duplicates {
         return diagnosis;
     }
 

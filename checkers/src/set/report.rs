@@ -52,17 +52,21 @@ pub(super) struct SetAnalysis {
     /// An example of each other anomaly.
     pub(super) further: Vec<Violation>,
     pub(super) latencies: Latencies,
+    /// True if a read shows an element twice.
+    pub(super) has_duplicates: bool,
 }
 
 pub(super) fn of(history: &PairedHistory<'_>, local: LocalReads) -> Result<SetAnalysis, String> {
     let mut counts = Counts::default();
     let mut reads = 0;
+    let mut has_duplicates = false;
     let mut worst: BTreeMap<&str, WorstViolation<'_>> = BTreeMap::new();
     let mut latencies = Latencies::default();
 
     for (key, operations) in by_key(history.operations().to_vec()) {
         let set = SetElements::new(&operations, local)?;
         reads += set.reads;
+        has_duplicates |= set.has_duplicates;
         counts.add(&set);
         latencies.add(&set, history.history());
 
@@ -80,7 +84,7 @@ pub(super) fn of(history: &PairedHistory<'_>, local: LocalReads) -> Result<SetAn
     let mut examples = worst.into_iter().map(|worst| (worst.anomaly(), worst.witness(&counts)));
     let (anomaly, witness) = examples.next().unzip();
     let further = examples.map(|(anomaly, witness)| Violation { anomaly: anomaly.to_owned(), witness }).collect();
-    Ok(SetAnalysis { report: Report { counts, reads, witness }, anomaly, further, latencies })
+    Ok(SetAnalysis { report: Report { counts, reads, witness }, anomaly, further, latencies, has_duplicates })
 }
 
 impl Counts {

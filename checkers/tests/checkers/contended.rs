@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use grudge_checkers::history::{History, Operation, Outcome};
 use grudge_checkers::judgement::Judgement;
-use grudge_checkers::linearizability::{Limits, judge};
+use grudge_checkers::linearizability::{Limits, anomaly_name, begin, judge};
 use grudge_checkers::model::{CasRegister, FailedCas};
 use grudge_checkers::verdict::Verdict;
 use grudge_checkers::verify;
@@ -56,15 +56,17 @@ fn valid_histories_have_orders_that_replay() {
 fn the_verdicts_of_long_histories_are_verified() {
     cases(scaled(20, 2000), |rng| {
         let workers = rng.random_range(1..=6);
-        let shape = Contended { workers, lost: rng.random_range(0..3) * 3, ..DEFAULT };
+        let is_altered: bool = rng.random();
+
+        // If a lost call is needed twice, the counterexample spans both places and takes long to minimize.
+        let shape = Contended { workers, lost: if is_altered { 0 } else { rng.random_range(0..20) }, ..DEFAULT };
         let mut history = history(rng, shape);
-        let is_altered = rng.random_ratio(3, 4);
         if is_altered {
             alter_a_read(rng, &mut history, shape.values, 0);
         }
 
         let mut model = CasRegister::default();
-        if rng.random_ratio(1, 4) {
+        if !is_altered && rng.random() {
             model.rules.failed_cas = FailedCas::FoundAnother;
         }
 
@@ -73,6 +75,26 @@ fn the_verdicts_of_long_histories_are_verified() {
         assert!(verdict == "valid" || is_altered && verdict == "invalid", "{}", judgement.verdict);
         verify::verify(&model, &history, &judgement).unwrap_or_else(|error| panic!("{shape:?}: {error}"));
         verdict
+    });
+}
+
+#[test]
+fn an_excerpt_gives_an_anomaly_the_name_that_the_whole_history_does() {
+    cases(scaled(200, 20_000), |rng| {
+        let values = rng.random_range(2..60);
+        let shape = Contended { operations: 100, workers: rng.random_range(1..=4), values, lost: 20, ..DEFAULT };
+        let mut history = history(rng, shape);
+        alter_a_read(rng, &mut history, values, 0);
+        history.events.iter_mut().for_each(|event| event.node = Some(event.process.to_string()));
+
+        let mut checking = begin(CasRegister::default(), &LIMITS);
+        history.events.iter().for_each(|event| drop(checking.push(event)));
+        let (judgement, name) = checking.finish_with_name(&history);
+        let Verdict::Invalid { witness } = judgement.verdict else { return "valid" };
+
+        let expected = anomaly_name("cas-register", &Value::Null, &witness, &history);
+        assert_eq!(name.and_then(|name| name.detail).as_deref(), expected);
+        expected.unwrap_or("unnamed")
     });
 }
 

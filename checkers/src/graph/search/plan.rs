@@ -56,7 +56,10 @@ impl<'a> Plan<'a> {
             mentions.extend(call.produces.map(|value| Mention { key: call.key, value, is_observer: false, op }));
             mentions.extend(call.observes.map(|value| Mention { key: call.key, value, is_observer: true, op }));
         }
-        mentions.sort_unstable();
+
+        // Most comparisons are then those of one number.
+        mentions.sort_unstable_by_key(|mention| mention.key);
+        mentions.chunk_by_mut(|one, other| one.key == other.key).for_each(<[Mention]>::sort_unstable);
 
         let same_value = |one: &Mention, other: &Mention| (one.key, one.value) == (other.key, other.value);
         let written_once = mentions.chunk_by(same_value).filter(|group| {

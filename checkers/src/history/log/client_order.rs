@@ -37,6 +37,10 @@ impl OperationLog {
 
     /// Returns the edges of the clients whose margin is wanted.
     fn edges_of_clients(&self, is_wanted: impl Fn(i64) -> bool) -> Vec<Edge> {
+        if self.are_calls_apart() {
+            return Vec::new();
+        }
+
         let mut by_client = vec![Vec::new(); self.clients.len()];
         for (node, op) in (0..).zip(self.nodes()).filter(|(_, op)| op.client != NONE) {
             by_client[op.client as usize].push(node);
@@ -50,6 +54,13 @@ impl OperationLog {
             }
         }
         edges
+    }
+
+    /// Returns true if each row of a client begins after the one before it has ended, as in most logs with fine times.
+    fn are_calls_apart(&self) -> bool {
+        let mut ends = vec![i64::MIN; self.clients.len()];
+        let mut of_clients = self.nodes().filter(|op| op.client != NONE);
+        of_clients.all(|op| std::mem::replace(&mut ends[op.client as usize], op.end) < op.start)
     }
 
     /// Sorts the calls of a client. There are none if two of them overlap.

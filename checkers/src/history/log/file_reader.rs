@@ -184,7 +184,7 @@ impl Collector {
         }
 
         let without_value = self.contents.unlogged.stand_in(mapped, name, status, &mut self.details);
-        let status = without_value.unwrap_or(status);
+        let (name, status) = without_value.unwrap_or((name, status));
         let name = match status {
             _ if without_value.is_some() => name,
             Status::Absent => {

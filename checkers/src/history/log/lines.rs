@@ -142,12 +142,17 @@ impl<'a, R: Read> WithoutStrays<'a, R> {
         match &mut self.syntax {
             _ if line.trim_ascii().is_empty() => Some(0),
             Syntax::Objects { members, depth } => {
-                let begins_record = matches!(line.trim_ascii(), [b'{', ..] | [b'['] | [b'[', b'{', ..]);
+                let begins_record = match line.trim_ascii() {
+                    // Python prints its dictionaries so, on the same output as its spans.
+                    [b'{', b'\'', ..] | [b'[', b'{', b'\'', ..] => false,
+                    trimmed => matches!(trimmed, [b'{', ..] | [b'['] | [b'[', b'{', ..]),
+                };
                 let start = if *depth > 0 || begins_record {
                     0
                 } else {
                     // Syslog puts a date and a name before each record.
-                    let member = members.iter().find_map(|member| memmem::find(line, member.as_bytes()))?;
+                    let member = members.iter().find_map(|member| memmem::find(line, member.as_bytes()));
+                    let member = member.or(is_fragment(line).then_some(0))?;
                     memchr::memchr(b'{', &line[..member]).unwrap_or(0)
                 };
                 *depth = depth_after(&line[start..], *depth);
@@ -186,6 +191,15 @@ impl<R: Read> Read for WithoutStrays<'_, R> {
         let count = (&self.lines.text[self.passed..]).read(buffer)?;
         self.passed += count;
         Ok(count)
+    }
+}
+
+/// Returns true if a line has only the beginning or only the end of a record.
+fn is_fragment(line: &[u8]) -> bool {
+    match memchr::memchr(b'{', line).map(|start| line[start..].trim_ascii()) {
+        Some(record @ ([_] | [_, b'"', ..])) => depth_after(record, 0) > 0,
+        Some(_) => false,
+        None => line.trim_ascii().ends_with(b"}") && memmem::find(line, b"':").is_none(),
     }
 }
 

@@ -15,6 +15,8 @@ use crate::schema;
 pub(super) const ANY: &str = "*";
 /// The name of the operation of rows that are left out.
 pub(super) const IGNORE: &str = "ignore";
+/// The operations whose result is a value that they have found.
+pub(super) const READS: &[&str] = &["read", "get", "read-local", "dequeue", "pop", "poll"];
 
 /// The meaning of a log's columns and values. What it does not mention has its meaning in the schema.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -313,7 +315,7 @@ pub(super) fn name_if_absent(name: &str) -> Result<&str, String> {
     match name {
         // A deletion of nothing has only seen that the key is empty.
         _ if is(&["delete"]) => Ok("read"),
-        _ if is(&["read", "get", "read-local", "dequeue", "pop", "poll"]) => Ok(name),
+        _ if is(READS) => Ok(name),
         _ => Err(format!(
             "`absent` fits reads and deletions, but no `{name}`; give that an outcome of its own, as in \"PUT 404\" = \"fail\""
         )),

@@ -18,8 +18,11 @@ pub(super) struct Names(IndexSet<Box<str>, FxBuildHasher>);
 impl Names {
     /// Returns the number of a text; [`NONE`] if it is empty.
     pub(super) fn number(&mut self, name: &str) -> u32 {
+        if name.is_empty() {
+            return NONE;
+        }
+
         match self.0.get_index_of(name) {
-            _ if name.is_empty() => NONE,
             Some(known) => known as u32,
             None => self.0.insert_full(name.into()).0 as u32,
         }
@@ -65,7 +68,7 @@ pub(crate) struct LoggedOp {
     pub(super) f: u32,
     pub(crate) key: u32,
     pub(super) line: u32,
-    pub(super) outcome: Kind,
+    pub(crate) outcome: Kind,
     pub(super) part: Part,
     pub(super) timing: Timing,
 }

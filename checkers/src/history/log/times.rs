@@ -69,7 +69,8 @@ impl TimeForms {
     ) -> Result<WrittenTime, String> {
         let expected =
             || format!("expected a number or a date with a time such as 2026-03-01T10:00:00.5Z, found `{written}`");
-        if written.contains(':') {
+        let natural = Number::natural(written);
+        if natural.is_none() && written.contains(':') {
             let has_date = written.contains(['T', 't', ' ', '/']);
             self.has_dates |= has_date;
             self.has_times_of_day |= !has_date;
@@ -78,7 +79,10 @@ impl TimeForms {
 
         self.has_bare_numbers |= unit.is_none();
         self.unit = self.unit.or(unit);
-        let number = Number::read(written, separator).map_err(|problem| expected() + &problem)?;
+        let number = match natural {
+            Some(number) => number,
+            None => Number::read(written, separator).map_err(|problem| expected() + &problem)?,
+        };
         match unit {
             Some(unit) => number.in_nanoseconds(unit),
             None if number.billionths == 0 => number.in_nanoseconds(TimeUnit::Nanoseconds),
@@ -153,10 +157,14 @@ struct Number {
 }
 
 impl Number {
+    fn natural(written: &str) -> Option<Number> {
+        text::natural(written).map(|whole| Number { whole, billionths: 0, decimals: 0 })
+    }
+
     /// The error is empty, or continues a sentence.
     fn read(written: &str, separator: Option<u8>) -> Result<Number, String> {
-        if let Some(whole) = text::natural(written) {
-            return Ok(Number { whole, billionths: 0, decimals: 0 });
+        if let Some(number) = Number::natural(written) {
+            return Ok(number);
         }
 
         // Three digits behind a mark may also be thousands, which the general rules tell.
@@ -186,6 +194,7 @@ impl Number {
         Number::of_digits(float.to_string().split_once('.')?)
     }
 
+    #[inline]
     fn in_nanoseconds(&self, unit: TimeUnit) -> Result<WrittenTime, String> {
         let fraction = self.billionths * unit.nanoseconds() / 1_000_000_000;
         let whole = i64::try_from(self.whole).ok().and_then(|whole| whole.checked_mul(unit.nanoseconds()));

@@ -70,8 +70,8 @@ impl OperationLog {
     }
 
     pub(crate) fn first_and_last_start(&self) -> [i64; 2] {
-        let starts = || self.timed_ops().map(|op| op.start);
-        [starts().min(), starts().max()].map(Option::unwrap_or_default)
+        let spans = self.timed_ops().map(|op| [op.start; 2]);
+        spans.reduce(|[first, last], [start, _]| [first.min(start), last.max(start)]).unwrap_or_default()
     }
 
     /// Says when it begins and ends.

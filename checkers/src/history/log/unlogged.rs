@@ -5,10 +5,13 @@
 
 use super::OperationLog;
 use super::details::{Detail, pack};
-use super::mapping::{Field, Status};
+use super::mapping::{Field, READS, Status};
 use super::row::MappedRow;
 use crate::graph::OpId;
+use crate::history::Kind;
 
+/// The operations that cannot do without an argument.
+const WRITES: &[&str] = &["write", "put", "cas", "append", "enqueue", "push", "insert", "add", "remove", "broadcast"];
 /// The value of such a write.
 const PLACEHOLDER: &str = "(not logged)";
 
@@ -20,26 +23,30 @@ pub(super) struct Unlogged {
 }
 
 impl Unlogged {
-    /// If an operation lacks its value, counts it, packs what stands for the value, and returns its status.
-    pub(super) fn stand_in(
+    /// If an operation lacks its value, counts it, packs what stands for the value, and returns its name and status.
+    pub(super) fn stand_in<'n>(
         &mut self,
         mapped: &MappedRow<'_>,
-        name: &str,
+        name: &'n str,
         status: Status,
         details: &mut Vec<u8>,
-    ) -> Option<Status> {
+    ) -> Option<(&'n str, Status)> {
+        let is = |names: &[&str]| names.iter().any(|known| known.eq_ignore_ascii_case(name));
         let lacks = |field| mapped.value_field(field).is_none_or(|field| mapped.text(field).is_empty());
-        match (name, status) {
+
+        match status {
             _ if !mapped.reading.mapping.empty_is_unlogged => None,
-            ("read" | "get", Status::Ok) if lacks(Field::Result) => {
+            Status::Ok if is(READS) && lacks(Field::Result) => {
                 self.reads += 1;
-                Some(Status::Info)
+                Some((name, Status::Info))
             }
-            ("write" | "put", Status::Ok | Status::Info) if lacks(Field::Argument) => {
+            Status::Ok | Status::Info if is(WRITES) && lacks(Field::Argument) && !mapped.is_refused_cas(name) => {
                 self.writes += 1;
                 pack(details, Detail::PlainText, "");
                 pack(details, Detail::Value, PLACEHOLDER);
-                Some(status)
+
+                // A write has the same effect, and needs no expected value.
+                Some((if is(&["cas"]) { "write" } else { name }, status))
             }
             _ => None,
         }
@@ -54,15 +61,12 @@ impl Unlogged {
 }
 
 impl OperationLog {
-    /// Returns a write without its value that may explain a counterexample: one on its keys that has begun by its end.
-    pub(crate) fn unlogged_write(&self, shown: &[OpId], skew: i64) -> Option<OpId> {
-        let last_end = shown.iter().map(|op| self.op(*op).end.saturating_add(skew)).max();
-        let may_matter = |write: &OpId| {
-            let write = self.op(*write);
-            last_end.is_none_or(|end| write.start <= end && shown.iter().any(|op| self.op(*op).key == write.key))
-        };
+    pub(crate) fn unlogged_writes(&self) -> Vec<OpId> {
+        let ops = if self.has_unlogged_writes { self.ops() } else { 0..0 };
+        ops.filter(|op| self.events_of(*op)[0].value == PLACEHOLDER).collect()
+    }
 
-        let candidates = self.has_unlogged_writes.then(|| self.ops())?.filter(may_matter);
-        candidates.rev().find(|op| self.events_of(*op)[0].value == PLACEHOLDER)
+    pub(crate) fn set_outcome(&mut self, op: OpId, outcome: Kind) {
+        self.store.ops[op as usize].outcome = outcome;
     }
 }

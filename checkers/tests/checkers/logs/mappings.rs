@@ -83,6 +83,22 @@ fn a_write_whose_value_was_not_logged_excuses_only_later_reads_of_its_key() {
 }
 
 #[test]
+fn a_write_whose_value_was_not_logged_hides_no_other_violation() {
+    for rest in [["GET,/a,large,", "PUT,/b,x,", "GET,/b,y,"], ["PUT,/a,x,", "GET,/a,x,", "GET,/a,y,"]] {
+        let said = of_requests("other", &[&["PUT,/a,,"], &rest[..]].concat(), json!({ "empty-is-unlogged": true }));
+        assert_says(&said, "invalid", "read \"y\"");
+    }
+}
+
+#[test]
+fn any_operation_may_lack_its_value() {
+    for [write, read] in [["cas", "read"], ["append", "get"], ["enqueue", "dequeue"]] {
+        let more = json!({ "empty-is-unlogged": true, "operations.PUT": write, "operations.GET": read });
+        assert_says(&of_requests("other", &["PUT,/a,,", "GET,/a,large,"], more), "unknown", "was not logged");
+    }
+}
+
+#[test]
 fn a_conversion_remembers_that_a_value_was_not_logged() {
     let file = "at,status,method,path,body\n1,200,PUT,/a,x\n2,200,PUT,/a,\n3,200,GET,/a,large\n";
     let log = read(&[file], web(&json!({ "empty-is-unlogged": true }))).expect("it is a log");
@@ -148,7 +164,7 @@ fn a_damaged_row_is_no_stray_line() {
 #[test]
 fn either_half_of_a_record_is_no_stray_line() {
     let whole = json!({ "at": 1, "method": "PUT", "path": "/a", "status": 200, "body": "x" });
-    for half in [r#"Jan 1 proxy[7]: {"at":2,"meth"#, r#""/a","status":200,"body":"y"}"#] {
+    for half in [r#"Jan 1 proxy[7]: {"at":2,"meth"#, r#""/a","status":200,"body":"y"}"#, r#"proxy: {"at""#, r#"y"}"#] {
         let file = format!("{whole}\n{half}\n{whole}\n");
         assert_says(&mapped(&[&file], web(&json!({ "skip-stray-lines": true })), 0), "unknown", "malformed");
     }

@@ -95,19 +95,19 @@ fn durations_that_are_all_zero_in_json_are_as_fine_as_the_times() {
     assert_says(&mapped(&[file], json!({ "time-unit": "s", "duration-unit": "s" }), 0), "invalid", "");
 }
 
-/// Judges calls that begin within 0.2 ms and take 5 ms each.
-fn burst(first_start: u64) -> String {
+/// Judges calls that begin within 0.2 ms and take 5 ms each, and some later rows.
+fn burst(first_start: u64, later: &str) -> String {
     let reads: String = (1..25).map(|row| format!("ok,read,1,{},{}\n", first_start + 7 * row, 5003 + row)).collect();
-    let file = format!("type,f,value,start,duration\nok,write,1,{first_start},5003\n{reads}");
+    let file = format!("type,f,value,start,duration\nok,write,1,{first_start},5003\n{reads}{later}");
     mapped(&[&file], json!({ "time-unit": "us", "duration-unit": "us" }), 0)
 }
 
 #[test]
 fn calls_that_have_really_raced_get_a_verdict() {
-    assert_says(&burst(1000), "valid", "");
+    assert_says(&burst(1000, ""), "valid", "");
 }
 
 #[test]
 fn a_stated_unit_is_believed_although_another_gives_a_recent_date() {
-    assert_says(&burst(1_750_000_000), "valid", "");
+    assert_says(&burst(1_750_000_000, "ok,read,1,1750006001,101\n"), "valid", "");
 }

@@ -3,6 +3,8 @@
 Its configuration is the block of docs/check-presets.md.
 """
 
+import asyncio
+import contextlib
 import http.client
 import http.server
 import json
@@ -168,6 +170,7 @@ def spans():
             ConsoleSpanExporter,
             SimpleSpanProcessor,
         )
+        from opentelemetry.trace import StatusCode
     except ImportError:
         sys.exit(NOT_INSTALLED)
 
@@ -176,10 +179,17 @@ def spans():
         provider = TracerProvider()
         provider.add_span_processor(SimpleSpanProcessor(ConsoleSpanExporter(out=output, **as_otlp if program == "otlp" else {})))
         names = {"tracer": provider.get_tracer("service"), "store": values, "json": json}
+        names |= {"contextlib": contextlib, "StatusCode": StatusCode}
         exec(from_manual("python"), names)  # noqa: S102
 
         with names["tracer"].start_as_current_span("no operation"):
             run_clients(names["get"], names["put"])
+
+        with contextlib.suppress(asyncio.CancelledError), names["operation"]("write", "/cancelled") as span:
+            span.set_attribute("history.value", "1")
+            raise asyncio.CancelledError
+        names["get"]("/cancelled")
+        print({"a stray": "dictionary"}, file=output)
 
 
 {"nginx": nginx, "haproxy": haproxy, "envoy": envoy, "console": spans, "otlp": spans}[program]()

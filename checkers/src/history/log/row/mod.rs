@@ -22,19 +22,23 @@ pub(super) struct MappedRow<'r> {
 }
 
 impl<'r> MappedRow<'r> {
+    /// Most fields have no column, and each row asks for all of them.
+    #[inline(always)]
     pub(super) fn text(&self, field: Field) -> Cow<'r, str> {
-        let Some(at) = self.binding.get(field) else { return Cow::Borrowed("") };
-        self.rewritten(field, at).unwrap_or_else(|| self.row.text(at))
+        match self.binding.get(field) {
+            None => Cow::Borrowed(""),
+            Some(at) if self.may_rewrite() => self.rewritten(field, at).unwrap_or_else(|| self.row.text(at)),
+            Some(at) => self.row.text(at),
+        }
+    }
+
+    fn may_rewrite(&self) -> bool {
+        !self.reading.mapping.parts.is_empty() || !self.reading.mapping.missing.is_empty()
     }
 
     /// Returns the cell of a field if the mapping empties it, or takes a part of it.
-    #[inline]
     fn rewritten(&self, field: Field, at: usize) -> Option<Cow<'r, str>> {
-        let mapping = &self.reading.mapping;
-        if mapping.parts.is_empty() && mapping.missing.is_empty() {
-            return None;
-        }
-
+        let mapping = self.may_rewrite().then_some(&self.reading.mapping)?;
         let whole = self.row.text(at);
         let part = mapping.parts.get(&field).and_then(|pattern| pattern.part(&whole)).map(|part| &whole[part]);
         if self.is_missing(part.unwrap_or(&whole)) {
