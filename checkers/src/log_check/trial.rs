@@ -62,7 +62,9 @@ impl Trial<'_> {
     }
 
     pub(super) fn on_order(&self, order: &HappenedBefore, bounds: Bounds) -> Outcome {
-        if let Some(outcome) = self.as_if_linearizable(order, bounds.share(0.3)) {
+        if self.searches_sequential_order()
+            && let Some(outcome) = self.as_if_linearizable(order, bounds.share(0.3))
+        {
             return outcome;
         }
 
@@ -137,9 +139,9 @@ impl Trial<'_> {
             return None;
         }
 
-        // Clocks that put a read before the last write only remove the evidence, and do not show that nodes agree.
+        // Clocks that merely put a read before the last write remove the evidence, and do not show that nodes agree.
         if self.criterion.profile().is_of_last_reads {
-            return None;
+            return self.as_if_linearizable(order, bounds.share(0.3));
         }
 
         let times = Times::new(self.log, order);

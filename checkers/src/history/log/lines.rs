@@ -194,12 +194,14 @@ impl<R: Read> Read for WithoutStrays<'_, R> {
     }
 }
 
-/// Returns true if a line has only the beginning or only the end of a record.
+/// Returns true if a line has only the beginning or only the end of a record. A brace by itself is no sign of that, since
+/// error messages and stack traces have braces, too.
 fn is_fragment(line: &[u8]) -> bool {
-    match memchr::memchr(b'{', line).map(|start| line[start..].trim_ascii()) {
-        Some(record @ ([_] | [_, b'"', ..])) => depth_after(record, 0) > 0,
+    let has = |text: &[u8]| memmem::find(line, text).is_some();
+    match memchr::memchr(b'{', line).map(|start| &line[start..]) {
+        Some(record @ [_, b'"', letter, ..]) if letter.is_ascii_alphabetic() => depth_after(record, 0) > 0,
         Some(_) => false,
-        None => line.trim_ascii().ends_with(b"}") && memmem::find(line, b"':").is_none(),
+        None => (has(b"\"}") || has(b"\":") && has(b"}")) && !has(b"\"}\""),
     }
 }
 

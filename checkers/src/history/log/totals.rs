@@ -7,7 +7,7 @@ use rustc_hash::FxHashMap;
 use super::binding::place;
 use super::bodies::Bodies;
 use super::causes::Causes;
-use super::mapping::{ANY, IGNORE, Mapping};
+use super::mapping::{ANY, Field, IGNORE, Mapping};
 use super::resolution::Resolutions;
 use super::table::Columns;
 use super::times::TimeForms;
@@ -44,7 +44,10 @@ pub(super) struct Totals {
 
 impl Totals {
     pub(super) fn check(&self, log: &OperationLog, mapping: &Mapping) -> Result<(), String> {
-        let missing = mapping.field_columns().find(|name| place(&self.columns, name).is_none());
+        // The spans of a lock have no values. Where others lack theirs, each is counted.
+        let optional = mapping.columns.get(&Field::Value).filter(|_| mapping.empty_is_unlogged);
+        let missing =
+            mapping.field_columns().find(|name| Some(*name) != optional && place(&self.columns, name).is_none());
         if let Some(name) = missing.filter(|_| !self.columns.is_empty()) {
             let found: Vec<&str> = self.columns.iter().map(String::as_str).collect();
             return Err(format!("no row has the member `{name}`; the members are: {}", found.join(", ")));

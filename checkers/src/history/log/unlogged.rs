@@ -12,6 +12,8 @@ use crate::history::Kind;
 
 /// The operations that cannot do without an argument.
 const WRITES: &[&str] = &["write", "put", "cas", "append", "enqueue", "push", "insert", "add", "remove", "broadcast"];
+/// The operations beside [`READS`] that cannot do without a result.
+const OTHER_READS: &[&str] = &["drain", "contains", "generate"];
 /// The value of such a write.
 const PLACEHOLDER: &str = "(not logged)";
 
@@ -36,17 +38,23 @@ impl Unlogged {
 
         match status {
             _ if !mapped.reading.mapping.empty_is_unlogged => None,
-            Status::Ok if is(READS) && lacks(Field::Result) => {
+            Status::Ok if (is(READS) || is(OTHER_READS)) && lacks(Field::Result) => {
                 self.reads += 1;
                 Some((name, Status::Info))
             }
-            Status::Ok | Status::Info if is(WRITES) && lacks(Field::Argument) && !mapped.is_refused_cas(name) => {
-                self.writes += 1;
+            Status::Absent | Status::Invoke => None,
+            _ if mapped.is_refused_cas(name) => None,
+            _ if is(WRITES) && lacks(Field::Argument) => {
+                self.writes += usize::from(status != Status::Fail);
                 pack(details, Detail::PlainText, "");
                 pack(details, Detail::Value, PLACEHOLDER);
 
                 // A write has the same effect, and needs no expected value.
                 Some((if is(&["cas"]) { "write" } else { name }, status))
+            }
+            _ if mapped.needs_expected(name) && mapped.text(Field::Expected).is_empty() => {
+                self.writes += usize::from(status != Status::Fail);
+                mapped.pack_values(details, "write").ok().map(|()| ("write", status))
             }
             _ => None,
         }

@@ -164,8 +164,37 @@ fn a_damaged_row_is_no_stray_line() {
 #[test]
 fn either_half_of_a_record_is_no_stray_line() {
     let whole = json!({ "at": 1, "method": "PUT", "path": "/a", "status": 200, "body": "x" });
-    for half in [r#"Jan 1 proxy[7]: {"at":2,"meth"#, r#""/a","status":200,"body":"y"}"#, r#"proxy: {"at""#, r#"y"}"#] {
+    for half in
+        [r#"Jan 1 proxy[7]: {"at":2,"meth"#, r#""/a","status":200,"body":"y"}"#, r#"proxy: {"at""#, r#"y"} [warn]"#]
+    {
         let file = format!("{whole}\n{half}\n{whole}\n");
         assert_says(&mapped(&[&file], web(&json!({ "skip-stray-lines": true })), 0), "unknown", "malformed");
     }
+}
+
+#[test]
+fn a_message_with_a_brace_is_a_stray_line() {
+    let row = json!({ "at": 1, "method": "GET", "path": "/a", "status": 404, "body": "" });
+    let file = format!("{row}\nunexpected \"{{\" in a.conf\nunexpected \"}}\"\nError {{\n}}\n{{'a': 1}}\n");
+    let said = mapped(&[&file], web(&json!({ "skip-stray-lines": true })), 0);
+    assert!(said.contains("passed over: 5") && !said.contains("malformed"), "{said}");
+}
+
+#[test]
+fn a_cas_whose_expected_value_was_not_logged_is_a_write() {
+    let more = json!({ "empty-is-unlogged": true, "columns.expected": "if", "operations.PATCH": "cas" });
+    assert_says(&of_requests("if", &["PUT,/a,x,", "PATCH,/a,y,", "GET,/a,y,"], more), "valid", "1 of its writes");
+}
+
+#[test]
+fn a_call_that_has_failed_needs_no_value() {
+    let file = "type,f,value,start,end\nfail,enqueue,,1,2\nok,enqueue,1,3,4\nok,dequeue,1,5,6\n";
+    assert_says(&mapped(&[file], json!({ "empty-is-unlogged": true }), 0), "valid", "");
+}
+
+#[test]
+fn the_records_of_a_lock_need_no_member_for_values() {
+    let file = [1, 2].map(|at| json!({ "type": "ok", "f": "acquire", "start": at, "end": at }).to_string()).join("\n");
+    let mapping = json!({ "empty-is-unlogged": true, "columns": { "value": "body" } });
+    assert_says(&mapped(&[&file], mapping, 0), "invalid", "");
 }

@@ -1,5 +1,7 @@
-//! The search for a sequential order follows the times, and may not end if those are off. So it first gets clocks under
-//! which the log is even linearizable, if there are such.
+//! Finds clocks under which a log of registers is even linearizable, and lets a weaker checker read it by those.
+//!
+//! The search for a sequential order follows the times, and may not end if those are off. Convergence looks at so few
+//! operations that they say too little about the clocks.
 
 use super::clocks::Times;
 use super::outcome::Outcome;
@@ -13,11 +15,14 @@ use crate::ladder::Level;
 use crate::model::Named;
 
 impl Trial<'_> {
+    pub(super) fn searches_sequential_order(&self) -> bool {
+        matches!(self.criterion.checker(), Some(Checker::Ladder | Checker::Level(Level::Sequential)))
+    }
+
     /// Returns `valid`, or none if that is not shown in this way.
     pub(super) fn as_if_linearizable(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
-        let searches = matches!(self.criterion.checker()?, Checker::Ladder | Checker::Level(Level::Sequential));
         let is_blurred = order.skew > 0 || self.log.margin() > 0 && order.has_edges();
-        if !searches || !is_blurred || self.log.operation_count() <= MAX_TINY {
+        if !is_blurred || self.log.operation_count() <= MAX_TINY {
             return None;
         }
 
