@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::Context;
-
 use super::restore::restore;
-use super::{NodeArgs, replica};
+use super::{NodeArgs, random_number, replica};
 use crate::frontends::etcd;
 use crate::replica::NodeId;
 use crate::replica::address::HostPort;
@@ -60,9 +58,10 @@ impl NodeArgs {
     pub(super) async fn serve_kv<L: ReplicatedLog>(&self) -> anyhow::Result<StopReason> {
         let mut config = self.kv_config();
 
-        // The seed is the same after the disk is lost, and this number must not be.
+        // The seed is the same after the disk is lost, and these numbers must not be.
+        config.entropy = random_number()?;
         if let Some(token) = &mut config.joining {
-            *token = getrandom::u64().map_err(anyhow::Error::msg).context("cannot get a random number")?;
+            *token = random_number()?;
         }
 
         let mut process = self.process()?;

@@ -407,6 +407,12 @@ fn yield_to_running_processes() {
     }
 }
 
+/// Returns a number that does not follow from the seed.
+#[cfg(feature = "zab")]
+fn random_number() -> anyhow::Result<u64> {
+    getrandom::u64().map_err(anyhow::Error::msg).context("cannot get a random number")
+}
+
 fn wall_ms() -> anyhow::Result<i64> {
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).context("the system clock is before 1970")?;
     i64::try_from(wall.as_millis()).context("the system clock is out of range")

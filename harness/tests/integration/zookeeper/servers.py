@@ -233,13 +233,17 @@ def clients_with_tls_are_known_by_their_certificates(ensemble):
     store = ensemble.folder / "server.pem"
     store.write_text("".join(file.read_text() for file in certify("server", *signed).values()))
 
+    pinned = certify("bob")
+    trusted = ensemble.folder / "trusted.pem"
+    trusted.write_text(authority.read_text() + pinned["certfile"].read_text())
+
     ensemble.start(
         1,
         "secureClientPort=2189",
         f"secureClientPortAddress={ensemble.host}",
         "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
         f"ssl.keyStore.location={store}",
-        f"ssl.trustStore.location={authority}",
+        f"ssl.trustStore.location={trusted}",
         "ssl.trustStore.type=PEM",
     )
     secure = ensemble.client(9, use_ssl=True, ca=authority, **certify("ann", *signed))
@@ -247,6 +251,8 @@ def clients_with_tls_are_known_by_their_certificates(ensemble):
     assert secure.get_acls("/secret")[0] == [make_acl("x509", "1.2.840.113549.1.9.1=#1603614062,CN=ann", all=True)]
     with raises(exceptions.NoAuthError):
         ensemble.client(1).get("/secret")
+    with raises(exceptions.NoAuthError):
+        ensemble.client(9, use_ssl=True, ca=authority, **pinned).get("/secret")
 
 
 def an_unknown_key_is_a_warning(ensemble):

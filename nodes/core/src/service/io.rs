@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rand::SeedableRng;
+use rand::{RngExt, SeedableRng};
 use rand_chacha::{ChaCha8Rng, ChaCha20Rng};
 use serde::{Deserialize, Serialize};
 
@@ -78,6 +78,7 @@ pub struct Io<S: Service> {
     /// The number of the service's writes in this incarnation that are durable.
     pub durable: u64,
     started: Time,
+    has_entropy: bool,
     /// The last number given to a request.
     last_request: u64,
     /// The last number given to a timer. It orders timers that are due at the same time.
@@ -117,6 +118,7 @@ impl<S: Service> Io<S> {
             secrets,
             durable: 0,
             started: now,
+            has_entropy: entropy.is_some(),
             last_request: 0,
             last_timer: 0,
             waiting: BTreeMap::new(),
@@ -139,6 +141,11 @@ impl<S: Service> Io<S> {
             protocol: self.config.qualified(self.config.protocol, S::FIXED_SETTINGS),
             life: self.life,
         })
+    }
+
+    /// Draws an id that clients keep. In a process it does not follow from the seed, which a later cluster has, too.
+    pub fn random_id(&mut self) -> u128 {
+        if self.has_entropy { self.secrets.random() } else { self.rng.random() }
     }
 
     /// Returns the other nodes.

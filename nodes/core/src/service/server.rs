@@ -57,6 +57,11 @@ async fn answer(handle: &Handle<HttpReplica>, request: Request<Incoming>) -> Htt
     let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
     let mut request = HttpRequest::new(head.method.as_str(), target, body);
 
+    // Only the probes of this process may report their results.
+    if matches!(request.route().1[..], ["grudge", "probes", _, ..]) {
+        return request.unknown();
+    }
+
     // Headers whose value is not text are left out.
     let headers = head.headers.iter();
     request

@@ -29,6 +29,8 @@ pub struct KvConfig {
     pub quota: Option<usize>,
     /// The seed of its random timeouts.
     pub seed: u64,
+    /// A number that differs at each start of a process, for the ids that its clients keep.
+    pub entropy: u64,
     /// Time limits.
     pub timeouts: KvTimeouts,
     /// The seeded bugs it has.
@@ -53,6 +55,7 @@ impl KvConfig {
             profile: None,
             quota: None,
             seed,
+            entropy: 0,
             timeouts: KvTimeouts::default(),
             bugs: Vec::new(),
             compaction: Compaction::default(),

@@ -10,8 +10,8 @@ use anyhow::{Context, anyhow, bail, ensure};
 use super::properties::{self, Property};
 use super::settings::{Key, SERVER_IDS, ServerSettings, ServiceSettings, number};
 use super::{ALL_INTERFACES, ZooServer, resolve};
-use crate::command::ZooFileArgs;
 use crate::command::process::Process;
+use crate::command::{ZooFileArgs, random_number};
 use crate::protocols::zab::{Member, ZabConfig};
 use crate::replica::NodeId;
 use crate::stores::znode::ZkConfig;
@@ -104,7 +104,7 @@ impl ZooFileArgs {
         };
 
         // The passwords of sessions are drawn from it.
-        let seed = getrandom::u64().map_err(|error| anyhow!("cannot get a random number: {error}"))?;
+        let seed = random_number()?;
         let config = ZkConfig::new(zab, wall_ms, seed).snapshot_after(server.snap_count.unwrap_or(SNAP_COUNT).into());
         Ok(ZkConfig { tick, piece_bytes: self.snapshot_piece as usize, ..config })
     }

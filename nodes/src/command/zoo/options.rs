@@ -4,7 +4,7 @@ use super::ZooServer;
 use super::properties::Property;
 use super::settings::{Key, ServiceSettings};
 use crate::command::process::Process;
-use crate::command::{NodeArgs, wall_ms};
+use crate::command::{NodeArgs, random_number, wall_ms};
 use crate::protocols::zab;
 use crate::replica::NodeId;
 use crate::replica::address::HostPort;
@@ -22,7 +22,9 @@ impl NodeArgs {
         let segments = settings.data_log_dir.clone().unwrap_or_else(|| self.data.clone());
 
         let process = Process { segments, ..self.process()? };
-        let config = self.znode_config(wall_ms()?);
+
+        // The passwords of sessions follow from this seed, and `--seed` is no secret.
+        let config = znode::ZkConfig { seed: random_number()?, ..self.znode_config(wall_ms()?) };
         Ok(ZooServer { process, config, settings, client: Some(self.client) })
     }
 

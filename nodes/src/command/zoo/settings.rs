@@ -118,7 +118,7 @@ impl ServiceSettings {
         ServiceSettings {
             init_limit: Some(10),
             sync_limit: Some(5),
-            service: ZkOptions { allows_reconfig: false, min_voters: 2, ..ZkOptions::default() },
+            service: ZkOptions { allows_reconfig: false, allows_ttl: false, min_voters: 2, ..ZkOptions::default() },
             front_end: FrontEndOptions { connections_per_address: 60, commands, ..FrontEndOptions::default() },
             ..ServiceSettings::default()
         }

@@ -62,6 +62,31 @@ impl Drop for Agent {
 }
 
 #[test]
+fn two_clusters_with_one_seed_give_different_session_ids() {
+    let [first, second] = [Agent::start(), Agent::start()].map(|agent| {
+        let response = eventually("a session", || agent.request("PUT /v1/session/create", r#"{"Checks": []}"#));
+        response.split_once("\r\n\r\n").expect("it has a body").1.to_owned()
+    });
+    assert_ne!(first, second);
+}
+
+#[test]
+fn a_small_number_is_a_lock_delay_in_seconds() {
+    let agent = Agent::start();
+    agent.put("/v1/session/create", r#"{"LockDelay": 7}"#);
+
+    let sessions = eventually("the sessions", || agent.request("GET /v1/session/list", ""));
+    assert!(sessions.contains(r#""LockDelay":7000000000"#), "{sessions}");
+}
+
+#[test]
+fn no_client_can_report_the_result_of_a_probe() {
+    let agent = Agent::start();
+    agent.put("/v1/agent/check/register", r#"{"Name": "web", "TTL": "1h"}"#);
+    assert_eq!(agent.request("PUT /grudge/probes/pass/web", ""), None);
+}
+
+#[test]
 fn dig_gets_over_tcp_what_fits_no_datagram() {
     let agent = Agent::start();
     for port in 1..=20 {

@@ -103,6 +103,13 @@ fn keys_and_transactions() {
 }
 
 #[test]
+fn two_clusters_with_one_seed_give_different_lease_ids() {
+    let first_grant = || serving().map(|cluster| succeed(&cluster, 1, &["lease", "grant", "300"]));
+    let Some(granted) = first_grant() else { return };
+    assert_ne!(Some(granted), first_grant());
+}
+
+#[test]
 fn leases() {
     let Some(cluster) = serving() else { return };
     let granted = succeed(&cluster, 1, &["lease", "grant", "300"]);

@@ -3,6 +3,7 @@
 //! The rules are those of "ZooKeeper access control using ACLs" in ZooKeeper's Programmer's Guide. A write carries its
 //! [`Caller`] through the log, so that each server comes to the same decision.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -122,22 +123,25 @@ impl Caller {
 
     /// Returns the list that is stored for one that this client has given: without repetitions, and with its own
     /// identities in place of the scheme `auth`.
-    pub(super) fn complete(&self, given: &[Acl]) -> Result<Arc<[Acl]>, ErrorCode> {
+    pub(super) fn complete<'a>(&'a self, given: &'a [Acl]) -> Result<Arc<[Acl]>, ErrorCode> {
         let mut stored = Vec::with_capacity(given.len().min(MAX_ACL_ENTRIES));
-        let mut add = |entry: Acl| {
-            if !stored.contains(&entry) {
-                stored.push(entry);
+        let mut known = BTreeSet::new();
+        let mut add = |perms: i32, scheme: &'a str, id: &'a str| {
+            if known.insert((perms, scheme, id)) {
+                stored.push(Acl { perms, scheme: scheme.to_owned(), id: id.to_owned() });
             }
             if stored.len() > MAX_ACL_ENTRIES { Err(ErrorCode::InvalidAcl) } else { Ok(()) }
         };
 
+        // Each entry of the scheme `auth` stands for all identities, so a repeated one is not expanded again.
+        let mut expanded = BTreeSet::new();
         for entry in given {
             if entry.scheme == "auth" && !self.identities.is_empty() {
-                for Identity { scheme, id } in &self.identities {
-                    add(Acl { perms: entry.perms, scheme: scheme.name().to_owned(), id: id.clone() })?;
+                if expanded.insert(entry.perms) {
+                    self.identities.iter().try_for_each(|own| add(entry.perms, own.scheme.name(), &own.id))?;
                 }
             } else if is_valid(entry) {
-                add(entry.clone())?;
+                add(entry.perms, &entry.scheme, &entry.id)?;
             } else {
                 return Err(ErrorCode::InvalidAcl);
             }

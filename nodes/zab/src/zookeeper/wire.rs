@@ -316,8 +316,12 @@ pub fn encode_reply(reply: &ZkReply, field: ReadOnlyField) -> Option<Vec<u8>> {
         ZkReply::Answer { xid, zxid, result } => {
             let error = result.as_ref().err().map_or(0, |error| error.code());
             writer.int(*xid).long(*zxid).int(error);
-            if let Ok(answer) = result {
-                encode_result(&mut writer, answer);
+            match result {
+                Ok(answer) => encode_result(&mut writer, answer),
+
+                // Java's client reads a token of SASL before it looks at the error. Other logins have a reserved xid.
+                Err(ErrorCode::AuthFailed) if *xid >= 0 => _ = writer.buffer(None),
+                Err(_) => {}
             }
         }
 

@@ -37,14 +37,15 @@ impl Handshake {
 
     /// Reads the first frame; `None` at the end of the stream.
     pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Self>> {
-        get_short(stream).await
+        // The rest of the frame differs between versions.
+        let Some(body) = get_at_most(stream, MAX_HANDSHAKE_BYTES, || {}).await? else { return Ok(None) };
+        check_version(body.get(..MAGIC.len()).unwrap_or_default()).map_err(bad)?;
+        decode(&body).map(Some)
     }
 
     /// Checks that the connection is meant for this replica.
     pub fn check(&self, cluster: &str, id: NodeId) -> Result<(), String> {
-        if self.magic != MAGIC {
-            return Err("its protocol version differs from that of this node".to_owned());
-        }
+        check_version(&self.magic)?;
 
         if self.cluster != cluster {
             return Err(format!("it belongs to cluster {:?}, and this node to cluster {cluster:?}", self.cluster));
@@ -64,6 +65,18 @@ impl Handshake {
     }
 }
 
+fn check_version(magic: &[u8]) -> Result<(), String> {
+    match magic {
+        _ if magic == MAGIC => Ok(()),
+        _ if magic.starts_with(b"grudge/") => Err(format!(
+            "its protocol version is {}, and that of this node {}: stop all members, and start them with the newer release",
+            magic.escape_ascii(),
+            MAGIC.escape_ascii()
+        )),
+        _ => Err("it is no node of Grudge: does a client use the address for peers?".to_owned()),
+    }
+}
+
 /// Appends a frame.
 pub fn put<T: Serialize>(bytes: &mut Vec<u8>, value: &T) -> Result<(), String> {
     let length = encoding::size(value);
@@ -78,7 +91,7 @@ pub fn put<T: Serialize>(bytes: &mut Vec<u8>, value: &T) -> Result<(), String> {
 
 /// Reads a frame that is as short as a handshake; `None` at the end of the stream.
 pub(super) async fn get_short<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<T>> {
-    get_at_most(stream, MAX_HANDSHAKE_BYTES, || {}).await
+    get_at_most(stream, MAX_HANDSHAKE_BYTES, || {}).await?.as_deref().map(decode).transpose()
 }
 
 /// Reads a frame; `None` at the end of the stream. Calls `on_part` whenever bytes have come that do not complete it.
@@ -96,14 +109,14 @@ pub async fn get<T: DeserializeOwned>(
         return value.map(Some);
     }
 
-    get_at_most(stream, MAX_FRAME_BYTES, on_part).await
+    get_at_most(stream, MAX_FRAME_BYTES, on_part).await?.as_deref().map(decode).transpose()
 }
 
-async fn get_at_most<T: DeserializeOwned>(
+async fn get_at_most(
     stream: &mut (impl AsyncRead + Unpin),
     max_bytes: usize,
     mut on_part: impl FnMut(),
-) -> io::Result<Option<T>> {
+) -> io::Result<Option<Vec<u8>>> {
     let length = match stream.read_u32_le().await {
         Ok(length) => length as usize,
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
@@ -126,7 +139,7 @@ async fn get_at_most<T: DeserializeOwned>(
         }
     }
 
-    decode(&body).map(Some)
+    Ok(Some(body))
 }
 
 pub(super) fn bad(what: String) -> io::Error {
@@ -135,4 +148,18 @@ pub(super) fn bad(what: String) -> io::Error {
 
 fn decode<T: DeserializeOwned>(body: &[u8]) -> io::Result<T> {
     postcard::from_bytes(body).map_err(|error| bad(format!("cannot decode a frame: {error}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_handshake_of_an_earlier_release_is_refused_with_both_versions() {
+        let mut frame = Vec::new();
+        put(&mut frame, &(*b"grudge/3", "grudge")).expect("it is short");
+
+        let error = Handshake::read(&mut &frame[..]).await.expect_err("it is refused").to_string();
+        assert!(error.contains("grudge/3, and that of this node grudge/5"), "{error}");
+    }
 }

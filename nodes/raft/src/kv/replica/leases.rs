@@ -33,7 +33,10 @@ impl<L: ReplicatedLog> KvReplica<L> {
         // A member that has joined counts its lives from a high number, whose upper bits have to count here, too.
         let life = self.log.life();
         let incarnation = life.wrapping_add(if life > 0xffff { mix(0, life >> 16) } else { 0 }) & 0xffff;
-        let id = node << 56 | incarnation << 40 | (self.requests + 1);
+
+        // A restored or new cluster counts its lives anew, while clients may still renew the leases of the old one.
+        let serial = (incarnation << 40 | (self.requests + 1)).wrapping_add(self.config.entropy);
+        let id = node << 56 | serial & (u64::MAX >> 8);
         i64::try_from(id).expect("the highest bit is clear")
     }
 

@@ -12,6 +12,8 @@ use crate::consul::catalog::{CheckProbe, CheckRequest, CheckRules, CheckStatus, 
 use crate::consul::state::ConsulCommand;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Consul's agent makes no check more often.
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
 /// A new check is critical until its first result, so a shorter time could remove a service that has just begun.
 const MIN_DEREGISTER_AFTER: Duration = Duration::from_secs(60);
 
@@ -37,7 +39,7 @@ pub(in crate::consul) fn probe(id: &str, check: &HealthCheck) -> Option<Probe> {
         target,
         http,
         mysql: None,
-        interval,
+        interval: interval.max(MIN_INTERVAL),
         timeout,
         healthy,
         on_success: report("pass"),
@@ -118,4 +120,16 @@ pub(super) fn agent_check(body: Fields<'_>) -> Refusable<HealthCheck> {
 
     let check = parse_check(body, &[own_fields, &["ID", "DeregisterCriticalServiceAfter"]].concat())?;
     Ok(HealthCheck { ttl, rules, ..check })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_check_is_made_at_most_once_a_second() {
+        let body = serde_json::json!({ "TCP": "127.0.0.1:1", "Interval": 10 });
+        let check = agent_check(Fields(&body)).expect("it is a check");
+        assert_eq!(probe("web", &check).map(|probe| probe.interval), Some(Duration::from_secs(1)));
+    }
 }

@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 
 use grudge_nodes_core::service::{HttpRequest, HttpResponse, Io};
-use rand::RngExt;
 use serde_json::{Map, Value, json};
 
 use super::body::{Fields, document};
@@ -76,7 +75,7 @@ pub(super) fn write(io: &mut Io<Consul>, path: &[&str], request: &HttpRequest) -
             IntentionChange::Set(pair_in_body(body, Some(pair_in_query(request)?))?, parse(body, None)?)
         }
         ("DELETE", ["exact"]) => IntentionChange::Delete(pair_in_query(request)?),
-        ("POST", []) => IntentionChange::Create(pair_in_body(body, None)?, parse(body, Some(uuid(io.rng.random())))?),
+        ("POST", []) => IntentionChange::Create(pair_in_body(body, None)?, parse(body, Some(uuid(io.random_id())))?),
         ("PUT", [id]) => IntentionChange::Update(pair_in_body(body, None)?, parse(body, Some((*id).to_owned()))?),
         ("DELETE", [id]) => IntentionChange::DeleteById((*id).to_owned()),
         _ => return Err(request.unknown()),

@@ -7,7 +7,6 @@ use std::time::Duration;
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io};
-use rand::RngExt;
 use serde_json::{Value, json};
 
 use super::body::{Fields, document};
@@ -54,6 +53,14 @@ fn checks(body: Fields<'_>) -> Refusable<Vec<String>> {
     Ok(checks)
 }
 
+/// As in Consul, a number below 1,000 means seconds, and a larger one nanoseconds.
+fn lock_delay(body: Fields<'_>) -> Refusable<Duration> {
+    match body.child("LockDelay").and_then(|field| field.0.as_u64()) {
+        Some(seconds @ ..1000) => Ok(Duration::from_secs(seconds)),
+        _ => Ok(body.duration("LockDelay")?.unwrap_or(DEFAULT_LOCK_DELAY)),
+    }
+}
+
 fn create(io: &mut Io<Consul>, agent: NodeId, body: Fields<'_>) -> Refusable<ConsulCommand> {
     body.only(&[&["Name", "Node", "Checks", "NodeChecks", "ServiceChecks", "TTL", "LockDelay", "Behavior"]])?;
 
@@ -67,7 +74,7 @@ fn create(io: &mut Io<Consul>, agent: NodeId, body: Fields<'_>) -> Refusable<Con
         node: body.optional("Node")?.unwrap_or_else(|| node_name(agent)),
         checks: checks(body)?,
         ttl,
-        lock_delay: body.duration("LockDelay")?.unwrap_or(DEFAULT_LOCK_DELAY).min(MAX_LOCK_DELAY),
+        lock_delay: lock_delay(body)?.min(MAX_LOCK_DELAY),
         deletes_keys: match body.optional::<String>("Behavior")?.as_deref() {
             None | Some("release") => false,
             Some("delete") => true,
@@ -78,7 +85,7 @@ fn create(io: &mut Io<Consul>, agent: NodeId, body: Fields<'_>) -> Refusable<Con
     };
 
     // The id is drawn before the proposal, so that all nodes apply the same one.
-    Ok(ConsulCommand::CreateSession(uuid(io.rng.random()), session))
+    Ok(ConsulCommand::CreateSession(uuid(io.random_id()), session))
 }
 
 fn render((id, session): (&String, &ConsulSession)) -> Value {

@@ -345,3 +345,10 @@ fn a_vector_that_claims_too_much_is_truncated_and_not_reserved() {
     let claim = i32::MAX.to_be_bytes();
     assert_eq!(JuteReader::new(&claim).vector(JuteReader::long), Err(Malformed::Truncated));
 }
+
+#[test]
+fn a_failed_login_by_sasl_has_a_null_token() {
+    let reply = ZkReply::Answer { xid: 1, zxid: 0, result: Err(ErrorCode::AuthFailed) };
+    let frame = encode_reply(&reply, ReadOnlyField::Absent).expect("it is sent");
+    assert!(frame.ends_with(&[-115, -1].map(i32::to_be_bytes).concat()), "{frame:?}");
+}

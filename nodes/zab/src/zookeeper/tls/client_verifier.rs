@@ -2,7 +2,8 @@
 //!
 //! rustls accepts only X.509 version 3, but Java also accepts version 1, which `openssl x509 -req` made by default
 //! before OpenSSL 3.2. Such a certificate has no extensions that could restrict it. It is accepted here if it is within
-//! its dates, and an authority of the trust store has signed it directly.
+//! its dates, and an authority of the trust store has signed it directly. Java also accepts any certificate that is itself
+//! in the trust store; here it has to be within its dates, too.
 
 use std::sync::Arc;
 
@@ -104,7 +105,9 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let Some(certificate) = of_version_1(end_entity) else {
+        let pinned = Certificate::from_der(end_entity).ok().filter(|own| self.authorities.contains(own));
+        let is_pinned = pinned.is_some();
+        let Some(certificate) = pinned.or_else(|| of_version_1(end_entity)) else {
             return self.of_version_3.verify_client_cert(end_entity, intermediates, now);
         };
 
@@ -113,7 +116,7 @@ impl ClientCertVerifier for ClientVerifier {
             Err(CertificateError::NotValidYet.into())
         } else if now.as_secs() > validity.not_after.to_unix_duration().as_secs() {
             Err(CertificateError::Expired.into())
-        } else if self.authorities.iter().any(|authority| self.has_signed(authority, &certificate)) {
+        } else if is_pinned || self.authorities.iter().any(|authority| self.has_signed(authority, &certificate)) {
             Ok(ClientCertVerified::assertion())
         } else {
             Err(CertificateError::UnknownIssuer.into())
